@@ -433,7 +433,8 @@ impl Membership {
         self.accept(newcomers);
         // If a member's process is gone but its machine runs, this probe detects it at once.
         let there = self.node.view.iter().find(|(_, peer)| peer.socket_addr == Some(address));
-        if let Some(id) = there.map(|(id, _)| id.clone()) {
+        // This node does not answer its own pings, so it would declare itself dead.
+        if let Some(id) = there.map(|(id, _)| id.clone()).filter(|id| *id != self.node.own().me) {
             self.detector.probing.probe(&id, &mut self.node);
         }
     }

@@ -86,6 +86,16 @@ fn a_silent_member_is_unreachable_soon_and_dead_later() {
     assert!(text.matches("ping c").count() > 10, "{text}");
 }
 
+/// A node announces itself to its own address, too, if that is one of its seeds.
+#[test]
+fn a_node_whose_firewall_refuses_its_own_connection_stays_alive() {
+    let mut script = Script::knowing(&["b"]);
+    script.input(Input::Refused { address: address_of(0) });
+    script.until(30_000);
+    let own = script.node.member(&id("a")).expect("a node knows itself");
+    assert_eq!(own.state, State::Alive, "{}", script.take());
+}
+
 #[test]
 fn a_probe_uses_relays_and_observers_before_a_suspicion() {
     let mut script = Script::knowing(&["b", "c", "d"]);
