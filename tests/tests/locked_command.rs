@@ -91,6 +91,10 @@ fn a_locked_command_ends_with_everything_that_it_started() {
     for (script, event, code) in [
         ("sleep 1000 & setsid sleep 1000 & exit 7", "the end of the command", Some(7)),
         ("timeout 1000 sleep 1000; exit 7", "TERM", Some(128 + 15)),
+        ("timeout 1000 sleep 1000; exit 7", "HUP", Some(128 + 15)),
+        // A daemon forks twice, and `nohup` ignores the end of its terminal.
+        ("(setsid sleep 1000 &); nohup sleep 1000 & exit 0", "the end of the command", Some(0)),
+        ("sleep 1000 & kill -STOP $!; exit 7", "the end of the command", Some(7)),
         (deaf, "KILL", None),
         (deaf, "KILL of the supervisor", Some(128 + 9)),
         (deaf, "pkill -9 -f COMMAND", None),
@@ -107,7 +111,7 @@ fn a_locked_command_ends_with_everything_that_it_started() {
         let mut locked = start(&arguments, &witness.path().with_file_name("log"));
         assert!(witness.has_started(PATIENCE), "{event}: {}", locked.log());
         match event {
-            "TERM" | "KILL" => locked.signal(event).expect("it runs"),
+            "TERM" | "HUP" | "KILL" => locked.signal(event).expect("it runs"),
             "KILL of the supervisor" => send("KILL", &[supervisor(&locked)]),
             "KILL of the process group" => kill("KILL", &[format!("-{}", locked.pid())]),
             "STOP of the process group" => kill("STOP", &[format!("-{}", locked.pid())]),

@@ -102,6 +102,7 @@ impl LockedCommand {
                         Some(_) if !is_told => {
                             is_told = true;
                             end(command, Signal::TERM);
+                            end(command, Signal::CONT);
                         }
                         _ => {}
                     }
