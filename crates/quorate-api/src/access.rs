@@ -30,7 +30,9 @@ pub(super) fn refuse<B>(app: &App, request: &Request<B>) -> Option<Response> {
         return None;
     }
     let mut refused = Problem::unauthorised(app, request.method().is_safe()).into_response();
-    refused.headers_mut().insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
+    // RFC 6750, section 3: the challenge needs a parameter.
+    let challenge = HeaderValue::from_static("Bearer realm=\"quorate\"");
+    refused.headers_mut().insert(header::WWW_AUTHENTICATE, challenge);
     Some(refused)
 }
 
