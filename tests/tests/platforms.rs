@@ -1,11 +1,15 @@
-//! What containers and service managers hand to `quorated`: variables, mounted secrets and directories of root.
+//! What containers and service managers hand to `quorated`: variables, mounted secrets, directories of root
+//! and probes.
 
 use std::fs::{self, Permissions};
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
 use std::os::unix::fs::{PermissionsExt as _, chown};
 use std::process::{Command, Stdio};
 
 use quorate_tests::{
     Cluster, ClusterOptions, PATIENCE, SmallDisk, binary, free_port, run_to_end, skip, spawn,
+    wait_until,
 };
 
 /// Compose hands on an unset variable as an empty one.
@@ -73,4 +77,55 @@ fn a_node_names_the_parent_that_it_may_not_enter() {
     let ended = spawn(&mut node).and_then(|node| node.wait_with_output()).expect("it ends");
     let said = String::from_utf8_lossy(&ended.stderr);
     assert!(said.contains(&format!("`chmod a+x {}`", parent.display())), "{said}");
+}
+
+/// No probe has the token. The node that is left of two runs well, and is not ready.
+#[test]
+fn each_form_of_a_probe_gets_the_state_of_the_node() {
+    let variables = vec![("QUORATE__API__TOKEN".to_owned(), "0123456789abcdef".to_owned())];
+    let mut cluster =
+        Cluster::start(ClusterOptions { nodes: 2, variables, ..ClusterOptions::default() })
+            .expect("processes start");
+    let api = cluster.api_address(0).to_owned();
+    let status = |request: &str| {
+        let mut stream = TcpStream::connect(&api).ok()?;
+        stream.set_read_timeout(Some(PATIENCE)).ok()?;
+        stream.write_all(format!("{request}\r\n\r\n").as_bytes()).ok()?;
+        let mut head = [0; "HTTP/1.1 200".len()];
+        stream.read_exact(&mut head).ok()?;
+        String::from_utf8_lossy(&head).rsplit(' ').next()?.parse::<u16>().ok()
+    };
+    let quoratectl = |question: &str| {
+        let mut command = Command::new(binary().with_file_name("quoratectl"));
+        command
+            .args(["--api", &api, "probe", question])
+            .output()
+            .expect("it is built")
+            .status
+            .code()
+    };
+    for (ready, code) in [(200, 0), (503, 1)] {
+        let is_reached = || (status("GET /readyz HTTP/1.0") == Some(ready)).then_some(());
+        wait_until(PATIENCE, is_reached).unwrap_or_else(|| panic!("{}", cluster.logs()));
+        for (sender, request) in [
+            ("HAProxy", "OPTIONS PATH HTTP/1.0"),
+            ("HAProxy with a host", "OPTIONS PATH HTTP/1.1\r\nhost: shop\r\ncontent-length: 0"),
+            ("keepalived", "GET PATH HTTP/1.0\r\nUser-Agent: KeepAliveClient"),
+            ("curl -I", "HEAD PATH HTTP/1.1\r\nHost: localhost:8080\r\nAccept: */*"),
+            ("kubelet", "GET PATH HTTP/1.1\r\nHost: 10.1.0.7:8080\r\nConnection: close"),
+            ("kubelet with IPv6", "GET PATH HTTP/1.1\r\nHost: [fd00::7]:8080"),
+            ("a cloud balancer", "GET PATH HTTP/1.1\r\nHost: 10.1.0.7\r\nAccept-Encoding: gzip"),
+            ("Envoy", "GET PATH HTTP/1.1\r\nhost: outbound_8080\r\nx-forwarded-proto: http"),
+            ("a monitor that avoids caches", "GET PATH?_=1700000000 HTTP/1.1\r\nHost: a"),
+            ("a habit from Kubernetes", "GET PATH?verbose HTTP/1.1\r\nHost: a"),
+            ("a forward proxy", "GET http://10.1.0.7:8080PATH HTTP/1.1\r\nHost: 10.1.0.7:8080"),
+            ("a gateway", "GET PATH HTTP/1.1\r\nHost: a\r\nAuthorization: Basic YTpi"),
+            ("a status page", "GET PATH HTTP/1.1\r\nHost: a\r\nOrigin: http://b"),
+        ] {
+            let answers = ["/livez", "/readyz"].map(|path| status(&request.replace("PATH", path)));
+            assert_eq!(answers, [Some(200), Some(ready)], "{sender}");
+        }
+        assert_eq!(["livez", "readyz"].map(quoratectl), [Some(0), Some(code)]);
+        cluster.kill(1);
+    }
 }
