@@ -1,5 +1,6 @@
 //! `quoratectl kv`: reads and writes keys.
 
+use std::io::{IsTerminal as _, Read as _, stdin};
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
@@ -22,7 +23,11 @@ enum Action {
     /// Prints the value of a key; exits with 1 if the key does not exist
     Get { key: String },
     /// Sets a key
-    Put { key: String, value: String },
+    Put {
+        key: String,
+        /// Without it, the text of standard input
+        value: Option<String>,
+    },
     /// Deletes a key
     Delete { key: String },
     /// Lists the keys that begin with a prefix, with their values
@@ -46,6 +51,7 @@ impl Kv {
                 }
             }
             Action::Put { key, value } => {
+                let value = value.clone().map_or_else(standard_input, Ok)?;
                 let written = call("PUT", key, Some(&json!({ "value": value })))?;
                 print_if_json(api, &written);
             }
@@ -77,6 +83,24 @@ impl Kv {
         Ok(())
     }
 }
+
+/// A value that is too long for a command line, or that other users must not see there.
+fn standard_input() -> Result<String, CommandError> {
+    let no_value = |why: &str| CommandError::Usage(format!("no value: {why}"));
+    let mut text = String::new();
+    if !stdin().is_terminal() {
+        let read = stdin().take(INPUT_MAX).read_to_string(&mut text);
+        read.map_err(|error| no_value(&format!("standard input is no text ({error})")))?;
+    }
+    // Otherwise a script with an unset variable would empty the key.
+    if text.is_empty() {
+        return Err(no_value("write it after the key, or to standard input"));
+    }
+    Ok(text)
+}
+
+/// More than a node accepts, so that it refuses a value that is cut off here.
+const INPUT_MAX: u64 = 4 << 20;
 
 /// For people a change that succeeded needs no words.
 fn print_if_json(api: &Api, answer: &Value) {
