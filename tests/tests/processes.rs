@@ -328,14 +328,16 @@ fn seeds_may_be_host_names_and_one_may_be_down() {
 fn a_node_without_reachable_seeds_logs_the_reason() {
     let mut cluster =
         Cluster::prepare(ClusterOptions::default()).expect("free ports and directories");
-    let seeds = [cluster.cluster_address(1), "nowhere.invalid:7946"].join(",");
+    // The system refuses this name without asking a name server.
+    let seeds = [cluster.cluster_address(1), "no..where:7946"].join(",");
     cluster.start_node_with(0, &["--seeds".to_owned(), seeds]).expect("the process starts");
     let error = "a name has no address now";
     let heard = wait_until(PATIENCE, || cluster.log(0).contains(error).then(|| cluster.log(0)));
-    assert!(heard.is_some_and(|log| log.contains("nowhere.invalid:7946")), "{}", cluster.log(0));
+    assert!(heard.is_some_and(|log| log.contains("no..where:7946")), "{}", cluster.log(0));
     // The node repeats the lookup, but logs the error once. It also logs why it has no cluster yet.
-    let why = "in no cluster yet why=waiting for seeds: 0 of 2 answer";
-    let heard = wait_until(PATIENCE, || cluster.log(0).contains(why).then_some(()));
+    let why = ["n1 is in no cluster yet", "waiting for seeds: 0 of 2 answer", "no..where:7946"];
+    let tells = |line: &str| why.iter().all(|part| line.contains(part));
+    let heard = wait_until(PATIENCE, || cluster.log(0).lines().any(tells).then_some(()));
     assert!(heard.is_some(), "{}", cluster.log(0));
     assert_eq!(cluster.log(0).matches(error).count(), 1, "{}", cluster.log(0));
 }

@@ -52,6 +52,9 @@ fn an_operator_sees_a_dead_node_and_what_to_do() {
             .filter(|(text, code)| text.contains(&advice) && *code == Some(1))
     });
     assert!(told.is_some(), "{:?}", operator.ask(&["status"]));
+    let is_logged = |line: &str| line.contains(" WARN ") && line.contains(&advice);
+    let logged = wait_until(PATIENCE, || cluster.log(leader).lines().any(is_logged).then_some(()));
+    assert!(logged.is_some(), "{}", cluster.log(leader));
     let (text, code) = operator.ask(&["can-stop", cluster.id((leader + 2) % 3)]);
     assert_eq!(code, Some(1), "{text}");
 

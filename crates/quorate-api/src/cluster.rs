@@ -5,14 +5,13 @@ use std::collections::BTreeMap;
 
 use axum::extract::State;
 use axum::response::Response;
-use quorate::{BootstrapStatus, ConfigOption, Node, NodeId, NodeState, PeerStatus};
-use quorate_core::{MemberKind, since_1970};
+use quorate::ConfigOption;
+use quorate::status::{Level, Verdict};
+use quorate_core::MemberKind;
 use serde::Serialize;
 
 use super::app::App;
-use super::certificates::renewals;
 use super::meta::{LogIdBody, api_address, ok};
-use super::summary::{Summary, ask, summarise};
 
 #[derive(Debug, Serialize)]
 struct ClusterBody {
@@ -25,7 +24,7 @@ struct ClusterBody {
     /// Conditions under which the loss of another node is dangerous: `single_copy`, `changing`.
     guards: Vec<&'static str>,
     advice: Vec<String>,
-    summary: Summary,
+    summary: Verdict,
 }
 
 #[derive(Debug, Serialize)]
@@ -66,20 +65,13 @@ pub(super) async fn info(State(app): State<App>) -> Response {
         LeaderBody { node_id: leader.node_id.to_string(), address, port, api_address }
     });
     let status = app.node.status();
-    let (expired, ending): (Vec<_>, Vec<_>) =
-        renewals(&status, since_1970()).into_iter().partition(|renewal| renewal.has_expired);
-    let [expired, ending] = [expired, ending].map(|it| it.into_iter().map(|it| it.text));
-    let expired = expired.collect::<Vec<_>>();
-    let mut advice = advice(&app.node, info.voters, !expired.is_empty());
-    advice.extend(ending);
-    let summary = summarise(&app, advice.clone(), expired.clone()).await;
-    advice.extend(expired);
+    let summary = cluster.verdict().await;
     let body = ClusterBody {
         cluster_id: info.cluster_id.map(|id| id.to_string()),
         cluster_name: info.cluster_name,
         total_nodes: info.total_nodes,
         leader_node,
-        is_healthy: summary.is_good(),
+        is_healthy: summary.level == Level::Good,
         quorum: QuorumBody { voters: info.voters, reachable: info.reachable, needed: info.needed },
         guards: [
             ("single_copy", info.is_single_copy),
@@ -89,129 +81,9 @@ pub(super) async fn info(State(app): State<App>) -> Response {
         .filter_map(|(guard, holds)| holds.then_some(guard))
         .collect(),
         summary,
-        advice,
+        advice: cluster.advice(),
     };
     ok(&app, body)
-}
-
-/// Advice for the operator about the number of voters and about members that need attention.
-fn advice(node: &Node, voters: usize, has_expired: bool) -> Vec<String> {
-    let status = node.status();
-    let (me, is_automatic) = (&status.node, node.config().cluster.autopilot);
-    let none = (voters == 0).then(|| match &status.bootstrap {
-        why @ (BootstrapStatus::WaitingForSeeds { .. }
-        | BootstrapStatus::WaitingForNodes { .. }) => {
-            format!("start the other nodes of the new cluster ({why})")
-        }
-        BootstrapStatus::OnlyJoins => {
-            let seeds = node.config().cluster.seeds.join(", ");
-            let why = &status.bootstrap;
-            format!("{why}. Start a node at one of its seeds ({seeds}), or correct `cluster.seeds`")
-        }
-        why @ BootstrapStatus::Joining(_) if !is_automatic => {
-            let apis = status.neighbours.iter().filter(|(id, _)| *id != me);
-            let mut apis = apis.map(|(_, peer)| &*peer.tags.api_address);
-            let api = apis.find(|api| !api.is_empty()).unwrap_or("HOST:PORT");
-            format!("{why}, because `cluster.autopilot` is off: `quoratectl --api {api} add {me}`")
-        }
-        why => format!("not a member of a cluster yet: {why}"),
-    });
-    let waits = |(id, state): &(&NodeId, &NodeState)| {
-        let is_member = status.configuration.member(id).is_some();
-        !is_automatic && voters > 0 && !is_member && **state == NodeState::Joining
-    };
-    let size = none.into_iter().chain(node.cluster().size_advice());
-    let lost = status.another_disk.iter().map(|(id, disk)| {
-        format!(
-            "`{id}` has returned with a new disk, {disk}: it cannot vote until it has joined again"
-        )
-    });
-    let nodes = status.nodes();
-    let replicas = status.configuration.members.iter().filter(|(id, member)| {
-        member.kind == MemberKind::Replica && nodes.get(*id) == Some(&NodeState::Unreachable)
-    });
-    let waiting = nodes.iter().filter(waits).map(|(id, _)| {
-        format!("`{id}` waits, because `cluster.autopilot` is off: `quoratectl add {id}`")
-    });
-    let missed = replicas.map(|(id, _)| {
-        format!(
-            "replica `{id}` is unreachable: strong writes fail, other writes have one copy less"
-        )
-    });
-    let lagging =
-        status.configuration.members.iter().filter(|(_, it)| it.kind == MemberKind::Lagging);
-    let lagging = lagging.map(|(id, _)| {
-        format!("voter `{id}` lags behind, so writes do not wait for it: check this node")
-    });
-    let waits_for = status.change_waits_for().into_iter().map(|id| {
-        format!("a change of the members waits for `{id}`, which is unreachable: start this node")
-    });
-    let network = node.lacks_datagrams().then(|| {
-        "gossip arrives over TCP only: let UDP through to the cluster port, too".to_owned()
-    });
-    let now = node.now();
-    let cut_off = status.cut_off(now);
-    let links = status.cut_links(now).into_iter();
-    let links = links.filter(|link| !link.iter().any(|id| cut_off.contains_key(id)));
-    let links = links.map(|[one, other]| {
-        format!(
-            "`{one}` and `{other}` run, but cannot connect to each other: let TCP and UDP through between them"
-        )
-    });
-    // Nodes that refuse each other have no connection, either.
-    let is_refused = !node.refusals().is_empty() || has_expired;
-    let cut_off = cut_off.iter().map(|(id, address)| {
-        let fix = format!(
-            ": let TCP and UDP through between them, or correct the option cluster.advertise of {id}"
-        );
-        let fix = if is_refused { "" } else { &fix };
-        format!("`{id}` runs, but {me} cannot connect to it at {address}{fix}")
-    });
-    let is_full = |peer: &PeerStatus| peer.tags.extra.contains_key("node.data_dir");
-    let full = status.neighbours.iter().filter(|(_, peer)| is_full(peer)).map(|(id, _)| {
-        format!("the disk of `{id}` is almost full (`df`, `df -i`): make room, or {id} stops")
-    });
-    // Of several nodes without a leader each tells for itself.
-    let has_leader = status.leader.is_some();
-    let lacks_leader = |(id, peer): &(&NodeId, &PeerStatus)| {
-        let is_other_member = **id != status.node && status.configuration.member(id).is_some();
-        has_leader
-            && is_other_member
-            && peer.state.is_live()
-            && peer.tags.extra.contains_key("no_leader")
-    };
-    let leaderless = status.neighbours.iter().filter(lacks_leader).map(|(id, peer)| {
-        let api = Some(&*peer.tags.api_address).filter(|api| !api.is_empty());
-        let why = ask(api, "status", &format!("on {id}"));
-        format!("`{id}` runs, but reaches no leader, so its clients fail. To see why: {why}")
-    });
-    let is_removed = |(id, peer): &(&NodeId, &PeerStatus)| {
-        let removed = &status.configuration.removed;
-        **id != status.node && removed.contains(*id) && peer.state.is_live()
-    };
-    let removed = status.neighbours.iter().filter(is_removed).map(|(id, _)| {
-        format!(
-            "`{id}` runs, but was removed from the cluster: stop it, or run `quoratectl add {id}`"
-        )
-    });
-    let deaf = status.without_gossip(node.now());
-    let deaf = deaf.iter().map(|id| format!("`{id}`")).collect::<Vec<_>>().join(", ");
-    let deaf = (!deaf.is_empty()).then(|| {
-        format!(
-            "there are connections to {deaf}, but their gossip cannot be read: compare the options \
-             cluster.keyring and cluster.name"
-        )
-    });
-    let members = size.chain(waiting).chain(lost).chain(missed).chain(lagging).chain(waits_for);
-    members
-        .chain(cut_off)
-        .chain(links)
-        .chain(removed)
-        .chain(leaderless)
-        .chain(deaf)
-        .chain(full)
-        .chain(network)
-        .collect()
 }
 
 pub(super) const fn kind(kind: MemberKind) -> &'static str {

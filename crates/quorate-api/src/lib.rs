@@ -94,7 +94,6 @@ mod serve;
 mod server;
 mod sessions;
 mod starting;
-mod summary;
 mod txn;
 mod watch;
 mod write_timeout;

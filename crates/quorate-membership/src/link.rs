@@ -15,6 +15,8 @@ pub(crate) struct Link {
     lost: u32,
     /// Whether the last answer exceeded the timeout.
     late: bool,
+    /// Whether the last ping got no answer.
+    missed: bool,
 }
 
 impl Link {
@@ -31,6 +33,11 @@ impl Link {
     pub(crate) const fn pinged(&mut self, answered: bool) {
         let now = if answered { 0 } else { MILLION };
         self.lost = (self.lost * 15 + now) / 16;
+        self.missed = !answered;
+    }
+
+    pub(crate) const fn missed_last_ping(&self) -> bool {
+        self.missed
     }
 
     /// Records a round trip of `rtt`, with a timeout of `patience`. A single late answer is ignored

@@ -25,6 +25,8 @@ pub struct MemberView<'a> {
     pub rtt: Option<Duration>,
     /// The recent share of unanswered pings, in millionths.
     pub loss: u32,
+    /// Whether the member itself did not answer the last ping of this node. `loss` falls slowly after a cut.
+    pub missed_last_ping: bool,
     /// When this node's own probes began to fail; `None` if the member is reachable.
     pub failed_at: Option<Instant>,
     /// When the member was suspected, and whether enough observers found it silent; `None` if it is
@@ -277,6 +279,7 @@ impl Peer {
             heard_at: self.heard_at,
             rtt: self.link.rtt(),
             loss: self.link.loss(),
+            missed_last_ping: self.link.missed_last_ping(),
             failed_at: self.failed_at(),
             suspected,
             by_stream: self.by_stream,

@@ -130,7 +130,7 @@ pub use quorate_replication::ConsistencyLevel;
 #[cfg(feature = "tokio")]
 pub use runtime::{
     ApplyError, Cluster, ClusterInfo, Failover, Keyring, LeaderNode, Lock, Node, NodeBuilder,
-    NotReady, ReadError, RecentRefusal, Replication, ReplicationStatus, Session, StartError, State,
+    NotReady, ReadError, Replication, ReplicationStatus, Session, StartError, State,
     StateMachineHandle, StopDelay, StopGuard, StopReason, TransferError, Transferred, Watch,
     WriteError,
 };

@@ -2,8 +2,9 @@
 
 #[cfg(feature = "tokio")]
 pub use crate::runtime::{
-    BackupError, DiskLease, KeyStatus, KeyringError, Local, LockStats, NodeLag, OperationKindStats,
-    OperationStats, Resubmitted, RolledBackBatch, RolledBackWrite, RolledBackWrites,
+    BackupError, DiskLease, KeyStatus, KeyringError, Level, Local, LockStats, NodeLag,
+    OperationKindStats, OperationStats, Resubmitted, RolledBackBatch, RolledBackWrite,
+    RolledBackWrites, Verdict,
 };
 pub use quorate_election::{BootstrapStatus, Role};
 #[cfg(feature = "health")]

@@ -314,6 +314,7 @@ impl Peers {
                 rtt: member.rtt,
                 rtt_expected: member.coordinate.map(|there| here.distance(&there)),
                 loss: member.loss,
+                missed_last_ping: member.missed_last_ping,
                 failed_at,
                 is_back,
                 connected_at: since(true),

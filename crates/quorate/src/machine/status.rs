@@ -99,6 +99,8 @@ pub struct PeerStatus {
     pub rtt_expected: Option<Duration>,
     /// The share of recent pings without an answer, in millionths.
     pub loss: u32,
+    /// Whether it did not answer the last ping.
+    pub missed_last_ping: bool,
     /// Since when this node cannot reach it.
     pub failed_at: Option<Instant>,
     /// Whether a new stream to it was made after that, so that the next pings will succeed.
@@ -116,7 +118,7 @@ pub struct PeerStatus {
 impl PeerStatus {
     /// Whether the peer does not answer this node. Other nodes may reach it.
     const fn is_silent(&self) -> bool {
-        (self.failed_at.is_some() || self.loss > LOSS_MAX) && !self.is_back
+        (self.failed_at.is_some() || self.loss > LOSS_MAX && self.missed_last_ping) && !self.is_back
     }
 }
 
@@ -238,12 +240,10 @@ impl NodeStatus {
         let hears_nothing = |id: &&NodeId| match self.neighbours.get(*id) {
             // A new connection comes before the first gossip.
             None => now.since(started) > CONNECTED_WITHIN,
-            // A node that stops still serves its clients for a while. It makes no new connection.
+            // An older connection proves nothing: that of a process that hangs stays open.
             Some(peer) => {
-                let is_new = peer.connected_at.filter(|at| *at > peer.since);
-                let (since, longest) = is_new
-                    .map_or((peer.since, STOPPED_WITHIN), |connected| (connected, HEARD_WITHIN));
-                !peer.state.is_live() && now.since(since) > longest
+                let new = peer.connected_at.filter(|at| *at > peer.since);
+                !peer.state.is_live() && new.is_some_and(|at| now.since(at) > HEARD_WITHIN)
             }
         };
         let members = self.connected.iter().filter(|id| self.configuration.member(id).is_some());
@@ -302,9 +302,6 @@ const HEARD_WITHIN: Duration = Duration::from_secs(3);
 
 /// The tag with the voters that a node cannot connect to, with commas between them.
 pub(crate) const CUT_OFF: &str = "cut_off";
-
-/// A stopping node closes its connections within this time, with the default options.
-const STOPPED_WITHIN: Duration = Duration::from_secs(35);
 
 /// A learner that lacks at most this many entries counts as up to date.
 const CAUGHT_UP: u64 = 1_024;

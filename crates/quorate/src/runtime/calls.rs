@@ -64,7 +64,8 @@ impl Calls {
         answer
     }
 
-    async fn send_request(&self, request: Request, wait: Duration) -> Answer {
+    /// As [`request`](Self::request), for requests of the node itself: the statistics do not count them.
+    pub(super) async fn send_request(&self, request: Request, wait: Duration) -> Answer {
         let mutates = request.mutates();
         let id = RequestId(self.number());
         let deadline = self.clock.now() + wait;

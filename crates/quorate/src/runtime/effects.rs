@@ -25,9 +25,7 @@ use super::node::Inner;
 use super::power_loss::PowerMark;
 use super::size_advice::SizeLog;
 use super::{DiskLease, StopReason};
-use crate::{
-    Effect, EventDescription, NodeEvent, NodeInput, NodeMachine, NodeState, NodeStatus, PeerMessage,
-};
+use crate::{Effect, EventDescription, NodeEvent, NodeInput, NodeMachine, NodeStatus, PeerMessage};
 
 pub(super) struct Performer {
     pub(super) inner: Arc<Inner>,
@@ -37,9 +35,6 @@ pub(super) struct Performer {
     pub(super) resolver: Resolver,
     /// Names without an address at their last lookup.
     pub(super) unresolved: Arc<Mutex<BTreeSet<String>>>,
-    /// When to log next why the node has no leader.
-    pub(super) leaderless_logged_at: Instant,
-    pub(super) datagrams_logged_at: Instant,
     pub(super) size_log: SizeLog,
     /// Whether the cluster was created since the last turn.
     pub(super) has_created_cluster: bool,
@@ -70,53 +65,10 @@ impl Performer {
         }
     }
 
-    /// Logs why the node has no leader, once it has been without one for [`LEADERLESS_MAX`].
-    fn log_missing_leader(&mut self, now: Instant, machine: &NodeMachine, status: &NodeStatus) {
-        if status.leader.is_some() {
-            self.leaderless_logged_at = now;
-            return;
-        }
-        let since = Instant::from_nanos(self.inner.leaderless.load(Ordering::Relaxed));
-        if now < self.leaderless_logged_at || now.since(since) < LEADERLESS_MAX {
-            return;
-        }
-        self.leaderless_logged_at = now + LEADERLESS_LOG_EVERY;
-        let cut_off = status.cut_off(now);
-        let cut_off = cut_off.iter().map(|(id, address)| format!("{id} at {address}"));
-        let cut_off = cut_off.collect::<Vec<_>>().join(", ");
-        if status.configuration.removed.contains(&status.node) {
-            tracing::warn!(
-                "this node was removed from the cluster: stop it, or run `quoratectl add {}` at another node",
-                status.node
-            );
-        } else if let BootstrapStatus::Formed(_) = status.bootstrap {
-            let nodes = status.nodes();
-            let is_missing = |id: &&NodeId| {
-                matches!(nodes.get(*id), Some(NodeState::Unreachable | NodeState::Leaving))
-            };
-            let missing = status.configuration.voters().filter(is_missing).map(NodeId::as_str);
-            let missing = missing.collect::<Vec<_>>().join(", ");
-            tracing::warn!(
-                missing,
-                cut_off,
-                "no leader: a majority of the voters must reach one another"
-            );
-        } else {
-            let seeds = machine.membership().seeds();
-            let silent = seeds.iter().filter(|seed| seed.node.is_none());
-            let silent_seeds = silent.map(|seed| seed.name.as_str()).collect::<Vec<_>>().join(", ");
-            tracing::warn!(why = %status.bootstrap, silent_seeds, cut_off, "in no cluster yet");
-        }
-    }
-
-    fn log_missing_datagrams(&mut self, now: Instant) {
-        if now >= self.datagrams_logged_at && self.inner.gossip_heard.lacks_datagrams(now) {
-            self.datagrams_logged_at = now + LEADERLESS_LOG_EVERY;
-            tracing::warn!(
-                "gossip arrives over TCP only: let UDP through to the cluster port, too; until then \
-                 failures are detected later"
-            );
-        }
+    fn note_silent_seeds(&self, machine: &NodeMachine) {
+        let seeds = machine.membership().seeds();
+        let silent = seeds.iter().filter(|seed| seed.node.is_none());
+        *self.inner.silent_seeds.lock() = silent.map(|seed| seed.name.clone()).collect();
     }
 
     /// Warns if this node has just created a cluster alone although nothing asked for that.
@@ -153,6 +105,7 @@ impl Perform<NodeMachine> for Performer {
         self.check_disk_lease(now)?;
         match effect {
             Effect::Persist { token, record, on_disk } => {
+                self.inner.disk_progress.submit(token);
                 // The thread has reported separately why it ended.
                 let ended = |error: StorageEnded| StopReason::Storage(error.to_string());
                 let submitted = if on_disk {
@@ -289,8 +242,9 @@ impl Perform<NodeMachine> for Performer {
             self.inner.leaderless.store(now.as_nanos().max(1), Ordering::Relaxed);
         }
         self.warn_if_alone(&status);
-        self.log_missing_leader(now, machine, &status);
-        self.log_missing_datagrams(now);
+        if !matches!(status.bootstrap, BootstrapStatus::Formed(_)) {
+            self.note_silent_seeds(machine);
+        }
         self.size_log.check(now, &self.inner.config, &status.configuration);
         #[cfg(feature = "multi-master")]
         if let Some(data) = &self.inner.merged {
@@ -318,11 +272,6 @@ impl Perform<NodeMachine> for Performer {
     }
 }
 
-/// How long a node is without a leader before it logs the reason: longer than several elections
-/// take.
-const LEADERLESS_MAX: Duration = Duration::from_secs(5);
-/// How often the log repeats the reason.
-const LEADERLESS_LOG_EVERY: Duration = Duration::from_secs(60);
 /// How often protocol violations of peers are logged.
 const DISTRUSTED_LOG_EVERY: Duration = Duration::from_secs(10);
 

@@ -20,12 +20,13 @@ use tokio::sync::broadcast;
 use super::calls::Calls;
 use super::certificates::Certificates;
 use super::changes::Changes;
+use super::disk_progress::DiskProgress;
 use super::draining::Stop;
 use super::gossip_heard::GossipHeard;
 use super::lock_turns::{LockStats, LockTurns};
 use super::newest_state::NewestStateCalls;
 use super::operations::OperationStats;
-use super::refusals::{RecentRefusal, Refusals};
+use super::refusals::Refusals;
 use super::state_machine::OwnCalls;
 use super::{
     Failover, Keyring, NodeBuilder, Replication, State, StopReason, TransferError, WriteError,
@@ -75,8 +76,11 @@ pub(super) struct Inner {
     pub(super) health: OnceLock<quorate_health::Health>,
     pub(super) newest_state_calls: NewestStateCalls,
     pub(super) own_calls: OwnCalls,
+    pub(super) disk_progress: Arc<DiskProgress>,
     pub(super) gossip_heard: GossipHeard,
     pub(super) refusals: Refusals,
+    /// The seeds that have not answered, while this node is in no cluster.
+    pub(super) silent_seeds: Mutex<Vec<String>>,
     /// Whether the application reports that this node is unhealthy.
     pub(super) is_unhealthy: AtomicBool,
     /// The last changes of keys.
@@ -132,7 +136,7 @@ impl Inner {
     }
 
     /// How long this node has known no leader.
-    fn leaderless_for(&self, now: Instant) -> Duration {
+    pub(super) fn leaderless_for(&self, now: Instant) -> Duration {
         match self.leaderless.load(Ordering::Relaxed) {
             0 => Duration::ZERO,
             since => now.since(Instant::from_nanos(since)),
@@ -262,19 +266,6 @@ impl<S> Node<S> {
         self.inner.gossip_heard.lacks_datagrams(self.inner.clock.now())
     }
 
-    /// How long this node has known no leader; zero while it knows one.
-    #[must_use]
-    pub fn leaderless_for(&self) -> Duration {
-        self.inner.leaderless_for(self.inner.clock.now())
-    }
-
-    /// Why this node and others refused each other within the last 90 s, such as another cluster name, another
-    /// keyring or a bad certificate. Any host can cause such a text, so it explains a problem, and is none by itself.
-    #[must_use]
-    pub fn refusals(&self) -> Vec<RecentRefusal> {
-        self.inner.refusals.recent(self.inner.clock.now())
-    }
-
     /// The reads and writes of the shared state that this node was asked for, since its start.
     #[must_use]
     pub fn operation_stats(&self) -> OperationStats {
@@ -387,7 +378,7 @@ pub struct ClusterInfo {
     /// The leader, if one is known.
     pub leader_node: Option<LeaderNode>,
     /// A leader is known, this node reaches every voter and replica, and no voter is degraded or
-    /// lagging.
+    /// lagging. [`Cluster::verdict`] also knows about the primary, disks and certificates, and says what to do.
     pub is_healthy: bool,
     /// Writes are confirmed by a single copy, because a witness stands in for the other data voter.
     /// The loss of that disk would stop the cluster and lose data.

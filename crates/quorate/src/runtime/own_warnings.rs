@@ -5,43 +5,34 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_core::{Clock as _, NodeId, since_1970};
+use quorate_core::{Clock as _, NodeId, Token, since_1970};
 use quorate_tokio::blocking;
+use tokio::task::JoinHandle;
 
 use super::node::Inner;
 use crate::NodeInput;
 use crate::machine::CUT_OFF;
 
-/// Publishes the warnings as tags, by the option that each is about, until the node stops. `directory` is that of
-/// the journal.
+/// The tag of a node whose disk is [`FULL`] or [`HANGS`].
+pub(super) const DATA_DIR: &str = "node.data_dir";
+pub(super) const FULL: &str = "full";
+pub(super) const HANGS: &str = "hangs";
+
+/// The tag of a member that has known no leader for some seconds.
+pub(super) const NO_LEADER: &str = "no_leader";
+
+/// Publishes the warnings as tags until the node stops. `directory` is that of the journal.
 pub(super) async fn publish(inner: Arc<Inner>, directory: Option<PathBuf>) {
     let mut published: BTreeMap<&str, String> = BTreeMap::new();
-    let mut looks_without_leader = 0_u32;
+    let mut watch = OwnWatch { directory, ..OwnWatch::default() };
     loop {
-        let mut warnings = find(&inner, directory.clone()).await;
-        let status = inner.status.read().clone();
-        let lacks_leader =
-            status.leader.is_none() && status.configuration.member(&inner.me).is_some();
-        looks_without_leader = if lacks_leader { looks_without_leader + 1 } else { 0 };
-        if looks_without_leader >= LOOKS_MAX {
-            warnings.insert(NO_LEADER, "true".to_owned());
-        }
-        let voters = |id: &NodeId| status.configuration.votes(id);
-        let cut_off = status.cut_off(inner.clock.now()).into_keys().filter(voters);
-        let cut_off: Vec<String> = cut_off.take(NAMED_MAX).map(|id| id.to_string()).collect();
-        if !cut_off.is_empty() {
-            warnings.insert(CUT_OFF, cut_off.join(","));
-        }
+        let warnings = watch.look(&inner).await;
         for name in published.keys().filter(|name| !warnings.contains_key(*name)) {
             tell(&inner, name, None).await;
         }
         for (name, value) in
             warnings.iter().filter(|(name, value)| published.get(*name) != Some(value))
         {
-            // The node's loop logs the reason why there is no leader, and each lost connection.
-            if ![NO_LEADER, CUT_OFF].contains(name) {
-                tracing::warn!(option = name, "{}", text(name));
-            }
             tell(&inner, name, Some(value.clone())).await;
         }
         published = warnings;
@@ -53,21 +44,66 @@ pub(super) async fn publish(inner: Arc<Inner>, directory: Option<PathBuf>) {
     }
 }
 
-async fn find(inner: &Inner, directory: Option<PathBuf>) -> BTreeMap<&'static str, String> {
-    let now = since_1970();
-    let ending = inner.certificates.all().filter_map(|(option, validity)| {
-        let until = validity.filter(|it| it.ends_soon(now))?.until;
-        Some((option, until.as_secs().to_string()))
-    });
-    let mut warnings: BTreeMap<_, _> = ending.collect();
-    if let Some(directory) = directory {
-        // A network file system that hangs blocks the call.
-        let is_almost_full = blocking(move || quorate_storage::is_almost_full(&directory)).await;
-        if matches!(is_almost_full, Ok(Ok(true))) {
-            warnings.insert(DATA_DIR, "full".to_owned());
+/// The results of the earlier looks at this node.
+#[derive(Debug, Default)]
+struct OwnWatch {
+    directory: Option<PathBuf>,
+    /// The question whether the disk is almost full, until it is answered. A file system that hangs blocks it.
+    asking: Option<JoinHandle<bool>>,
+    is_almost_full: bool,
+    /// The record after which others wait for the disk, and for how many looks they have.
+    waiting: (Option<Token>, u32),
+    looks_without_leader: u32,
+}
+
+impl OwnWatch {
+    /// The warnings, by the names of their tags.
+    async fn look(&mut self, inner: &Inner) -> BTreeMap<&'static str, String> {
+        let date = since_1970();
+        let ending = inner.certificates.all().filter_map(|(option, validity)| {
+            let until = validity.filter(|it| it.ends_soon(date))?.until;
+            Some((option, until.as_secs().to_string()))
+        });
+        let mut warnings: BTreeMap<_, _> = ending.collect();
+        if self.disk_hangs(inner) {
+            warnings.insert(DATA_DIR, HANGS.to_owned());
+        } else if self.is_almost_full().await {
+            warnings.insert(DATA_DIR, FULL.to_owned());
         }
+        let status = inner.status.read().clone();
+        let lacks_leader =
+            status.leader.is_none() && status.configuration.member(&inner.me).is_some();
+        self.looks_without_leader = if lacks_leader { self.looks_without_leader + 1 } else { 0 };
+        if self.looks_without_leader >= LOOKS_MAX {
+            warnings.insert(NO_LEADER, "true".to_owned());
+        }
+        let voters = |id: &NodeId| status.configuration.votes(id);
+        let cut_off = status.cut_off(inner.clock.now()).into_keys().filter(voters);
+        let cut_off: Vec<String> = cut_off.take(NAMED_MAX).map(|id| id.to_string()).collect();
+        if !cut_off.is_empty() {
+            warnings.insert(CUT_OFF, cut_off.join(","));
+        }
+        warnings
     }
-    warnings
+
+    fn disk_hangs(&mut self, inner: &Inner) -> bool {
+        let after = inner.disk_progress.waits_after();
+        let is_same = after.is_some() && after == self.waiting.0;
+        self.waiting = (after, if is_same { self.waiting.1 + 1 } else { 0 });
+        self.waiting.1 >= LOOKS_MAX
+    }
+
+    async fn is_almost_full(&mut self) -> bool {
+        let Some(directory) = self.directory.clone() else { return false };
+        let ask = move || matches!(quorate_storage::is_almost_full(&directory), Ok(true));
+        let asking = self
+            .asking
+            .get_or_insert_with(|| tokio::spawn(async { blocking(ask).await.unwrap_or_default() }));
+        if let Ok(answer) = tokio::time::timeout(CHECK_EVERY, asking).await {
+            (self.asking, self.is_almost_full) = (None, answer.unwrap_or_default());
+        }
+        self.is_almost_full
+    }
 }
 
 async fn tell(inner: &Inner, name: &str, value: Option<String>) {
@@ -76,22 +112,10 @@ async fn tell(inner: &Inner, name: &str, value: Option<String>) {
     let _ = inner.calls.inputs().send(tag.into()).await;
 }
 
-fn text(option: &str) -> &'static str {
-    if option == DATA_DIR {
-        "the disk of the data directory is almost full (`df`, `df -i`): make room, or this node stops"
-    } else {
-        "the certificate of this node expires soon, or has expired: renew its file"
-    }
-}
-
-const DATA_DIR: &str = "node.data_dir";
-
-const NO_LEADER: &str = "no_leader";
-
 /// The room for tags is small.
 const NAMED_MAX: usize = 2;
 
-/// An election takes less than this many looks.
+/// An election, and a write to a slow disk, take less than this many looks.
 const LOOKS_MAX: u32 = 3;
 
 /// A look costs microseconds.

@@ -6,21 +6,14 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use quorate_core::{Instant, NodeId};
 
-/// Why this node and another one refused each other.
+/// Why this node and another one refused each other, such as another cluster name, another keyring or a bad
+/// certificate. Any host can cause such a text, so it explains a problem, and is none by itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct RecentRefusal {
+pub(super) struct RecentRefusal {
     /// The other node, if it has told its name.
-    pub node: Option<NodeId>,
+    pub(super) node: Option<NodeId>,
     /// The reason, in one sentence.
-    pub text: String,
-}
-
-impl RecentRefusal {
-    /// A refusal with its reason.
-    pub fn new(node: Option<NodeId>, text: impl Into<String>) -> Self {
-        Self { node, text: text.into() }
-    }
+    pub(super) text: String,
 }
 
 /// The newest refusal of each kind.
@@ -35,7 +28,7 @@ impl Refusals {
         text: String,
         now: Instant,
     ) {
-        self.0.lock().insert(kind, (RecentRefusal::new(node.cloned(), text), now));
+        self.0.lock().insert(kind, (RecentRefusal { node: node.cloned(), text }, now));
     }
 
     /// There is a connection to `node` now, so the reason is gone.

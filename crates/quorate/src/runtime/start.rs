@@ -31,6 +31,7 @@ use super::builder::{DiskBox, SourceBox};
 use super::calls::Calls;
 use super::certificates::Certificates;
 use super::changes::Changes;
+use super::disk_progress::DiskProgress;
 use super::draining::Stop;
 use super::effects::{Performer, storage_failed};
 use super::gossip_heard::GossipHeard;
@@ -46,7 +47,7 @@ use super::size_advice::SizeLog;
 use super::state_machine::OwnCalls;
 use super::{
     Keyring, NodeBuilder, StartError, StopReason, clients, failover, named_master, own_warnings,
-    unserved_api,
+    unserved_api, verdict,
 };
 use crate::offline::log_of;
 use crate::{Config, Effect, NamedStateMachine, NodeInput, NodeMachine, NodeSetup};
@@ -193,9 +194,11 @@ impl NodeBuilder {
         let (inputs, received) = mpsc::channel(INPUTS_MAX);
         let (failed, failure) = mpsc::channel(1);
         let (refused, undecoded) = (failed.clone(), failed.clone());
-        let persisted = inputs.clone();
+        let disk_progress = Arc::new(DiskProgress::default());
+        let (persisted, progress) = (inputs.clone(), disk_progress.clone());
         let storage = StorageThread::start(journal, durability, move |done| match done {
             Ok(token) => {
+                progress.finish(token);
                 // This runs on the storage thread, which may block on the loop's queue. The loop never
                 // waits for that thread.
                 if let Err(TrySendError::Full(done)) =
@@ -236,8 +239,10 @@ impl NodeBuilder {
             failover: OnceLock::new(),
             newest_state_calls: NewestStateCalls::default(),
             own_calls,
+            disk_progress,
             gossip_heard: GossipHeard::new(now),
             refusals: Refusals::default(),
+            silent_seeds: Mutex::default(),
             is_unhealthy: AtomicBool::new(false),
         });
         failover::start(&inner).await?;
@@ -259,8 +264,6 @@ impl NodeBuilder {
             failed: undecoded,
             resolver,
             unresolved,
-            leaderless_logged_at: now,
-            datagrams_logged_at: now,
             size_log: SizeLog::new(now),
             has_created_cluster: false,
             priority_checked: false,
@@ -274,6 +277,7 @@ impl NodeBuilder {
         tokio::spawn(supervise(inner.clone(), running));
         tokio::spawn(unserved_api::warn(inner.clone()));
         tokio::spawn(own_warnings::publish(inner.clone(), own_directory));
+        tokio::spawn(verdict::log::follow(Node::new(inner.clone())));
         Ok(Node::new(inner))
     }
 }

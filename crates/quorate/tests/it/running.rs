@@ -246,12 +246,14 @@ async fn a_degraded_leader_transfers_its_leadership() {
     let state = |node: &Node| node.status().nodes().get(nodes[0].id()).copied();
     until("all see it", || nodes.iter().all(|node| state(node) == Some(NodeState::Degraded))).await;
     assert!(!cluster.info().is_healthy);
+    assert_eq!(cluster.verdict().await.title, "Bad health is reported by a");
     cluster.report_health(HealthDigest::Healthy).await;
     until("it leads again", || leads("a") && cluster.info().is_healthy).await;
     for node in &nodes {
         node.stop();
         node.stopped().await;
     }
+    assert_eq!(cluster.verdict().await.title, "a has stopped");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

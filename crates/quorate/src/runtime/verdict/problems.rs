@@ -1,217 +1,10 @@
-//! `summary` in `/v1/cluster`: the state of the cluster and the next steps, in sentences. `quoratectl
-//! status` and the dashboard show it.
+//! Turns the facts into a verdict: the worst problem first, and the steps for each.
 
-use std::time::Duration;
+use quorate_core::NodeId;
 
-use quorate::{FailoverStatus, NodeId, NodeState, RecentRefusal};
-use quorate_core::MemberKind;
-use serde::Serialize;
-
-use super::app::App;
-use super::meta::api_address;
-
-#[derive(Debug, PartialEq, Eq, Serialize)]
-pub(super) struct Summary {
-    level: Level,
-    /// The worst problem, in one sentence.
-    title: String,
-    /// The leader and the quorum; then the primary, and the reason for it.
-    because: Vec<String>,
-    /// The steps for an operator, in order. If all is well, they would only make the cluster stronger.
-    next: Vec<String>,
-}
-
-impl Summary {
-    /// Whether nothing needs attention. The exit code of `quoratectl status` says the same.
-    pub(super) fn is_good(&self) -> bool {
-        self.level == Level::Good
-    }
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "lowercase")]
-enum Level {
-    Good,
-    /// The cluster works, and needs attention.
-    Warning,
-    /// There are no writes, or no primary.
-    Bad,
-}
-
-/// The cluster, as this node sees it.
-#[derive(Debug, Default)]
-struct Situation {
-    me: String,
-    data_dir: String,
-    /// The numbers of all voters, of reachable ones, and of those that a quorum needs.
-    voters: usize,
-    reachable: usize,
-    needed: usize,
-    leader: Option<String>,
-    /// An operator removed this node.
-    is_removed: bool,
-    /// The members that do not answer.
-    away: Vec<Away>,
-    /// The voters that do not run, or are cut off.
-    lost: Vec<String>,
-    /// The voters that run with an empty disk.
-    emptied: Vec<String>,
-    /// The members that run and have data, with or without the newest writes.
-    with_data: Vec<String>,
-    /// Why this node and others refused each other lately.
-    refusals: Vec<RecentRefusal>,
-    /// This node is the only member although it has seeds.
-    is_alone: bool,
-    /// There has been no leader for longer than nodes take to start.
-    is_lasting: bool,
-    /// Of the voters that this node reaches, some cannot connect to each other.
-    are_apart: bool,
-    /// The API of another member.
-    other_api: Option<String>,
-    /// The members that were stopped.
-    stopped: Vec<String>,
-    /// The members that report bad health, with the addresses of their APIs.
-    unwell: Vec<(String, Option<String>)>,
-    /// `None` while failover is off.
-    failover: Option<Failover>,
-    /// Confirmed writes may be on one disk only.
-    has_single_copy: bool,
-    /// This node may lack the newest writes.
-    is_behind: bool,
-    /// The steps for certificates that have expired, which may be the cause of all other problems.
-    expired: Vec<String>,
-    /// Further problems that need attention.
-    advice: Vec<String>,
-    /// Advice that would make the cluster stronger.
-    hints: Vec<String>,
-}
-
-/// A member that does not answer.
-#[derive(Debug, Default)]
-struct Away {
-    id: String,
-    votes: bool,
-    /// It runs, and `advice` says that this node cannot connect to it.
-    runs: bool,
-}
-
-#[derive(Debug, Default)]
-struct Failover {
-    has_primary: bool,
-    is_paused: bool,
-    /// Whether an operator must choose the next primary.
-    needs_order: bool,
-    reason: String,
-    ready: Vec<String>,
-}
-
-impl From<FailoverStatus> for Failover {
-    fn from(status: FailoverStatus) -> Self {
-        Self {
-            has_primary: status.primary_node.is_some(),
-            is_paused: status.is_paused,
-            needs_order: status.action_required,
-            reason: status.reason,
-            ready: status.secondary_nodes.iter().map(ToString::to_string).collect(),
-        }
-    }
-}
-
-/// Summarises the state of the cluster, as this node sees it. `expired` has the steps for certificates.
-pub(super) async fn summarise(app: &App, mut advice: Vec<String>, expired: Vec<String>) -> Summary {
-    // An error means that failover is off, or that the node stops.
-    let failover = app.node.failover().last_status().await.ok().map(Failover::from);
-    if failover.as_ref().is_some_and(|failover| failover.is_paused && failover.has_primary) {
-        advice.push(
-            "failover is paused, so no node replaces a failed primary: `quoratectl resume`"
-                .to_owned(),
-        );
-    }
-    let cluster = app.node.cluster();
-    let (info, hints) = (cluster.info(), cluster.size_advice());
-    advice.retain(|advice| !hints.contains(advice));
-    let data_dir = app.node.config().node.data_dir.as_ref();
-    let status = app.node.status();
-    let nodes = status.nodes();
-    let in_state = |wanted: NodeState| {
-        let nodes = nodes.iter().filter(move |(_, state)| **state == wanted);
-        nodes.map(|(id, _)| id)
-    };
-    let is_voter = |id: &NodeId| status.configuration.voters().any(|voter| voter == id);
-    let cut_off = status.cut_off(app.node.now());
-    let is_member = |id: &&NodeId| status.configuration.member(id).is_some();
-    // Connected members whose gossip is not understood. `advice` names them.
-    let deaf = status.without_gossip(app.node.now());
-    let lost_data = |id: &NodeId| {
-        status.another_disk.contains_key(id) || *id == status.node && status.is_repairing
-    };
-    let runs = |id: &&NodeId| {
-        !matches!(nodes.get(*id), None | Some(NodeState::Unreachable | NodeState::Leaving))
-    };
-    let others = || status.configuration.ids().filter(|id| **id != status.node);
-    let mut others = others().filter(runs).chain(others());
-    let other_api = others.find_map(|id| api_address(app, id));
-    let has_data = |id: &&NodeId| {
-        runs(id) && !lost_data(id) && status.configuration.kind(id) != Some(MemberKind::Witness)
-    };
-    let is_removed = status.configuration.removed.contains(&status.node)
-        && status.configuration.member(&status.node).is_none();
-    Situation {
-        me: status.node.to_string(),
-        data_dir: data_dir.map_or_else(String::new, |path| path.display().to_string()),
-        voters: info.voters,
-        reachable: info.reachable,
-        needed: info.needed,
-        leader: info.leader_node.map(|leader| leader.node_id.to_string()),
-        is_removed,
-        away: in_state(NodeState::Unreachable)
-            .filter(is_member)
-            .filter(|id| !lost_data(id) && !deaf.contains(id))
-            .map(|id| Away {
-                id: id.to_string(),
-                votes: is_voter(id),
-                runs: cut_off.contains_key(id),
-            })
-            .collect(),
-        lost: status
-            .configuration
-            .voters()
-            .filter(|id| !runs(id) && !lost_data(id))
-            .map(NodeId::to_string)
-            .collect(),
-        emptied: status
-            .configuration
-            .voters()
-            .filter(|id| lost_data(id))
-            .map(NodeId::to_string)
-            .collect(),
-        with_data: status.configuration.ids().filter(has_data).map(NodeId::to_string).collect(),
-        refusals: app.node.refusals(),
-        is_alone: status.configuration.members.len() == 1
-            && !app.node.config().cluster.seeds.is_empty(),
-        is_lasting: app.node.leaderless_for() > START_MAX,
-        are_apart: status
-            .cut_links(app.node.now())
-            .iter()
-            .any(|link| link.iter().all(|id| runs(&id))),
-        stopped: in_state(NodeState::Leaving)
-            .filter(is_member)
-            .filter(|id| !deaf.contains(id))
-            .map(NodeId::to_string)
-            .collect(),
-        unwell: in_state(NodeState::Degraded)
-            .map(|id| (id.to_string(), api_address(app, id)))
-            .collect(),
-        failover,
-        has_single_copy: info.is_single_copy,
-        is_behind: status.is_behind && status.configuration.has_witness(),
-        other_api,
-        expired,
-        advice,
-        hints,
-    }
-    .summary()
-}
+use super::advice::ask;
+use super::situation::{Failover, Situation};
+use super::{Level, Verdict};
 
 /// A problem, in order of their weight.
 struct Problem {
@@ -228,20 +21,24 @@ impl Problem {
 }
 
 impl Situation {
-    fn summary(self) -> Summary {
+    pub(super) fn verdict(self) -> Verdict {
+        if let Some(reason) = &self.stop_reason {
+            let (title, because) = (format!("{} has stopped", self.me), vec![sentence(reason)]);
+            return Verdict { level: Level::Bad, title, because, next: Vec::new() };
+        }
         if self.is_removed {
             // Not this node, which reaches no leader.
             let (me, api) = (&self.me, self.other_api.as_deref().unwrap_or("HOST:PORT"));
             let next =
                 format!("Stop {me} for good, or add it again: `quoratectl --api {api} add {me}`");
             let title = format!("{me} was removed from the cluster");
-            return Summary { level: Level::Warning, title, because: Vec::new(), next: vec![next] };
+            return Verdict { level: Level::Warning, title, because: Vec::new(), next: vec![next] };
         }
         if self.voters == 0 {
             let title = format!("{} is in no cluster yet", self.me);
             let refusals = self.refusals.into_iter().map(|refusal| refusal.text);
             let next = refusals.chain(self.advice).collect();
-            return Summary { level: Level::Warning, title, because: Vec::new(), next };
+            return Verdict { level: Level::Warning, title, because: Vec::new(), next };
         }
         let problems = self.problems();
         let mut because = vec![self.leadership()];
@@ -265,15 +62,13 @@ impl Situation {
         let hints = if is_well { self.hints } else { Vec::new() };
         let steps = problems.into_iter().flat_map(|problem| problem.steps);
         next.extend(steps.chain(self.advice).chain(others).chain(hints));
-        Summary { level, title, because, next }
+        Verdict { level, title, because, next }
     }
 
     /// The problems, the worst one first.
     fn problems(&self) -> Vec<Problem> {
-        if self.leader.is_none() {
-            // The others may have a leader: this node cannot know.
-            let title = format!("{} knows no leader, so it takes no writes", self.me);
-            return vec![Problem { level: Level::Bad, title, steps: self.without_leader() }];
+        if let Some(cause) = self.why_no_writes() {
+            return vec![cause];
         }
         let primary = self.failover.as_ref().filter(|failover| !failover.has_primary);
         let primary = primary.map(|failover| {
@@ -281,7 +76,7 @@ impl Situation {
             let title = "No node is primary".to_owned();
             Problem { level: Level::Bad, title, steps: steps.collect() }
         });
-        let nodes = [self.away(), self.stopped(), self.unwell()];
+        let nodes = [self.away(), self.stopped(), self.hanging(), self.unwell()];
         let problems: Vec<_> = primary.into_iter().chain(nodes.into_iter().flatten()).collect();
         if !problems.is_empty() {
             return problems;
@@ -297,6 +92,42 @@ impl Situation {
             return vec![Problem::warning(title, vec![next])];
         }
         Vec::new()
+    }
+
+    /// The reason why this node takes no writes. It makes other problems uncertain.
+    fn why_no_writes(&self) -> Option<Problem> {
+        let me = &self.me;
+        let hanging = self.hanging().filter(|_| {
+            self.reachable >= self.needed && self.reachable < self.needed + self.hanging_voters
+        });
+        let (title, steps) = match (&self.leader, hanging) {
+            (_, Some(hanging)) => {
+                let others = [self.away(), self.stopped()].into_iter().flatten();
+                let steps = others.flat_map(|problem| problem.steps).collect();
+                (format!("{}, so the cluster takes no writes", hanging.title), steps)
+            }
+            // The others may have a leader: this node cannot know.
+            (None, None) => {
+                (format!("{me} knows no leader, so it takes no writes"), self.without_leader())
+            }
+            (Some(leader), None) if self.is_unheard => (
+                format!("{me} gets no answers from its leader, so it takes no writes"),
+                vec![format!("Let TCP and UDP through from {me} to {leader}.")],
+            ),
+            (Some(_), None) => return None,
+        };
+        Some(Problem { level: Level::Bad, title, steps })
+    }
+
+    /// The advice has the steps.
+    fn hanging(&self) -> Option<Problem> {
+        let names = join(self.hanging.iter(), "and");
+        let title = match self.hanging.len() {
+            0 => return None,
+            1 => format!("The disk of {names} hangs"),
+            _ => format!("The disks of {names} hang"),
+        };
+        Some(Problem::warning(title, Vec::new()))
     }
 
     fn away(&self) -> Option<Problem> {
@@ -345,7 +176,10 @@ impl Situation {
         if reachable < needed {
             return format!("{leader} leads. {me} reaches {reachable} of {voters} voters.");
         }
-        let spare = match reachable.saturating_sub(*needed) {
+        let spare = match reachable.saturating_sub(*needed + self.hanging_voters) {
+            _ if *reachable < needed + self.hanging_voters => {
+                "too few of them can write".to_owned()
+            }
             _ if self.are_apart => "some of them do not reach each other".to_owned(),
             0 => "none may fail".to_owned(),
             spare => format!("{spare} more may fail"),
@@ -427,17 +261,6 @@ impl Failover {
     }
 }
 
-/// The command that asks another node. `place` says where, if its API answers only on its own machine.
-pub(super) fn ask(api: Option<&str>, command: &str, place: &str) -> String {
-    match api {
-        Some(api) => format!("`quoratectl --api {api} {command}`"),
-        None => format!("run `quoratectl {command}` {place}"),
-    }
-}
-
-/// Nodes that start together know their leader by then.
-const START_MAX: Duration = Duration::from_secs(15);
-
 /// `text` with a full stop.
 fn sentence(text: &str) -> String {
     format!("{}.", text.trim_end_matches('.'))
@@ -456,10 +279,12 @@ fn join<'a>(names: impl Iterator<Item = &'a String>, word: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use super::super::situation::Away;
     use super::*;
+    use crate::runtime::refusals::RecentRefusal;
 
     fn refusal(node: &str, text: &str) -> RecentRefusal {
-        RecentRefusal::new(NodeId::new(node).ok(), text)
+        RecentRefusal { node: NodeId::new(node).ok(), text: text.to_owned() }
     }
 
     fn silent(id: &str) -> Away {
@@ -489,9 +314,9 @@ mod tests {
 
     #[track_caller]
     fn check(situation: Situation, level: Level, title: &str, first: Option<&str>) {
-        let summary = situation.summary();
-        assert_eq!((summary.level, summary.title.as_str()), (level, title), "{summary:?}");
-        assert_eq!(summary.next.first().map(String::as_str), first, "{summary:?}");
+        let verdict = situation.verdict();
+        assert_eq!((verdict.level, verdict.title.as_str()), (level, title), "{verdict:?}");
+        assert_eq!(verdict.next.first().map(String::as_str), first, "{verdict:?}");
     }
 
     #[test]
@@ -539,7 +364,7 @@ mod tests {
         let behind = Situation { is_behind: true, ..situation(Some("n1"), &[]) };
         let wait = "Wait until it has them. If that does not end, read its log.";
         check(behind, Level::Warning, "n1 may lack the newest writes", Some(wait));
-        let apart = Situation { are_apart: true, ..situation(Some("n1"), &[]) }.summary();
+        let apart = Situation { are_apart: true, ..situation(Some("n1"), &[]) }.verdict();
         assert!(apart.because[0].ends_with("some of them do not reach each other."), "{apart:?}");
         let hints = vec!["one voter: its loss stops the cluster; use three voters".to_owned()];
         let small = Situation { hints: hints.clone(), ..situation(Some("n1"), &[]) };
@@ -592,7 +417,7 @@ mod tests {
         let starting = Situation { is_lasting: false, ..situation(None, &both) }.without_leader();
         assert!(!starting.iter().any(|step| step.contains("recover")), "{starting:?}");
         let refusals = vec![refusal("n2", "n2 has another cluster name")];
-        let refused = Situation { refusals, ..situation(None, &both) }.summary();
+        let refused = Situation { refusals, ..situation(None, &both) }.verdict();
         assert!(refused.next[0].contains("another cluster name"), "{refused:?}");
         assert!(!refused.next.iter().any(|step| step.contains("recover")), "{refused:?}");
     }
@@ -602,11 +427,11 @@ mod tests {
         let reason = "no node is ready".to_owned();
         let failover = Some(Failover { reason, ..Failover::default() });
         let unwell = vec![("n2".to_owned(), None)];
-        let both = Situation { failover, unwell, ..situation(Some("n2"), &["n1"]) }.summary();
+        let both = Situation { failover, unwell, ..situation(Some("n2"), &["n1"]) }.verdict();
         assert_eq!((both.level, &*both.title), (Level::Bad, "No node is primary"));
         let steps = both.next.join("\n");
         assert!(steps.contains("Start n1 again") && steps.contains("wrong with n2"), "{steps}");
-        let removed = Situation { is_removed: true, ..situation(None, &[]) }.summary();
+        let removed = Situation { is_removed: true, ..situation(None, &[]) }.verdict();
         assert_eq!(
             (removed.level, &*removed.title),
             (Level::Warning, "n1 was removed from the cluster")
