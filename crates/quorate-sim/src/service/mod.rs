@@ -80,7 +80,7 @@ use std::fmt::{self, Debug};
 use std::ops::Range;
 use std::pin::Pin;
 
-use crate::Hunt;
+use crate::{Hunt, Plan};
 pub use outcome::Outcome;
 pub use outside::{Me, Outside};
 
@@ -149,7 +149,20 @@ impl<S: Debug + 'static> Simulation<S> {
     /// If the simulation has no process or more than 64, or if no thread can be started.
     #[must_use]
     pub fn seeds(self, seeds: Range<u64>) -> Hunt<()> {
-        search::search(self.0, seeds)
+        let processes = self.0.processes;
+        search::search(self.0, seeds, move |seed| plan::plan(seed, processes))
+    }
+
+    /// Runs the service once under the faults of `plan`: those of an earlier failure (`found.small.plan`), or
+    /// faults that you have chosen.
+    ///
+    /// # Panics
+    ///
+    /// As [`seeds`](Self::seeds), and if the plan is for another number of processes.
+    #[must_use]
+    pub fn plan(self, plan: Plan<()>) -> Hunt<()> {
+        assert_eq!(plan.nodes, self.0.processes, "the plan is for another number of processes");
+        search::search(self.0, std::iter::once(plan.seed), move |_| plan.clone())
     }
 }
 

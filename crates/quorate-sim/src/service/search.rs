@@ -2,7 +2,6 @@
 
 use std::cell::Cell;
 use std::fmt::{Debug, Write as _};
-use std::ops::Range;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, Once};
 use std::time::Duration;
@@ -11,7 +10,6 @@ use std::{panic, thread};
 use quorate_core::{choose_mutant, chosen_mutant};
 
 use super::Test;
-use super::plan::plan;
 use super::watch::{Progress, Watch};
 use super::world::ServiceWorld;
 use crate::{
@@ -23,18 +21,22 @@ use crate::{
 const LOOK: Duration = Duration::from_secs(1);
 const LOOKS_MAX: u32 = 5;
 
-/// Runs the seeds until a condition is violated.
-pub(super) fn search<S: Debug + 'static>(test: Test<S>, seeds: Range<u64>) -> Hunt<()> {
+/// Runs the `plan` of each seed until a condition is violated.
+pub(super) fn search<S: Debug + 'static>(
+    test: Test<S>,
+    seeds: impl Iterator<Item = u64> + Send + 'static,
+    plan: impl Fn(u64) -> Plan<()> + Clone + Send + 'static,
+) -> Hunt<()> {
     let processes = test.processes;
     assert!((1..=Seat::COUNT_MAX).contains(&processes), "a simulation has 1 to 64 processes");
     let watch = Arc::new(Watch::default());
     let (sender, result) = mpsc::channel();
     let worker = {
         let watch = Arc::clone(&watch);
-        let mutant = chosen_mutant();
+        let (mutant, plans) = (chosen_mutant(), seeds.map(plan.clone()));
         let work = move || {
             choose_mutant(mutant.as_deref());
-            drop(sender.send(Runner { test: &test, watch: &watch }.hunt(seeds)));
+            drop(sender.send(Runner { test: &test, watch: &watch }.hunt(plans)));
         };
         thread::Builder::new().name("simulation".to_owned()).spawn(work)
     };
@@ -53,7 +55,7 @@ pub(super) fn search<S: Debug + 'static>(test: Test<S>, seeds: Range<u64>) -> Hu
                 last = progress;
                 if looks == LOOKS_MAX {
                     // The thread cannot be stopped. It ends with the test program.
-                    return stuck(progress, processes);
+                    return stuck(progress, plan(progress.seed));
                 }
             }
         }
@@ -67,11 +69,10 @@ struct Runner<'a, S> {
 }
 
 impl<'a, S: Debug + 'static> Runner<'a, S> {
-    fn hunt(&self, seeds: Range<u64>) -> Hunt<()> {
+    fn hunt(&self, plans: impl Iterator<Item = Plan<()>>) -> Hunt<()> {
         let mut hunt = Hunt::default();
-        for seed in seeds {
-            self.watch.run(seed);
-            let whole = plan(seed, self.test.processes);
+        for whole in plans {
+            self.watch.run(whole.seed);
             let report = self.sim(&whole).run_caught().0;
             hunt.add(&report);
             if let Some(violation) = report.violation.clone() {
@@ -160,14 +161,14 @@ fn is_same(one: &Report, other: &Report) -> bool {
 }
 
 /// Describes a step that does not end.
-fn stuck(progress: Progress, processes: u8) -> Hunt<()> {
-    let Progress { runs, seed, seat, .. } = progress;
+fn stuck(progress: Progress, plan: Plan<()>) -> Hunt<()> {
+    let Progress { runs, seat, .. } = progress;
     let violation = progress.threads().unwrap_or_else(|| {
         let name = seat.map_or_else(|| "a process".to_owned(), |seat| seat.to_string());
         let text = format!("{name} runs without ever waiting: look for a loop without `.await`");
         Violation::new("endless loop", text)
     });
-    let found = unreduced(plan(seed, processes), violation, 0, Vec::new());
+    let found = unreduced(plan, violation, 0, Vec::new());
     Hunt { runs, found: Some(found), ..Hunt::default() }
 }
 

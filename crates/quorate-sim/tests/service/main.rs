@@ -6,6 +6,7 @@ mod examples;
 mod jobs;
 mod node;
 mod promises;
+mod verdict;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
