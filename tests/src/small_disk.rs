@@ -1,21 +1,16 @@
 //! A small file system, to test full disks.
 
 use std::fs;
-use std::io::{self, BufRead as _, BufReader, Write as _};
+use std::io::{self, Write as _};
 use std::path::PathBuf;
-use std::process::{Child, ChildStdout, Command, Stdio};
 
-use crate::spawn;
+use crate::Namespace;
 
-/// A small private file system, which exists until the value is dropped.
-///
-/// A helper process mounts it in its own mount namespace. The test and its children reach it
-/// through `/proc`. The helper ends when its standard input closes, so even a killed test leaves no
-/// mount.
+/// A small private file system, which exists until the value is dropped. The test and its children reach it
+/// through `/proc`.
 #[derive(Debug)]
 pub struct SmallDisk {
-    helper: Child,
-    stdout: BufReader<ChildStdout>,
+    namespace: Namespace,
     path: PathBuf,
 }
 
@@ -26,31 +21,11 @@ impl SmallDisk {
     ///
     /// If the system does not permit namespaces or mounts. The text contains its message.
     pub fn mount(kilobytes: u32) -> io::Result<Self> {
-        // Any directory works as mount point: only the namespace of the helper sees the mount.
-        const SCRIPT: &str =
-            "mount -t tmpfs -o size=$1k,nr_inodes=64 tmpfs /tmp && echo mounted || exit 1
-            while read -r options; do mount -o remount,$options /tmp && echo mounted; done";
-        let mut helper = spawn(
-            Command::new("unshare")
-                .args(["--mount", "--map-root-user", "sh", "-c", SCRIPT, "sh"])
-                .arg(kilobytes.to_string())
-                .stdin(Stdio::piped())
-                .stdout(Stdio::piped())
-                .stderr(Stdio::piped()),
-        )?;
-        let stdout = helper.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?;
-        let path = ["/proc", &helper.id().to_string(), "root", "tmp"].iter().collect();
-        let mut disk = Self { helper, stdout: BufReader::new(stdout), path };
-        match disk.expect_line("mounted") {
-            Ok(()) => Ok(disk),
-            Err(error) => {
-                let mut why = String::new();
-                if let Some(mut text) = disk.helper.stderr.take() {
-                    io::Read::read_to_string(&mut text, &mut why)?;
-                }
-                Err(io::Error::other(format!("{error}: {}", why.trim())))
-            }
-        }
+        // Any directory works as mount point: only the namespace sees the mount.
+        let mount = format!("mount -t tmpfs -o size={kilobytes}k,nr_inodes=64 tmpfs /tmp");
+        let namespace = Namespace::new(&mount)?;
+        let path = ["/proc", &namespace.pid().to_string(), "root", "tmp"].iter().collect();
+        Ok(Self { namespace, path })
     }
 
     /// The path of the file system for this process and its children.
@@ -106,21 +81,6 @@ impl SmallDisk {
     ///
     /// Those of the operating system.
     pub fn remount(&mut self, options: &str) -> io::Result<()> {
-        let input = self.helper.stdin.as_mut().ok_or(io::ErrorKind::BrokenPipe)?;
-        writeln!(input, "{options}")?;
-        self.expect_line("mounted")
-    }
-
-    fn expect_line(&mut self, word: &str) -> io::Result<()> {
-        let mut line = String::new();
-        self.stdout.read_line(&mut line)?;
-        if line.trim() == word { Ok(()) } else { Err(io::Error::other("no file system")) }
-    }
-}
-
-impl Drop for SmallDisk {
-    fn drop(&mut self) {
-        drop(self.helper.stdin.take());
-        let _ = self.helper.wait();
+        self.namespace.run(&format!("mount -o remount,{options} /tmp"))
     }
 }

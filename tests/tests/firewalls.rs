@@ -1,0 +1,158 @@
+//! `quoratectl status` beside the truth, on three machines whose kernel drops packets. The machines are network
+//! namespaces at 10.0.0.1 to 10.0.0.3, behind one switch.
+
+use std::path::Path;
+use std::process::Command;
+use std::thread;
+
+use quorate_tests::{Daemon, Namespace, PATIENCE, binary, skip, wait_until};
+
+/// Each machine asks its rules before it accepts a packet for itself.
+const SWITCH: &str = "
+    mount -t tmpfs tmpfs /run
+    ip link add switch type bridge
+    ip link set switch up
+    for n in 1 2 3; do
+        ip netns add n$n
+        ip link add cable$n type veth peer name eth0 netns n$n
+        ip link set cable$n master switch up
+        ip -n n$n address add 10.0.0.$n/24 dev eth0
+        ip -n n$n link set eth0 up
+        ip -n n$n link set lo up
+        ip -n n$n rule add pref 5 lookup local
+        ip -n n$n rule del pref 0
+    done";
+
+const REPAIR: &str = "
+    for n in 1 2 3; do
+        ip link set cable$n up
+        while ip -n n$n rule del pref 1 2>/dev/null; do :; done
+    done";
+
+/// What `status` says at one node: its first word, and a part of its text.
+type Says = (&'static str, &'static str);
+
+const CUT_OFF: Says = ("DOWN", "repair the network of");
+const UDP: Says = ("WARNING", "let UDP through");
+const WELL: Says = ("OK", "All is well");
+
+/// A fault, and what `n1`, `n2` and `n3` say during it. `n1` leads when it begins.
+const FAULTS: [(&str, [Says; 3]); 9] = [
+    (
+        "ip link set cable1 down",
+        [CUT_OFF, ("WARNING", "n1 does not answer"), ("WARNING", "n1 does not answer")],
+    ),
+    (
+        "ip link set cable2 down",
+        [("WARNING", "n2 does not answer"), CUT_OFF, ("WARNING", "n2 does not answer")],
+    ),
+    // The leader sends, and hears nothing.
+    (
+        "ip -n n1 rule add pref 1 iif eth0 blackhole",
+        [CUT_OFF, ("WARNING", "n1"), ("WARNING", "n1")],
+    ),
+    // It hears, and its own firewall refuses what it sends.
+    (
+        "ip -n n1 rule add pref 1 iif lo to 10.0.0.2/31 prohibit",
+        [("DOWN", "n1"), ("WARNING", "n1"), ("WARNING", "n1")],
+    ),
+    ("ip -n n2 rule add pref 1 iif eth0 ipproto udp blackhole", [WELL, UDP, WELL]),
+    (
+        "ip -n n2 rule add pref 1 iif eth0 ipproto tcp blackhole",
+        [
+            ("WARNING", "cannot connect to it at 10.0.0.2:7946"),
+            ("DOWN", "let TCP and UDP through"),
+            ("WARNING", "cannot connect to it at 10.0.0.2:7946"),
+        ],
+    ),
+    // It cannot open a connection to others, and hears its leader.
+    (
+        "ip -n n2 rule add pref 1 iif lo ipproto tcp dport 7946 blackhole",
+        [("WARNING", "n2"), ("DOWN", "cannot connect to it at 10.0.0.1:7946"), ("WARNING", "n2")],
+    ),
+    // Others cannot open a connection to it.
+    (
+        "ip -n n2 rule add pref 1 iif eth0 ipproto tcp dport 7946 blackhole",
+        [
+            ("WARNING", "cannot connect to it at 10.0.0.2:7946"),
+            ("DOWN", "n2"),
+            ("WARNING", "cannot connect to it at 10.0.0.2:7946"),
+        ],
+    ),
+    (
+        "ip -n n2 rule add pref 1 iif eth0 from 10.0.0.3 blackhole",
+        [
+            ("WARNING", "`n2` and `n3` run, but cannot connect"),
+            ("WARNING", "`n3` runs, but"),
+            ("WARNING", "`n2` runs, but"),
+        ],
+    ),
+];
+
+struct Machines(Namespace);
+
+impl Machines {
+    /// The arguments of `nsenter` that run a program on the machine of node `n`.
+    fn on(&self, n: usize, program: &Path, arguments: &str) -> Vec<String> {
+        let enter = format!("-t {} -U -m --preserve-credentials ip netns exec n{n}", self.0.pid());
+        let words = |text: &str| text.split(' ').map(str::to_owned).collect::<Vec<_>>();
+        [words(&enter), vec![program.display().to_string()], words(arguments)].concat()
+    }
+
+    fn start(&self, n: usize, directory: &Path) -> Daemon {
+        let flags = format!(
+            "--node-id n{n} --bind 10.0.0.{n}:7946 --insecure-cluster --seeds 10.0.0.1,10.0.0.2,10.0.0.3 --data-dir"
+        );
+        let mut arguments = self.on(n, &binary(), &flags);
+        arguments.push(directory.join(format!("n{n}")).display().to_string());
+        let priority = format!("QUORATE__ELECTION__PRIORITY={}", if n == 1 { 200 } else { 100 });
+        let arguments = [vec![priority, "nsenter".to_owned()], arguments].concat();
+        let log = directory.join(format!("n{n}.log"));
+        Daemon::start(Path::new("env"), &arguments, &log, None).expect("env runs")
+    }
+
+    /// Whether `quoratectl` succeeds on the machine of node `n`, and its output in one line.
+    fn ask(&self, n: usize, command: &str) -> (bool, String) {
+        let arguments = self.on(n, &binary().with_file_name("quoratectl"), command);
+        let output = Command::new("nsenter").args(arguments).output().expect("nsenter runs");
+        let text = String::from_utf8_lossy(&output.stdout);
+        (output.status.success(), text.split_whitespace().collect::<Vec<_>>().join(" "))
+    }
+
+    /// Waits until the nodes say this. Writes must fail exactly where it is `DOWN`.
+    fn expect(&self, all: [Says; 3], when: &str) {
+        for (n, (level, part)) in (1..).zip(all) {
+            let is_true = || {
+                let (is_ok, text) = self.ask(n, "status");
+                let says = text.starts_with(&format!("{level}: ")) && text.contains(part);
+                let is_true = says && is_ok == (level == "OK");
+                (is_true && self.ask(n, "kv put key value").0 == (level != "DOWN")).then_some(())
+            };
+            let told = wait_until(PATIENCE, is_true);
+            assert!(told.is_some(), "{when}, at n{n}: {}", self.ask(n, "status").1);
+        }
+    }
+}
+
+#[test]
+fn status_tells_the_truth_behind_each_firewall() {
+    let machines = FAULTS.map(|_| Namespace::new(SWITCH).map(Machines));
+    if let Some(Err(error)) = machines.iter().find(|machines| machines.is_err()) {
+        let name = "status_tells_the_truth_behind_each_firewall";
+        return skip(name, &format!("cannot make a network with `unshare` and `ip`: {error}"));
+    }
+    // The faults run at the same time, because each one mostly waits.
+    thread::scope(|threads| {
+        for (mut machines, (fault, says)) in machines.into_iter().flatten().zip(FAULTS) {
+            threads.spawn(move || {
+                let directory = tempfile::tempdir().expect("a directory");
+                let _nodes = [1, 2, 3].map(|n| machines.start(n, directory.path()));
+                machines.expect([("OK", "n1 leads. 3 of 3"); 3], &format!("before `{fault}`"));
+                machines.0.run(fault).expect("the kernel has this fault");
+                machines.expect(says, &format!("during `{fault}`"));
+                machines.0.run(REPAIR).expect("the fault ends");
+                machines.expect([WELL; 3], &format!("after `{fault}`"));
+            });
+        }
+    });
+}
