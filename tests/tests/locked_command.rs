@@ -41,8 +41,10 @@ fn kill(signal: &str, ids: &[String]) {
 /// Starts `quoratectl` without a terminal, as service managers do, in a process group of its own.
 fn start(arguments: &[&str], log: &Path) -> Daemon {
     let program = binary().with_file_name("quoratectl").display().to_string();
+    // The tests may run under `nohup`.
+    let before = ["env", "--default-signal=HUP", &program];
     let arguments: Vec<String> =
-        [&[&*program], arguments].concat().into_iter().map(str::to_owned).collect();
+        [&before, arguments].concat().into_iter().map(str::to_owned).collect();
     Daemon::start(Path::new("setsid"), &arguments, log, None).expect("it starts")
 }
 
