@@ -364,10 +364,9 @@ fn keys_are_read_and_written_and_a_locked_command_runs_once() {
     assert_eq!(operator.ask(&["kv", "put", "a/b c", "ü"]), (String::new(), Some(0)));
     assert_eq!(operator.ask(&["kv", "get", "a/b c"]), ("ü\n".to_owned(), Some(0)));
     assert_eq!(operator.ask(&["kv", "list", "a/"]), ("a/b c\tü\n".to_owned(), Some(0)));
-    // Standard input is empty here.
     assert_eq!(operator.ask(&["kv", "put", "a/b c"]).1, Some(64));
     let (program, api) = (binary().with_file_name("quoratectl"), &operator.api);
-    let piped = format!("seq 50000 | {} --api {api} kv put 'a/b c'", program.display());
+    let piped = format!("seq 50000 | {} --api {api} kv put 'a/b c' --stdin", program.display());
     assert!(Command::new("sh").args(["-c", &piped]).status().expect("sh runs").success());
     assert!(operator.ask(&["kv", "get", "a/b c"]).0.ends_with("\n49999\n50000\n\n"));
     assert_eq!(operator.ask(&["kv", "delete", "a/b c"]).1, Some(0));

@@ -1,6 +1,6 @@
 //! `quoratectl kv`: reads and writes keys.
 
-use std::io::{IsTerminal as _, Read as _, stdin};
+use std::io::{Read as _, stdin};
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
@@ -25,8 +25,11 @@ enum Action {
     /// Sets a key
     Put {
         key: String,
-        /// Without it, the text of standard input
+        #[arg(required_unless_present = "stdin")]
         value: Option<String>,
+        /// Read the value from standard input
+        #[arg(long, conflicts_with = "value")]
+        stdin: bool,
     },
     /// Deletes a key
     Delete { key: String },
@@ -50,7 +53,7 @@ impl Kv {
                     print_line(&value(&item));
                 }
             }
-            Action::Put { key, value } => {
+            Action::Put { key, value, .. } => {
                 let value = value.clone().map_or_else(standard_input, Ok)?;
                 let written = call("PUT", key, Some(&json!({ "value": value })))?;
                 print_if_json(api, &written);
@@ -86,16 +89,9 @@ impl Kv {
 
 /// A value that is too long for a command line, or that other users must not see there.
 fn standard_input() -> Result<String, CommandError> {
-    let no_value = |why: &str| CommandError::Usage(format!("no value: {why}"));
     let mut text = String::new();
-    if !stdin().is_terminal() {
-        let read = stdin().take(INPUT_MAX).read_to_string(&mut text);
-        read.map_err(|error| no_value(&format!("standard input is no text ({error})")))?;
-    }
-    // Otherwise a script with an unset variable would empty the key.
-    if text.is_empty() {
-        return Err(no_value("write it after the key, or to standard input"));
-    }
+    let read = stdin().take(INPUT_MAX).read_to_string(&mut text);
+    read.map_err(|error| CommandError::Usage(format!("standard input is no text: {error}")))?;
     Ok(text)
 }
 
