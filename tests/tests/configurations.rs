@@ -163,7 +163,6 @@ fn simple_failover_moves_the_role_only_from_a_node_that_stops() {
     let mut cluster = start("simple_failover", 2);
     wait_voters(&cluster, 2);
     let primary = wait_primary(&cluster, 1);
-    assert!(cluster.log(primary).contains("needs a third vote"), "{}", cluster.logs());
     let advice = "with two data nodes, automatic failover needs a witness";
     let info = get(&cluster.client(primary), "/v1/cluster").expect("it answers");
     assert!(info["advice"].to_string().contains(advice), "{info}");

@@ -18,13 +18,6 @@ impl Config {
                  set cluster.min_nodes to 1 for a cluster of this node alone",
             );
         }
-        if has_failover && cluster.min_nodes == Some(2) && !cluster.witness {
-            note(
-                "with two data nodes, automatic failover needs a third vote: also run a witness \
-                 (cluster.witness) or an arbiter. Without it, the crash of either node stops the writes, and \
-                 the primary does not move",
-            );
-        }
         let is_elsewhere = |seed: &String| {
             let host = seed.rsplit_once(':').map_or(seed.as_str(), |(host, _)| host);
             let is_address = seed.parse::<std::net::SocketAddr>().is_ok();
