@@ -211,6 +211,13 @@ impl Merged {
         !self.shared.ended.is_set() && self.shared.master.read().is_ready()
     }
 
+    /// The number of the oldest change that an answer or a message waits for. It stays the same while the disk
+    /// hangs.
+    #[must_use]
+    pub fn waits_for_disk(&self) -> Option<u64> {
+        self.shared.outlet.waits_for().map(|token| token.0)
+    }
+
     /// The other masters, and how far they are behind this one.
     #[must_use]
     pub fn status(&self) -> Vec<MasterStatus> {

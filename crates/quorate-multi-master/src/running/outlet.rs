@@ -55,6 +55,11 @@ impl Outlet {
         self.barrier.lock().release(token, |effect| self.perform(effect));
     }
 
+    /// The change that the oldest effect waits for.
+    pub(super) fn waits_for(&self) -> Option<Token> {
+        self.barrier.lock().waiting().next().map(|(token, _)| token)
+    }
+
     fn perform(&self, effect: Effect) {
         match effect {
             Effect::Send(to, bytes) => (self.send)(&to, bytes),

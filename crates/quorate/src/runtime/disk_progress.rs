@@ -21,8 +21,8 @@ impl DiskProgress {
     }
 
     /// The last finished record, if later ones wait. It stays the same while the disk hangs.
-    pub(super) fn waits_after(&self) -> Option<Token> {
+    pub(super) fn waits_after(&self) -> Option<u64> {
         let finished = self.finished.load(Ordering::Relaxed);
-        (self.submitted.load(Ordering::Relaxed) > finished).then_some(Token(finished))
+        (self.submitted.load(Ordering::Relaxed) > finished).then_some(finished)
     }
 }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_core::{Clock as _, NodeId, Token, since_1970};
+use quorate_core::{Clock as _, NodeId, since_1970};
 use quorate_tokio::blocking;
 use tokio::task::JoinHandle;
 
@@ -51,8 +51,8 @@ struct OwnWatch {
     /// The question whether the disk is almost full, until it is answered. A file system that hangs blocks it.
     asking: Option<JoinHandle<bool>>,
     is_almost_full: bool,
-    /// The record after which others wait for the disk, and for how many looks they have.
-    waiting: (Option<Token>, u32),
+    /// The journal of the log, and that of merged data.
+    waits: [DiskWait; 2],
     looks_without_leader: u32,
 }
 
@@ -87,10 +87,10 @@ impl OwnWatch {
     }
 
     fn disk_hangs(&mut self, inner: &Inner) -> bool {
-        let after = inner.disk_progress.waits_after();
-        let is_same = after.is_some() && after == self.waiting.0;
-        self.waiting = (after, if is_same { self.waiting.1 + 1 } else { 0 });
-        self.waiting.1 >= LOOKS_MAX
+        #[cfg(feature = "multi-master")]
+        self.waits[1].look(inner.merged.as_ref().and_then(|data| data.merged.waits_for_disk()));
+        self.waits[0].look(inner.disk_progress.waits_after());
+        self.waits.iter().any(|wait| wait.looks >= LOOKS_MAX)
     }
 
     async fn is_almost_full(&mut self) -> bool {
@@ -103,6 +103,20 @@ impl OwnWatch {
             (self.asking, self.is_almost_full) = (None, answer.unwrap_or_default());
         }
         self.is_almost_full
+    }
+}
+
+/// The place at which a journal waits for the disk, and for how many looks it has been the same.
+#[derive(Debug, Default)]
+struct DiskWait {
+    place: Option<u64>,
+    looks: u32,
+}
+
+impl DiskWait {
+    fn look(&mut self, place: Option<u64>) {
+        let is_same = place.is_some() && place == self.place;
+        *self = Self { place, looks: if is_same { self.looks + 1 } else { 0 } };
     }
 }
 

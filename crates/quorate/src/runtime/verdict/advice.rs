@@ -144,8 +144,8 @@ fn of_peers(status: &NodeStatus) -> Vec<String> {
                 "the disk of `{id}` is almost full (`df`, `df -i`): make room, or {id} stops"
             )),
             Some(HANGS) if peer.state.is_live() => Some(format!(
-                "the disk of `{id}` has finished no write for some seconds (`dmesg`, `iostat -x`): repair it, or \
-                 start {id} on a new disk"
+                "the disk of `{id}` has finished no write for some seconds (`dmesg`, `iostat -x`): repair it, and \
+                 keep its data, which may be the only copy of the newest writes"
             )),
             _ => None,
         };

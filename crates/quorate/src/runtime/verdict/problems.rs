@@ -77,21 +77,20 @@ impl Situation {
             Problem { level: Level::Bad, title, steps: steps.collect() }
         });
         let nodes = [self.away(), self.stopped(), self.hanging(), self.unwell()];
-        let problems: Vec<_> = primary.into_iter().chain(nodes.into_iter().flatten()).collect();
-        if !problems.is_empty() {
-            return problems;
-        }
+        let mut problems: Vec<_> = primary.into_iter().chain(nodes.into_iter().flatten()).collect();
         if self.has_single_copy {
-            let start = "Start the other data node again.".to_owned();
             let title = "New writes are on one disk only".to_owned();
-            return vec![Problem::warning(title, vec![start])];
+            let next = format!(
+                "{title}, until the other data node has caught up: keep the leader running."
+            );
+            problems.push(Problem::warning(title, vec![next]));
         }
-        if self.is_behind {
+        if self.is_behind && problems.is_empty() {
             let next = "Wait until it has them. If that does not end, read its log.".to_owned();
             let title = format!("{} may lack the newest writes", self.me);
-            return vec![Problem::warning(title, vec![next])];
+            problems.push(Problem::warning(title, vec![next]));
         }
-        Vec::new()
+        problems
     }
 
     /// The reason why this node takes no writes. It makes other problems uncertain.
@@ -181,6 +180,7 @@ impl Situation {
                 "too few of them can write".to_owned()
             }
             _ if self.are_apart => "some of them do not reach each other".to_owned(),
+            _ if self.has_single_copy => "none may fail".to_owned(),
             0 => "none may fail".to_owned(),
             spare => format!("{spare} more may fail"),
         };
@@ -196,7 +196,9 @@ impl Situation {
             return Vec::new();
         }
         let status = ask(self.other_api.as_deref(), "status", "there");
-        if missing == 0 || lost.is_empty() && self.emptied.is_empty() {
+        // With a witness a majority may run, and still lack the newest writes.
+        let lacks_data = self.is_lasting && !self.emptied.is_empty() && lost.is_empty();
+        if !lacks_data && (missing == 0 || lost.is_empty() && self.emptied.is_empty()) {
             let wait = format!(
                 "Wait: an election takes a few seconds at most. If it does not end, ask another node: {status}"
             );
@@ -359,8 +361,9 @@ mod tests {
         let start = "Start n3 again, or remove what is gone for good: `quoratectl remove n3`";
         check(stopped, Level::Warning, "n3 was stopped", Some(start));
         let single = Situation { has_single_copy: true, ..situation(Some("n1"), &[]) };
-        let start = "Start the other data node again.";
-        check(single, Level::Warning, "New writes are on one disk only", Some(start));
+        let keep = "New writes are on one disk only, until the other data node has caught up: keep the leader \
+                    running.";
+        check(single, Level::Warning, "New writes are on one disk only", Some(keep));
         let behind = Situation { is_behind: true, ..situation(Some("n1"), &[]) };
         let wait = "Wait until it has them. If that does not end, read its log.";
         check(behind, Level::Warning, "n1 may lack the newest writes", Some(wait));
@@ -410,6 +413,14 @@ mod tests {
         let mount = "n2 and n3 started without data. If the old disks exist, mount them";
         assert!(alone[0].starts_with(mount), "{alone:?}");
         assert!(alone[0].contains("Otherwise stop n1"), "{alone:?}");
+        // A witness and a node that lags are a majority, and cannot elect a leader.
+        let lags =
+            Situation { emptied: vec!["n2".to_owned()], reachable: 2, ..situation(None, &[]) };
+        let lags = Situation { with_data: vec!["n1".to_owned()], ..lags }.without_leader();
+        assert!(
+            lags[0].starts_with("n2 started without data") && lags[0].ends_with(recover),
+            "{lags:?}"
+        );
         for (me, with_data) in [("a witness", &[][..]), ("an empty disk", &["n1"][..])] {
             let advice = lost(me, &both, with_data);
             assert!(!advice.contains("--from-this-node"), "{me}: {advice}");
@@ -431,6 +442,12 @@ mod tests {
         assert_eq!((both.level, &*both.title), (Level::Bad, "No node is primary"));
         let steps = both.next.join("\n");
         assert!(steps.contains("Start n1 again") && steps.contains("wrong with n2"), "{steps}");
+        let hanging = vec!["n2".to_owned()];
+        let single =
+            Situation { has_single_copy: true, hanging, ..situation(Some("n1"), &[]) }.verdict();
+        assert_eq!(single.title, "The disk of n2 hangs");
+        assert!(single.because[0].ends_with("none may fail."), "{single:?}");
+        assert!(single.next[0].contains("one disk only"), "{single:?}");
         let removed = Situation { is_removed: true, ..situation(None, &[]) }.verdict();
         assert_eq!(
             (removed.level, &*removed.title),
