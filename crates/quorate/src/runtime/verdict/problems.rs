@@ -58,7 +58,7 @@ impl Situation {
             None if is_well => (Level::Good, "All is well".to_owned()),
             None => (Level::Warning, "The cluster works, but needs attention".to_owned()),
         };
-        // In trouble nobody enlarges the cluster.
+        // An operator repairs the cluster before making it larger.
         let hints = if is_well { self.hints } else { Vec::new() };
         let steps = problems.into_iter().flat_map(|problem| problem.steps);
         next.extend(steps.chain(self.advice).chain(others).chain(hints));
@@ -416,7 +416,8 @@ mod tests {
         // A witness and a node that lags are a majority, and cannot elect a leader.
         let lags =
             Situation { emptied: vec!["n2".to_owned()], reachable: 2, ..situation(None, &[]) };
-        let lags = Situation { with_data: vec!["n1".to_owned()], ..lags }.without_leader();
+        let (with_data, data_dir) = (vec!["n1".to_owned()], "/data".to_owned());
+        let lags = Situation { with_data, data_dir, ..lags }.without_leader();
         assert!(
             lags[0].starts_with("n2 started without data") && lags[0].ends_with(recover),
             "{lags:?}"
