@@ -29,14 +29,14 @@ const REPAIR: &str = "
         while ip -n n$n rule del pref 1 2>/dev/null; do :; done
     done";
 
-/// What `status` says at one node: its first word, and a part of its text.
+/// The status at one node: its first word, and a part of its text.
 type Says = (&'static str, &'static str);
 
 const CUT_OFF: Says = ("DOWN", "repair the network of");
 const UDP: Says = ("WARNING", "let UDP through");
 const WELL: Says = ("OK", "All is well");
 
-/// A fault, and what `n1`, `n2` and `n3` say during it. `n1` leads when it begins.
+/// A fault, and the status of `n1`, `n2` and `n3` during it. `n1` leads when it begins.
 const FAULTS: [(&str, [Says; 3]); 9] = [
     (
         "ip link set cable1 down",
@@ -51,7 +51,7 @@ const FAULTS: [(&str, [Says; 3]); 9] = [
         "ip -n n1 rule add pref 1 iif eth0 blackhole",
         [CUT_OFF, ("WARNING", "n1"), ("WARNING", "n1")],
     ),
-    // It hears, and its own firewall refuses what it sends.
+    // The firewall of the leader refuses its outgoing packets.
     (
         "ip -n n1 rule add pref 1 iif lo to 10.0.0.2/31 prohibit",
         [("DOWN", "n1"), ("WARNING", "n1"), ("WARNING", "n1")],
@@ -65,12 +65,12 @@ const FAULTS: [(&str, [Says; 3]); 9] = [
             ("WARNING", "cannot connect to it at 10.0.0.2:7946"),
         ],
     ),
-    // It cannot open a connection to others, and hears its leader.
+    // A follower cannot open a connection to other nodes.
     (
         "ip -n n2 rule add pref 1 iif lo ipproto tcp dport 7946 blackhole",
         [("WARNING", "n2"), ("DOWN", "cannot connect to it at 10.0.0.1:7946"), ("WARNING", "n2")],
     ),
-    // Others cannot open a connection to it.
+    // Other nodes cannot open a connection to a follower.
     (
         "ip -n n2 rule add pref 1 iif eth0 ipproto tcp dport 7946 blackhole",
         [

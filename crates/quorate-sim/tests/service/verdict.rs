@@ -66,7 +66,7 @@ async fn observe(me: Me<Observer>) -> anyhow::Result<()> {
     }
 }
 
-/// What the nodes must say during a fault, besides `Bad` exactly where writes fail.
+/// The expected verdicts during a fault. In each case a node says `Bad` exactly if its writes fail.
 #[derive(Debug, Clone, Copy)]
 enum Truth {
     /// The fault does no harm, or has been repaired.
