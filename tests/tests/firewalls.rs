@@ -1,5 +1,5 @@
-//! `quoratectl status` beside the truth, on three machines whose kernel drops packets. The machines are network
-//! namespaces at 10.0.0.1 to 10.0.0.3, behind one switch.
+//! `quoratectl status` beside the truth, while the kernel drops packets between three machines. The machines are
+//! network namespaces at 10.0.0.1 to 10.0.0.3, behind one switch.
 
 use std::path::Path;
 use std::process::Command;

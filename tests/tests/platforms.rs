@@ -1,4 +1,4 @@
-//! What containers and service managers hand to `quorated`: variables, mounted secrets, directories of root
+//! The inputs of `quorated` on common platforms: variables, mounted secrets, directories of root
 //! and probes.
 
 use std::fs::{self, Permissions};

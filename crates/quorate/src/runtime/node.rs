@@ -378,7 +378,7 @@ pub struct ClusterInfo {
     /// The leader, if one is known.
     pub leader_node: Option<LeaderNode>,
     /// A leader is known, this node reaches every voter and replica, and no voter is degraded or
-    /// lagging. [`Cluster::verdict`] also knows about the primary, disks and certificates, and says what to do.
+    /// lagging. [`Cluster::verdict`] also covers the primary, disks and certificates, and has the next steps.
     pub is_healthy: bool,
     /// Writes are confirmed by a single copy, because a witness stands in for the other data voter.
     /// The loss of that disk would stop the cluster and lose data.

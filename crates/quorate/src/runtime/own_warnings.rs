@@ -13,7 +13,7 @@ use super::node::Inner;
 use crate::NodeInput;
 use crate::machine::CUT_OFF;
 
-/// The tag of a node whose disk is [`FULL`] or [`HANGS`].
+/// The tag for a problem of the disk: [`FULL`] or [`HANGS`].
 pub(super) const DATA_DIR: &str = "node.data_dir";
 pub(super) const FULL: &str = "full";
 pub(super) const HANGS: &str = "hangs";

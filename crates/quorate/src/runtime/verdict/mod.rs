@@ -15,8 +15,8 @@ use self::situation::Situation;
 use super::{Cluster, Node};
 use crate::{Answer, Request};
 
-/// How the cluster is, as one node sees it, and what to do. The sentences are for people, and may change with each
-/// release. Backquotes mark commands.
+/// The state of the cluster as one node sees it, with the next steps. The sentences are for people, and may change
+/// with each release. Backquotes mark commands.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Verdict {
@@ -43,8 +43,8 @@ pub enum Level {
 }
 
 impl Cluster {
-    /// How the cluster is, why, and what to do. `quoratectl status` and the dashboard show the same, and the node
-    /// logs it when it changes. It returns at once, or within 2 s if the leader does not answer.
+    /// The state of the cluster, with reasons and next steps. `quoratectl status` and the dashboard show the same,
+    /// and the node logs each change. The call returns at once, or within 2 s if the leader does not answer.
     ///
     /// ```no_run
     /// # async fn run(node: quorate::Node) {

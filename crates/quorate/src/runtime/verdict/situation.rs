@@ -49,7 +49,7 @@ pub(super) struct Situation {
     pub(super) stopped: Vec<String>,
     /// The members that report bad health, with the addresses of their APIs.
     pub(super) unwell: Vec<(String, Option<String>)>,
-    /// The running members whose disks hang, and how many of them vote.
+    /// The running members with a disk that hangs, and the number of voters among them.
     pub(super) hanging: Vec<String>,
     pub(super) hanging_voters: usize,
     /// `None` while failover is off.
@@ -95,7 +95,7 @@ impl Situation {
             nodes.map(|(id, _)| id)
         };
         let cut_off = status.cut_off(now);
-        // Connected members whose gossip is not understood. `advice` names them.
+        // Connected members with unreadable gossip. `advice` names them.
         let deaf = status.without_gossip(now);
         let is_heard_member = |id: &&NodeId| members.member(id).is_some() && !deaf.contains(id);
         let lost_data = |id: &&NodeId| {
