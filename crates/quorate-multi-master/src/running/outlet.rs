@@ -104,3 +104,23 @@ impl Outlet {
 
 /// By how many conflicts a listener may lag behind.
 const CONFLICTS_MAX: usize = 1_024;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_oldest_waiting_change_stays_until_the_disk_has_it() {
+        let outlet = Outlet::new(Box::new(|_, _| {}));
+        assert_eq!(outlet.waits_for(), None);
+        for change in [1, 2] {
+            outlet.depend_on(Token(change));
+            outlet.push(Effect::Answer(RequestId(change), Ok(())));
+            assert_eq!(outlet.waits_for(), Some(Token(1)));
+        }
+        outlet.release(Token(1));
+        assert_eq!(outlet.waits_for(), Some(Token(2)));
+        outlet.release(Token(2));
+        assert_eq!(outlet.waits_for(), None);
+    }
+}

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use quorate_sim::service::Outside;
-use quorate_sim::{FaultKind, Found, service};
+use quorate_sim::{FaultKind, Found, Plan, service};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -58,6 +58,22 @@ fn a_payment_without_a_record_is_made_again_after_a_restart() {
     for part in ["one salary a month", "n0 starts, life 2", "tests/service/main.rs", "march"] {
         assert!(text.contains(part), "`{part}` is missing: {text}");
     }
+}
+
+#[test]
+fn a_stored_plan_repeats_its_failure_until_the_service_is_mended() {
+    let payroll = |pay: fn(&mut Bank, &'static str)| {
+        service(1, Bank::default, move |me| async move {
+            me.outside().call(move |bank| pay(bank, "march")).await;
+        })
+        .always("one salary a month", |bank| bank.payments.len() <= 1)
+    };
+    let found = payroll(Bank::pay).seeds(0..1_000).found.expect("some seed restarts the process");
+    let text = found.small.plan.to_toml().expect("a plan is TOML");
+    let stored = || Plan::from_toml(&text).expect("the plan is whole");
+    let again = payroll(Bank::pay).plan(stored()).found.expect("the plan fails again");
+    assert_eq!(broken(&again), "one salary a month");
+    assert!(payroll(Bank::pay_once).plan(stored()).found.is_none());
 }
 
 #[test]

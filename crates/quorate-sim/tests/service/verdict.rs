@@ -201,7 +201,10 @@ fn untrue(look: &Look, truth: Truth) -> Option<String> {
     // All nodes have the same options.
     let blames_keys = text.contains("keyring");
     let counts_itself = !look.verdict.because.concat().contains("reaches 0 of");
-    (!is_right || !has_step || blames_keys || !counts_itself).then(|| format!("{look:?}"))
+    // A disk that hangs may have the only copy of confirmed writes.
+    let risks_data = title.contains("hang") && !text.contains("keep its data");
+    (!is_right || !has_step || blames_keys || !counts_itself || risks_data)
+        .then(|| format!("{look:?}"))
 }
 
 fn check(nodes: u8, is_wanted: impl Fn(FaultKind) -> bool) {
