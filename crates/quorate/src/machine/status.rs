@@ -381,6 +381,32 @@ fn lag(raft: &RaftReplica) -> BTreeMap<NodeId, u64> {
 mod tests {
     use super::*;
 
+    /// The average of lost pings needs several more pings to fall.
+    #[test]
+    fn after_a_cut_one_answer_ends_the_silence_of_a_peer() {
+        let cut = PeerStatus {
+            state: State::Alive,
+            incarnation: Incarnation::first(quorate_core::BootEpoch(1)),
+            address: String::new(),
+            tags: Tags::default(),
+            since: Instant::ZERO,
+            heard_at: None,
+            rtt: None,
+            rtt_expected: None,
+            loss: 930_000,
+            missed_last_ping: true,
+            failed_at: None,
+            is_back: false,
+            connected_at: None,
+            lost_at: None,
+            suspected: None,
+            by_stream: false,
+        };
+        assert!(cut.is_silent());
+        assert!(!PeerStatus { missed_last_ping: false, ..cut.clone() }.is_silent());
+        assert!(!PeerStatus { loss: 60_000, ..cut }.is_silent(), "one lost ping is chance");
+    }
+
     #[test]
     fn of_several_states_the_first_in_their_order_is_shown() {
         use NodeState::{Active, Joining, Leader, Leaving, Unreachable};
