@@ -230,7 +230,8 @@ impl Store {
     ) -> Part {
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
         let (mut cells, mut bytes) = (Vec::new(), 0);
-        for (visited, (key, cell)) in self.cells.range((from, Bound::Unbounded)).enumerate() {
+        let rest = self.cells.range::<_, Key>((from, Bound::Unbounded));
+        for (visited, (key, cell)) in rest.enumerate() {
             if !known.covers(cell.id) {
                 bytes += key.size_bytes() + cell.size_bytes();
                 cells.push((key.clone(), cell.clone()));
