@@ -216,6 +216,16 @@ impl<L: Leadership> Consensus<L> {
         self.replicator.bootstrap(now, configuration, &mut self.log_out)
     }
 
+    /// See [`Replicator::bootstrap_in_format`].
+    pub fn bootstrap_in_format(
+        &mut self,
+        now: Instant,
+        configuration: Configuration,
+        format: u32,
+    ) -> bool {
+        self.replicator.bootstrap_in_format(now, configuration, format, &mut self.log_out)
+    }
+
     /// Applies one input to the leadership.
     pub fn step_leadership(&mut self, now: Instant, input: L::Input) {
         self.leadership.step(now, input, &self.replicator, &mut self.leadership_out);

@@ -16,7 +16,7 @@
 //! received. If the log holds `Format3`, no older release can hold a lease:
 //!
 //! - The leader that appended `Format3` had committed an entry of its term before. So it had waited
-//!   for the end of every lease of an earlier term.
+//!   for the end of every lease of an earlier term. If the bootstrap wrote `Format3`, there is no earlier term.
 //! - A later leader of an older release cannot have `Format3` in its log. If it had committed an
 //!   entry of its term, the log of every later leader would hold that entry, and no `Format3`
 //!   before it.

@@ -108,17 +108,38 @@ impl Replicator {
         configuration: Configuration,
         out: &mut Outbox<Output>,
     ) -> bool {
+        self.bootstrap_in_format(now, configuration, 2, out)
+    }
+
+    /// Like [`bootstrap`](Self::bootstrap), for first members that all read `format`. The entries that begin the
+    /// formats up to this one follow the configuration, so they precede every command.
+    ///
+    /// The first members need not agree on `format`. Entry 2 of term 0 is always the start of format 3, and entry 3
+    /// that of format 4, so two logs never differ in an entry with the same id. These entries are not committed: the
+    /// first leader commits them if it has them, and overwrites them otherwise.
+    pub fn bootstrap_in_format(
+        &mut self,
+        now: Instant,
+        configuration: Configuration,
+        format: u32,
+        out: &mut Outbox<Output>,
+    ) -> bool {
         self.now = self.now.max(now);
         if self.log.tip() != LogId::ZERO || configuration.is_empty() {
             return false;
         }
-        let id = LogId::new(0, 1);
-        let payload = Payload::Configuration(configuration);
-        let entry = Entry { id, time: ClusterTime::ZERO, payload };
-        self.log.push(entry.clone());
+        let formats = [Payload::Format3, Payload::Format4].into_iter();
+        let formats = formats.filter(|payload| payload.begins_format() <= Some(format));
+        let payloads = std::iter::once(Payload::Configuration(configuration)).chain(formats);
+        let entry =
+            |(index, payload)| Entry { id: LogId::new(0, index), time: ClusterTime::ZERO, payload };
+        let entries: Vec<Entry> = (1..).zip(payloads).map(entry).collect();
+        for entry in &entries {
+            self.log.push(entry.clone());
+        }
         self.tip_seen = self.now;
-        self.persist(vec![entry], out);
-        self.raise_commit(id.index, out);
+        self.persist(entries, out);
+        self.raise_commit(LogIndex(1), out);
         true
     }
 

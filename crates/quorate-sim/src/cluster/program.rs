@@ -422,11 +422,12 @@ impl NodeProgram {
         }
     }
 
-    /// A leader may begin a format only when all members have shown that they read it.
+    /// A leader or a bootstrap may begin a format only when all members have shown that they read it.
     fn begin_formats(&mut self, entries: &[Entry]) {
         for entry in entries {
             let Some(format) = entry.payload.begins_format() else { continue };
-            if self.leads_term() != Some(entry.id.term) {
+            let is_bootstrap = entry.id.term == Term::ZERO;
+            if !is_bootstrap && self.leads_term() != Some(entry.id.term) {
                 continue;
             }
             let members = self.machine.log().configuration_at(entry.id.index);
@@ -435,7 +436,10 @@ impl NodeProgram {
                 seat.is_some_and(|seat| self.settings.releases.has_read(seat, format))
             };
             let lacking = members.and_then(|it| it.ids().find(|id| !has_read(id))).cloned();
-            self.actions.push(NodeAction::BeganFormat { format, lacking });
+            // Every node writes the entries of the bootstrap, so they don't count as a change of the format.
+            if !is_bootstrap || lacking.is_some() {
+                self.actions.push(NodeAction::BeganFormat { format, lacking });
+            }
         }
     }
 

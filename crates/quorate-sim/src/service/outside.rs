@@ -70,7 +70,8 @@ impl<S> Me<S> {
         // Small files, so that snapshots are made and sent.
         config.storage = StorageConfig { segment_bytes: 64 << 10, compact_bytes: 32 << 10 };
         let members = Configuration::of_voters((0..self.nodes).map(|seat| id(Seat(seat))));
-        Node::builder(config).disk(self.disk.attach()).initial_members(ClusterId(1), members)
+        let builder = Node::builder(config).disk(self.disk.attach());
+        builder.initial_members(ClusterId(1), members).initial_format(quorate_core::newest_format())
     }
 
     /// The cluster ports of all nodes, for a `quorate_client::Client` in this process.

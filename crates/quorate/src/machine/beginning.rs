@@ -61,8 +61,8 @@ pub(super) fn begin_next_format(now: Instant, raft: &mut RaftReplica, peers: &Pe
     raft.log().format() > before
 }
 
-/// Whether every member can read `op`. A new cluster begins the newest format, and the state machine of the
-/// program, a moment after its start.
+/// Whether every member can read `op`. The state machine of the program begins a moment after the start of a new
+/// cluster.
 pub(super) fn can_be_read(op: &Op, raft: &RaftReplica) -> bool {
     let has_begun = raft.applier().store().state_machine().is_some();
     let waits_for_begin = op.state_machine_op().is_some() && !has_begun;

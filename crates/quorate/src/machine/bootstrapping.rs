@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 use quorate_core::{
     BootstrapPromise, BootstrapProposal, ClusterId, Instant, Lane, Machine as _, NodeId, Outbox,
-    PersistBarrier, Record, Recovered, Rng, Token,
+    PersistBarrier, Record, Recovered, Rng, Token, newest_format,
 };
 use quorate_election::{
     Bootstrap, BootstrapInput, BootstrapMessage, BootstrapOutput, BootstrapStatus, Discovery,
@@ -26,6 +26,8 @@ pub(super) struct Bootstrapping {
     pledges: VecDeque<(Token, BootstrapPromise)>,
     /// The identity record with the cluster, until it is durable.
     joined_with: Option<Token>,
+    /// The format that all first members read according to the caller, whatever gossip shows.
+    initial_format: u32,
 }
 
 impl Bootstrapping {
@@ -33,6 +35,7 @@ impl Bootstrapping {
     /// first members are known.
     pub(super) fn recover(
         setup: &NodeSetup,
+        initial_format: u32,
         recovered: &Recovered,
         raft: &RaftReplica,
         seed: u64,
@@ -58,6 +61,7 @@ impl Bootstrapping {
             barrier: PersistBarrier::new(Token(0)),
             pledges: VecDeque::new(),
             joined_with: None,
+            initial_format,
         };
         (this, proposal)
     }
@@ -153,8 +157,23 @@ impl Bootstrapping {
         out: &mut Outbox<Effect>,
     ) {
         self.join(now, proposal.cluster, raft, peers, out);
-        raft.bootstrap(now, proposal.configuration);
+        let format = self.first_format(&proposal, peers);
+        raft.bootstrap(now, proposal.configuration, format);
         out.push(Effect::Event(NodeEvent::Founded { cluster: proposal.cluster }));
+    }
+
+    /// The newest format that all first members read. They have just accepted the proposal, so one that fails a
+    /// moment later still counts.
+    fn first_format(&self, proposal: &BootstrapProposal, peers: &Peers) -> u32 {
+        let reads = |id, format| {
+            let member = peers.membership().member(id);
+            member.is_some_and(|member| member.info.protocol.reads_format(format))
+        };
+        let all_read = |format: &u32| {
+            *format <= self.initial_format
+                || proposal.configuration.ids().all(|id| reads(id, *format))
+        };
+        (3..=newest_format()).take_while(all_read).last().unwrap_or(2)
     }
 
     /// Makes this node a node of `cluster`.

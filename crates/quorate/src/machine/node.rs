@@ -72,11 +72,25 @@ impl NodeMachine {
         now: Instant,
         out: &mut Outbox<Effect>,
     ) -> Result<Self, NodeError> {
+        Self::with_initial_format(setup, own, 2, recovered, seed, now, out)
+    }
+
+    /// Like [`with_state_machine`](Self::with_state_machine), if all first members are known to read `initial_format`.
+    pub(crate) fn with_initial_format(
+        setup: NodeSetup,
+        own: Option<NamedStateMachine>,
+        initial_format: u32,
+        recovered: &Recovered,
+        seed: u64,
+        now: Instant,
+        out: &mut Outbox<Effect>,
+    ) -> Result<Self, NodeError> {
         let mut tags = setup.tags.clone();
         publish(own.as_ref(), &mut tags);
         let raft = RaftReplica::recover(&setup, own, recovered, seed, now)?;
         let tags = Tags { cluster: raft.cluster().unwrap_or(ClusterId::NONE), ..tags };
-        let (bootstrapping, proposal) = Bootstrapping::recover(&setup, recovered, &raft, seed, now);
+        let (bootstrapping, proposal) =
+            Bootstrapping::recover(&setup, initial_format, recovered, &raft, seed, now);
         let rng = Rng::stream(seed, "membership");
         let (boot, instance) = (setup.boot, setup.instance);
         let membership =

@@ -249,8 +249,8 @@ impl RaftReplica {
         self.consensus.wake_log(now);
     }
 
-    pub(super) fn bootstrap(&mut self, now: Instant, configuration: Configuration) {
-        self.consensus.bootstrap(now, configuration);
+    pub(super) fn bootstrap(&mut self, now: Instant, configuration: Configuration, format: u32) {
+        self.consensus.bootstrap_in_format(now, configuration, format);
     }
 
     pub(super) const fn is_quiet(&self) -> bool {

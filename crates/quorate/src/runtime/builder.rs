@@ -17,6 +17,7 @@ pub struct NodeBuilder<S = ()> {
     pub(super) of: PhantomData<fn() -> S>,
     pub(super) disk: Option<DiskBox>,
     pub(super) founders: Option<BootstrapProposal>,
+    pub(super) initial_format: u32,
     /// `None` if this process serves no API of its own.
     pub(super) api: Option<String>,
     pub(super) master: Option<SourceBox>,
@@ -47,6 +48,7 @@ impl NodeBuilder {
             of: PhantomData,
             disk: None,
             founders: None,
+            initial_format: 2,
             api: None,
             master: None,
             disk_lease: None,
@@ -69,8 +71,19 @@ impl NodeBuilder {
 impl<S> NodeBuilder<S> {
     /// The same builder for a node with another type.
     fn typed<T>(self) -> NodeBuilder<T> {
-        let Self { config, own, of: _, disk, founders, api, master, disk_lease } = self;
-        NodeBuilder { config, own, of: PhantomData, disk, founders, api, master, disk_lease }
+        let Self { config, own, of: _, disk, founders, initial_format, api, master, disk_lease } =
+            self;
+        NodeBuilder {
+            config,
+            own,
+            of: PhantomData,
+            disk,
+            founders,
+            initial_format,
+            api,
+            master,
+            disk_lease,
+        }
     }
 
     /// Keeps the journal on your own disk instead of in `node.data_dir`.
@@ -89,8 +102,22 @@ impl<S> NodeBuilder<S> {
     /// Sets the first members instead of letting the nodes agree on them. Must be the same on all
     /// first members; ignored by a node that has a configuration on its disk. `cluster` is the id
     /// of the new cluster: choose it at random, once.
+    ///
+    /// Locks, transactions and session keys become available once the leader has reached every member. Add
+    /// [`initial_format`](Self::initial_format) to have them from the start.
     pub fn initial_members(mut self, cluster: ClusterId, configuration: Configuration) -> Self {
         self.founders = Some(BootstrapProposal { cluster, configuration });
+        self
+    }
+
+    /// Declares that all [initial members](Self::initial_members) read the log format `format`, so that the new
+    /// cluster starts in it even if a member is down. Format 4 has all features of this release. A member that runs an
+    /// older release cannot follow the log until you upgrade it.
+    ///
+    /// This has no effect on an existing cluster. Nodes that find each other through seeds don't need it, because
+    /// they learn each other's formats before they create the cluster.
+    pub const fn initial_format(mut self, format: u32) -> Self {
+        self.initial_format = format;
         self
     }
 

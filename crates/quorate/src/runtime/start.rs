@@ -68,7 +68,8 @@ impl NodeBuilder {
     }
 
     async fn launch(self) -> Result<Node, StartError> {
-        let Self { config, own, of: _, disk, founders, api, master, disk_lease } = self;
+        let Self { config, own, of: _, disk, founders, initial_format, api, master, disk_lease } =
+            self;
         if !config.cluster_enabled() {
             return Err(StartError::NothingEnabled);
         }
@@ -180,8 +181,15 @@ impl NodeBuilder {
         // Applying a large log takes seconds.
         let machine = run_blocking(move || {
             let (mut out, now) = (Outbox::new(), clock.now());
-            let machine =
-                NodeMachine::with_state_machine(setup, own, &recovered, seed, now, &mut out)?;
+            let machine = NodeMachine::with_initial_format(
+                setup,
+                own,
+                initial_format,
+                &recovered,
+                seed,
+                now,
+                &mut out,
+            )?;
             Ok::<_, StartError>((machine, out, now))
         });
         let (mut machine, mut out, now) = machine.await??;

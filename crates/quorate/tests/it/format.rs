@@ -156,7 +156,10 @@ fn a_snapshot_has_the_format_of_its_last_entry() {
         formats.push((snapshot.format(), log_had));
         let again = start(&data_dir(Some(snapshot.clone()), &[])).expect("it reads its own");
         assert_eq!(again.format(), snapshot.format());
-        assert_eq!(again.store().len(), node.node.store().len());
+        // The configuration, two formats and the leader's first entry precede the first write.
+        let index = snapshot.last.index.0;
+        assert_eq!(u64::from(snapshot.format()), 4.min(index + 1));
+        assert_eq!(again.store().len(), usize::from(index > 4));
     }
     assert!(formats.is_sorted() && formats.last() == Some(&(4, 4)), "{formats:?}");
 }

@@ -16,6 +16,8 @@ mod locks;
 mod members;
 #[cfg(feature = "tokio")]
 mod offline;
+#[cfg(feature = "tokio")]
+mod one_node_down;
 mod own_state_machine;
 #[cfg(feature = "tokio")]
 mod released;

@@ -10,6 +10,9 @@ use crate::cluster::program::NodeProgram;
 use crate::trace_hash::digest;
 use crate::{Seat, Violation};
 
+/// Stands for the term of an entry that a node has only in a snapshot. No entry has this term.
+const UNKNOWN_TERM: Term = Term(u64::MAX);
+
 #[derive(Debug)]
 pub(super) struct LogCheck {
     /// Every entry that was in any log: its content, and the term of the entry before it.
@@ -47,7 +50,7 @@ struct Content {
 #[derive(Debug, Clone, Default)]
 struct NodeLog {
     tip: LogId,
-    /// The terms of its entries from index 1; zero where only a snapshot covers the entry.
+    /// The terms of its entries from index 1; [`UNKNOWN_TERM`] where only a snapshot covers the entry.
     terms: Vec<Term>,
     commit: LogIndex,
     applied: LogIndex,
@@ -109,7 +112,7 @@ impl LogCheck {
         {
             // A snapshot replaced the whole log.
             known.terms.clear();
-            known.terms.resize(before as usize, Term::ZERO);
+            known.terms.resize(before as usize, UNKNOWN_TERM);
             known.terms.push(base);
         }
         let same = |index: u64| {
@@ -129,7 +132,7 @@ impl LogCheck {
         }
         let replaces = from <= known.tip.index.0;
         known.tip = tip;
-        known.terms.resize(from as usize - 1, Term::ZERO);
+        known.terms.resize(from as usize - 1, UNKNOWN_TERM);
         for index in from..=tip.index.0 {
             let Some(entry) = log.entry(LogIndex(index)) else { continue };
             known.terms.push(entry.id.term);
@@ -191,7 +194,9 @@ impl LogCheck {
             let held = held.map(|entry| (entry.id, content(entry)));
             // The node committed and compacted the entry in one step. Another log has shown it, or
             // will.
-            let term = known.terms.get(index as usize - 1).copied().unwrap_or_default();
+            let term = known.terms.get(index as usize - 1).copied().unwrap_or(UNKNOWN_TERM);
+            // The first configuration always has term 0.
+            let term = if index == 1 { Term::ZERO } else { term };
             let id = LogId { term, index: LogIndex(index) };
             let seen = || self.entries.get(&id).map(|(says, _)| (id, *says));
             let Some((id, says)) = held.or_else(seen) else { continue };

@@ -1,0 +1,46 @@
+//! A new cluster of three nodes, of which the third never starts.
+
+use std::time::Duration;
+
+use quorate::{ClusterId, Config, Configuration, Node, NodeId};
+
+/// A generous limit, which is reached only if a test fails.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// Starts two of the three first members, with `consistency` as the default level of writes.
+async fn start(consistency: &str) -> Vec<Node> {
+    let ids = ["a", "b", "c"].map(|name| NodeId::new(name).expect("a name"));
+    let mut nodes: Vec<Node> = Vec::new();
+    for id in &ids[..2] {
+        let config = Config::builder()
+            .node_id(id)
+            .bind("127.0.0.1:0".parse().expect("an address"))
+            .seeds(nodes.first().map(|node| node.address().to_string()))
+            .flag("storage.segment_bytes", "65536")
+            .flag("replication.consistency", consistency)
+            .enable_state()
+            .enable_failover()
+            .build()
+            .expect("a whole configuration");
+        let builder = Node::builder(config)
+            .disk(quorate_storage::SimDisk::new().attach())
+            .initial_members(ClusterId(7), Configuration::of_voters(ids.clone()))
+            .initial_format(4);
+        nodes.push(builder.start().await.expect("it starts"));
+    }
+    nodes
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn locks_transactions_and_session_keys_work_from_the_start() {
+    for node in &start("quorum").await {
+        assert_eq!(node.status().format, 4);
+        let state = node.state().within(PATIENCE);
+        let lock = state.lock("lock", PATIENCE).await.expect("the lock is free");
+        let written = lock.state().transaction().set("k", "v").run().await;
+        assert!(written.expect("the lock is held"));
+        lock.release().await.expect("it is released");
+        let session = state.session(PATIENCE).await.expect("a session");
+        drop(session.keep("service", "here").await.expect("it is written"));
+    }
+}
