@@ -704,10 +704,11 @@ impl Requests {
 const STATE_BYTES_MAX: u64 = 512 << 20;
 
 /// The level at which `command` is written if a client asks for `wanted`.
-const fn level_of(command: &Command, wanted: ConsistencyLevel) -> ConsistencyLevel {
+fn level_of(command: &Command, wanted: ConsistencyLevel) -> ConsistencyLevel {
     // With `strong` a session or a lock could not be kept alive while a voter is down, and would
-    // expire just when clients need it.
-    if command.op.is_session_op() || matches!(command.op, Op::Lock(_)) {
+    // expire just when clients need it. Nor could failover and jobs write their records, which have reserved keys.
+    let op = &command.op;
+    if op.is_session_op() || matches!(op, Op::Lock(_)) || op.check_reserved().is_err() {
         return ConsistencyLevel::Quorum;
     }
     // An `eventual` write is acknowledged before it is applied. So its answer cannot contain a

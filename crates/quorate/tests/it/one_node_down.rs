@@ -44,3 +44,28 @@ async fn locks_transactions_and_session_keys_work_from_the_start() {
         drop(session.keep("service", "here").await.expect("it is written"));
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_becomes_primary_with_strong_consistency() {
+    let nodes = start("strong").await;
+    let primary = tokio::time::timeout(PATIENCE, nodes[0].failover().primary()).await;
+    let _role = primary.expect("the role is recorded").expect("failover is on");
+    let refused = nodes[0].state().set("k", "v").await;
+    assert!(refused.is_err(), "the writes of users still need every node: {refused:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_job_repeats_with_strong_consistency() {
+    let nodes = start("strong").await;
+    let (report, mut runs) = tokio::sync::mpsc::unbounded_channel();
+    let job = nodes[0].job("report").every(Duration::from_millis(100));
+    let job = tokio::spawn(job.run(move |_| {
+        report.send(()).expect("the test listens");
+        std::future::ready(())
+    }));
+    for _ in 0..3 {
+        let run = tokio::time::timeout(PATIENCE, runs.recv()).await;
+        assert_eq!(run, Ok(Some(())), "each run is recorded");
+    }
+    job.abort();
+}
