@@ -5,7 +5,6 @@ use std::ops::Bound;
 use std::time::Duration;
 
 use bytes::Bytes;
-use imbl::ordmap::DiffItem;
 use imbl::{OrdMap, OrdSet};
 use quorate_core::{Applied, ClusterTime, FencingToken, mutant};
 use serde::{Deserialize, Serialize};
@@ -86,24 +85,30 @@ impl LockImage {
             .filter(move |(name, _)| last.replace(*name) != Some(*name))
     }
 
-    /// Lists the locks with other tickets than in `before`, by name. O(changes) if there are few.
+    /// Lists the locks with other tickets than in `before`, by name. O(tickets).
     pub fn changed_since<'a>(&'a self, before: &'a Self) -> impl Iterator<Item = &'a Bytes> {
         self.changed_places(before).map(|(name, _)| name)
     }
 
+    /// The tickets that were added, changed or removed since `before`, in order.
     fn changed_places<'a>(
         &'a self,
         before: &'a Self,
     ) -> impl Iterator<Item = &'a (Bytes, FencingToken)> {
-        before.places.diff(&self.places).map(|change| match change {
-            DiffItem::Add(place, _)
-            | DiffItem::Remove(place, _)
-            | DiffItem::Update { new: (place, _), .. } => place,
+        let (mut old, mut new) = (before.places.iter().peekable(), self.places.iter().peekable());
+        std::iter::from_fn(move || {
+            loop {
+                let next = old.peek().into_iter().chain(new.peek()).map(|(key, _)| *key).min()?;
+                if old.next_if(|(key, _)| *key == next) != new.next_if(|(key, _)| *key == next) {
+                    return Some(next);
+                }
+            }
         })
     }
 
     /// Lists the tickets that have a turn, are new or have gone since `before`, as keys: see
-    /// [`ticket_key`](Self::ticket_key). A ticket may be listed twice. O(changes) if there are few.
+    /// [`ticket_key`](Self::ticket_key). A ticket may be listed twice. O(tickets); to follow a store entry by
+    /// entry, use [`Store::changed_tickets`](crate::Store::changed_tickets).
     pub fn tickets_since<'a>(&'a self, before: &'a Self) -> impl Iterator<Item = Bytes> + 'a {
         self.changed_places(before).flat_map(|(name, ticket)| {
             let holder = first_of(&self.places, name).map(|(holder, _)| holder);
@@ -159,6 +164,8 @@ pub(crate) struct Locks {
     owners: OrdSet<(Bytes, Bytes, FencingToken)>,
     /// Invariant: the sum of the digests of all tickets.
     sum: u64,
+    /// The tickets that the current entry has added, changed or removed.
+    changed: Vec<(Bytes, FencingToken)>,
 }
 
 /// How a command acquires a lock.
@@ -181,11 +188,15 @@ impl Locks {
             }
             locks.insert(name, ticket, place);
         }
-        locks
+        Self { changed: Vec::new(), ..locks }
     }
 
     pub(crate) fn image(&self) -> LockImage {
         LockImage { places: self.places.clone(), last: self.last }
+    }
+
+    pub(crate) fn changed(&self) -> &[(Bytes, FencingToken)] {
+        &self.changed
     }
 
     pub(crate) const fn calls(&self) -> &Calls {
@@ -203,8 +214,7 @@ impl Locks {
         if self.last.0 == 0 { digest } else { digest.word(self.last.0).word(self.sum) }
     }
 
-    /// Executes `op` in the log entry `at`. Expired tickets must be removed before: see
-    /// [`expire_due`](Self::expire_due).
+    /// Executes `op` in the log entry `at`. Call [`begin_entry`](Self::begin_entry) first.
     pub(crate) fn execute(
         &mut self,
         format: u32,
@@ -318,11 +328,12 @@ impl Locks {
         true
     }
 
-    /// Ends the calls that are due at `now`. O(ended x log calls).
+    /// Begins a log entry at `now`: ends the calls that are due. O(ended x log calls).
     ///
     /// Before format 4 the next ticket in a queue holds the lock from the moment at which the ticket before it
     /// expired. So one entry can end a whole queue, if there was none for a while.
-    pub(crate) fn expire_due(&mut self, format: u32, now: ClusterTime) {
+    pub(crate) fn begin_entry(&mut self, format: u32, now: ClusterTime) {
+        self.changed.clear();
         while let Some(due) = self.calls.next_due().filter(|(until, _)| *until <= now) {
             let (until, id) = due.clone();
             let turn_at =
@@ -470,12 +481,14 @@ impl Locks {
             self.sum = self.sum.wrapping_sub(place_digest(name, ticket, place));
             (place.ttl_ms, place.until) = (ttl_ms, until);
             self.sum = self.sum.wrapping_add(place_digest(name, ticket, place));
+            self.changed.push((name.clone(), ticket));
         }
     }
 
     fn insert(&mut self, name: Bytes, ticket: FencingToken, place: Place) {
         self.sum = self.sum.wrapping_add(place_digest(&name, ticket, &place));
         self.owners.insert((place.owner.clone(), name.clone(), ticket));
+        self.changed.push((name.clone(), ticket));
         self.places.insert((name, ticket), place);
     }
 
@@ -483,6 +496,7 @@ impl Locks {
         let Some(place) = self.places.remove(&(name.clone(), ticket)) else { return };
         self.sum = self.sum.wrapping_sub(place_digest(name, ticket, &place));
         self.owners.remove(&(place.owner, name.clone(), ticket));
+        self.changed.push((name.clone(), ticket));
     }
 }
 

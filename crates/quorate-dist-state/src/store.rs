@@ -80,7 +80,7 @@ impl Store {
         command: Command,
         state_machine: RunStateMachine<'_>,
     ) -> Reply {
-        self.locks.expire_due(self.format, at.time);
+        self.locks.begin_entry(self.format, at.time);
         let reply = self.run(at, command, state_machine).unwrap_or_else(Reply::Rejected);
         self.past.applied(at.id);
         reply
@@ -556,6 +556,13 @@ impl Store {
     #[must_use]
     pub fn lock_image(&self) -> LockImage {
         self.locks.image()
+    }
+
+    /// The tickets that the last command added, extended, gave their turn or ended, with the names of their locks.
+    /// A ticket may be listed twice.
+    #[must_use]
+    pub fn changed_tickets(&self) -> &[(Bytes, FencingToken)] {
+        self.locks.changed()
     }
 
     /// A number that changes with each change of a lock.

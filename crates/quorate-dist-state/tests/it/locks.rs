@@ -437,3 +437,35 @@ proptest! {
         }
     }
 }
+
+/// With hundreds of locks the map has several levels, and two images share most of their nodes.
+#[test]
+fn every_changed_ticket_is_reported_among_many_locks() {
+    let tickets = |store: &Store| -> BTreeMap<_, _> {
+        let first = Bytes::new();
+        let all = store.locks_from(&first);
+        all.map(|(name, ticket, place)| ((name.clone(), ticket), place.clone())).collect()
+    };
+    let (mut locks, mut rng) = (Locks::new(), quorate_core::Rng::seeded(1));
+    locks.store.begin_format(4);
+    for _ in 0..5_000 {
+        let (image, before) = (locks.store.lock_image(), tickets(&locks.store));
+        let name = Bytes::from(format!("lock {}", rng.below(200)));
+        let owner = Bytes::from(format!("{name:?} {}", rng.below(3)));
+        let holder = locks.store.lock_holder(&name).map(|(ticket, _)| ticket);
+        locks.ms += 1;
+        locks.lock(match (holder, rng.below(4)) {
+            (Some(ticket), 0) => LockOp::Release { name, ticket },
+            (Some(ticket), 1) => LockOp::Extend { name, ticket },
+            _ => LockOp::Acquire { name, owner, ttl_ms: 900, wait_ms: 900 },
+        });
+        let after = tickets(&locks.store);
+        let differs = |key: &&(Bytes, FencingToken)| before.get(*key) != after.get(*key);
+        let changed: BTreeSet<_> = before.keys().chain(after.keys()).filter(differs).collect();
+        let reported: BTreeSet<_> = locks.store.changed_tickets().iter().collect();
+        assert_eq!(reported, changed);
+        let names: Vec<&Bytes> = changed.iter().map(|(name, _)| name).collect();
+        let now = locks.store.lock_image();
+        assert_eq!(now.changed_since(&image).collect::<Vec<_>>(), names);
+    }
+}

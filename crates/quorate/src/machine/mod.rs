@@ -20,6 +20,7 @@ mod node;
 mod peers;
 mod pending;
 mod raft;
+mod recent_tickets;
 mod request;
 mod requests;
 mod rolled_back;

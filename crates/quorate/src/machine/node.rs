@@ -587,6 +587,17 @@ impl NodeMachine {
         self.raft.has_state().then(|| self.raft.applier().image())
     }
 
+    /// The [keys](quorate_dist_state::LockImage::ticket_key) of the lock tickets that the entries after `index`
+    /// changed; `None` if there were too many, or if a snapshot has replaced the state.
+    #[cfg(feature = "tokio")]
+    pub(crate) fn tickets_after(
+        &self,
+        index: quorate_core::LogIndex,
+    ) -> Option<impl Iterator<Item = bytes::Bytes>> {
+        let tickets = self.raft.state().recent_tickets().after(index)?;
+        Some(tickets.map(|(name, ticket)| quorate_dist_state::LockImage::ticket_key(name, *ticket)))
+    }
+
     /// The log, for tests and checks.
     #[must_use]
     pub const fn log(&self) -> &replication::Log {

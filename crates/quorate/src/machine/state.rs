@@ -7,6 +7,7 @@ use quorate_dist_state::{KeyChange, Reply};
 use quorate_replication::Log;
 
 use super::applier::{Applier, DecodedState, EncodedState, ReplacedState};
+use super::recent_tickets::RecentTickets;
 use crate::state_machine::Unreadable;
 use crate::{Answer, Effect, Failure, NodeEvent, Query};
 
@@ -32,12 +33,19 @@ pub(super) struct State {
     applied: (Instant, usize),
     /// When the rest of the committed entries is applied.
     rest_at: Option<Instant>,
+    tickets: RecentTickets,
 }
 
 impl State {
     pub(super) const fn new(applier: Applier) -> Self {
         let applied = (Instant::ZERO, 0);
-        Self { applier, snapshot_at: None, failure: None, applied, rest_at: None }
+        let tickets = RecentTickets::new(applier.applied().index);
+        Self { applier, snapshot_at: None, failure: None, applied, rest_at: None, tickets }
+    }
+
+    #[cfg(feature = "tokio")]
+    pub(super) const fn recent_tickets(&self) -> &RecentTickets {
+        &self.tickets
     }
 
     pub(super) const fn applier(&self) -> &Applier {
@@ -80,7 +88,12 @@ impl State {
         }
         self.applied = (now, bytes + entry.size_bytes());
         match self.applier.apply(&entry) {
-            Ok(reply) => Some((entry, reply)),
+            Ok(reply) => {
+                if reply.is_some() {
+                    self.tickets.add(entry.id.index, self.applier.store().changed_tickets());
+                }
+                Some((entry, reply))
+            }
             Err(error) => {
                 self.failure = Some(error);
                 None
@@ -132,6 +145,7 @@ impl State {
                 if !self.applier.reaches(newer.applied().index)
                     || mutant!("snapshot-goes-back") =>
             {
+                self.tickets = RecentTickets::new(newer.applied().index);
                 let replaced = std::mem::replace(&mut self.applier, newer);
                 if replaced.store().bytes() > CODED_AT_ONCE_MAX {
                     out.push(Effect::Discard(ReplacedState::new(replaced)));

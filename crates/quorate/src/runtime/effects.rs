@@ -233,7 +233,7 @@ impl Perform<NodeMachine> for Performer {
         if !machine.is_finishing() {
             self.inner.stop.has_transferred();
         }
-        self.inner.locks.update(machine.store(), machine.replicator().own_times());
+        self.inner.locks.follow(machine);
         self.inner.newest_state_calls.serve(machine);
         let status = machine.status();
         if status.leader.is_some() {

@@ -4,11 +4,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{ClusterTime, Instant, millis};
+use quorate_core::{ClusterTime, Instant, LogIndex, millis};
 use quorate_dist_state::{CLAIM, FencingToken, LockImage, Place, Store, TicketState};
 use tokio::sync::watch;
 
 use super::changes::{Changes, Reading};
+use crate::NodeMachine;
 
 /// How many locks are in use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -56,18 +57,38 @@ pub(super) struct LockTurns {
     changes: Changes,
     /// The digest of the locks in `known`.
     digest: AtomicU64,
+    /// The index of the last entry whose changes were published.
+    applied: AtomicU64,
     waited_ms: AtomicU64,
 }
 
 impl LockTurns {
-    /// Stores the locks of `store`. Wakes only the callers of tickets that got their turn or ended, because thousands of
-    /// callers may wait for one lock.
-    pub(super) fn update(&self, store: &Store, own_times: Option<(Instant, ClusterTime)>) {
+    /// Publishes the locks of `machine` after a turn of the node's loop.
+    pub(super) fn follow(&self, machine: &NodeMachine) {
+        let before = LogIndex(self.applied.swap(machine.applied().index.0, Ordering::Relaxed));
+        self.update(
+            machine.store(),
+            machine.replicator().own_times(),
+            machine.tickets_after(before),
+        );
+    }
+
+    /// Stores the locks of `store`. Wakes only the callers of the `changed` tickets, because thousands of callers may
+    /// wait for one lock. Without that list it compares all tickets.
+    fn update(
+        &self,
+        store: &Store,
+        own_times: Option<(Instant, ClusterTime)>,
+        changed: Option<impl Iterator<Item = Bytes>>,
+    ) {
         let digest = store.lock_digest();
         if self.digest.swap(digest, Ordering::Relaxed) != digest {
             let image = store.lock_image();
             let before = self.known.send_replace(Known { image: image.clone(), own_times });
-            self.changes.wake(image.tickets_since(&before.image));
+            match changed {
+                Some(changed) => self.changes.wake(changed),
+                None => self.changes.wake(image.tickets_since(&before.image)),
+            }
         }
     }
 
@@ -137,6 +158,30 @@ mod tests {
 
     use super::*;
 
+    /// The changed tickets are unknown, as after a snapshot.
+    const UNKNOWN: Option<std::iter::Empty<Bytes>> = None;
+
+    #[test]
+    fn a_waiter_wakes_if_its_turn_came_with_a_snapshot() {
+        let name = Bytes::from_static(b"lock");
+        let mut store = Store::new(Limits::default());
+        let turns = LockTurns::default();
+        let mut apply = |index, op| {
+            let at = Applied { id: LogId::new(1, index), time: ClusterTime::ZERO };
+            store.apply(at, Command { tag: None, op: Op::Lock(op) });
+            turns.update(&store, None, UNKNOWN);
+        };
+        for (index, owner) in [(1, "holder"), (2, "waiter")] {
+            let (name, owner) = (name.clone(), Bytes::from(owner));
+            apply(index, LockOp::Acquire { name, owner, ttl_ms: 1_000, wait_ms: 1_000 });
+        }
+        let mut turn = pin!(turns.turn(&name, FencingToken(2), |_| std::future::pending()));
+        let mut cx = Context::from_waker(Waker::noop());
+        assert_eq!(turn.as_mut().poll(&mut cx), Poll::Pending);
+        apply(3, LockOp::Release { name: name.clone(), ticket: FencingToken(1) });
+        assert!(matches!(turn.as_mut().poll(&mut cx), Poll::Ready(Some(_))));
+    }
+
     #[test]
     fn a_leader_knows_when_a_turn_that_it_gave_began() {
         let until = |turn_at| ClusterTime(turn_at) + CLAIM;
@@ -157,7 +202,7 @@ mod tests {
         let (name, owner) = (Bytes::from_static(b"lock"), Bytes::from_static(b"owner"));
         let mut store = Store::new(Limits::default());
         let turns = LockTurns::default();
-        turns.update(&store, None);
+        turns.update(&store, None, UNKNOWN);
         let ticket = FencingToken(1);
         let never = |_| std::future::pending();
         let mut turn = pin!(turns.turn(&name, ticket, never));
@@ -169,7 +214,7 @@ mod tests {
             let at = Applied { id: LogId::new(1, index), time: ClusterTime::ZERO };
             store.apply(at, Command { tag: None, op: Op::Lock(op) });
         }
-        turns.update(&store, None);
+        turns.update(&store, None, UNKNOWN);
         assert_eq!(turn.as_mut().poll(&mut cx), Poll::Ready(None));
     }
 }
