@@ -10,6 +10,7 @@ use quorate_core::{Applied, ClusterTime, FencingToken, mutant};
 use serde::{Deserialize, Serialize};
 
 use crate::digest::Digest;
+use crate::keys::size;
 use crate::ticket_calls::{Call, CallId, CallImage, Calls, ENDED};
 use crate::{LockOp, LockReply, Rejection, sorted};
 
@@ -164,6 +165,8 @@ pub(crate) struct Locks {
     owners: OrdSet<(Bytes, Bytes, FencingToken)>,
     /// Invariant: the sum of the digests of all tickets.
     sum: u64,
+    /// Invariant: the size of all tickets in an image, without their calls.
+    bytes: u64,
     /// The tickets that the current entry has added, changed or removed.
     changed: Vec<(Bytes, FencingToken)>,
 }
@@ -197,6 +200,21 @@ impl Locks {
 
     pub(crate) fn changed(&self) -> &[(Bytes, FencingToken)] {
         &self.changed
+    }
+
+    /// An upper bound for the encoded size of all tickets and their calls.
+    pub(crate) const fn bytes(&self) -> u64 {
+        self.bytes + self.calls.bytes()
+    }
+
+    /// The most that `op` adds to [`bytes`](Self::bytes). Repeating a call adds nothing.
+    pub(crate) fn growth(&self, op: &LockOp) -> u64 {
+        let LockOp::AcquireCall { name, owner, call, .. } = op.clone().numbered() else { return 0 };
+        match self.ticket_of(&owner, &name) {
+            Some(ticket) if self.calls.get(&(name.clone(), ticket, call)).is_some() => 0,
+            Some(_) => size(&name, &[]),
+            None => size(&name, &owner) + size(&name, &[]),
+        }
     }
 
     pub(crate) const fn calls(&self) -> &Calls {
@@ -487,6 +505,7 @@ impl Locks {
 
     fn insert(&mut self, name: Bytes, ticket: FencingToken, place: Place) {
         self.sum = self.sum.wrapping_add(place_digest(&name, ticket, &place));
+        self.bytes += size(&name, &place.owner);
         self.owners.insert((place.owner.clone(), name.clone(), ticket));
         self.changed.push((name.clone(), ticket));
         self.places.insert((name, ticket), place);
@@ -495,6 +514,7 @@ impl Locks {
     fn remove(&mut self, name: &Bytes, ticket: FencingToken) {
         let Some(place) = self.places.remove(&(name.clone(), ticket)) else { return };
         self.sum = self.sum.wrapping_sub(place_digest(name, ticket, &place));
+        self.bytes -= size(name, &place.owner);
         self.owners.remove(&(place.owner, name.clone(), ticket));
         self.changed.push((name.clone(), ticket));
     }

@@ -8,6 +8,7 @@ use quorate_core::{ClusterTime, FencingToken};
 use serde::{Deserialize, Serialize};
 
 use crate::digest::Digest;
+use crate::keys::size;
 use crate::sorted;
 
 /// A call that holds a ticket, alone or with other calls of the same owner.
@@ -44,6 +45,8 @@ pub(crate) struct Calls {
     due: OrdSet<(ClusterTime, CallId)>,
     /// Invariant: the sum of the digests of all calls.
     sum: u64,
+    /// Invariant: the size of all calls in an image.
+    bytes: u64,
 }
 
 impl Calls {
@@ -61,6 +64,10 @@ impl Calls {
 
     pub(crate) const fn sum(&self) -> u64 {
         self.sum
+    }
+
+    pub(crate) const fn bytes(&self) -> u64 {
+        self.bytes
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -97,6 +104,7 @@ impl Calls {
     /// Adds or replaces a call.
     pub(crate) fn set(&mut self, id: CallId, call: Call) {
         self.sum = self.sum.wrapping_add(call_digest(&id, call));
+        self.bytes += size(&id.0, &[]);
         if let Some(old) = self.map.insert(id.clone(), call) {
             self.forget(&id, old);
         }
@@ -112,6 +120,7 @@ impl Calls {
 
     fn forget(&mut self, id: &CallId, call: Call) {
         self.sum = self.sum.wrapping_sub(call_digest(id, call));
+        self.bytes -= size(&id.0, &[]);
         self.due.remove(&(call.until, id.clone()));
     }
 }

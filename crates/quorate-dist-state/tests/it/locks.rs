@@ -469,3 +469,33 @@ fn every_changed_ticket_is_reported_among_many_locks() {
         assert_eq!(now.changed_since(&image).collect::<Vec<_>>(), names);
     }
 }
+
+#[test]
+fn locks_count_towards_the_size_of_the_state() {
+    const MAX: u64 = 100_000;
+    let acquire = |number: u8| {
+        let (name, owner) = (Bytes::from(vec![number; 4_096]), Bytes::from(vec![0; 4_096]));
+        Op::Lock(LockOp::Acquire { name, owner, ttl_ms: 1_000, wait_ms: 0 })
+    };
+    let fill = |locks: &mut Locks| {
+        let mut admit = |op| locks.store.has_room_for(&op, MAX).map(|()| locks.apply(op)).is_ok();
+        (0..100).filter(|number| admit(acquire(*number))).count()
+    };
+    // An image has the name of each lock twice and its owner once, which is 12 KiB.
+    let mut locks = Locks::new();
+    assert_eq!(fill(&mut locks), 8);
+    let restored = Store::restore_parts(locks.store.image(), locks.store.image_parts());
+    assert_eq!(restored.unwrap().bytes(), locks.store.bytes());
+    let set = |bytes| Op::Set { key: "key".into(), value: vec![0; bytes].into() };
+    assert_eq!(locks.store.has_room_for(&set(2_000), MAX), Err(Rejection::Full { limit: MAX }));
+    // A holder can still repeat its call and release its lock.
+    let release = LockOp::Release { name: vec![0; 4_096].into(), ticket: FencingToken(1) };
+    for op in [acquire(0), Op::Lock(release)] {
+        assert_eq!(locks.store.has_room_for(&op, MAX), Ok(()));
+    }
+    locks.wait(1_000);
+    assert_eq!(locks.store.bytes(), 0);
+    // A state that is full of keys still takes locks, until they have an eighth of the limit.
+    locks.apply(set(100_000));
+    assert_eq!(fill(&mut locks), 2);
+}
