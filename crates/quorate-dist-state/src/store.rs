@@ -531,9 +531,23 @@ impl Store {
         now: ClusterTime,
         since_election: Duration,
     ) -> (Vec<SessionId>, bool) {
+        self.idle_sessions(now, |_| since_election)
+    }
+
+    /// Like [`sessions_to_end`](Self::sessions_to_end), for a leader that knows about earlier terms.
+    /// `available_since` tells for how long the cluster has had a leader since a given time. Only that time counts
+    /// towards the TTL of a session.
+    #[must_use]
+    pub fn idle_sessions(
+        &self,
+        now: ClusterTime,
+        available_since: impl Fn(ClusterTime) -> Duration,
+    ) -> (Vec<SessionId>, bool) {
         let had_time = |id: &SessionId| {
-            let ttl_ms = self.sessions.map().get(id).map_or(0, |session| session.ttl_ms);
-            Duration::from_millis(ttl_ms) <= since_election || mutant!("sessions-end-after-outage")
+            let Some(Session { ttl_ms, deadline, .. }) = self.session(*id) else { return true };
+            let used_at = ClusterTime(deadline.0.saturating_sub(ttl_ms.saturating_mul(1_000)));
+            Duration::from_millis(ttl_ms) <= available_since(used_at)
+                || mutant!("sessions-end-after-outage")
         };
         let (mut ending, mut keys) = (Vec::new(), 0);
         for id in self.sessions.due(now).filter(had_time) {

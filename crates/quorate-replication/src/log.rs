@@ -352,7 +352,8 @@ impl Log {
     }
 
     /// The cluster time of the last entry.
-    pub(crate) fn tip_time(&self) -> ClusterTime {
+    #[must_use]
+    pub fn tip_time(&self) -> ClusterTime {
         self.entries.back().map_or(self.base_time, |entry| entry.time)
     }
 

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use quorate_core::{Instant, mutant};
+use quorate_core::{ClusterTime, Entry, Instant, mutant};
 use quorate_dist_state::{Command, LockOp, Op};
 
 use super::raft::RaftReplica;
+use super::uptime::Uptime;
 
 /// How often a leader looks for expired sessions.
 const SESSIONS_EVERY: Duration = Duration::from_secs(1);
@@ -24,23 +25,32 @@ const LOCKS_EVERY: Duration = Duration::from_millis(500);
 pub(super) struct Expiry {
     /// The next look for expired sessions; `None` while another node leads.
     sessions_at: Option<Instant>,
-    /// When this node was elected last.
-    elected_at: Instant,
+    /// Clients cannot renew their sessions without a leader, so only this time counts towards a TTL.
+    uptime: Uptime,
+    /// When this leader last resumed after a pause, which the log does not show.
+    resumed_at: ClusterTime,
     /// When this leader last proposed an entry to let tickets expire.
     locks_expired_at: Instant,
 }
 
 impl Expiry {
-    pub(super) const fn new() -> Self {
-        Self { sessions_at: None, elected_at: Instant::ZERO, locks_expired_at: Instant::ZERO }
+    pub(super) fn new() -> Self {
+        Self {
+            sessions_at: None,
+            uptime: Uptime::default(),
+            resumed_at: ClusterTime::ZERO,
+            locks_expired_at: Instant::ZERO,
+        }
     }
 
     /// This node was elected (`now`) or lost its leadership (`None`).
     pub(super) const fn led(&mut self, now: Option<Instant>) {
         self.sessions_at = now;
-        if let Some(now) = now {
-            self.elected_at = now;
-        }
+    }
+
+    /// This node has applied `entry`, as leader or follower.
+    pub(super) fn applied(&mut self, entry: &Entry) {
+        self.uptime.applied(entry.id.term, entry.time);
     }
 
     pub(super) fn deadline(&self, raft: &RaftReplica) -> Option<Instant> {
@@ -57,18 +67,20 @@ impl Expiry {
         if self.sessions_at.is_none_or(|due| due > now) {
             return;
         }
+        let at = raft.replicator().cluster_time(now);
         if self.sessions_at.is_some_and(|due| now.since(due) > PAUSE) {
             // No client could renew its session while this leader was paused.
-            self.elected_at = now;
+            self.resumed_at = at;
         }
         self.sessions_at = Some(now + SESSIONS_EVERY);
         if !raft.is_leading() {
             return;
         }
-        let at = raft.replicator().cluster_time(now);
-        let since_election = now.since(self.elected_at);
-        let (sessions, is_more_due) = raft.applier().store().sessions_to_end(at, since_election);
-        if !sessions.is_empty() {
+        let term = raft.voter().term();
+        let available_since =
+            |used_at: ClusterTime| self.uptime.between(used_at.max(self.resumed_at), at, term);
+        let (sessions, is_more_due) = raft.applier().store().idle_sessions(at, available_since);
+        if !sessions.is_empty() || must_show_uptime(at, raft) {
             if is_more_due {
                 // Otherwise a burst of forgotten sessions would fill the store.
                 self.sessions_at = Some(now + SESSIONS_AGAIN);
@@ -94,4 +106,14 @@ impl Expiry {
             raft.propose_unasked(now, &Command { tag: None, op });
         }
     }
+}
+
+/// Whether this leader must write an entry although no session ends. The next leader counts the time after the last
+/// entry as an outage, so in an idle cluster whose leaders keep failing, an overdue session would never end.
+fn must_show_uptime(at: ClusterTime, raft: &RaftReplica) -> bool {
+    let store = raft.applier().store();
+    let overdue = store.sessions_due(at).next().and_then(|id| store.session(id));
+    overdue.is_some_and(|session| {
+        raft.log().tip_time() + Duration::from_millis(session.ttl_ms) / 8 <= at
+    })
 }

@@ -29,6 +29,7 @@ mod setup;
 mod state;
 mod status;
 mod turn;
+mod uptime;
 mod vote_transfer;
 mod witness;
 

@@ -336,8 +336,10 @@ impl NodeMachine {
         if self.raft.is_witness() {
             return;
         }
-        let (requests, mut turn) = self.requests(now, out);
+        let Self { raft, peers, leadership, requests, expiry, .. } = self;
+        let mut turn = Turn { now, raft, peers, leadership, out };
         while let Some((entry, reply)) = turn.raft.apply_next(now) {
+            expiry.applied(&entry);
             requests.committed(&entry, reply, &mut turn);
             turn.raft.take_snapshot(now, turn.out);
         }

@@ -28,8 +28,8 @@ pub(super) struct ReferenceStore {
     /// The newest session.
     newest: Option<SessionId>,
     locks: AppliedLocks,
-    /// The newest term, and the time of its first entry.
-    term: (Term, ClusterTime),
+    /// The term and the time of each applied entry.
+    times: Vec<(Term, ClusterTime)>,
 }
 
 impl ReferenceStore {
@@ -46,7 +46,7 @@ impl ReferenceStore {
             regained: BTreeSet::new(),
             newest: None,
             locks: AppliedLocks::default(),
-            term: (Term::ZERO, ClusterTime::ZERO),
+            times: Vec::new(),
         }
     }
 
@@ -83,9 +83,7 @@ impl ReferenceStore {
         let Some(entry) = self.waiting.remove(&id) else { return Ok(false) };
         // Other entries at this index were replaced.
         self.waiting.retain(|other, _| other.index > id.index);
-        if entry.id.term > self.term.0 {
-            self.term = (entry.id.term, entry.time);
-        }
+        self.times.push((entry.id.term, entry.time));
         if let Some(format) = entry.payload.begins_format() {
             self.store.begin_format(format);
         }
@@ -198,11 +196,13 @@ impl ReferenceStore {
                 let open = |id: &SessionId| before.session(*id).is_some_and(|s| s.deadline > time);
                 let ended = |id: &SessionId| self.store.session(*id).is_none();
                 let had_time = |id: &SessionId| {
-                    let ttl_ms = before.session(*id).map_or(0, |session| session.ttl_ms);
-                    self.term.1 + Duration::from_millis(ttl_ms) <= at.time
+                    before.session(*id).is_none_or(|session| {
+                        let ttl = session.ttl_ms * 1_000;
+                        self.micros_with_leader(session.deadline.0 - ttl) >= ttl
+                    })
                 };
                 if sessions.iter().any(|id| ended(id) && !had_time(id)) {
-                    return wrong("K3", "closed a session too soon after an election");
+                    return wrong("K3", "counted the time without a leader against a session");
                 }
                 if sessions.iter().any(|id| open(id) && ended(id)) {
                     return wrong("K3", "closed a session before it expired");
@@ -228,6 +228,12 @@ impl ReferenceStore {
         changes == u64::from(ended.clone().count() > 0)
             && self.store.len() == before.len() - ended.clone().count()
             && !ended.into_iter().any(|key| self.store.get(key).is_some())
+    }
+
+    /// The cluster time after `from` that lies between two entries of one leader, in microseconds.
+    fn micros_with_leader(&self, from: u64) -> u64 {
+        let steps = self.times.windows(2).filter(|pair| pair[0].0 == pair[1].0);
+        steps.map(|pair| pair[1].1.0.saturating_sub(pair[0].1.0.max(from))).sum()
     }
 
     /// Whether the session, used at `at`, stays open for at least its full time to live.
