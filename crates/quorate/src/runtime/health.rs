@@ -8,14 +8,14 @@ use quorate_membership::HealthDigest;
 use tokio::sync::watch;
 
 use super::node::Inner;
-use super::{Cluster, Node, NotReady};
+use super::{Node, NotReady};
 use crate::NodeState;
 
 impl<S> Node<S> {
     /// The health checks of this node, which begin with those of the option `health.checks`.
     ///
-    /// Their overall status is published to the other nodes, as by
-    /// [`Cluster::report_health`]: a degraded leader transfers its leadership to a healthier node.
+    /// Their overall status is published to the other nodes, unless
+    /// [`report_health`](super::Cluster::report_health) has reported a worse one: a degraded leader transfers its leadership to a healthier node.
     /// The other nodes appear as components of the type `Node`. They do not count in the published
     /// status, so that the failure of one node does not degrade all others.
     #[must_use]
@@ -74,7 +74,7 @@ async fn publish(node: Weak<Inner>, mut changes: watch::Receiver<()>) {
         let digest = digest(&health.checked());
         if digest != published {
             published = digest;
-            Cluster { inner }.report_health(digest).await;
+            inner.publish_health(|reports| reports.checks = digest).await;
         }
     }
 }

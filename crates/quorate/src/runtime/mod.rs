@@ -16,6 +16,7 @@ mod failover;
 mod gossip_heard;
 #[cfg(feature = "health")]
 mod health;
+mod health_reports;
 mod keyring;
 mod known_peers;
 mod lock_service;

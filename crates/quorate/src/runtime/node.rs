@@ -23,6 +23,7 @@ use super::changes::Changes;
 use super::disk_progress::DiskProgress;
 use super::draining::Stop;
 use super::gossip_heard::GossipHeard;
+use super::health_reports::HealthReports;
 use super::lock_turns::{LockStats, LockTurns};
 use super::newest_state::NewestStateCalls;
 use super::operations::OperationStats;
@@ -81,7 +82,8 @@ pub(super) struct Inner {
     pub(super) refusals: Refusals,
     /// The seeds that have not answered, while this node is in no cluster.
     pub(super) silent_seeds: Mutex<Vec<String>>,
-    /// Whether the application reports that this node is unhealthy.
+    pub(super) health_reports: Mutex<HealthReports>,
+    /// Whether the application or the health checks report that this node is unhealthy.
     pub(super) is_unhealthy: AtomicBool,
     /// The last changes of keys.
     pub(super) changes: Changes,
@@ -504,13 +506,13 @@ impl Cluster {
     /// the node is shown as `DEGRADED`, and leads only if no healthier node can. An `Unhealthy` primary hands
     /// its role over to a node that is ready.
     ///
+    /// If the node also runs health checks, it publishes the worse of their status and this report.
+    ///
     /// # Cancel safety
     ///
     /// If the future is dropped, the report may be lost.
     pub async fn report_health(&self, health: HealthDigest) {
-        self.inner.is_unhealthy.store(health == HealthDigest::Unhealthy, Ordering::Relaxed);
-        // An error means that the node has stopped.
-        let _ = self.inner.calls.inputs().send(NodeInput::Health(health).into()).await;
+        self.inner.publish_health(|reports| reports.program = health).await;
     }
 
     /// Sends a payload of up to 512 bytes to all other nodes by gossip. Each receives it once, as a

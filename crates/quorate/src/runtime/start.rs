@@ -251,6 +251,7 @@ impl NodeBuilder {
             gossip_heard: GossipHeard::new(now),
             refusals: Refusals::default(),
             silent_seeds: Mutex::default(),
+            health_reports: Mutex::default(),
             is_unhealthy: AtomicBool::new(false),
         });
         failover::start(&inner).await?;

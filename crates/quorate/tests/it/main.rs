@@ -9,6 +9,8 @@ mod failover;
 mod follower_reads;
 mod format;
 mod golden;
+#[cfg(feature = "health")]
+mod health;
 mod invariants;
 mod large_states;
 mod levels;
