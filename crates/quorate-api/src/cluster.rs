@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use axum::extract::State;
+use axum::http::HeaderMap;
 use axum::response::Response;
 use quorate::ConfigOption;
 use quorate::status::{Level, Verdict};
@@ -12,6 +13,8 @@ use serde::Serialize;
 
 use super::app::App;
 use super::meta::{LogIdBody, api_address, ok};
+use super::params::deadline;
+use super::problem::Problem;
 
 #[derive(Debug, Serialize)]
 struct ClusterBody {
@@ -56,7 +59,8 @@ pub(super) fn strip_brackets(host: &str) -> &str {
 }
 
 /// `GET /v1/cluster`
-pub(super) async fn info(State(app): State<App>) -> Response {
+pub(super) async fn info(State(app): State<App>, headers: HeaderMap) -> Result<Response, Problem> {
+    let wait = deadline(&app, &headers)?;
     let cluster = app.node.cluster();
     let info = cluster.info();
     let leader_node = info.leader_node.map(|leader| {
@@ -65,7 +69,7 @@ pub(super) async fn info(State(app): State<App>) -> Response {
         LeaderBody { node_id: leader.node_id.to_string(), address, port, api_address }
     });
     let status = app.node.status();
-    let summary = cluster.verdict().await;
+    let summary = cluster.verdict_within(wait).await;
     let body = ClusterBody {
         cluster_id: info.cluster_id.map(|id| id.to_string()),
         cluster_name: info.cluster_name,
@@ -83,7 +87,7 @@ pub(super) async fn info(State(app): State<App>) -> Response {
         summary,
         advice: cluster.advice(),
     };
-    ok(&app, body)
+    Ok(ok(&app, body))
 }
 
 pub(super) const fn kind(kind: MemberKind) -> &'static str {

@@ -159,10 +159,9 @@ fn of_several(nodes: u8) -> Vec<(Vec<Fault>, Truth)> {
     ]
 }
 
-/// Runs `nodes` processes through `faults`.
-fn looks(nodes: u8, faults: &[Fault], seed: u64) -> Vec<Look> {
+fn plan(nodes: u8, faults: &[Fault], seed: u64) -> Plan<()> {
     let planned = |fault: &Fault| PlannedFault { at: BEGINS * SECOND, fault: fault.clone() };
-    let plan = Plan {
+    Plan {
         seed,
         dice: 0,
         variant: 0,
@@ -174,11 +173,15 @@ fn looks(nodes: u8, faults: &[Fault], seed: u64) -> Vec<Look> {
         disk: latency(1),
         faults: faults.iter().map(planned).collect(),
         operations: Vec::new(),
-    };
+    }
+}
+
+/// Runs `nodes` processes through `faults`.
+fn looks(nodes: u8, faults: &[Fault], seed: u64) -> Vec<Look> {
     let looks = Arc::new(Mutex::new(Vec::new()));
     let shared = Arc::clone(&looks);
     let observer = move || Observer { began: None, looks: Arc::clone(&shared) };
-    let hunt = service(nodes, observer, observe).plan(plan);
+    let hunt = service(nodes, observer, observe).plan(plan(nodes, faults, seed));
     assert!(hunt.found.is_none(), "{hunt}");
     std::mem::take(&mut looks.lock().expect("no panic"))
 }
@@ -242,6 +245,34 @@ fn three_nodes_tell_the_truth_in_each_fault() {
 #[test]
 fn five_nodes_tell_the_truth_in_cuts_and_with_disks_that_hang() {
     check(5, |kind| matches!(kind, FaultKind::Partition | FaultKind::Clog | FaultKind::Stall));
+}
+
+/// A follower whose messages are lost still hears its leader, and asks it in vain.
+#[test]
+fn a_verdict_arrives_by_its_deadline_while_the_leader_does_not_answer() {
+    async fn ask(me: Me<Arc<Mutex<Duration>>>) -> anyhow::Result<()> {
+        let node = me.node(Config::builder().enable_state().build()?).await?;
+        loop {
+            let began = Instant::now();
+            let _ = node.cluster().verdict_within(Duration::from_millis(700)).await;
+            let took = began.elapsed();
+            me.outside().tell(move |longest| {
+                let mut longest = longest.lock().expect("no panic");
+                *longest = took.max(*longest);
+            });
+            sleep(Duration::from_secs(1)).await;
+        }
+    }
+    let longest = Arc::new(Mutex::new(Duration::ZERO));
+    for seat in 0..2 {
+        let (target, lasting) = (Target::Seat(Seat(seat)), LASTS * SECOND);
+        let plan = plan(3, &[Fault::Clog { target, way: Direction::Out, lasting }], 0);
+        let shared = Arc::clone(&longest);
+        let hunt = service(3, move || Arc::clone(&shared), ask).plan(plan);
+        assert!(hunt.found.is_none(), "{hunt}");
+    }
+    let longest = longest.lock().expect("no panic").as_millis();
+    assert!((600..800).contains(&longest), "the longest call took {longest} ms");
 }
 
 #[test]

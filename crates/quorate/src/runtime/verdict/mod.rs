@@ -59,8 +59,17 @@ impl Cluster {
     ///
     /// Safe.
     pub async fn verdict(&self) -> Verdict {
+        self.verdict_within(READ_MAX).await
+    }
+
+    /// Like [`verdict`](Self::verdict), but waits no longer than `wait` for the leader.
+    ///
+    /// # Cancel safety
+    ///
+    /// Safe.
+    pub async fn verdict_within(&self, wait: Duration) -> Verdict {
         let node = Node::new(self.inner.clone());
-        let is_unheard = is_unheard(&node).await;
+        let is_unheard = is_unheard(&node, wait.min(READ_MAX)).await;
         // An error means that failover is off, or that the node stops.
         let failover = node.failover().last_status().await.ok();
         Situation { is_unheard, ..Situation::of(&node, failover) }.verdict()
@@ -69,14 +78,14 @@ impl Cluster {
 
 /// Whether the requests of this node do not reach the leader, although it hears the leader. A lost ping alone may
 /// be chance, so a read decides.
-async fn is_unheard(node: &Node) -> bool {
+async fn is_unheard(node: &Node, wait: Duration) -> bool {
     let status = node.status();
     let leader = status.leader.as_ref().and_then(|leader| status.neighbours.get(leader));
     if !leader.is_some_and(|leader| leader.missed_last_ping) {
         return false;
     }
     let read = Request::Read { query: Query::Revision, level: ReadLevel::Linearizable };
-    let answer = node.inner.calls.send_request(read, READ_MAX).await;
+    let answer = node.inner.calls.send_request(read, wait).await;
     matches!(answer, Answer::Failed(Failure::NoLeader | Failure::NoQuorum | Failure::ForwardLost))
 }
 
