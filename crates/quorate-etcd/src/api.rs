@@ -50,24 +50,19 @@ impl Connection {
     ///
     /// # Errors
     ///
-    /// `url` is no URL.
+    /// `url` does not begin with `http://`, or is no URL.
     pub(crate) fn lazy(url: &str) -> Result<Self, String> {
-        let wrong = |error| format!("`{url}` is no address such as http://10.0.0.1:2379: {error}");
-        Ok(Self(Grpc::new(endpoint(url.to_owned()).map_err(wrong)?.connect_lazy())))
+        Ok(Self(Grpc::new(plain_endpoint(url)?.connect_lazy())))
     }
 
     /// Spreads calls over the nodes at `urls`, and connects when the first call needs it.
     ///
     /// # Errors
     ///
-    /// The first address that is no URL.
+    /// The first address that is not an `http://` URL.
     #[deprecated(note = "calls that meet a node that is down fail: use `open` for one node")]
     pub fn balanced(urls: impl IntoIterator<Item = String>) -> Result<Self, String> {
-        let endpoints = urls.into_iter().map(|url| {
-            let wrong =
-                |error| format!("`{url}` is no address such as http://10.0.0.1:2379: {error}");
-            endpoint(url.clone()).map_err(wrong)
-        });
+        let endpoints = urls.into_iter().map(|url| plain_endpoint(&url));
         let endpoints: Vec<Endpoint> = endpoints.collect::<Result<_, _>>()?;
         Ok(Self(Grpc::new(Channel::balance_list(endpoints.into_iter()))))
     }
@@ -130,6 +125,17 @@ impl Connection {
         let requests = Requests(Some(request));
         let answer = self.0.streaming(tonic::Request::new(requests), path, codec).await;
         answer.map(tonic::Response::into_inner).map_err(|status| failed(&status))
+    }
+}
+
+/// The endpoint at `url`, which must ask for plain HTTP: without TLS, tonic speaks plain text to any scheme.
+fn plain_endpoint(url: &str) -> Result<Endpoint, String> {
+    let wrong = |why: &str| format!("`{url}` is no address such as http://10.0.0.1:2379: {why}");
+    let endpoint = endpoint(url.to_owned()).map_err(|error| wrong(&error.to_string()))?;
+    match endpoint.uri().scheme_str() {
+        Some("http") => Ok(endpoint),
+        Some("https") => Err(wrong("TLS is not supported, so nothing was sent")),
+        _ => Err(wrong("it must begin with http://")),
     }
 }
 

@@ -27,7 +27,8 @@ impl EtcdLocks {
     ///
     /// # Errors
     ///
-    /// [`Unanswered::Refused`] names an address that is no URL, or says that there is no address.
+    /// [`Unanswered::Refused`] if there is no address, or one that is not an `http://` URL. That includes
+    /// `https://`, because this crate does not support TLS.
     ///
     /// # Panics
     ///

@@ -132,6 +132,20 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn only_addresses_for_plain_http_are_accepted() {
+        for (url, expected) in [
+            ("https://127.0.0.1:1", "TLS is not supported"),
+            ("HTTPS://127.0.0.1:1", "TLS is not supported"),
+            ("grpcs://127.0.0.1:1", "must begin with http://"),
+            ("127.0.0.1:1", "must begin with http://"),
+        ] {
+            let urls = ["http://127.0.0.1:2", url].map(str::to_owned);
+            let error = Servers::new(urls.into_iter()).expect_err(url);
+            assert!(error.contains(url) && error.contains(expected), "{error}");
+        }
+    }
+
+    #[tokio::test]
     async fn a_call_is_repeated_only_if_it_was_not_sent() {
         let urls = (1..4).map(|port| format!("http://127.0.0.1:{port}"));
         let servers = Servers::new(urls).expect("three addresses");
