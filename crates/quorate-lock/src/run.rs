@@ -1,10 +1,12 @@
 //! One run of a job that has a calendar.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use parking_lot::Mutex;
 use quorate_core::LockService;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -22,13 +24,14 @@ pub struct Run<S> {
     pub(crate) job: Arc<str>,
     pub(crate) due: u64,
     pub(crate) attempt: u32,
+    pub(crate) names: Arc<Mutex<StepNames>>,
 }
 
 impl<S> Clone for Run<S> {
     fn clone(&self) -> Self {
-        let Self { lock, ledger, job, due, attempt } = self;
+        let Self { lock, ledger, job, due, attempt, names } = self;
         let (lock, ledger, job) = (Arc::clone(lock), Arc::clone(ledger), Arc::clone(job));
-        Self { lock, ledger, job, due: *due, attempt: *attempt }
+        Self { lock, ledger, job, due: *due, attempt: *attempt, names: Arc::clone(names) }
     }
 }
 
@@ -63,6 +66,8 @@ impl<S> Run<S> {
 
     /// A key for `step`, the same at each attempt, and another one for each due time. Give it to a service that
     /// refuses to do the same thing twice, such as an API for payments.
+    ///
+    /// The same `step` always gives the same key, so in a loop, name the item: `run.key(&format!("pay/{id}"))`.
     #[must_use]
     pub fn key(&self, step: &str) -> String {
         format!("{}/{}/{step}", self.job, self.due)
@@ -74,16 +79,36 @@ impl<S: LockService> Run<S> {
     /// gets the result without the work. If a node dies during a step, the step runs again: see
     /// [`key`](Self::key).
     ///
+    /// The name identifies the step, so each step of a run needs its own: in a loop, use `pay/{id}` instead of `pay`.
+    /// Reusing the name of a finished or running step fails the attempt. A step that failed can be tried again.
+    ///
     /// The results of all steps together should stay below some kilobytes.
     ///
     /// # Errors
     ///
-    /// The error of `work`, or that the result could not be recorded.
+    /// The error of `work`, that `name` is in use, or that the result could not be recorded.
     ///
     /// # Cancel safety
     ///
     /// If the future is dropped, the step counts as unfinished.
     pub async fn step<T, E, W>(&self, name: &str, work: impl FnOnce() -> W) -> Result<T, RunError>
+    where
+        T: Serialize + DeserializeOwned,
+        E: Into<RunError>,
+        W: Future<Output = Result<T, E>>,
+    {
+        let claim = Claim::new(&self.names, name)?;
+        let result = self.recorded_or(name, work).await?;
+        claim.keep();
+        Ok(result)
+    }
+
+    /// The recorded result of the step `name`, or else that of `work`, which is then recorded.
+    async fn recorded_or<T, E, W>(
+        &self,
+        name: &str,
+        work: impl FnOnce() -> W,
+    ) -> Result<T, RunError>
     where
         T: Serialize + DeserializeOwned,
         E: Into<RunError>,
@@ -105,5 +130,46 @@ impl<S: LockService> Run<S> {
         };
         self.ledger.change(add).await?;
         Ok(result)
+    }
+}
+
+/// The names of the steps in one attempt.
+#[derive(Debug, Default)]
+pub(crate) struct StepNames {
+    /// The steps that are running or have finished.
+    used: BTreeSet<String>,
+    /// The error for a name that was used twice. It fails the attempt even if the work ignores it.
+    pub(crate) reuse: Option<String>,
+}
+
+/// Reserves the name of a running step. Dropping it frees the name for another try.
+struct Claim<'a> {
+    names: &'a Mutex<StepNames>,
+    name: &'a str,
+}
+
+impl<'a> Claim<'a> {
+    fn new(names: &'a Mutex<StepNames>, name: &'a str) -> Result<Self, String> {
+        let mut known = names.lock();
+        if known.used.insert(name.to_owned()) {
+            return Ok(Self { names, name });
+        }
+        let error = format!(
+            "the step `{name}` is used twice in one run, and the second one did not run: give each step its own \
+             name, such as `{name}/{{id}}`"
+        );
+        known.reuse = Some(error.clone());
+        Err(error)
+    }
+
+    /// The step has finished, so its name stays in use.
+    const fn keep(self) {
+        std::mem::forget(self);
+    }
+}
+
+impl Drop for Claim<'_> {
+    fn drop(&mut self) {
+        self.names.lock().used.remove(self.name);
     }
 }

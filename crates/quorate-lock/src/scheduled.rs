@@ -160,10 +160,12 @@ impl<F> ByCalendar<F> {
             job: job.name().into(),
             due,
             attempt,
+            names: Arc::default(),
         };
+        let names = Arc::clone(&run.names);
         let work = &mut self.work;
         let error = match catch(async { work(run).await }).await {
-            Ok(Ok(())) => None,
+            Ok(Ok(())) => names.lock().reuse.take(),
             Ok(Err(error)) => Some(error.to_string()),
             Err(panic) => Some(panic),
         };

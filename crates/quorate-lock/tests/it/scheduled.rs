@@ -3,7 +3,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorate_core::{LockService as _, Unanswered};
-use quorate_lock::{Job, MemoryLocks, Missed};
+use quorate_lock::{Job, MemoryLocks, Missed, Run, RunError};
 use tokio::sync::mpsc;
 
 /// Each attempt fails after another step, in each way that a run can fail. The steps before are not repeated, and
@@ -87,4 +87,71 @@ async fn a_record_that_this_release_would_write_in_another_way_is_continued() {
     assert_eq!(attempt, 2);
     assert!((rate - 12.241_629_403_378_658).abs() < 1e-9, "{rate}");
     job.abort();
+}
+
+/// Runs `work` once, in a run that an earlier attempt began with the recorded `steps`. Returns the attempt's error.
+async fn error_of<W>(steps: &str, work: impl FnMut(Run<MemoryLocks>) -> W + Send) -> Option<String>
+where
+    W: Future<Output = Result<(), RunError>> + Send,
+{
+    const RECORD: &str = "\0quorate/job/pay/runs";
+    let service = MemoryLocks::new();
+    let run = format!(r#"{{"due":1000,"attempt":1,"node":"","token":1,"steps":{steps}}}"#);
+    let stored = format!(r#"{{"done":0,"run":{run}}}"#);
+    assert_eq!(service.compare_and_swap(RECORD, 0, stored.into()).await, Ok(true));
+    let outcome = async {
+        let mut seen = 0;
+        loop {
+            seen = service.changed(RECORD, seen, Duration::from_secs(1)).await.expect("an answer");
+            let (record, _) = service.get(RECORD).await.expect("an answer").expect("a record");
+            let record: serde_json::Value = serde_json::from_slice(&record).expect("it is JSON");
+            if record["done"] != 0 || record["run"]["error"].is_string() {
+                return record["run"]["error"].as_str().map(str::to_owned);
+            }
+        }
+    };
+    // The next due time is far ahead, so no other run follows.
+    let job = Job::new(service.clone(), "pay").cron("0 0 0 1 1 * 2999", "UTC");
+    tokio::select! {
+        ended = job.run(work) => panic!("the job ended: {ended:?}"),
+        error = outcome => error,
+    }
+}
+
+async fn pay() -> Result<(), RunError> {
+    tokio::task::yield_now().await;
+    Ok(())
+}
+
+#[tokio::test]
+async fn reusing_the_name_of_a_step_fails_the_attempt() {
+    let in_a_loop = |run: Run<_>| async move {
+        for _person in 0..3 {
+            run.step("pay", pay).await?;
+        }
+        Ok(())
+    };
+    let at_once_and_ignored = |run: Run<_>| async move {
+        let clone = run.clone();
+        let _ = tokio::join!(run.step("pay", pay), clone.step("pay", pay));
+        Ok(())
+    };
+    for error in [
+        error_of("{}", in_a_loop).await,
+        error_of(r#"{"pay":null}"#, in_a_loop).await,
+        error_of("{}", at_once_and_ignored).await,
+    ] {
+        assert!(error.as_ref().is_some_and(|it| it.contains("`pay/{id}`")), "{error:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_step_that_failed_or_was_dropped_can_be_tried_again() {
+    let retries = |run: Run<_>| async move {
+        run.step("pay", || async { Err::<(), _>("the bank is closed") }).await.unwrap_err();
+        let hangs = run.step("pay", std::future::pending::<Result<(), RunError>>);
+        tokio::time::timeout(Duration::ZERO, hangs).await.unwrap_err();
+        run.step("pay", pay).await
+    };
+    assert_eq!(error_of("{}", retries).await, None);
 }
