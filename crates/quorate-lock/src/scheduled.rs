@@ -65,14 +65,20 @@ impl<S: LockService + Clone + 'static> Scheduled<S> {
     /// # Cancel safety
     ///
     /// Dropping the future drops the run, and lets another node take over.
-    pub async fn run<F, W>(self, work: F) -> Result<(), Unanswered>
+    #[expect(
+        clippy::manual_async_fn,
+        reason = "the compiler cannot prove that an `async fn` with `RunError` in a bound is `Send`"
+    )]
+    pub fn run<F, W>(self, work: F) -> impl Future<Output = Result<(), Unanswered>> + Send
     where
         F: FnMut(Run<S>) -> W + Send,
         W: Future<Output = Result<(), RunError>> + Send,
     {
-        let Self { job, calendar, missed } = self;
-        let calendar = calendar.map_err(Unanswered::Refused)?;
-        job.alone(ByCalendar { calendar, missed, work }).await
+        async move {
+            let Self { job, calendar, missed } = self;
+            let calendar = calendar.map_err(Unanswered::Refused)?;
+            job.alone(ByCalendar { calendar, missed, work }).await
+        }
     }
 }
 

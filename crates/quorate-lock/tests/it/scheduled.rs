@@ -155,3 +155,18 @@ async fn a_step_that_failed_or_was_dropped_can_be_tried_again() {
     };
     assert_eq!(error_of("{}", retries).await, None);
 }
+
+/// The test is that this compiles: the job is awaited inside of another future, which must be `Send`.
+#[tokio::test]
+async fn a_job_can_be_awaited_in_a_spawned_task() {
+    let task = tokio::spawn(async {
+        let job = Job::new(MemoryLocks::new(), "pay").cron("at night", "UTC");
+        job.run(|run| async move {
+            run.step("export", pay).await?;
+            run.step("pay", || async { Ok::<_, std::io::Error>(run.key("pay")) }).await?;
+            Ok(())
+        })
+        .await
+    });
+    assert!(matches!(task.await, Ok(Err(Unanswered::Refused(_)))));
+}
