@@ -101,8 +101,9 @@ async fn answers(locks: &EtcdLocks) {
 #[tokio::test]
 async fn etcd_is_a_lock_service() {
     let directory = tempfile::tempdir().expect("a directory");
-    let Some((_servers, locks)) = start(directory.path(), 1).await else { return };
-    assert_eq!(check_lock_service(&locks, "suite").await, Ok(()));
+    let Some((servers, locks)) = start(directory.path(), 1).await else { return };
+    let other = EtcdLocks::connect([format!("http://{}", servers[0].address)]).expect("an address");
+    assert_eq!(quorate_lock::check_lock_service_pair(&locks, &other, "suite").await, Ok(()));
 }
 
 #[tokio::test]

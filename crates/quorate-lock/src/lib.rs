@@ -66,7 +66,7 @@ mod run;
 #[cfg(feature = "cron")]
 mod scheduled;
 
-pub use conformance::check_lock_service;
+pub use conformance::{check_lock_service, check_lock_service_pair};
 pub use job::Job;
 pub use lock::{Keeper, Lock, hold, keep, reached};
 pub use memory::MemoryLocks;

@@ -19,8 +19,8 @@ const TTL: Duration = Duration::from_secs(6);
 #[tokio::test]
 async fn a_client_is_a_lock_service() {
     let (node, _data_dir) = node(|config| config).await;
-    let client = client(&node).await;
-    assert_eq!(quorate_lock::check_lock_service(&client, "suite").await, Ok(()));
+    let (one, other) = (client(&node).await, client(&node).await);
+    assert_eq!(quorate_lock::check_lock_service_pair(&one, &other, "suite").await, Ok(()));
 }
 
 #[tokio::test]

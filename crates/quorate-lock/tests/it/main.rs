@@ -1,5 +1,6 @@
 //! Locks and jobs over the lock service in memory.
 
+mod conformance;
 mod jobs;
 mod locks;
 #[cfg(feature = "cron")]

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use quorate_core::{
     BootClock, Clock as _, FencingToken, Instant, LockService as _, Unanswered, certain,
 };
-use quorate_lock::{check_lock_service, hold};
+use quorate_lock::{check_lock_service, check_lock_service_pair, hold};
 use quorate_postgres::PostgresLocks;
 use quorate_tests::PATIENCE;
 use tokio::task::JoinSet;
@@ -26,8 +26,8 @@ async fn postgres_is_a_lock_service() {
     let Some(database) = Database::start() else { return };
     database.connect().await;
     // The first ones create the tables at the same time.
-    let (locks, _, _) = tokio::join!(locks(&database), locks(&database), locks(&database));
-    assert_eq!(check_lock_service(&locks, "suite").await, Ok(()));
+    let (locks, other, _) = tokio::join!(locks(&database), locks(&database), locks(&database));
+    assert_eq!(check_lock_service_pair(&locks, &other, "suite").await, Ok(()));
     // Jobs have a zero in the names of their locks.
     assert_eq!(check_lock_service(&locks, "\0quorate/job").await, Ok(()));
 }

@@ -69,3 +69,11 @@ async fn a_job_repeats_with_strong_consistency() {
     }
     job.abort();
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_and_a_follower_are_one_lock_service() {
+    let nodes = start("quorum").await;
+    let [one, other] = [0, 1].map(|at| nodes[at].state().within(PATIENCE));
+    one.set("k", "v").await.expect("two nodes elect a leader");
+    assert_eq!(quorate_lock::check_lock_service_pair(&one, &other, "suite").await, Ok(()));
+}
