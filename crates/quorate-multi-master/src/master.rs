@@ -443,7 +443,10 @@ impl MultiMaster {
         received.seen = pull.seen.unwrap_or(received.seen);
         let (seen, after) = (received.seen.clone(), pull.after.take());
         let is_copy = pull.complete && !self.store.seen().is_empty();
-        if pull.complete {
+        if pull.complete && after.is_none() && until.is_none() {
+            // Release 29345a6 reads this change, but not `ReplaceRange`.
+            self.change(Change::Replace { received, forgotten, actor: self.actor }, out);
+        } else if pull.complete {
             let (until, actor) = (until.clone(), self.actor);
             self.change(Change::ReplaceRange { after, until, received, forgotten, actor }, out);
         } else {

@@ -22,8 +22,24 @@ pub(super) struct Opened {
     pub(super) journal: Journal,
     pub(super) identity: Identity,
     pub(super) master: MultiMaster,
+    pub(super) tail: Tail,
+}
+
+/// The changes after the snapshot from which this process started.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Tail {
     /// The index of the last change.
-    pub(super) last: LogIndex,
+    last: LogIndex,
+    /// Whether there is a [`Change::ReplaceRange`]. Release 29345a6 cannot read that change, so a snapshot must
+    /// replace it before the node can be downgraded.
+    has_range: bool,
+}
+
+impl Tail {
+    const fn push(&mut self, change: &Change) {
+        self.last = self.last.next();
+        self.has_range |= matches!(change, Change::ReplaceRange { .. });
+    }
 }
 
 /// Opens the data directory of the master `me`, and counts this start. Blocks for as long as reading all
@@ -39,7 +55,7 @@ pub(super) fn open(data_dir: &Path, me: &NodeId) -> Result<Opened, StartError> {
         written.map_err(|error| StartError::Disk(error.to_string()))
     };
     write(&Record::Identity(identity.clone()))?;
-    let (store, last) = match remains {
+    let (store, tail) = match remains {
         None => restore(recovered.snapshot, recovered.entries)?,
         Some(remains) => {
             let files = format!("{}*", remains.prefix);
@@ -50,11 +66,11 @@ pub(super) fn open(data_dir: &Path, me: &NodeId) -> Result<Opened, StartError> {
             if let Some(snapshot) = encode_snapshot(store.clone(), last) {
                 write(&Record::Snapshot(snapshot))?;
             }
-            (store, last.index)
+            (store, Tail { last: last.index, has_range: false })
         }
     };
     let master = MultiMaster::new(me.clone(), Actor(entropy()), store, BootClock.now());
-    Ok(Opened { journal, identity, master, last })
+    Ok(Opened { journal, identity, master, tail })
 }
 
 /// Opens the journal. Puts it aside if it is damaged.
@@ -94,32 +110,33 @@ fn unreadable(why: DecodeError) -> StartError {
     StartError::Unreadable(why.to_string())
 }
 
-fn restore(
-    snapshot: Option<Snapshot>,
-    entries: Vec<Entry>,
-) -> Result<(Store, LogIndex), StartError> {
-    let (mut store, mut last) = (Store::default(), LogIndex::ZERO);
+fn restore(snapshot: Option<Snapshot>, entries: Vec<Entry>) -> Result<(Store, Tail), StartError> {
+    let (mut store, mut tail) = (Store::default(), Tail::default());
     if let Some(snapshot) = snapshot {
         let (format, state): (u32, Store) = decode(&snapshot.state).map_err(unreadable)?;
         if format != FORMAT {
             return Err(StartError::Unreadable(format!("its format is {format}")));
         }
-        (store, last) = (state, snapshot.last.index);
+        (store, tail.last) = (state, snapshot.last.index);
     }
-    let covered = last;
+    let covered = tail.last;
     for entry in entries.into_iter().filter(|entry| entry.id.index > covered) {
         if let Payload::Command(bytes) = &entry.payload {
-            store.apply(&decode::<Change>(bytes).map_err(unreadable)?);
+            let change = decode::<Change>(bytes).map_err(unreadable)?;
+            store.apply(&change);
+            tail.push(&change);
         }
-        last = entry.id.index;
+        tail.last = entry.id.index;
     }
-    Ok((store, last))
+    Ok((store, tail))
 }
 
 /// Passes records to the storage thread.
 pub(super) struct Recorder {
     storage: StorageThread,
-    last: LogIndex,
+    tail: Tail,
+    /// Whether the next snapshot is due regardless of the size of the changes.
+    is_snapshot_due: bool,
     token: Token,
     /// The size of the changes since the last snapshot, and of that snapshot, in bytes.
     changed: usize,
@@ -129,22 +146,33 @@ pub(super) struct Recorder {
 }
 
 impl Recorder {
-    pub(super) const fn new(storage: StorageThread, last: LogIndex) -> Self {
+    pub(super) const fn new(storage: StorageThread, tail: Tail) -> Self {
+        let is_snapshot_due = tail.has_range;
         // The first snapshot also replaces the changes of earlier starts.
-        Self { storage, last, token: Token(0), changed: 0, snapshot: 0, encoding: None }
+        Self {
+            storage,
+            tail,
+            is_snapshot_due,
+            token: Token(0),
+            changed: 0,
+            snapshot: 0,
+            encoding: None,
+        }
     }
 
     /// Writes a change. It is durable when the storage thread has reported the token.
     pub(super) fn write(&mut self, change: &Change) -> Result<Token, String> {
         let bytes = Bytes::from(encode(change).map_err(|error| error.to_string())?);
         self.changed += bytes.len();
-        self.last = self.last.next();
+        self.tail.push(change);
+        self.is_snapshot_due |= matches!(change, Change::ReplaceRange { until: None, .. });
         let (id, time) = (self.id(), ClusterTime::ZERO);
         let entry = Entry { id, time, payload: Payload::Command(bytes) };
         self.submit(Record::Entries(vec![entry])).map_err(|error| error.to_string())
     }
 
-    /// Replaces the changes by the complete data as soon as they are larger than the last snapshot.
+    /// Replaces the changes by the complete data as soon as they are larger than the last snapshot, and after a
+    /// copy that came in several parts.
     /// `store` must have exactly the written changes. Called after each turn of the loop.
     pub(super) fn compact(&mut self, store: &Store) -> Result<(), String> {
         if let Some(encoding) = &mut self.encoding {
@@ -159,9 +187,10 @@ impl Recorder {
                 self.snapshot = snapshot.state.len();
                 self.submit(Record::Snapshot(snapshot)).map_err(|error| error.to_string())?;
             }
-            return Ok(());
         }
-        if self.changed >= self.snapshot.max(SNAPSHOT_BYTES_MIN) {
+        if std::mem::take(&mut self.is_snapshot_due)
+            || self.changed >= self.snapshot.max(SNAPSHOT_BYTES_MIN)
+        {
             let (encoded, encoding) = oneshot::channel();
             let (store, last) = (store.clone(), self.id());
             // Encoding all data here would silence the whole node for seconds.
@@ -177,7 +206,7 @@ impl Recorder {
     }
 
     const fn id(&self) -> LogId {
-        LogId { term: Term(1), index: self.last }
+        LogId { term: Term(1), index: self.tail.last }
     }
 
     fn submit(&mut self, record: Record) -> Result<Token, StorageEnded> {
@@ -191,10 +220,30 @@ impl Recorder {
         self.storage.stats().queued_bytes
     }
 
-    /// Writes everything and frees the data directory. Blocks on the disk.
-    pub(super) fn stop(self) {
-        drop(self.storage.stop());
+    /// Writes everything and frees the data directory. Blocks on the disk. `store` has the written changes.
+    pub(super) fn stop(self, store: Store) {
+        let last = self.id();
+        // The storage thread abandons a snapshot that it is still writing.
+        if let Some(mut journal) = self.storage.stop()
+            && self.tail.has_range
+            && let Some(snapshot) = encode_snapshot(store, last)
+            && let Err(error) = complete_snapshot(&mut journal, snapshot)
+        {
+            tracing::warn!(%error, "could not write a snapshot: start this release again before a downgrade");
+        }
     }
+}
+
+/// Writes all of `snapshot` now, instead of in pieces between later changes.
+fn complete_snapshot(
+    journal: &mut Journal,
+    snapshot: Snapshot,
+) -> Result<(), Box<dyn std::error::Error>> {
+    journal.write(&Record::Snapshot(snapshot))?;
+    while journal.has_background_work() {
+        journal.do_background_work()?;
+    }
+    Ok(journal.mark_durable()?)
 }
 
 /// `None` if the data is too large, which the log reports.

@@ -103,7 +103,7 @@ fn run(
     send: SendMessage,
     transport: Option<Arc<Transport>>,
 ) -> Result<(Merged, Link), StartError> {
-    let Opened { journal, identity, master, last } = opened;
+    let Opened { journal, identity, master, tail } = opened;
     let (inputs, received) = mpsc::channel(INPUTS_MAX);
     let (failed, failure) = mpsc::channel(1);
     let shared = Arc::new(Shared {
@@ -124,7 +124,7 @@ fn run(
     })
     .map_err(|error| StartError::Disk(error.to_string()))?;
     let performer =
-        Performer { shared: Arc::clone(&shared), recorder: Recorder::new(storage, last) };
+        Performer { shared: Arc::clone(&shared), recorder: Recorder::new(storage, tail) };
     let (stop, stopped) = watch::channel(false);
     let ending = EndGuard(Arc::clone(&shared));
     tokio::spawn(async move {
@@ -152,8 +152,9 @@ async fn serve(
         quorate_tokio::run(&mut machine, &mut inputs, &mut performer, &pulse, stop, &mut failure)
             .await;
     drop(inputs);
+    let store = performer.shared.master.read().store().clone();
     // The storage thread confirms the last writes before it ends. An error is a panic.
-    let _ = tokio::task::spawn_blocking(move || performer.recorder.stop()).await;
+    let _ = tokio::task::spawn_blocking(move || performer.recorder.stop(store)).await;
     ended.err().unwrap_or(End::Asked)
 }
 

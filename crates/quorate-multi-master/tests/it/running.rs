@@ -9,11 +9,15 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::NodeId;
-use quorate_multi_master::{
-    ConsistencyLevel, End, Key, Link, Merged, MultiMaster, Options, StartError, WriteError,
+use quorate_core::{
+    ClusterTime, Configuration, Instant, LogId, Machine as _, NodeId, Outbox, Payload, Record,
+    Recovered, Snapshot,
 };
-use quorate_tokio::MemoryPermit;
+use quorate_multi_master::{
+    Actor, Change, ConsistencyLevel, End, Input, Key, Link, Merged, MultiMaster, Options,
+    RequestId, StartError, Store, Write, WriteError,
+};
+use quorate_tokio::{FileDisk, Journal, JournalOptions, MemoryPermit, encode};
 use tokio::sync::mpsc;
 
 /// The deadline of every call. Only a failing test waits this long.
@@ -277,4 +281,97 @@ async fn a_data_directory_belongs_to_one_master() {
         other.to_string(),
         "the data directory belongs to a, not to b: give each master its own"
     );
+}
+
+fn journal(directory: &Path) -> (Journal, Recovered) {
+    let disk = Box::new(FileDisk::open(directory).expect("the master has stopped"));
+    Journal::open(disk, JournalOptions::default()).expect("it is intact")
+}
+
+/// The changes in the journal of a stopped master that release 29345a6 cannot read. It knows the variants 0 to 2.
+fn unreadable_for_29345a6(directory: &Path) -> usize {
+    let (_, recovered) = journal(directory);
+    let covered = recovered.snapshot.map(|snapshot| snapshot.last.index);
+    let changes = recovered.entries.iter().filter(|entry| Some(entry.id.index) > covered);
+    changes
+        .filter(|entry| matches!(&entry.payload, Payload::Command(bytes) if bytes[0] > 2))
+        .count()
+}
+
+/// Gives the stopped master `m0` two values of `bytes`. A master that lacks its forgotten deletion copies all data.
+fn write_data_with_a_forgotten_deletion(directory: &Path, bytes: usize) {
+    let (me, now, mut out) = (NodeId::new("m0").expect("an id"), Instant::ZERO, Outbox::new());
+    let mut master = MultiMaster::new(me.clone(), Actor(7), Store::default(), now);
+    master.handle(now, Input::Masters([me].into()), &mut out);
+    let set = |name: &str| Write::Set { name: name.into(), value: vec![7; bytes].into() };
+    for write in [set("stays"), set("stays too"), Write::Delete { name: "goes".into() }] {
+        let (id, level) = (RequestId(1), ConsistencyLevel::Eventual);
+        master.handle(now, Input::Write { id, write, level, wall: 0, within: PATIENCE }, &mut out);
+    }
+    master.wake(now + PATIENCE, &mut out);
+    assert_eq!(master.store().cells().len(), 2, "the deletion is forgotten");
+    let snapshot = Snapshot {
+        last: LogId::new(1, 100),
+        time: ClusterTime::ZERO,
+        configuration: Configuration::default(),
+        state: encode(&(1_u32, master.store())).expect("it is small").into(),
+    };
+    let (mut journal, _) = journal(directory);
+    journal
+        .write(&Record::Snapshot(snapshot))
+        .and_then(|()| journal.sync())
+        .expect("it is written");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_master_can_be_downgraded_after_it_copied_all_data() {
+    // A copy comes in parts of 256 KiB.
+    for (bytes, has_parts) in [(10, false), (300_000, true)] {
+        let folder = tempfile::tempdir().unwrap();
+        let (masters, directory) = (addresses(2), folder.path().join("m1"));
+        patiently(start(&masters, 0, folder.path()).await.stop()).await;
+        write_data_with_a_forgotten_deletion(&folder.path().join("m0"), bytes);
+        let _a = start(&masters, 0, folder.path()).await;
+        let b = start(&masters, 1, folder.path()).await;
+        until(&b, |b| b.is_ready() && b.get("stays too").is_some()).await;
+        // The snapshot does not wait for a clean stop.
+        patiently(async {
+            while has_parts && files_of(&directory, "snapshot-") == 0 {
+                b.add("writes", 1).await.unwrap();
+            }
+        })
+        .await;
+        patiently(b.stop()).await;
+        assert_eq!(unreadable_for_29345a6(&directory), 0, "{bytes}");
+        assert_eq!(files_of(&directory, "snapshot-") > 0, has_parts);
+    }
+}
+
+/// The journal is that of a master that crashed during a copy.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_master_can_be_downgraded_after_a_crash_during_a_copy_and_one_more_start() {
+    let folder = tempfile::tempdir().unwrap();
+    let (masters, directory) = (addresses(1), folder.path().join("m0"));
+    let master = start(&masters, 0, folder.path()).await;
+    master.set("stays", "value").await.unwrap();
+    patiently(master.stop()).await;
+    let (mut journal, recovered) = journal(&directory);
+    let part = Change::ReplaceRange {
+        after: None,
+        until: Some(Key::Register("a".into())),
+        received: Default::default(),
+        forgotten: Default::default(),
+        actor: Actor(1),
+    };
+    let mut entry = recovered.entries.last().unwrap().clone();
+    entry.id.index = entry.id.index.next();
+    entry.payload = Payload::Command(encode(&part).unwrap().into());
+    journal.write(&Record::Entries(vec![entry])).unwrap();
+    journal.sync().unwrap();
+    drop(journal);
+    assert_eq!(unreadable_for_29345a6(&directory), 1);
+
+    patiently(start(&masters, 0, folder.path()).await.stop()).await;
+    assert_eq!(unreadable_for_29345a6(&directory), 0);
+    assert_eq!(start(&masters, 0, folder.path()).await.get("stays").unwrap(), "value");
 }
