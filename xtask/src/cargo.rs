@@ -69,11 +69,13 @@ impl Build {
         target().join(self.folder).join(program)
     }
 
-    /// A call of cargo in this build, for one package (`--package=NAME`) or the whole project.
+    /// A call of cargo in this build, for one package (`--package=NAME`) or the whole project. A single package
+    /// gets all its features, because no other package is there to enable them.
     pub(crate) fn cargo(&self, command: &str, package: Option<&str>) -> Command {
         let mut cargo = cargo_command();
         let packages = package.as_ref().map_or(PROJECT, std::slice::from_ref);
         cargo.arg(command).args(packages).envs(self.environment.iter().copied());
+        cargo.args(package.map(|_| "--all-features"));
         if let Some((folder, _)) = self.folder.split_once('/') {
             cargo.env("CARGO_TARGET_DIR", target().join(folder));
         }

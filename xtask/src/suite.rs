@@ -30,7 +30,11 @@ pub(crate) struct Finished {
 
 /// Builds all programs and tests, or those of one package. Returns the tests, or `None` if the build fails.
 pub(crate) fn build(build: &Build, package: Option<&str>) -> Option<Vec<Run>> {
-    let mut cargo = build.cargo("build", package);
+    tests_built_by(build.cargo("build", package))
+}
+
+/// Runs a `cargo build` for all targets, and returns the tests among them.
+fn tests_built_by(mut cargo: Command) -> Option<Vec<Run>> {
     cargo.args(["--all-targets", "--message-format=json-render-diagnostics"]);
     let output = cargo.stderr(Stdio::inherit()).output().ok()?;
     let messages = String::from_utf8_lossy(&output.stdout);
@@ -152,4 +156,26 @@ fn passed(text: &str, good: bool) -> usize {
         .filter_map(|(before, _)| before.rsplit(' ').next()?.parse().ok())
         .collect();
     if results.is_empty() { usize::from(good) } else { results.iter().sum() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_tests_of_one_package_include_those_that_need_a_feature() {
+        let folder =
+            std::env::temp_dir().join(format!("xtask-{}", std::process::id())).join("gated");
+        let manifest = "[workspace]\n[package]\nname = 'gated'\nedition = '2024'\n[features]\nextra = []\n\
+                        [[test]]\nname = 'it'\npath = 'it.rs'\nrequired-features = ['extra']\n";
+        fs::create_dir_all(&folder).unwrap();
+        fs::write(folder.join("Cargo.toml"), manifest).unwrap();
+        fs::write(folder.join("it.rs"), "").unwrap();
+        let mut cargo = Build::CHECKED.cargo("build", Some("--package=gated"));
+        cargo.current_dir(&folder).env("CARGO_TARGET_DIR", folder.join("target"));
+        let names: Vec<String> =
+            tests_built_by(cargo).unwrap().into_iter().map(|run| run.name).collect();
+        fs::remove_dir_all(folder.parent().unwrap()).unwrap();
+        assert_eq!(names, ["gated/it"]);
+    }
 }

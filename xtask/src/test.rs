@@ -13,7 +13,8 @@ Runs all checks that a change must pass: format, lints, rules, tests and simulat
 Usage: cargo xtask test [--only TEXT]
 
   --only TEXT   Run only checks whose names contain TEXT: `lints`, `simulation`, `quorate-election`.
-                With the whole name of a check or of a folder in `crates`, nothing else is built
+                With the whole name of a check or of a folder in `crates`, nothing else is built.
+                A crate is tested with all its features, and with the examples in its documentation
 
 The output of each check is in target/test-logs. The output of failed checks is printed, too.";
 
@@ -59,7 +60,15 @@ fn build_for(only: &str, others: &[Run]) -> Option<Vec<Run>> {
     }
     let is_crate = !only.is_empty() && root().join("crates").join(only).is_dir();
     let package = format!("--package={only}");
-    suite::build(build, if is_crate { Some(&package) } else { None })
+    let mut tests = suite::build(build, is_crate.then_some(&package))?;
+    if is_crate && root().join("crates").join(only).join("src/lib.rs").exists() {
+        tests.push(cargo(
+            &format!("{only}/doc"),
+            &["test", "--doc", "--all-features"],
+            &[&package],
+        ));
+    }
+    Some(tests)
 }
 
 /// Prints a summary and returns the exit code.
