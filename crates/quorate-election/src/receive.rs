@@ -83,7 +83,7 @@ impl Voter {
         }
     }
 
-    /// Answers a pre-vote request. This changes no state.
+    /// Answers a pre-vote request. This changes neither term nor vote.
     fn receive_pre_vote_request(
         &mut self,
         now: Instant,
@@ -93,6 +93,10 @@ impl Voter {
         log: &dyn LogView,
         out: &mut Outbox<Output>,
     ) {
+        if term == self.term() {
+            // If `from` led this term, it has stepped down.
+            self.lost_leader(now, &from, log);
+        }
         let mine = self.voting_tip(log);
         // `from` would campaign in the term after `term`, which is above this voter's own term.
         let granted = term >= self.term()

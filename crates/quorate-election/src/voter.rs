@@ -276,7 +276,7 @@ impl Voter {
 
     /// The leader's process is gone, as its host reports. This voter campaigns soon, and no longer
     /// protects the leader.
-    fn lost_leader(&mut self, now: Instant, leader: &NodeId, log: &dyn LogView) {
+    pub(crate) fn lost_leader(&mut self, now: Instant, leader: &NodeId, log: &dyn LogView) {
         if self.role() != Role::Follower || self.leader.as_ref() != Some(leader) {
             return;
         }
@@ -569,12 +569,22 @@ impl Voter {
             leadership.check_at = heard_at + self.config.election_max;
             if now >= leadership.check_at {
                 self.lose_quorum(out);
+                self.announce_step_down(log, out);
                 return self.become_follower(Timer::undrawn(now), out);
             }
         }
         if now >= leadership.heartbeat_at {
             leadership.heartbeat_at = now + self.config.heartbeat;
             self.send_heartbeats(log, out);
+        }
+    }
+
+    /// A leader that cannot receive may still be able to send. One pre-vote request tells its followers that it no
+    /// longer leads, which saves them an election timeout. The replies do not matter.
+    fn announce_step_down(&self, log: &dyn LogView, out: &mut Outbox<Output>) {
+        for to in log.configuration().voters().filter(|id| **id != self.me) {
+            let message = Message::PreVote { term: self.term(), tip: log.tip() };
+            out.push(Output::Send { to: to.clone(), message, overtakes: false });
         }
     }
 
