@@ -63,6 +63,7 @@ mod environment;
 mod format;
 mod id;
 mod lease;
+mod lock_lease;
 mod lock_service;
 mod machine;
 mod master_source;
@@ -105,7 +106,8 @@ pub use format::newest_format;
 pub use format::simulate_newest_format;
 pub use id::{BootEpoch, ClusterId, DiskId, Epoch, InvalidNodeId, LogId, LogIndex, NodeId, Term};
 pub use lease::LeaseTiming;
-pub use lock_service::{Asked, Fenced, FencingToken, LockService, Unanswered, certain};
+pub use lock_lease::{Lease, certain};
+pub use lock_service::{Asked, Fenced, FencingToken, LockService, Unanswered};
 pub use machine::{Lane, Machine, Outbox};
 pub use master_source::{FixedMaster, MasterNomination, MasterSource, NamedMaster};
 #[cfg(feature = "mutants")]

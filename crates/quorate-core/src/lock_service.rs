@@ -22,14 +22,6 @@ impl fmt::Display for FencingToken {
     }
 }
 
-/// How long a holder may rely on a lock with the time to live `ttl`, from the moment before it sent the last
-/// confirmed call that acquired or extended the lock. So at most one holder relies on a lock while two clocks differ
-/// by less than 20 %. Clocks that are adjusted in opposite directions differ by up to 18 %.
-#[must_use]
-pub fn certain(ttl: Duration) -> Duration {
-    ttl * 4 / 5
-}
-
 /// The lock service did not answer a call.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
@@ -101,6 +93,12 @@ pub trait LockService: Send + Sync {
     /// release their locks. By default never.
     fn stopping(&self) -> BoxFuture<'_, ()> {
         Box::pin(std::future::pending())
+    }
+
+    /// Explains an earlier [`Unanswered::Stopped`]: `Ok` after a requested stop, and an error with the cause if the
+    /// service has failed. Jobs and failover end with this result. By default `Ok`.
+    fn stopped(&self) -> Asked<'_, ()> {
+        Box::pin(async { Ok(()) })
     }
 }
 
