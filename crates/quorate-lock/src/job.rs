@@ -4,12 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::{
-    BootClock, Clock as _, LockService, Unanswered, entropy, millis, mutant, since_1970,
+    BootClock, Clock as _, Instant, Lease, LockService, Unanswered, entropy, millis, mutant,
+    since_1970,
 };
 
 use crate::Lock;
 use crate::lock::hold;
 use crate::panics::{backoff, catch};
+use crate::renewal::{refresh, repeat};
 
 /// A job that several nodes offer to run, and one of them runs. If that node dies, another one takes
 /// over within the time to live of the job's lock.
@@ -64,11 +66,11 @@ impl<S: LockService + Clone + 'static> Job<S> {
     /// threads that `work` started go on; only their writes through [`Lock::state`] fail. A run that did
     /// not end is repeated, perhaps on another node. After a panic that happens after growing pauses.
     ///
-    /// Returns `Ok` when the service has stopped.
+    /// Returns `Ok` when the service was asked to stop.
     ///
     /// # Errors
     ///
-    /// [`Unanswered::Refused`].
+    /// [`Unanswered::Refused`], also with the cause if the node of this process has failed.
     ///
     /// # Cancel safety
     ///
@@ -98,7 +100,7 @@ impl<S: LockService + Clone + 'static> Job<S> {
                 () = work.repeat(&self, &lock) => {}
             }
         }
-        Ok(())
+        self.service.stopped().await
     }
 
     #[cfg(feature = "cron")]
@@ -217,25 +219,12 @@ impl<S: LockService + Clone + 'static> Job<S> {
     /// Waits for the lock of the job.
     async fn acquire(&self) -> Result<Lock<S>, Unanswered> {
         let mut seen = 0;
-        // Whether the lock may have been acquired already, at an unknown time.
-        let mut in_doubt = false;
+        // An attempt without a response may have acquired the lock, and a later one does not extend it.
+        let mut in_doubt_since = None;
         loop {
-            let mut sent = BootClock.now();
-            let answer = match self.service.try_lock(&self.lock, &self.owner, self.ttl).await {
-                Ok(Some(ticket)) if in_doubt || BootClock.now().since(sent) > self.ttl / 3 => {
-                    sent = BootClock.now();
-                    let extended = self.service.extend(&self.lock, ticket).await;
-                    extended.map(|extended| extended.then_some(ticket))
-                }
-                answer => answer,
-            };
-            match answer {
-                Ok(Some(ticket)) => {
-                    let held = (self.lock.clone(), ticket);
-                    let (lock, keeping) = hold(self.service.clone(), held, sent, self.ttl);
-                    tokio::spawn(keeping);
-                    return Ok(lock);
-                }
+            let sent = in_doubt_since.unwrap_or_else(|| BootClock.now());
+            match self.try_lock(sent).await {
+                Ok(Some(lock)) => return Ok(lock),
                 Ok(None) => {
                     let changed = tokio::select! {
                         biased;
@@ -250,11 +239,32 @@ impl<S: LockService + Clone + 'static> Job<S> {
                 Err(error @ (Unanswered::Stopped | Unanswered::Refused(_))) => return Err(error),
                 Err(error) => {
                     tracing::debug!(%error, lock = self.lock, "could not ask for the lock of the job");
-                    in_doubt = true;
+                    in_doubt_since = Some(sent);
                 }
             }
             tokio::time::sleep(RETRY).await;
         }
+    }
+
+    /// Asks for the lock until the service responds. This runs in a task, so that the lock is released if this future is dropped meanwhile.
+    async fn try_lock(&self, sent: Instant) -> Result<Option<Lock<S>>, Unanswered> {
+        let (service, ttl) = (self.service.clone(), self.ttl);
+        let (name, owner) = (self.lock.clone(), self.owner.clone());
+        let attempt = tokio::spawn(async move {
+            let acquire = || service.try_lock(&name, &owner, ttl);
+            let Some(ticket) = repeat(ttl, acquire).await? else { return Ok(None) };
+            let extend = || service.extend(&name, ticket);
+            let since = refresh(Lease::new(ttl, sent), BootClock.now() + ttl, extend).await?;
+            Ok(since.map(|since| {
+                let (lock, keeping) = hold(service, (name, ticket), since, ttl);
+                tokio::spawn(keeping);
+                lock
+            }))
+        });
+        attempt.await.unwrap_or_else(|error| match error.try_into_panic() {
+            Ok(panic) => std::panic::resume_unwind(panic),
+            Err(_) => Err(Unanswered::Stopped),
+        })
     }
 }
 

@@ -39,7 +39,7 @@
 //!
 //! - **Z1** A holder relies on a lock for at most 0.8 of its time to live since the moment before the
 //!   last confirmed acquire or extension was sent.
-//! - **Z2** A dropped [`Lock`] is released.
+//! - **Z2** A dropped [`Lock`] is released, even if the service does not respond at first.
 //! - **Z3** A job runs only under its lock. When the lock is lost, its future is dropped.
 //! - **Z4** A run that did not end is repeated, and one that ended is not repeated within its period.
 //! - **Z5** Each due time of a calendar has one run that succeeds. A later attempt repeats no recorded step.
@@ -61,6 +61,7 @@ mod ledger;
 mod lock;
 mod memory;
 mod panics;
+mod renewal;
 #[cfg(feature = "cron")]
 mod run;
 #[cfg(feature = "cron")]
@@ -68,9 +69,10 @@ mod scheduled;
 
 pub use conformance::{check_lock_service, check_lock_service_pair};
 pub use job::Job;
-pub use lock::{Keeper, Lock, hold, keep, reached};
+pub use lock::{Keeper, Lock, hold, keep};
 pub use memory::MemoryLocks;
-pub use quorate_core::certain;
+pub use quorate_core::{Lease, certain};
+pub use renewal::{reached, refresh, renew, repeat};
 #[cfg(feature = "cron")]
 pub use run::{Run, RunError};
 #[cfg(feature = "cron")]

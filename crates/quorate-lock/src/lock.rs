@@ -5,26 +5,38 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::{
-    BootClock, Clock as _, Fenced, FencingToken, Instant, LockService, Unanswered, certain, mutant,
+    BootClock, Clock as _, Fenced, FencingToken, Instant, Lease, LockService, Unanswered, certain,
+    mutant,
 };
 use tokio::sync::{oneshot, watch};
 
+use crate::renewal::{reached, renew, repeat};
+
 /// A held lock. It is extended until the guard is released or dropped.
 ///
-/// A process that is paused or cut off loses its lock without noticing at once. Its writes through
+/// A process that is paused or partitioned loses its lock without noticing at once. Its writes through
 /// [`state`](Self::state) fail then. Pass [`token`](Self::token) along to any other system, and let that
 /// system refuse a token below the highest one that it has seen.
+///
+/// Keep the guard in a variable. The compiler warns if it is dropped right away:
+///
+/// ```compile_fail
+/// # #![deny(unused_must_use)]
+/// # fn lock() -> Option<quorate_lock::Lock<()>> { None }
+/// lock().unwrap();
+/// ```
+#[must_use = "the lock is released as soon as the guard is dropped"]
 pub struct Lock<S> {
     service: S,
     name: String,
     ticket: FencingToken,
-    lease: watch::Receiver<Lease>,
+    lease: watch::Receiver<Tenure>,
     released: oneshot::Receiver<Result<(), Unanswered>>,
 }
 
 /// The time for which the holder may rely on the lock.
 #[derive(Debug, Clone, Copy)]
-struct Lease {
+struct Tenure {
     /// The lock is held until then for certain; [`Instant::ZERO`] once it is lost.
     until: Instant,
     /// Whether the holder should finish its work.
@@ -34,8 +46,9 @@ struct Lease {
 /// Extends a [`Lock`], and tells its holder about it.
 #[derive(Debug)]
 pub struct Keeper {
-    lease: watch::Sender<Lease>,
+    lease: watch::Sender<Tenure>,
     released: oneshot::Sender<Result<(), Unanswered>>,
+    is_shared: bool,
 }
 
 impl<S> fmt::Debug for Lock<S> {
@@ -49,10 +62,10 @@ impl<S> Lock<S> {
     /// The guard of the lock `name`, which `ticket` holds in `service` until `until` for certain. The
     /// [`Keeper`] must extend and release the lock, as [`keep`] does.
     pub fn new(service: S, name: String, ticket: FencingToken, until: Instant) -> (Self, Keeper) {
-        let (lease, leased) = watch::channel(Lease { until, is_ending: false });
+        let (lease, leased) = watch::channel(Tenure { until, is_ending: false });
         let (release, released) = oneshot::channel();
         let lock = Self { service, name, ticket, lease: leased, released };
-        (lock, Keeper { lease, released: release })
+        (lock, Keeper { lease, released: release, is_shared: false })
     }
 
     /// The name of the lock.
@@ -120,7 +133,7 @@ impl<S> Lock<S> {
             done = work(Arc::clone(&lock)) => done,
         };
         if let Some(lock) = Arc::into_inner(lock) {
-            // If this fails, the lock expires.
+            // If this fails, the release is repeated in the background.
             let _ = lock.release().await;
         }
         Some(done)
@@ -130,7 +143,8 @@ impl<S> Lock<S> {
     ///
     /// # Errors
     ///
-    /// [`Unanswered`]. The lock then expires by itself.
+    /// [`Unanswered`] if the service does not respond for 5 s. The release is then repeated in the background until
+    /// the lock has expired.
     ///
     /// # Cancel safety
     ///
@@ -151,6 +165,14 @@ impl<S: Fenced> Lock<S> {
 }
 
 impl Keeper {
+    /// Tells [`keep`] that the owner may get the same ticket again. It then sends the release only once, because a
+    /// retry could end that later acquisition.
+    #[must_use]
+    pub const fn shared(mut self) -> Self {
+        self.is_shared = true;
+        self
+    }
+
     /// The lock is held until `until` for certain.
     pub fn extended(&self, until: Instant) {
         self.lease.send_modify(|lease| lease.until = until);
@@ -180,6 +202,13 @@ impl Keeper {
         // An error means that the holder does not wait for it.
         let _ = self.released.send(result);
     }
+
+    /// The lease that the guard began with. Part of it may have passed before the guard existed.
+    fn first_lease(&self, ttl: Duration) -> Lease {
+        let left = self.lease.borrow().until.since(BootClock.now());
+        let age = u64::try_from(certain(ttl).saturating_sub(left).as_nanos()).unwrap_or(u64::MAX);
+        Lease::new(ttl, Instant::from_nanos(BootClock.now().as_nanos().saturating_sub(age)))
+    }
 }
 
 /// The guard of the lock `name`, which `ticket` holds in `service`, and the task that keeps it. The lock lasts for
@@ -190,13 +219,14 @@ pub fn hold<S: LockService + Clone>(
     since: Instant,
     ttl: Duration,
 ) -> (Lock<S>, impl Future<Output = ()> + Send) {
-    let until = since + certain(ttl);
-    let (lock, keeper) = Lock::new(service.clone(), name.clone(), ticket, until);
+    let lease = Lease::new(ttl, since);
+    let (lock, keeper) = Lock::new(service.clone(), name.clone(), ticket, lease.until());
     (lock, keep(service, (name, ticket), ttl, keeper))
 }
 
-/// Extends the lock `name` at each third of its time to live `ttl`, until it is lost or its guard is
-/// dropped. Then it releases the lock.
+/// Extends the lock `name` at each third of its TTL, until it is lost or its guard is dropped. Then it releases the
+/// lock, and retries that until the lock has expired. Use a new owner for each acquisition, or
+/// [`Keeper::shared`].
 ///
 /// # Cancel safety
 ///
@@ -207,65 +237,43 @@ pub async fn keep(
     ttl: Duration,
     keeper: Keeper,
 ) {
-    let mut pause = ttl / 3;
-    let (mut stopping, mut is_ending) = (service.stopping(), false);
-    loop {
-        let extend = async {
-            tokio::time::sleep(pause).await;
-            let sent = BootClock.now();
-            let answer = tokio::time::timeout(ttl / 3, service.extend(&name, ticket)).await;
-            (sent, answer)
-        };
-        tokio::select! {
-            biased;
-            () = keeper.dropped() => break,
-            () = &mut stopping, if !is_ending => {
-                keeper.end();
-                // This may have interrupted an extension.
-                (is_ending, pause) = (true, Duration::ZERO);
-            }
-            (sent, answer) = extend => match answer {
-                Ok(Ok(true)) => {
-                    pause = ttl / 3;
-                    let lasts = if mutant!("guard-outlives-lock") { 4 * ttl } else { certain(ttl) };
-                    keeper.extended(sent + lasts);
-                }
-                Ok(Ok(false)) => {
-                    keeper.lost();
-                    return keeper.released(Ok(()));
-                }
-                Ok(Err(Unanswered::Stopped)) => {
-                    keeper.end();
-                    pause = ttl / 3;
-                }
-                // Ask again soon. The holder gives up when the certain time is over.
-                _ => pause = ttl / 20,
-            },
+    let extend = || async {
+        let extended = service.extend(&name, ticket).await;
+        if extended == Err(Unanswered::Stopped) {
+            keeper.end();
+        }
+        extended
+    };
+    let renewed = |lease: &Lease| {
+        let surplus = if mutant!("guard-outlives-lock") { 3 * ttl } else { Duration::ZERO };
+        keeper.extended(lease.until() + surplus);
+    };
+    let stopping = async {
+        service.stopping().await;
+        keeper.end();
+        std::future::pending::<()>().await;
+    };
+    tokio::select! {
+        biased;
+        () = keeper.dropped() => {}
+        () = stopping => {}
+        () = renew(keeper.first_lease(ttl), extend, renewed) => {
+            keeper.lost();
+            return keeper.released(Ok(()));
         }
     }
-    let released = service.release(&name, ticket).await;
+    let release = || service.release(&name, ticket);
+    if keeper.is_shared {
+        let released = release().await;
+        return keeper.released(released);
+    }
+    let released = repeat(RELEASE_WITHIN, release).await;
+    let is_unknown = matches!(released, Err(Unanswered::Unknown(_)));
     keeper.released(released);
-}
-
-/// Returns when the boot clock has reached the moment `until` in the newest value of `leased`.
-///
-/// # Cancel safety
-///
-/// Safe.
-pub async fn reached<T>(mut leased: watch::Receiver<T>, until: impl Fn(&T) -> Instant) {
-    loop {
-        let left = until(&leased.borrow_and_update()).since(BootClock.now());
-        if left.is_zero() {
-            return;
-        }
-        tokio::select! {
-            biased;
-            // Tokio's timers stop in suspend, so read the clock often.
-            () = tokio::time::sleep(left.min(SLEEP_MAX)) => {}
-            Ok(()) = leased.changed() => {}
-        }
+    if is_unknown && let Err(error) = repeat(ttl, release).await {
+        tracing::warn!(lock = name, %error, "could not release a lock; it expires instead");
     }
 }
 
-/// The longest sleep without reading the boot clock.
-const SLEEP_MAX: Duration = Duration::from_millis(500);
+/// How long [`Lock::release`] waits for a service that does not respond.
+const RELEASE_WITHIN: Duration = Duration::from_secs(5);

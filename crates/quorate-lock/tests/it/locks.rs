@@ -1,16 +1,18 @@
 use std::time::Duration;
 
 use quorate_core::{BootClock, Clock as _, LockService as _, Unanswered};
-use quorate_lock::{Lock, MemoryLocks, certain, check_lock_service, keep};
+use quorate_lock::{Lock, MemoryLocks, check_lock_service, hold};
 
 const TTL: Duration = Duration::from_millis(600);
+
+/// How long a holder may rely on a lock with this TTL.
+const CERTAIN: Duration = Duration::from_millis(480);
 
 async fn acquire(service: &MemoryLocks) -> Lock<MemoryLocks> {
     let sent = BootClock.now();
     let ticket = service.try_lock("x", "a", TTL).await.expect("an answer").expect("a free lock");
-    let until = sent + certain(TTL);
-    let (lock, keeper) = Lock::new(service.clone(), "x".to_owned(), ticket, until);
-    tokio::spawn(keep(service.clone(), ("x".to_owned(), ticket), TTL, keeper));
+    let (lock, keeping) = hold(service.clone(), ("x".to_owned(), ticket), sent, TTL);
+    tokio::spawn(keeping);
     lock
 }
 
@@ -33,7 +35,7 @@ async fn z1_a_holder_stops_relying_on_a_lost_lock() {
     let service = MemoryLocks::new();
     let lock = acquire(&service).await;
     let left = lock.until() - tokio::time::Instant::now();
-    assert!(left <= certain(TTL) && left > Duration::ZERO, "{left:?}");
+    assert!(left <= CERTAIN && left > Duration::ZERO, "{left:?}");
     // Another holder takes the lock. The guard learns this with its next extension.
     service.release("x", lock.token()).await.unwrap();
     service.try_lock("x", "b", TTL).await.unwrap().unwrap();
@@ -50,9 +52,9 @@ async fn z1_a_holder_without_extensions_gives_up_in_time() {
     let service = MemoryLocks::new();
     let sent = BootClock.now();
     let ticket = service.try_lock("x", "a", TTL).await.unwrap().unwrap();
-    let (lock, keeper) = Lock::new(service, "x".to_owned(), ticket, sent + certain(TTL));
+    let (lock, keeper) = Lock::new(service, "x".to_owned(), ticket, sent + CERTAIN);
     lock.lost().await;
-    assert!(BootClock.now().since(sent) >= certain(TTL));
+    assert!(BootClock.now().since(sent) >= CERTAIN);
     drop(keeper);
     assert_eq!(lock.release().await, Err(Unanswered::Stopped));
 }

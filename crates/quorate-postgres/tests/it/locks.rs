@@ -5,9 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use quorate_core::{
-    BootClock, Clock as _, FencingToken, Instant, LockService as _, Unanswered, certain,
-};
+use quorate_core::{BootClock, Clock as _, FencingToken, Instant, LockService as _, Unanswered};
 use quorate_lock::{check_lock_service, check_lock_service_pair, hold};
 use quorate_postgres::PostgresLocks;
 use quorate_tests::PATIENCE;
@@ -66,7 +64,7 @@ async fn b3_no_two_processes_rely_on_one_lock() {
                 };
                 {
                     let mut last = last.lock();
-                    let (now, until) = (BootClock.now(), sent + certain(TTL));
+                    let (now, until) = (BootClock.now(), sent + TTL * 4 / 5);
                     if now >= until {
                         // This computer is busy, and the lock may be lost already.
                         continue;
@@ -85,7 +83,7 @@ async fn b3_no_two_processes_rely_on_one_lock() {
                         tokio::time::sleep(TTL + Duration::from_millis(process)).await;
                         let sent = BootClock.now();
                         if locks.extend("x", ticket).await.expect("an answer") {
-                            let (mut last, until) = (last.lock(), sent + certain(TTL));
+                            let (mut last, until) = (last.lock(), sent + TTL * 4 / 5);
                             if last.ticket == ticket {
                                 last.until = until;
                             } else {

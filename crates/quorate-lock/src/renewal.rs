@@ -1,0 +1,138 @@
+//! Drives a [`Lease`] on tokio: before it is used, while it is held, and when it is released.
+
+use std::time::Duration;
+
+use quorate_core::{BootClock, Clock as _, Instant, Lease, Unanswered};
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+
+/// Renews `lease` until it [is fresh](Lease::is_fresh), so that work may begin under it. Returns when the
+/// acknowledged request was sent, or `None` if the lease is lost. `extend` reports whether it was still held.
+///
+/// # Errors
+///
+/// [`Unanswered::Unknown`] if the lease is not fresh by `deadline`, or another error of `extend`.
+///
+/// # Cancel safety
+///
+/// Safe.
+pub async fn refresh<F>(
+    mut lease: Lease,
+    deadline: Instant,
+    extend: impl Fn() -> F,
+) -> Result<Option<Instant>, Unanswered>
+where
+    F: Future<Output = Result<bool, Unanswered>>,
+{
+    loop {
+        let now = BootClock.now();
+        if lease.is_fresh(now) {
+            return Ok(lease.since());
+        }
+        if now >= deadline {
+            let ttl = lease.ttl();
+            return Err(Unanswered::Unknown(format!("no response within a third of {ttl:?}")));
+        }
+        match within(deadline.since(now), extend()).await {
+            Ok(true) => lease.renewed(now),
+            Ok(false) => return Ok(None),
+            Err(Unanswered::Unknown(_)) => sleep(PAUSE_MIN).await,
+            Err(error) => return Err(error),
+        }
+    }
+}
+
+/// Renews `lease` whenever that is due, and passes it to `renewed` after each acknowledgement. Returns when
+/// `extend` reports that the lease is lost.
+///
+/// Failed renewals are repeated without a limit. The holder stops by itself at [`Lease::until`].
+///
+/// # Cancel safety
+///
+/// If the future is dropped, the lease expires.
+pub async fn renew<F>(mut lease: Lease, extend: impl Fn() -> F, renewed: impl Fn(&Lease))
+where
+    F: Future<Output = Result<bool, Unanswered>>,
+{
+    let mut has_warned = false;
+    loop {
+        sleep(lease.renew_at().since(BootClock.now())).await;
+        let sent = BootClock.now();
+        lease.renewing(sent);
+        match within(lease.renewal_timeout(), extend()).await {
+            Ok(true) => {
+                lease.renewed(sent);
+                renewed(&lease);
+                has_warned = false;
+            }
+            Ok(false) => return,
+            Err(error) if !has_warned && error != Unanswered::Stopped => {
+                let left = lease.until().since(BootClock.now());
+                tracing::warn!(%error, ?left, "could not renew a lock or session; retrying");
+                has_warned = true;
+            }
+            Err(_) => {}
+        }
+    }
+}
+
+/// Repeats an idempotent `request`, such as a release, with growing pauses until it gets a response. No attempt
+/// begins after `patience`.
+///
+/// # Errors
+///
+/// The error of the last attempt. Only [`Unanswered::Unknown`] is retried.
+///
+/// # Cancel safety
+///
+/// If the future is dropped, the request may or may not take effect.
+pub async fn repeat<T, F>(patience: Duration, request: impl Fn() -> F) -> Result<T, Unanswered>
+where
+    F: Future<Output = Result<T, Unanswered>>,
+{
+    let (deadline, mut pause) = (BootClock.now() + patience, PAUSE_MIN);
+    loop {
+        match request().await {
+            Err(Unanswered::Unknown(error)) if BootClock.now() + pause < deadline => {
+                tracing::debug!(error, "the lock service did not respond; retrying");
+            }
+            response => return response,
+        }
+        sleep(pause).await;
+        pause = (pause * 2).min(PAUSE_MAX);
+    }
+}
+
+/// Returns when the boot clock has reached the moment `until` in the newest value of `leased`.
+///
+/// # Cancel safety
+///
+/// Safe.
+pub async fn reached<T>(mut leased: watch::Receiver<T>, until: impl Fn(&T) -> Instant) {
+    loop {
+        let left = until(&leased.borrow_and_update()).since(BootClock.now());
+        if left.is_zero() {
+            return;
+        }
+        tokio::select! {
+            biased;
+            // Tokio's timers stop in suspend, so read the clock often.
+            () = sleep(left.min(SLEEP_MAX)) => {}
+            Ok(()) = leased.changed() => {}
+        }
+    }
+}
+
+async fn within(
+    time: Duration,
+    response: impl Future<Output = Result<bool, Unanswered>>,
+) -> Result<bool, Unanswered> {
+    let late = |_| Err(Unanswered::Unknown(format!("no response within {time:?}")));
+    timeout(time, response).await.unwrap_or_else(late)
+}
+
+const PAUSE_MIN: Duration = Duration::from_millis(20);
+const PAUSE_MAX: Duration = Duration::from_millis(500);
+
+/// The longest sleep without reading the boot clock.
+const SLEEP_MAX: Duration = Duration::from_millis(500);
