@@ -177,5 +177,5 @@ async fn a_client_keeps_its_place_in_the_queue_of_a_lock_when_its_node_stops() {
         _ = &mut second => panic!("the second client got the lock first\n{}", cluster.logs()),
     };
     next.expect("no panic").expect("its turn came").release().await.expect("released");
-    second.await.expect("no panic").expect("its turn came");
+    drop(second.await.expect("no panic").expect("its turn came"));
 }

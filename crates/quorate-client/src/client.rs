@@ -9,8 +9,8 @@ use bytes::Bytes;
 use quorate_core::{ClusterId, ConsistencyLevel, LogId, NodeId, Unanswered, WriteStatus};
 use quorate_dist_state::running::{self, Dial, Link, TakeLock, TakenLock, WriteFailure};
 use quorate_dist_state::{
-    Answer, ClientCall, Command, Failure, Found, LockError, Op, Query, Ran, ReadLevel, Revision,
-    Seen, UnknownOutcome, WaitCall,
+    Answer, ClientCall, Command, Failure, Found, LockError, LockReply, Op, Query, Ran, ReadLevel,
+    Reply, Revision, Seen, UnknownOutcome, WaitCall,
 };
 use quorate_wire::{CLIENT_VERSIONS, ClientHello, ClientToken};
 use tokio::time::{Instant, sleep_until};
@@ -32,7 +32,7 @@ pub type Session = running::Session<Remote>;
 /// The connection of a [`Client`] to the nodes.
 #[derive(Debug, Clone)]
 pub struct Remote {
-    failover: Arc<Failover>,
+    pub(crate) failover: Arc<Failover>,
     /// The highest revision in any answer to this client or its clones.
     seen: Arc<AtomicU64>,
 }
@@ -142,7 +142,7 @@ impl Link for Remote {
     }
 
     async fn take_lock(&self, call: TakeLock) -> Result<TakenLock, LockError> {
-        crate::locks::take(self.clone(), call).await
+        running::take_lock(self, call).await
     }
 
     fn watch(&self, prefix: Bytes, seen: Seen) -> Watch {
@@ -232,7 +232,7 @@ impl Remote {
     /// Sends a call to one node after the other, until one answers conclusively or time is up.
     pub(crate) async fn ask(
         &self,
-        mut call: ClientCall,
+        call: ClientCall,
         wait: Duration,
         retry: Retry,
     ) -> Result<Answer, WriteError> {
@@ -275,10 +275,8 @@ impl Remote {
                 CallResult::Answered(answer) => {
                     self.failover.succeeded();
                     // An earlier try may get the lock that this one did not get.
-                    if let (Some(why), Answer::Found { found: Found::Lock(Err(_)), .. }) =
-                        (&unknown_outcome, &answer)
-                    {
-                        return Err(WriteError::Unknown(why.clone()));
+                    if let Some(why) = unknown_outcome.filter(|_| refuses_lock(&answer)) {
+                        return Err(WriteError::Unknown(why));
                     }
                     if !may_be_rolled_back && let Some(revision) = answer.revision() {
                         self.seen.fetch_max(revision.0, Ordering::Relaxed);
@@ -295,10 +293,7 @@ impl Remote {
                         Retry::Never => {
                             return Err(WriteError::Unknown(UnknownOutcome::ForwardLost));
                         }
-                        Retry::Numbered => {
-                            unknown_outcome = Some(UnknownOutcome::ForwardLost);
-                            call.next_try();
-                        }
+                        Retry::Numbered => unknown_outcome = Some(UnknownOutcome::ForwardLost),
                         Retry::Always => {}
                     }
                     continue;
@@ -307,13 +302,7 @@ impl Remote {
             };
             // Nothing happened, or the sequence number prevents a second effect: repeat the call.
             match next(&failure) {
-                NextStep::OtherNode => {
-                    if failure == Failure::Stopping {
-                        // The node may still end this try.
-                        call.next_try();
-                    }
-                    self.failover.leave(&connection);
-                }
+                NextStep::OtherNode => self.failover.leave(&connection),
                 NextStep::SameNode => {
                     let later = Instant::now() + pause(pauses);
                     pauses += 1;
@@ -358,6 +347,11 @@ const fn next(failure: &Failure) -> NextStep {
     }
 }
 
+const fn refuses_lock(answer: &Answer) -> bool {
+    let Answer::Written { reply: Reply::Lock(reply), .. } = answer else { return false };
+    matches!(reply, LockReply::Held { .. } | LockReply::Deadlock { .. })
+}
+
 /// The error of a failed call. It is `Unknown` if an earlier attempt may have run.
 fn final_error(unknown_outcome: Option<UnknownOutcome>, error: WriteError) -> WriteError {
     unknown_outcome.map_or(error, WriteError::Unknown)
@@ -380,4 +374,4 @@ pub(crate) const fn unexpected() -> WriteError {
 const WAIT: Duration = Duration::from_secs(5);
 
 /// The longest time that a node works on one call.
-const WAIT_MAX: Duration = Duration::from_secs(60);
+pub(crate) const WAIT_MAX: Duration = Duration::from_secs(60);

@@ -11,7 +11,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use quorate_core::{ClusterId, NodeId};
-use quorate_dist_state::{Answer, ClientCall, ClientMessage, Failure, NodeMessage};
+use quorate_dist_state::running::QueuePlace;
+use quorate_dist_state::{Answer, ClientCall, ClientRequest, Failure, LockOp, NodeMessage, Op};
 use quorate_tls::Stream;
 use quorate_wire::{
     ClientGreeting, ClientHello, ClientWelcome, FrameDecoder, FrameError, FrameHeader, FrameKind,
@@ -71,6 +72,28 @@ struct Waiting {
     offset: u64,
     answer: oneshot::Sender<CallResult>,
     _slots: OwnedSemaphorePermit,
+}
+
+/// What a request costs the node.
+struct Shape {
+    /// The size of its values.
+    bytes: usize,
+    /// Whether it waits for other clients, so that it must be cancelled when its caller is gone.
+    waits: bool,
+}
+
+/// Ends a wait at the node, if it is still open when this is dropped.
+struct Cancel<'a>(&'a Connection, u64);
+
+impl Drop for Cancel<'_> {
+    fn drop(&mut self) {
+        let Self(connection, number) = *self;
+        let mut calls = connection.calls();
+        if calls.waiting.contains_key(&number) {
+            // It always fits into a frame.
+            let _ = connection.queue_frame(&mut calls, &ClientRequest::Cancel { number });
+        }
+    }
 }
 
 /// The result of sending a call to a node.
@@ -178,7 +201,45 @@ impl Connection {
         if call.version() > self.head.version {
             return CallResult::Answered(Answer::Failed(Failure::OlderRelease));
         }
-        let slots = 1 + u32::try_from(payload_size(call) / SLOT_BYTES).unwrap_or(u32::MAX);
+        // In a cluster before format 4, such a node would hold the request until its deadline before it refuses.
+        let may_be_held = self.head.version < CANCEL_VERSION && is_numbered_acquire(call);
+        let deadline = if may_be_held { deadline.min(Instant::now() + HELD_MAX) } else { deadline };
+        let request = |number| {
+            let left = deadline.saturating_duration_since(Instant::now());
+            // The node must answer a little earlier, since its answer may report how far a write got.
+            let wait_ms = millis(left - ANSWER_MARGIN.min(left / 4));
+            ClientRequest::Ask { number, wait_ms, call: call.clone() }
+        };
+        let shape = Shape { bytes: payload_size(call), waits: matches!(call, ClientCall::Wait(_)) };
+        self.send(request, shape, deadline, abandon_at).await
+    }
+
+    /// Waits for the turn of `place`, as [`ask`](Self::ask) does for a call.
+    pub(crate) async fn await_turn(
+        &self,
+        place: &QueuePlace,
+        wait: Duration,
+        deadline: Instant,
+    ) -> CallResult {
+        if self.head.version < CANCEL_VERSION {
+            return CallResult::Answered(Answer::Failed(Failure::OlderRelease));
+        }
+        let QueuePlace { name, ticket, call } = place.clone();
+        // Rounded up, so that the wait is over when the response arrives.
+        let wait_ms = millis(wait).saturating_add(1);
+        let request = |number| ClientRequest::AwaitTurn { number, wait_ms, name, ticket, call };
+        let shape = Shape { bytes: 0, waits: true };
+        self.send(request, shape, deadline, Some(ConnectionState::NotServing)).await
+    }
+
+    async fn send(
+        &self,
+        request: impl FnOnce(u64) -> ClientRequest,
+        Shape { bytes, waits }: Shape,
+        deadline: Instant,
+        abandon_at: Option<ConnectionState>,
+    ) -> CallResult {
+        let slots = 1 + u32::try_from(bytes / SLOT_BYTES).unwrap_or(u32::MAX);
         let slots = slots.min(SLOTS);
         let permit = match Arc::clone(&self.slots).try_acquire_many_owned(slots) {
             Ok(permit) => permit,
@@ -193,10 +254,11 @@ impl Connection {
             }
         };
         let (answer, answered) = oneshot::channel();
-        let number = match self.queue(call, deadline, answer, permit) {
+        let number = match self.queue(request, answer, permit) {
             Ok(number) => number,
             Err(ended) => return ended,
         };
+        let _cancel = (waits && self.head.version >= CANCEL_VERSION).then(|| Cancel(self, number));
         let ended = self.watch(deadline, abandon_at, answered).await;
         if let Err(CallResult::Abandoned) = ended {
             // The connection is closed without its last call. The node then ends all calls of this client.
@@ -209,15 +271,10 @@ impl Connection {
     /// Queues a call for the writer. Returns its number.
     fn queue(
         &self,
-        call: &ClientCall,
-        deadline: Instant,
+        request: impl FnOnce(u64) -> ClientRequest,
         answer: oneshot::Sender<CallResult>,
         slots: OwnedSemaphorePermit,
     ) -> Result<u64, CallResult> {
-        let left = deadline.saturating_duration_since(Instant::now());
-        // The node must answer a little earlier, since its answer may report how far a write got.
-        let left = left - ANSWER_MARGIN.min(left / 4);
-        let wait_ms = u32::try_from(left.as_millis()).unwrap_or(u32::MAX);
         let mut calls = self.calls();
         if calls.state != ConnectionState::Open {
             return Err(CallResult::Unsent);
@@ -225,14 +282,13 @@ impl Connection {
         calls.next += 1;
         let number = calls.next;
         let offset = calls.queued_bytes;
-        let message = ClientMessage::Ask { number, wait_ms, call: call.clone() };
-        self.queue_frame(&mut calls, &message)?;
+        self.queue_frame(&mut calls, &request(number))?;
         calls.waiting.insert(number, Waiting { offset, answer, _slots: slots });
         Ok(number)
     }
 
     /// Queues a frame for the writer.
-    fn queue_frame(&self, calls: &mut Calls, message: &ClientMessage) -> Result<(), CallResult> {
+    fn queue_frame(&self, calls: &mut Calls, message: &ClientRequest) -> Result<(), CallResult> {
         let before = calls.out.len();
         if self.head.encode(message, &mut calls.out).is_err() {
             // No limit of the state is as high as that of a frame.
@@ -303,7 +359,7 @@ impl Connection {
         {
             calls.last_ping = Some(now);
             // A ping always fits into a frame.
-            let _ = self.queue_frame(&mut calls, &ClientMessage::Ping);
+            let _ = self.queue_frame(&mut calls, &ClientRequest::Ping);
             self.ping_ends.store(calls.queued_bytes, Ordering::Relaxed);
         }
         calls.state
@@ -520,6 +576,21 @@ async fn greeting(
 fn payload_size(call: &ClientCall) -> usize {
     if let ClientCall::Write { command, .. } = call { command.op.bytes() } else { 0 }
 }
+
+const fn is_numbered_acquire(call: &ClientCall) -> bool {
+    let ClientCall::Write { command, .. } = call else { return false };
+    matches!(command.op, Op::Lock(LockOp::AcquireCall { .. }))
+}
+
+fn millis(duration: Duration) -> u32 {
+    u32::try_from(duration.as_millis()).unwrap_or(u32::MAX)
+}
+
+/// The first version of the protocol with [`ClientRequest::Cancel`] and [`ClientRequest::AwaitTurn`].
+const CANCEL_VERSION: u8 = 4;
+
+/// The deadline of one attempt to take a lock at a node of an earlier version.
+const HELD_MAX: Duration = Duration::from_secs(2);
 
 /// The time limit for all addresses of a name. The rest of `DIAL_MAX` is for the handshake.
 const CONNECT_MAX: Duration = Duration::from_millis(1_500);

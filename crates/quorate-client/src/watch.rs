@@ -1,29 +1,46 @@
 //! Watches of a remote client.
 
 use std::collections::VecDeque;
+use std::fmt;
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_dist_state::{Failure, Found, Seen, WaitCall, Watched};
+use quorate_core::BoxFuture;
+use quorate_dist_state::{Failure, Found, Revision, Seen, WaitCall, Watched};
 
 use crate::{ReadError, Remote, WriteError};
 
 /// The changes of all keys with one prefix, also across nodes. [`Client::watch`](crate::Client::watch) returns it.
-#[derive(Debug)]
 pub struct Watch {
     link: Remote,
     prefix: Bytes,
-    /// What the received changes cover.
+    /// The position after the last change that `next` returned.
     seen: Seen,
     received: VecDeque<Watched>,
+    /// The position after the last change in `received`.
+    received_up_to: Seen,
+    /// The request in flight, which outlives a cancelled `next`. The mutex only keeps the type `Sync`.
+    pending: Mutex<Option<BoxFuture<'static, Result<Found, WriteError>>>>,
+}
+
+impl fmt::Debug for Watch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { prefix, seen, .. } = self;
+        f.debug_struct("Watch").field("prefix", prefix).field("seen", seen).finish_non_exhaustive()
+    }
 }
 
 impl Watch {
-    pub(crate) const fn new(link: Remote, prefix: Bytes, seen: Seen) -> Self {
-        Self { link, prefix, seen, received: VecDeque::new() }
+    pub(crate) fn new(link: Remote, prefix: Bytes, seen: Seen) -> Self {
+        let (received, pending) = (VecDeque::new(), Mutex::new(None));
+        Self { link, prefix, seen, received, received_up_to: seen, pending }
     }
 
-    /// Returns the position of the reader, to continue the watch later.
+    /// The position after the last change that [`next`](Self::next) returned, to continue the watch later.
+    ///
+    /// A watch that continues from there skips nothing. If the position is in the middle of a transaction that also
+    /// changed keys outside the prefix, it may repeat changes of that transaction.
     #[must_use]
     pub const fn seen(&self) -> Seen {
         self.seen
@@ -41,23 +58,57 @@ impl Watch {
     /// Safe: no change is lost.
     pub async fn next(&mut self) -> Result<Watched, ReadError> {
         loop {
-            if let Some(change) = self.received.pop_front() {
+            let change = self.received.pop_front();
+            self.seen = match (&change, self.received.front()) {
+                (Some(change), Some(next)) => between(self.seen, change, next),
+                _ => self.received_up_to,
+            };
+            if let Some(change) = change {
                 return Ok(change);
             }
-            let call = WaitCall::Watch { prefix: self.prefix.clone(), seen: self.seen };
-            match self.link.wait_for(call, ASK_EVERY).await {
+            let is_resumed = self.pending.get_mut().is_ok_and(|pending| pending.is_some());
+            match self.response().await {
                 Ok(Found::Watched { changes, seen }) => {
-                    (self.received, self.seen) = (changes.into(), seen);
+                    (self.received, self.received_up_to) = (changes.into(), seen);
                 }
-                // The answer and the deadline can cross.
+                // The response and the deadline can cross.
                 Err(WriteError::Unknown(_)) => {}
+                // The deadline of the request may have passed while nobody waited for it.
+                Err(_) if is_resumed => {}
                 Err(WriteError::Unreachable(error)) => return Err(ReadError::Unreachable(error)),
                 Err(WriteError::Failed(failure)) => return Err(ReadError::Failed(failure)),
                 Ok(_) => return Err(ReadError::Failed(Failure::ForwardLost)),
             }
         }
     }
+
+    /// Waits for the response to the request in flight, and sends one if there is none.
+    async fn response(&mut self) -> Result<Found, WriteError> {
+        let pending = self.pending.get_mut().unwrap_or_else(PoisonError::into_inner);
+        let request = pending.get_or_insert_with(|| {
+            let link = self.link.clone();
+            let call = WaitCall::Watch { prefix: self.prefix.clone(), seen: self.seen };
+            Box::pin(async move { link.wait_for(call, ASK_EVERY).await })
+        });
+        let response = request.await;
+        *pending = None;
+        response
+    }
 }
 
-/// How long one call waits for a change. A node that is lost is noticed earlier.
+/// The position between two changes of one response. `before` is the position before the first of them.
+fn between(before: Seen, change: &Watched, next: &Watched) -> Seen {
+    match (change, next) {
+        (Watched::Changed(change), Watched::Changed(next)) if change.revision == next.revision => {
+            // The node also counts the changes of other keys, so this is a lower bound.
+            let revision = Revision(change.revision.0.saturating_sub(1));
+            Seen { revision, part: if before.revision == revision { before.part + 1 } else { 1 } }
+        }
+        (Watched::Changed(change), _) => change.revision.into(),
+        (Watched::Gap { to, .. }, _) => (*to).into(),
+        _ => before,
+    }
+}
+
+/// How long one request waits for a change. A lost node is noticed earlier.
 const ASK_EVERY: Duration = Duration::from_secs(30);

@@ -1,12 +1,12 @@
 //! The client protocol on the cluster port: messages between clients and nodes after the handshake.
 
 use bytes::Bytes;
-use quorate_core::{ConsistencyLevel, LogId};
+use quorate_core::{ConsistencyLevel, FencingToken, LogId};
 use serde::{Deserialize, Serialize};
 
 use crate::{Answer, Command, LockOp, Op, Query, ReadLevel, Request, Seen};
 
-/// A message from a client to a node.
+/// A message from a client to a node, up to version 3 of the protocol. See [`ClientRequest`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ClientMessage {
     /// A request. Each is answered once; answers may come in any order.
@@ -21,6 +21,47 @@ pub enum ClientMessage {
     },
     /// Asks whether the node is alive and can serve requests.
     Ping,
+}
+
+/// A message from a client to a node. It extends [`ClientMessage`], whose variants have the same encoding here.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum ClientRequest {
+    /// As [`ClientMessage::Ask`].
+    Ask {
+        /// Identifies the response.
+        number: u64,
+        /// How long the client waits for the response, in milliseconds.
+        wait_ms: u32,
+        /// The request itself.
+        call: ClientCall,
+    },
+    /// As [`ClientMessage::Ping`].
+    Ping,
+    /// Ends a [`ClientCall::Wait`] or an [`AwaitTurn`](Self::AwaitTurn) early. The node still responds to that
+    /// request once. Needs version 4.
+    Cancel {
+        /// The number of the request.
+        number: u64,
+    },
+    /// Waits until a ticket holds its lock. The response is [`Found::Ticket`](crate::Found::Ticket), with `Waits`
+    /// in every case but `Holds`. If call 0 holds the lock, the node may instead respond with the TTL of the ticket in
+    /// milliseconds, as [`Found::Changed`](crate::Found::Changed). Needs version 4.
+    ///
+    /// If the request is cancelled or its connection closes, the node assumes that the client is gone and releases
+    /// `call` soon afterwards. A client that gets no response must therefore continue under a new call number.
+    AwaitTurn {
+        /// Identifies the response.
+        number: u64,
+        /// How long to wait for the turn, in milliseconds. The node waits at most 60 s.
+        wait_ms: u32,
+        /// The name of the lock.
+        name: String,
+        /// The ticket from [`LockOp::AcquireCall`].
+        ticket: FencingToken,
+        /// The number of the call; 0 if the node must not release it.
+        call: u64,
+    },
 }
 
 /// A message from a node to a client.

@@ -114,7 +114,7 @@ mod ticket_calls;
 pub use answer::{Answer, Found, LockInfo, NotDone};
 pub use answers::SEQ_WINDOW;
 pub use applied_commands::CommandOutcome;
-pub use client::{ClientCall, ClientMessage, NodeMessage, WaitCall};
+pub use client::{ClientCall, ClientMessage, ClientRequest, NodeMessage, WaitCall};
 pub use command::{Command, Condition, Expected, KeyWrite, Op, SessionId, Tag};
 pub use commands::{Commands, Transaction, lock_calls};
 pub use deprecated::*;

@@ -58,8 +58,15 @@ impl Ran {
     }
 }
 
-/// The result of a compare-and-swap.
+/// The result of a compare-and-swap. The compiler warns if it is ignored:
+///
+/// ```compile_fail
+/// # #![deny(unused_must_use)]
+/// # fn compare_and_swap() -> Option<quorate_dist_state::Swapped> { None }
+/// compare_and_swap().unwrap();
+/// ```
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[must_use = "nothing was written unless `swapped` is true"]
 pub struct Swapped {
     /// Whether the key held the expected value and was changed.
     pub swapped: bool,

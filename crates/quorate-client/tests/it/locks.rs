@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use quorate::{Answer, ClientCall, ClientMessage, LockInfo, NodeMessage, WaitCall};
+use quorate::{
+    Answer, ClientCall, ClientMessage, ClientRequest, LockInfo, LockOp, LockReply, NodeMessage, Op,
+    Reply, TicketState, WaitCall,
+};
 use quorate_client::{
     Client, Failure, FencingToken, Found, LockError, Query, ReadLevel, Rejection, Revision,
     Watched, WriteError,
@@ -10,7 +13,7 @@ use quorate_client::{
 
 use crate::real_nodes::{client, node};
 use crate::retries::connected_pair;
-use crate::scripted::{CLUSTER, Node};
+use crate::scripted::{CLUSTER, Node, RawConnection, connect_raw, written};
 use crate::{WAIT_MAX, within_limit};
 
 /// No machine stands still for this long.
@@ -47,7 +50,7 @@ async fn a_waiting_client_gets_the_lock_when_its_holder_releases_it() {
     let gone = client.lock("x", TTL);
     assert!(tokio::time::timeout(Duration::from_millis(50), gone).await.is_err());
     drop(second);
-    within_limit(client.lock("x", TTL)).await.expect("the abandoned call gave the lock back");
+    drop(within_limit(client.lock("x", TTL)).await.expect("the abandoned call gave the lock back"));
 }
 
 #[test]
@@ -192,45 +195,132 @@ async fn a_lock_that_its_caller_does_not_receive_is_given_back() {
     .await;
 }
 
-/// A node that was cut off must not take the lock after the client has left the node.
+/// Receives a command on a lock, responds with `reply`, and returns the command.
+async fn reply(connection: &mut RawConnection, reply: LockReply) -> LockOp {
+    let (number, call) = connection.next_call().await.expect("a call");
+    connection.answer(number, written(Reply::Lock(reply))).await;
+    match call {
+        ClientCall::Write { command: quorate::Command { op: Op::Lock(op), .. }, .. } => op,
+        other => panic!("a command on a lock was expected: {other:?}"),
+    }
+}
+
+async fn respond(connection: &mut RawConnection, found: Found) {
+    let (number, _) = connection.next_call().await.expect("a call");
+    connection.answer(number, Answer::Found { found, revision: Revision(1) }).await;
+}
+
+/// A partitioned node releases the call that the client has left there, so the client must not rely on it.
 #[tokio::test]
-async fn a_client_that_leaves_a_node_ends_its_wait_there() {
-    let node = Node::listen().await;
-    let (client, mut cut_off) = connected_pair(&node).await;
+async fn a_client_that_leaves_a_node_ends_its_wait_there_and_continues_under_a_new_number() {
+    let (node, ticket) = (Node::listen().await, FencingToken(5));
+    let (client, mut partitioned) = connected_pair(&node).await;
     let locking = tokio::spawn(async move { client.lock("x", TTL * 10).await });
-    let (_, first) = cut_off.next_call().await.expect("a call");
-    let ClientCall::Wait(WaitCall::LockCall { call: number, .. }) = first else {
-        panic!("a call for a lock was expected: {first:?}")
-    };
-    assert_eq!(cut_off.receive().await, Some(ClientMessage::Ping));
-    cut_off.send(&NodeMessage::Pong { serves: false }).await;
+    let first = reply(&mut partitioned, LockReply::Acquired { ticket, holds: false }).await;
+    let LockOp::AcquireCall { owner, call, .. } = first else { panic!("{first:?}") };
+    let wait = partitioned.receive().await;
+    assert!(matches!(wait, Some(ClientRequest::AwaitTurn { call: own, .. }) if own == call));
+    assert_eq!(partitioned.receive().await, Some(ClientRequest::Ping));
+    partitioned.send(&NodeMessage::Pong { serves: false }).await;
     let mut other = node.welcome(CLUSTER).await;
-    let (second, _) = other.next_call().await.expect("the next try");
-    let found = Found::LockCall { ticket: FencingToken(5), call: number + 1 };
-    other.answer(second, Answer::Found { found, revision: Revision(1) }).await;
-    within_limit(locking).await.expect("no panic").expect("the lock is held");
-    let closed =
-        within_limit(async { while cut_off.receive::<ClientMessage>().await.is_some() {} });
-    closed.await;
+    let second = reply(&mut other, LockReply::Acquired { ticket, holds: true }).await;
+    let LockOp::AcquireCall { owner: same, call: new, .. } = second else { panic!("{second:?}") };
+    assert!(same == owner && new != call);
+    let release = reply(&mut other, LockReply::Released { released: true }).await;
+    assert_eq!(release, LockOp::ReleaseCall { name: "x".into(), ticket, call });
+    let _lock = within_limit(locking).await.expect("no panic").expect("the lock is held");
+    while partitioned.receive::<ClientRequest>().await.is_some() {}
 }
 
 /// Nodes of an older release also give an owner a lock that lasts for less than it asks for.
 #[tokio::test]
-async fn a_client_asks_an_earlier_release_how_long_its_lock_lasts() {
-    let node = Node::listen().await;
-    let (client, mut connection) = connected_pair(&node).await;
-    let client = client.owner("job-7");
-    let locking = tokio::spawn(async move { client.lock("x", WAIT_MAX * 60).await });
-    let ticket = FencingToken(3);
+async fn a_client_that_moves_to_an_earlier_release_asks_how_long_its_lock_lasts() {
+    let (node, ticket) = (Node::listen().await, FencingToken(3));
+    let (client, mut lost) = connected_pair(&node).await;
+    let locking = tokio::spawn(async move { client.owner("job-7").lock("x", WAIT_MAX * 60).await });
+    lost.next_call().await.expect("a call");
+    drop(lost);
+    let mut older = node.welcome_in(2, CLUSTER).await;
+    let acquire = reply(&mut older, LockReply::Acquired { ticket, holds: false }).await;
+    assert!(matches!(acquire, LockOp::Acquire { .. }), "{acquire:?}");
+    respond(&mut older, Found::Ticket(TicketState::Holds)).await;
+    reply(&mut older, LockReply::Extended { extended: true }).await;
     let (name, owner) = ("x".into(), "job-7".into());
     let lock = LockInfo { name, owner, ticket, expires_in_ms: 60_000, waiters: 0 };
-    for found in [Found::Lock(Ok(ticket)), Found::Locks { locks: vec![lock], more: false }] {
-        let (number, _) = connection.next_call().await.expect("a call");
-        connection.answer(number, Answer::Found { found, revision: Revision(1) }).await;
-    }
+    respond(&mut older, Found::Locks { locks: vec![lock], more: false }).await;
+    reply(&mut older, LockReply::Extended { extended: true }).await;
     let lock = within_limit(locking).await.expect("no panic").expect("the lock is held");
     let left = lock.until().duration_since(tokio::time::Instant::now());
-    assert!(left < Duration::from_secs(60), "{left:?}");
+    assert!(left <= Duration::from_secs(48), "{left:?}");
+}
+
+#[tokio::test]
+async fn a_node_waits_for_a_lock_on_behalf_of_clients_of_version_3() {
+    let (node, _data_dir) = node(|config| config).await;
+    let holder = client(&node).await.lock("x", TTL).await.expect("it is free");
+    let waiters = async |count: usize| {
+        while node.lock_stats().waiters != count {
+            tokio::task::yield_now().await;
+        }
+    };
+    let wait = async |owner: &str, call: u64, ahead: usize| {
+        let (name, owner) = ("x".to_owned(), owner.to_owned());
+        let lock = WaitCall::LockCall { name, owner, call, ttl_ms: 600_000, wait_ms: 60_000 };
+        let mut connection = connect_raw(node.address()).await;
+        let call = ClientCall::Wait(lock);
+        connection.send(&ClientMessage::Ask { number: 1, wait_ms: 60_000, call }).await;
+        within_limit(waiters(ahead + 1)).await;
+        connection
+    };
+    // The first one gets its turn after its connection has closed.
+    let (lost, mut second) = (wait("lost", 0, 0).await, wait("second", 256, 1).await);
+    drop(lost);
+    within_limit(async {
+        while node.transport_stats().clients > 2 {
+            tokio::task::yield_now().await;
+        }
+    })
+    .await;
+    node.state().set("k", "v").await.expect("the node has ended the wait by now");
+    holder.release().await.expect("released");
+    let Some(NodeMessage::Answer { answer: Answer::Found { found, .. }, .. }) =
+        second.receive().await
+    else {
+        panic!("a response was expected")
+    };
+    let Found::LockCall { ticket, call: 256 } = found else { panic!("{found:?}") };
+    let query = Query::Locks { prefix: "x".into(), after: None };
+    let found = node.state().read(query, ReadLevel::Linearizable).await;
+    let Ok(Found::Locks { locks, .. }) = found else { panic!("{found:?}") };
+    assert!(locks[0].ticket == ticket && locks[0].expires_in_ms > 500_000, "{locks:?}");
+}
+
+#[tokio::test]
+async fn the_longest_timeout_is_no_error() {
+    let (node, _data_dir) = node(|config| config).await;
+    let client = client(&node).await.within(Duration::MAX);
+    let remote = client.lock("x", TTL).await.expect("it is free");
+    let local = node.state().within(Duration::MAX);
+    let (local, released) = tokio::join!(local.lock("x", TTL), remote.release());
+    assert_eq!((local.map(drop), released), (Ok(()), Ok(())));
+}
+
+/// A loop that also serves other events cancels `next` at each of them.
+#[tokio::test]
+async fn a_watch_that_is_cancelled_again_and_again_sends_one_request() {
+    let node = Node::listen().await;
+    let (client, mut connection) = connected_pair(&node).await;
+    let mut watch = client.watch_since("k", Revision(1));
+    for _ in 0..100 {
+        assert!(tokio::time::timeout(Duration::ZERO, watch.next()).await.is_err());
+    }
+    let (number, _) = connection.next_call().await.expect("the request of the watch");
+    drop(watch);
+    let mut next = connection.receive().await;
+    while next == Some(ClientRequest::Ping) {
+        next = connection.receive().await;
+    }
+    assert_eq!(next, Some(ClientRequest::Cancel { number }));
 }
 
 #[tokio::test]

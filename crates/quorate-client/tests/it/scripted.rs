@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use bytes::Bytes;
 use quorate::{
-    Answer, CLIENT_VERSIONS, ClientCall, ClientMessage, ConsistencyLevel, NodeMessage, Reply,
+    Answer, CLIENT_VERSIONS, ClientCall, ClientRequest, ConsistencyLevel, NodeMessage, Reply,
     Revision,
 };
 use quorate_core::{ClusterId, LogId, NodeId};
@@ -37,9 +37,8 @@ impl RawConnection {
         Self { stream, decoder, head }
     }
 
-    const fn open(&mut self, cluster: ClusterId) {
-        self.decoder.open(CLIENT_VERSIONS.max);
-        let version = CLIENT_VERSIONS.max;
+    const fn open(&mut self, version: u8, cluster: ClusterId) {
+        self.decoder.open(version);
         self.head = FrameHeader { version, ..FrameHeader::new(FrameKind::Client, cluster) };
     }
 
@@ -74,8 +73,9 @@ impl RawConnection {
     pub(crate) async fn next_call(&mut self) -> Option<(u64, ClientCall)> {
         loop {
             match self.receive().await? {
-                ClientMessage::Ask { number, call, .. } => return Some((number, call)),
-                ClientMessage::Ping => self.send(&NodeMessage::Pong { serves: true }).await,
+                ClientRequest::Ask { number, call, .. } => return Some((number, call)),
+                ClientRequest::Ping => self.send(&NodeMessage::Pong { serves: true }).await,
+                other => panic!("a call was expected: {other:?}"),
             }
         }
     }
@@ -98,7 +98,7 @@ pub(crate) async fn connect_raw(address: SocketAddr) -> RawConnection {
         })
         .await;
     match connection.receive().await.expect("a greeting") {
-        ClientGreeting::Welcome(welcome) => connection.open(welcome.cluster),
+        ClientGreeting::Welcome(welcome) => connection.open(welcome.version, welcome.cluster),
         ClientGreeting::Refused(refusal) => panic!("{refusal}"),
     }
     connection
@@ -117,18 +117,23 @@ impl Node {
 
     /// Accepts the next client, as a node of `cluster`.
     pub(crate) async fn welcome(&self, cluster: ClusterId) -> RawConnection {
+        self.welcome_in(CLIENT_VERSIONS.max, cluster).await
+    }
+
+    /// As [`welcome`](Self::welcome), in a given version of the protocol.
+    pub(crate) async fn welcome_in(&self, version: u8, cluster: ClusterId) -> RawConnection {
         let mut connection =
             RawConnection::new(within_limit(self.0.accept()).await.expect("a client").0);
         let _: ClientHello = connection.receive().await.expect("a hello");
         connection
             .send(&ClientGreeting::Welcome(ClientWelcome {
-                version: CLIENT_VERSIONS.max,
+                version,
                 node: NodeId::new("scripted").expect("a name"),
                 cluster,
                 more: Bytes::new(),
             }))
             .await;
-        connection.open(cluster);
+        connection.open(version, cluster);
         connection
     }
 

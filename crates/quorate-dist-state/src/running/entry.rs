@@ -1,11 +1,8 @@
 //! [`Entry`]: a key that ends with its session, which is renewed as long as the entry exists.
 
-use std::sync::Arc;
-use std::time::Duration;
-
 use bytes::Bytes;
-use quorate_core::{BootClock, Clock as _, Instant};
-use quorate_lock::{certain, reached};
+use quorate_core::{BootClock, Clock as _, Lease};
+use quorate_lock::{reached, renew};
 use tokio::sync::watch;
 
 use super::{Link, Session, State, WriteFailure as _, unexpected};
@@ -16,8 +13,7 @@ use crate::{Op, Reply, SessionId, UnknownOutcome};
 #[derive(Debug, Clone)]
 #[must_use = "the key ends when the session is no longer renewed"]
 pub struct Entry {
-    /// The session is certainly open until then; [`Instant::ZERO`] once it has ended.
-    until: watch::Receiver<Instant>,
+    lease: watch::Receiver<Lease>,
 }
 
 impl Entry {
@@ -27,7 +23,7 @@ impl Entry {
     ///
     /// Safe.
     pub async fn lost(&self) {
-        reached(self.until.clone(), |until| *until).await;
+        reached(self.lease.clone(), Lease::until).await;
     }
 }
 
@@ -42,7 +38,7 @@ impl<L: Link> Session<L> {
     /// # ) -> Result<(), L::WriteError> {
     /// let session = state.session(std::time::Duration::from_secs(10)).await?;
     /// let entry = session.keep("service/shop/1", "10.0.0.7:8080").await?;
-    /// entry.lost().await; // this process was cut off or paused for too long: register again
+    /// entry.lost().await; // this process was partitioned or paused for too long: register again
     /// # Ok(())
     /// # }
     /// ```
@@ -61,54 +57,42 @@ impl<L: Link> Session<L> {
     ) -> Result<Entry, L::WriteError> {
         let sent = BootClock.now();
         let op = Op::Keep { session: self.id, key: key.into(), value: value.into() };
-        match self.state.run(op).await? {
-            Reply::Set { .. } => Ok(Entry { until: self.renewed_since(sent) }),
-            other => Err(unexpected(&other)),
-        }
-    }
-
-    /// Renews the session from now on, which was used after `sent`.
-    fn renewed_since(&self, sent: Instant) -> watch::Receiver<Instant> {
-        let now_until = sent + certain(self.ttl);
-        let begin = || {
-            let (until, renewed) = watch::channel(now_until);
-            let until = Arc::new(until);
-            self.state.link.spawn(renew(self.state.clone(), (self.id, self.ttl), until.clone()));
-            (until, renewed)
-        };
-        let (until, renewed) = self.renewal.get_or_init(begin);
-        // After an outage the renewal may be late.
-        until.send_if_modified(|until| std::mem::replace(until, now_until.max(*until)) < now_until);
-        renewed.clone()
+        let reply = self.state.run(op).await?;
+        let Reply::Set { .. } = reply else { return Err(unexpected(&reply)) };
+        self.lease.send_modify(|lease| lease.renewed(sent));
+        let lease = self.renewal.get_or_init(|| {
+            let receiver = self.lease.subscribe();
+            self.state.link.spawn(keep_alive(self.state.clone(), self.id, self.lease.clone()));
+            receiver
+        });
+        Ok(Entry { lease: lease.clone() })
     }
 }
 
-/// Renews a session until it has ended, or nothing needs it.
-async fn renew<L: Link>(
-    state: State<L>,
-    (session, ttl): (SessionId, Duration),
-    until: Arc<watch::Sender<Instant>>,
-) {
-    let state = state.within(ttl / 3);
-    let mut pause = ttl / 3;
-    loop {
-        tokio::select! {
-            biased;
-            () = until.closed() => return,
-            () = tokio::time::sleep(pause) => {}
+/// Renews a session until it has ended, or until its handle and all its entries are dropped.
+async fn keep_alive<L: Link>(state: State<L>, session: SessionId, shared: watch::Sender<Lease>) {
+    let lease = *shared.borrow();
+    let state = state.within(lease.renewal_timeout());
+    let extend = || async {
+        if shared.borrow().is_lost() {
+            return Ok(false);
         }
-        let sent = BootClock.now();
         match state.run(Op::KeepAlive { session }).await {
-            Ok(_) => {
-                until.send_replace(sent + certain(ttl));
-                pause = ttl / 3;
-            }
+            Ok(_) => Ok(true),
             Err(error) if matches!(error.unknown_outcome(), Some(UnknownOutcome::Session(_))) => {
-                until.send_replace(Instant::ZERO);
-                return;
+                Ok(false)
             }
-            // Ask again soon. The holder of the entry learns it when the certain time is over.
-            Err(_) => pause = ttl / 20,
+            Err(error) => Err(error.into()),
         }
+    };
+    let renewed = |lease: &Lease| {
+        if let Some(sent) = lease.since() {
+            shared.send_modify(|shared| shared.renewed(sent));
+        }
+    };
+    tokio::select! {
+        biased;
+        () = shared.closed() => {}
+        () = renew(lease, extend, renewed) => shared.send_modify(Lease::lose),
     }
 }

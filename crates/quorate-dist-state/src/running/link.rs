@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{
-    BoxFuture, ConsistencyLevel, FencingToken, Instant, LogId, NodeId, Unanswered, WriteStatus,
+    Asked, BoxFuture, ConsistencyLevel, FencingToken, Instant, LogId, NodeId, Unanswered,
+    WriteStatus,
 };
 
 use super::State;
@@ -41,7 +42,8 @@ pub trait Link: Clone + fmt::Debug + Send + Sync + 'static {
         wait: Duration,
     ) -> impl Future<Output = Result<(crate::Found, Revision), Self::ReadError>> + Send;
 
-    /// Waits for a lock. If the future is dropped, the place in the queue is given back.
+    /// Waits for a lock. If the future is dropped, the place in the queue is given back. [`take_lock`](super::take_lock)
+    /// implements this.
     fn take_lock(
         &self,
         call: TakeLock,
@@ -92,6 +94,11 @@ pub trait Link: Clone + fmt::Debug + Send + Sync + 'static {
     /// Whether the node in this process is stopping.
     fn is_stopping(&self) -> bool {
         false
+    }
+
+    /// As [`LockService::stopped`](quorate_core::LockService::stopped).
+    fn stopped(&self) -> Asked<'_, ()> {
+        Box::pin(async { Ok(()) })
     }
 }
 

@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{
-    Asked, BootClock, BoxFuture, Clock as _, Fenced, FencingToken, LockService, Unanswered,
+    Asked, BootClock, BoxFuture, Clock as _, Fenced, FencingToken, Lease, LockService, Unanswered,
     entropy, millis,
 };
 use quorate_lock::{Job, Lock};
 
+use super::waiter::ANSWER_WITHIN;
 use super::{Link, State, TakeLock, TakenLock, unexpected};
 use crate::{
     Command, Commands, Found, LockError, LockOp, LockReply, Op, Query, ReadLevel, Reply,
@@ -49,8 +50,11 @@ impl<L: Link> State<L> {
         let taken = self.take_lock(name.clone(), ttl, self.wait, new_call()).await?;
         let TakenLock { ticket, call, since, ttl } = taken;
         let state = Self { call, ..self.for_lock() };
-        let (lock, keeping) = quorate_lock::hold(state, (name, ticket), since, ttl);
-        self.link.spawn(keeping);
+        let (lock, keeper) =
+            Lock::new(state.clone(), name.clone(), ticket, Lease::new(ttl, since).until());
+        // Before format 4, all guards of a named owner are one call.
+        let keeper = if call == 0 && self.owner.is_some() { keeper.shared() } else { keeper };
+        self.link.spawn(quorate_lock::keep(state, (name, ticket), ttl, keeper));
         Ok(lock)
     }
 
@@ -109,7 +113,7 @@ impl<L: Link> State<L> {
     ///
     /// # Cancel safety
     ///
-    /// As [`lock`](Self::lock).
+    /// As [`acquire_lock`](Self::acquire_lock).
     pub async fn acquire_lock_up_to(
         &self,
         name: impl Into<String> + Send,
@@ -293,6 +297,10 @@ impl<L: Link> LockService for State<L> {
     fn stopping(&self) -> BoxFuture<'_, ()> {
         self.link.stopping()
     }
+
+    fn stopped(&self) -> Asked<'_, ()> {
+        self.link.stopped()
+    }
 }
 
 impl<L: Link> Fenced for State<L> {
@@ -308,7 +316,7 @@ fn bytes(text: &str) -> Bytes {
     Bytes::copy_from_slice(text.as_bytes())
 }
 
-/// A number for a new call. The last 8 bits are free for its tries.
+/// A number for a new call. The last 8 bits are free for [`ClientCall::next_try`](crate::ClientCall::next_try).
 #[must_use]
 pub fn new_call() -> u64 {
     // 0 is the number of all calls without one.
@@ -317,6 +325,3 @@ pub fn new_call() -> u64 {
 
 /// The time to live of the lock in [`State::exclusively`].
 const EXCLUSIVE_TTL: Duration = Duration::from_secs(10);
-
-/// How long a command on a lock may take, also if the caller does not wait for the lock.
-const ANSWER_WITHIN: Duration = Duration::from_secs(5);

@@ -6,7 +6,9 @@
 mod entry;
 mod link;
 mod locks;
+mod queue;
 mod session;
+mod waiter;
 
 use std::fmt;
 use std::sync::Arc;
@@ -18,6 +20,7 @@ use quorate_core::{ConsistencyLevel, FencingToken, LogId, NodeId, WriteStatus, m
 pub use self::entry::Entry;
 pub use self::link::{CopyState, Dial, Link, TakeLock, TakenLock, WriteFailure};
 pub use self::locks::new_call;
+pub use self::queue::{LockQueue, QueuePlace, Turn, poll_turn, take_lock, take_lock_for};
 pub use self::session::Session;
 use crate::{
     Command, Expected, Failure, Found, Item, Listing, NotDone, Op, Page, Query, Ran, ReadLevel,
@@ -63,8 +66,8 @@ impl<L: Link> State<L> {
         self.wait
     }
 
-    /// The same handle with another timeout for its calls. Default 5 s. A remote client waits for one minute at
-    /// most.
+    /// The same handle with another timeout for its calls. Default 5 s. A remote client limits each call except
+    /// [`lock`](Self::lock) to one minute.
     #[must_use]
     pub const fn within(mut self, wait: Duration) -> Self {
         self.wait = wait;

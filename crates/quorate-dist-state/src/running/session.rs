@@ -1,9 +1,9 @@
 //! [`Session`]: writes that take effect once, also if they are retried.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::OnceLock;
 use std::time::Duration;
 
-use quorate_core::Instant;
+use quorate_core::Lease;
 use tokio::sync::watch;
 
 use super::{Link, State, WriteFailure as _, unexpected};
@@ -14,17 +14,16 @@ use crate::{Command, Op, Reply, SequenceNumbers, SessionId, Tag};
 pub struct Session<L> {
     pub(super) state: State<L>,
     pub(super) id: SessionId,
-    /// How long it lives after its last use.
-    pub(super) ttl: Duration,
     numbers: SequenceNumbers,
-    /// Until when the session is certainly open, once a task renews it.
-    pub(super) renewal: OnceLock<(Arc<watch::Sender<Instant>>, watch::Receiver<Instant>)>,
+    pub(super) lease: watch::Sender<Lease>,
+    /// Set once a task renews the session. The task ends with the last receiver.
+    pub(super) renewal: OnceLock<watch::Receiver<Lease>>,
 }
 
 impl<L: Link> Session<L> {
     pub(super) fn new(state: State<L>, id: SessionId, ttl: Duration) -> Self {
         let (numbers, renewal) = (SequenceNumbers::default(), OnceLock::new());
-        Self { state, id, ttl, numbers, renewal }
+        Self { state, id, numbers, lease: watch::Sender::new(Lease::unconfirmed(ttl)), renewal }
     }
 
     /// The id of the session. The cluster chose it.
@@ -77,7 +76,8 @@ impl<L: Link> Session<L> {
         }
     }
 
-    /// Ends the session at once instead of after its `ttl`. Its writes remain.
+    /// Ends the session now instead of after its `ttl`, and deletes the keys of [`keep`](Self::keep). Its other
+    /// writes remain.
     ///
     /// # Errors
     ///
@@ -85,8 +85,10 @@ impl<L: Link> Session<L> {
     ///
     /// # Cancel safety
     ///
-    /// Safe.
+    /// If the future is dropped or fails, the session is no longer renewed and expires after its `ttl`.
     pub async fn close(&self) -> Result<(), L::WriteError> {
+        // First, because the keys may be gone before the response arrives.
+        self.lease.send_modify(Lease::lose);
         match self.state.run(Op::CloseSession { session: self.id }).await? {
             Reply::Closed { .. } => Ok(()),
             other => Err(unexpected(&other)),

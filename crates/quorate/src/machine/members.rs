@@ -83,6 +83,13 @@ impl<'a> Members<'a> {
         self.gossiped(id).is_some_and(|member| !member.info.protocol.reads_format(format))
     }
 
+    /// Whether a member certainly keeps the next format from beginning. Only the leader can tell that of a member
+    /// that is away, because a follower may merely be behind.
+    pub(super) fn blocks_next_format(self) -> bool {
+        let next = self.raft.log().format() + 1;
+        self.lacking_next_format().any(|id| self.raft.is_leading() || self.cannot_read(id, next))
+    }
+
     /// Why `id` cannot join this cluster or get a vote in it: it could not apply the log.
     pub(super) fn cannot_join(self, id: &NodeId) -> Option<ChangeRefused> {
         // Such a node could never go beyond the entry that began the format.

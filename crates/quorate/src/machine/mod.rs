@@ -56,8 +56,8 @@ pub use quorate_core::{
     NamedMaster, Unanswered,
 };
 pub use quorate_dist_state::{
-    Answer, ClientCall, ClientMessage, Command, Commands, Found, KeyWrite, LockOp, LockReply,
-    NodeMessage, Op, OtherStateMachine, Query, Rejection, Reply, Request, Seen, SequenceNumbers,
-    SessionId, StateMachineOp, Tag, TicketState, WaitCall, lock_calls,
+    Answer, ClientCall, ClientMessage, ClientRequest, Command, Commands, Found, KeyWrite, LockOp,
+    LockReply, NodeMessage, Op, OtherStateMachine, Query, Rejection, Reply, Request, Seen,
+    SequenceNumbers, SessionId, StateMachineOp, Tag, TicketState, WaitCall, lock_calls,
 };
 pub use quorate_wire::CLIENT_VERSIONS;

@@ -6,7 +6,7 @@ use quorate_core::{
     Change, ChangeRefused, Entry, Instant, LogId, LogIndex, NodeId, Outbox, Payload,
     RolledBackEntries, mutant,
 };
-use quorate_dist_state::{Command, Limits, Op, Rejection, Reply};
+use quorate_dist_state::{Command, Limits, LockOp, Op, Rejection, Reply};
 use quorate_replication::{
     self as replication, ConsistencyLevel, ProposalId, ProposeRefused, ReadId,
 };
@@ -298,6 +298,13 @@ impl Requests {
         if needed > turn.raft.log().format()
             && let Some(leader) = turn.raft.leader().filter(|leader| *leader != turn.raft.me())
             && turn.members().cannot_read(leader, needed)
+        {
+            return Err(Failure::OlderRelease);
+        }
+        // The caller can use a lock command of format 3 instead, so do not hold this one until its deadline.
+        if matches!(command.op, Op::Lock(LockOp::AcquireCall { .. }))
+            && turn.raft.log().format() == 3
+            && turn.members().blocks_next_format()
         {
             return Err(Failure::OlderRelease);
         }

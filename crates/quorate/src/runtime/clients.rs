@@ -7,19 +7,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use quorate_core::Clock as _;
-use quorate_dist_state::running::{TakeLock, TakenLock};
-use quorate_dist_state::{Item, KeyChange, Reply, Revision, Watched};
+use quorate_dist_state::running::QueuePlace;
+use quorate_dist_state::{ClientRequest, Item, KeyChange, Reply, Watched};
 use quorate_tokio::{ClientGone, ClientMemory, ClientStream};
 use tokio::sync::{Notify, oneshot};
-use tokio::task::JoinSet;
 
+use super::client_waits::{Waits, await_turn, wait_for};
 use super::node::Inner;
 use super::operations::Operation;
-use super::{Local, State, locks};
-use crate::{
-    Answer, ClientCall, ClientMessage, Failure, Found, LockError, NodeMessage, ReadLevel, Request,
-    WaitCall,
-};
+use crate::{Answer, ClientCall, Failure, Found, NodeMessage, ReadLevel, Request};
 
 /// Serves a client until it disconnects, breaks the protocol, or the node has stopped.
 pub(super) async fn serve(inner: Arc<Inner>, mut client: Box<ClientStream>) {
@@ -35,27 +31,40 @@ async fn talk(
 ) -> Result<(), ClientGone> {
     let mut stopped = inner.stopped.subscribe();
     let mut batch = Vec::new();
-    // These calls end with the connection. A client that died must not get a lock.
-    let mut waits = JoinSet::new();
+    let mut waits = Waits::default();
     loop {
         // Check this first: a node that has stopped has given all its answers by then.
         let is_over = stopped.borrow_and_update().is_some();
         while let Some((message, bytes)) = client.next_message()? {
-            match message {
-                ClientMessage::Ask { number, wait_ms, call } => {
-                    let call = (number, wait_ms, call);
-                    let at_once = ask(inner, client, responses, &mut waits, call, bytes).await?;
-                    if let Some(answer) = at_once {
-                        put(client, number, answer)?;
-                    }
+            let wait = |millis: u32| Duration::from_millis(millis.into()).min(WAIT_MAX);
+            let refused = match message {
+                ClientRequest::Ask { number, wait_ms, call: ClientCall::Wait(call) } => {
+                    let waiting = wait_for(Arc::clone(inner), call, wait(wait_ms));
+                    begin_wait(responses, &mut waits, (number, bytes), waiting)
                 }
-                ClientMessage::Ping => {
+                ClientRequest::AwaitTurn { number, wait_ms, name, ticket, call } => {
+                    let place = QueuePlace { name, ticket, call };
+                    let waiting = await_turn(Arc::clone(inner), place, wait(wait_ms));
+                    begin_wait(responses, &mut waits, (number, bytes), waiting)
+                }
+                ClientRequest::Ask { number, wait_ms, call } => {
+                    ask(inner, client, responses, (number, bytes), call, wait(wait_ms)).await?
+                }
+                ClientRequest::Cancel { number } => {
+                    waits.cancel(number);
+                    None
+                }
+                ClientRequest::Ping => {
                     let pong = NodeMessage::Pong { serves: inner.serves(inner.clock.now()) };
                     client.put(&pong).map_err(|_| ClientGone)?;
+                    None
                 }
+                _ => return Err(client.count_violation("client_forbidden")),
+            };
+            if let Some((number, failure)) = refused {
+                put(client, number, Answer::Failed(failure))?;
             }
         }
-        while waits.try_join_next().is_some() {}
         responses.take_answers(&mut batch);
         let (mut answers, mut held) = (0, 0);
         for Ready { number, answer, bytes } in batch.drain(..) {
@@ -96,30 +105,34 @@ fn put(client: &mut ClientStream, number: u64, answer: Answer) -> Result<usize, 
     })
 }
 
-/// Passes a client's request to the node, which answers into `responses`. Returns the answer if the
-/// node is not needed.
+/// The number of a request that was refused at once, and the reason.
+type Refused = Option<(u64, Failure)>;
+
+/// Runs a request of so many `bytes` that waits for other clients.
+fn begin_wait(
+    responses: &Arc<Responses>,
+    waits: &mut Waits,
+    (number, bytes): (u64, usize),
+    waiting: impl Future<Output = Answer> + Send + 'static,
+) -> Refused {
+    if waits.is_full() || !responses.reserve(bytes) {
+        return Some((number, Failure::Overloaded));
+    }
+    let responses = Arc::clone(responses);
+    waits.begin(number, waiting, move |answer| responses.answer(number, answer, bytes));
+    None
+}
+
+/// Passes a request of so many `bytes` to the node, which answers into `responses`.
 async fn ask(
     inner: &Arc<Inner>,
     client: &ClientStream,
     responses: &Arc<Responses>,
-    waits: &mut JoinSet<()>,
-    (number, wait_ms, call): (u64, u32, ClientCall),
-    bytes: usize,
-) -> Result<Option<Answer>, ClientGone> {
-    let failed = |failure| Ok(Some(Answer::Failed(failure)));
-    let wait = Duration::from_millis(wait_ms.into()).min(WAIT_MAX);
-    if let ClientCall::Wait(call) = call {
-        // Waits that take all the room would stop the other calls of this client, and end its locks.
-        if waits.len() >= WAITS_MAX || !responses.reserve(bytes) {
-            return failed(Failure::Overloaded);
-        }
-        let (inner, responses) = (Arc::clone(inner), Arc::clone(responses));
-        waits.spawn(async move {
-            let answer = wait_for(inner, call, wait).await;
-            responses.answer(number, answer, bytes);
-        });
-        return Ok(None);
-    }
+    (number, bytes): (u64, usize),
+    call: ClientCall,
+    wait: Duration,
+) -> Result<Refused, ClientGone> {
+    let failed = |failure| Ok(Some((number, failure)));
     let Some(request) = call.into_request(inner.config.replication.consistency) else {
         return Err(client.count_violation("client_forbidden"));
     };
@@ -139,75 +152,6 @@ async fn ask(
     // No further request is read while the node's queue is full.
     inner.calls.send_for(request, wait, caller).await;
     Ok(None)
-}
-
-/// Answers a call that waits for other clients, after `wait` at the latest.
-async fn wait_for(inner: Arc<Inner>, call: WaitCall, wait: Duration) -> Answer {
-    if inner.config.cluster.witness {
-        // It has no state to wait for. The client goes on to a node with data.
-        return Answer::Failed(Failure::NoLeader);
-    }
-    let state = Local::state(&inner);
-    let found = match call {
-        WaitCall::Lock { name, owner, ttl_ms, wait_ms } => {
-            let wait = wait.min(Duration::from_millis(wait_ms));
-            match take_lock(&state, (name, owner, 0), ttl_ms, wait).await {
-                Err(LockError::Failed(failure)) => return Answer::Failed(failure),
-                answer => Found::Lock(answer.map(|taken| taken.ticket)),
-            }
-        }
-        WaitCall::LockCall { name, owner, call, ttl_ms, wait_ms } => {
-            let wait = wait.min(Duration::from_millis(wait_ms));
-            match take_lock(&state, (name, owner, call), ttl_ms, wait).await {
-                Err(LockError::Failed(failure)) => return Answer::Failed(failure),
-                Err(error) => Found::Lock(Err(error)),
-                Ok(TakenLock { ticket, call, .. }) => Found::LockCall { ticket, call },
-            }
-        }
-        WaitCall::Change { prefix, seen } => match inner.changed(&prefix, seen, wait).await {
-            Ok(number) => Found::Changed(number),
-            Err(_) => return Answer::Failed(Failure::Stopping),
-        },
-        WaitCall::Watch { prefix, seen } => {
-            let mut watch = state.watch_since(prefix, seen);
-            match watch.next_some(wait).await {
-                Some(changes) => {
-                    // The status may be older than the changes.
-                    let revision = inner.status.read().revision.max(newest(&changes));
-                    let found = Found::Watched { changes, seen: watch.seen() };
-                    return Answer::Found { found, revision };
-                }
-                None => return Answer::Failed(Failure::Stopping),
-            }
-        }
-    };
-    Answer::Found { found, revision: inner.status.read().revision }
-}
-
-/// Takes a lock that lasts for `ttl_ms` at least, because the answer to a client cannot say for how long.
-async fn take_lock(
-    state: &State,
-    (name, owner, call): (String, String, u64),
-    ttl_ms: u64,
-    wait: Duration,
-) -> Result<TakenLock, LockError> {
-    let ttl = Duration::from_millis(ttl_ms);
-    let lock = TakeLock { name, owner: Some(owner.as_str().into()), ttl, wait, call };
-    let taken = locks::take(state.link(), lock, true).await?;
-    // Before format 4, an owner that has the lock already keeps its earlier time to live.
-    if taken.ttl < ttl {
-        return Err(LockError::Held { owner, expires_in: taken.ttl });
-    }
-    Ok(taken)
-}
-
-/// The revision of the last of `changes`.
-const fn newest(changes: &[Watched]) -> Revision {
-    match changes.last() {
-        Some(Watched::Changed(change)) => change.revision,
-        Some(Watched::Gap { to, .. }) => *to,
-        _ => Revision::ZERO,
-    }
 }
 
 /// The sender of a request, to which the answer goes.
@@ -347,9 +291,6 @@ fn watched(change: &Watched) -> usize {
 
 /// How many open requests and unread answers one client may have.
 const OPEN_MAX: usize = 1_024;
-
-/// How many watches and waits for locks one client may have.
-const WAITS_MAX: usize = 768;
 
 /// The longest wait for one request.
 const WAIT_MAX: Duration = Duration::from_secs(60);

@@ -4,9 +4,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use parking_lot::RwLock;
 use quorate_core::{ClusterTime, Instant, LogIndex, millis};
 use quorate_dist_state::{CLAIM, FencingToken, LockImage, Place, Store, TicketState};
-use tokio::sync::watch;
+use tokio::sync::Notify;
 
 use super::changes::{Changes, Reading};
 use crate::NodeMachine;
@@ -52,7 +53,10 @@ impl Known {
 /// The locks in the state of this node.
 #[derive(Debug, Default)]
 pub(super) struct LockTurns {
-    known: watch::Sender<Known>,
+    known: RwLock<Known>,
+    /// Wakes the callers of tickets that are not applied yet. Unlike a watch channel, it does so in a fixed order,
+    /// which keeps simulations deterministic.
+    published: Notify,
     /// Wakes callers by [`LockImage::ticket_key`]. `known` has its new state already.
     changes: Changes,
     /// The digest of the locks in `known`.
@@ -84,7 +88,9 @@ impl LockTurns {
         let digest = store.lock_digest();
         if self.digest.swap(digest, Ordering::Relaxed) != digest {
             let image = store.lock_image();
-            let before = self.known.send_replace(Known { image: image.clone(), own_times });
+            let known = Known { image: image.clone(), own_times };
+            let before = std::mem::replace(&mut *self.known.write(), known);
+            self.published.notify_waiters();
             match changed {
                 Some(changed) => self.changes.wake(changed),
                 None => self.changes.wake(image.tickets_since(&before.image)),
@@ -99,7 +105,7 @@ impl LockTurns {
 
     /// The locks.
     pub(super) fn image(&self) -> LockImage {
-        self.known.borrow().image.clone()
+        self.known.read().image.clone()
     }
 
     /// Records how long a caller has waited.
@@ -123,10 +129,11 @@ impl LockTurns {
         until: impl Fn(bool) -> F,
     ) -> Option<Turn> {
         let own = LockImage::ticket_key(name, ticket);
-        let (mut known, changes) = (self.known.subscribe(), self.changes.read(own));
+        let changes = self.changes.read(own);
         loop {
+            let published = self.published.notified();
             let is_applied = {
-                let known = known.borrow_and_update();
+                let known = self.known.read();
                 match known.image.state_of(name, ticket) {
                     TicketState::Holds => {
                         return known.image.place(name, ticket).map(|place| known.turn(place));
@@ -142,7 +149,7 @@ impl LockTurns {
                 biased;
                 () = until(is_applied) => return None,
                 () = changes.changed() => {}
-                Ok(()) = known.changed(), if !is_applied => {}
+                () = published, if !is_applied => {}
             }
         }
     }

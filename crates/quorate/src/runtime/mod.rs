@@ -6,6 +6,7 @@ mod builder;
 mod calls;
 mod certificates;
 mod changes;
+mod client_waits;
 mod clients;
 mod disk_lease;
 mod disk_progress;

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{BoxFuture, NodeId, Unanswered};
+use quorate_core::{Asked, BoxFuture, NodeId, Unanswered};
 use quorate_dist_state::running::{self, Link, TakeLock, TakenLock, WriteFailure};
 use quorate_replication::ConsistencyLevel;
 use tokio::sync::watch;
 
 use super::node::{Inner, Node};
-use super::{ReadError, Watch, WriteError};
+use super::{ReadError, StopReason, Watch, WriteError};
 use crate::{
     Answer, Command, Found, LockError, Query, Ran, ReadLevel, Request, Revision, Seen,
     UnknownOutcome,
@@ -95,7 +95,7 @@ impl Link for Local {
     }
 
     async fn take_lock(&self, call: TakeLock) -> Result<TakenLock, LockError> {
-        super::locks::take(self, call, false).await
+        running::take_lock(self, call).await
     }
 
     fn sees_changes(&self) -> bool {
@@ -138,7 +138,24 @@ impl Link for Local {
     fn is_stopping(&self) -> bool {
         self.inner.stop.has_begun()
     }
+
+    fn stopped(&self) -> Asked<'_, ()> {
+        Box::pin(async {
+            // A requested stop waits for the callers of this method, so they must not wait for it.
+            if self.is_stopping() && !self.inner.stopped.is_set() {
+                return Ok(());
+            }
+            match tokio::time::timeout(REASON_WITHIN, self.inner.stopped.wait()).await {
+                Ok(StopReason::Asked) => Ok(()),
+                Ok(reason) => Err(Unanswered::Refused(format!("the node has stopped: {reason}"))),
+                Err(_) => Err(Unanswered::Refused("the node has stopped by itself".to_owned())),
+            }
+        })
+    }
 }
+
+/// How long a node that has failed may take to close its disk and publish the reason.
+const REASON_WITHIN: Duration = Duration::from_secs(5);
 
 impl WriteFailure for WriteError {
     fn unknown_outcome(&self) -> Option<&UnknownOutcome> {

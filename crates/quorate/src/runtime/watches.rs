@@ -33,13 +33,17 @@ impl Watch {
         self.reading.seen(self.seen)
     }
 
-    /// The next change; `None` once the node has stopped. Each node keeps the last 4,096 changes, of 16 MiB
+    /// The next change; `None` once the node has stopped, and on a witness, which has no data. Each node keeps the last 4,096 changes, of 16 MiB
     /// at most, for its readers. A reader that is slower gets a [`Watched::Gap`].
     ///
     /// # Cancel safety
     ///
     /// Safe: no change is lost.
     pub async fn next(&mut self) -> Option<Watched> {
+        if self.inner.config.cluster.witness {
+            tracing::warn!("a witness sees no changes: watch on a node with data");
+            return None;
+        }
         let mut stopped = self.inner.stopped.subscribe();
         loop {
             if let Some(gap) = self.check_position().await {

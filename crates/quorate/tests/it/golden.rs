@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate::{
-    Answer, ClientCall, ClientMessage, ConsistencyLevel, Failure, FencingToken, Found, KeyChange,
-    Lag, LockError, NodeMessage, PeerMessage, PeerState, Position, Query, ReadLevel, Replica,
-    Request, Seen, UnknownOutcome, WaitCall, Watched, WriteState, WriteStatus,
+    Answer, ClientCall, ClientMessage, ClientRequest, ConsistencyLevel, Failure, FencingToken,
+    Found, KeyChange, Lag, LockError, NodeMessage, PeerMessage, PeerState, Position, Query,
+    ReadLevel, Replica, Request, Seen, UnknownOutcome, WaitCall, Watched, WriteState, WriteStatus,
 };
 use quorate_core::{
     BootEpoch, BootstrapBallot, BootstrapProposal, Change, ChangeRefused, ClusterId, ClusterTime,
@@ -98,6 +98,22 @@ fn w4_clients() {
     check(
         &[NodeMessage::Answer { number: 2, answer }, NodeMessage::Pong { serves: true }],
         "00 02 02 00; 01 01;",
+    );
+}
+
+/// Version 4 of the client protocol keeps the messages of version 1, and adds two.
+#[test]
+fn w4_clients_of_version_4() {
+    let (name, ticket) = ("x".to_owned(), FencingToken(7));
+    let call = ClientCall::WriteStatus { log_id: TIP };
+    check(
+        &[
+            ClientRequest::Ask { number: 300, wait_ms: 5_000, call },
+            ClientRequest::Ping,
+            ClientRequest::Cancel { number: 300 },
+            ClientRequest::AwaitTurn { number: 300, wait_ms: 5_000, name, ticket, call: 9 },
+        ],
+        "00 fb2c01 fb8813 03 0309; 01; 02 fb2c01; 03 fb2c01 fb8813 0178 07 09;",
     );
 }
 

@@ -250,7 +250,7 @@ async fn a_caller_that_waits_at_a_stopping_node_leaves_the_queue_and_is_told() {
     let Found::Locks { locks, .. } = found else { panic!("{found:?}") };
     assert_eq!(locks[0].waiters, 0, "the next caller would wait for a process that is gone");
     assert_eq!(state.lock("x", TTL).await.map(drop), stopping);
-    state.lock("y", TTL).await.expect("a draining node still serves");
+    drop(state.lock("y", TTL).await.expect("a draining node still serves"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -18,6 +18,21 @@ async fn set(state: &State, key: &str, value: &str) {
     state.set(key.to_owned(), value.to_owned()).await.expect("a write");
 }
 
+#[tokio::test]
+async fn a_watch_on_a_witness_ends_instead_of_staying_silent() {
+    let config =
+        quorate::Config::builder().node_id("w").bind("127.0.0.1:0".parse().expect("an address"));
+    // The seed is a port of this test that never responds.
+    let seed = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    let config = config.seeds([seed.local_addr().expect("it is bound").to_string()]);
+    let config =
+        config.enable_state().flag("cluster.witness", "true").build().expect("it is valid");
+    let disk = quorate_storage::SimDisk::new().attach();
+    let node = quorate::Node::builder(config).disk(disk).start().await.expect("it starts");
+    let mut watch = node.state().watch_since("config/", Revision::ZERO);
+    assert_eq!(tokio::time::timeout(Duration::from_secs(60), watch.next()).await, Ok(None));
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_watch_reports_each_change_once_and_in_order() {
     let (node, state) = start().await;
@@ -31,7 +46,12 @@ async fn a_watch_reports_each_change_once_and_in_order() {
     assert!(!state.delete("config/a").await.expect("an answer"));
     let absent = state.compare_and_swap("config/a", None, None).await.expect("an answer");
     assert!(absent.swapped);
-    state.compare_and_swap("config/b", Some("2".into()), Some("3".into())).await.expect("a swap");
+    drop(
+        state
+            .compare_and_swap("config/b", Some("2".into()), Some("3".into()))
+            .await
+            .expect("a swap"),
+    );
     assert_eq!(next(&mut watch).await, ("config/a".into(), Some("1".into())));
     assert_eq!(next(&mut watch).await, ("config/b".into(), Some("2".into())));
     assert_eq!(next(&mut watch).await, ("config/a".into(), None));
