@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use quorate_core::{FencingToken, Instant, Machine, NodeId, Outbox, mutant};
+use quorate_core::{FencingToken, Instant, Lease, Machine, NodeId, Outbox, mutant};
 
-use crate::held::Held;
 use crate::record::{Candidate, ChangeKind, LaterFields, Order};
 use crate::{AgentConfig, FailoverMode, FailoverRole, Input, Lock, Output, Record, Reply, View};
 
@@ -53,6 +52,23 @@ enum Phase {
     Acting { held: Held, ending_since: Option<Instant> },
     /// The program was told to stop at once, and has not confirmed it yet.
     Lost(FencingToken),
+}
+
+/// A held lock.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Held {
+    ticket: FencingToken,
+    lease: Lease,
+}
+
+impl Held {
+    /// Sends an extension if one is due, without waiting for the response to the previous one.
+    fn extend(&mut self, lock: Lock, now: Instant, out: &mut Outbox<Output>) {
+        if self.lease.renew_at() <= now {
+            self.lease.renewing(now);
+            out.push(Output::Extend { lock, ticket: self.ticket, sent: now });
+        }
+    }
 }
 
 /// The lock `ready/<node>`.
@@ -125,9 +141,12 @@ impl Agent {
 
     /// Whether the program of this node acts, and was not asked to finish.
     pub(crate) fn may_act(&self, now: Instant) -> bool {
-        let acting_time = self.config.policy.acting_time();
-        matches!(&self.phase, Phase::Acting { held, ending_since: None }
-            if now < held.until(acting_time))
+        matches!(&self.phase, Phase::Acting { held, ending_since: None } if now < self.until(held))
+    }
+
+    /// When the program must begin to stop, unless the lock is extended.
+    fn until(&self, held: &Held) -> Instant {
+        held.lease.stop_at(self.config.policy.time_to_stop())
     }
 
     /// Whether the program was told to stop at once, and has not done so.
@@ -214,12 +233,17 @@ impl Agent {
         reply: Reply<Option<FencingToken>>,
     ) {
         let (interval, retry) = (self.config.policy.health_check_interval, self.step_time());
+        let held = |ticket, interval| {
+            let retry = if mutant!("extension-without-retry") { interval } else { retry };
+            let lease =
+                Lease::new(self.config.policy.lease(), sent).with_intervals(interval, retry);
+            Held { ticket, lease }
+        };
         match lock {
             Lock::Primary => {
                 self.phase = match reply.flatten() {
                     Some(ticket) => {
-                        let held = Held::new(ticket, sent, interval / 2, retry);
-                        Phase::Confirming { held, is_recorded: false }
+                        Phase::Confirming { held: held(ticket, interval / 2), is_recorded: false }
                     }
                     None => Phase::Waiting,
                 };
@@ -227,7 +251,7 @@ impl Agent {
             }
             Lock::Ready => {
                 self.ready = match reply.flatten() {
-                    Some(ticket) => Ready::Yes(Held::new(ticket, sent, interval, retry)),
+                    Some(ticket) => Ready::Yes(held(ticket, interval)),
                     None => Ready::No(now + retry),
                 };
             }
@@ -242,14 +266,13 @@ impl Agent {
         is_held: bool,
         out: &mut Outbox<Output>,
     ) {
-        let acting_time = self.config.policy.acting_time();
         let held = self.held_mut(lock).filter(|held| held.ticket == ticket);
         let Some(held) = held else { return };
         if is_held {
-            held.extended(sent, now);
-            let until = held.until(acting_time);
+            held.lease.renewed(if mutant!("lease-from-answer") { now } else { sent });
+            let held = *held;
             if lock == Lock::Primary && self.is_primary() {
-                out.push(Output::Extended { until });
+                out.push(Output::Extended { until: self.until(&held) });
             }
         } else if lock == Lock::Ready {
             self.ready = Ready::No(now);
@@ -293,16 +316,18 @@ impl Agent {
 
     fn next_deadline(&self, now: Instant) -> Option<Instant> {
         let mut times = vec![self.look_at, self.allowed_from().map(|at| at + self.rank_delay())];
-        if let Ready::No(at) | Ready::Yes(Held { extend_at: at, .. }) = self.ready {
-            times.push(Some(at));
+        match &self.ready {
+            Ready::No(at) => times.push(Some(*at)),
+            Ready::Yes(held) => times.push(Some(held.lease.renew_at())),
+            Ready::Acquiring => {}
         }
         match &self.phase {
             Phase::Waiting => times.push(Some(self.retry_at)),
             Phase::Acquiring | Phase::Lost(_) => {}
-            Phase::Confirming { held, .. } => times.push(Some(held.extend_at)),
+            Phase::Confirming { held, .. } => times.push(Some(held.lease.renew_at())),
             Phase::Acting { held, .. } => {
-                times.push(Some(held.extend_at));
-                times.push(Some(held.until(self.config.policy.acting_time())));
+                times.push(Some(held.lease.renew_at()));
+                times.push(Some(self.until(held)));
             }
         }
         times.into_iter().flatten().filter(|at| *at > now).min()
@@ -322,11 +347,7 @@ impl Agent {
                 out.push(Output::Release { lock, ticket: held.ticket });
                 self.ready = Ready::No(now);
             }
-            Ready::Yes(held) => {
-                if held.must_extend(now) {
-                    out.push(Output::Extend { lock, ticket: held.ticket, sent: now });
-                }
-            }
+            Ready::Yes(held) => held.extend(lock, now, out),
             Ready::No(_) | Ready::Acquiring => {}
         }
     }
@@ -394,7 +415,7 @@ impl Agent {
     /// [`take`](Self::take), releases the lock.
     fn confirm(&mut self, now: Instant, out: &mut Outbox<Output>) {
         let Phase::Confirming { held, is_recorded } = &self.phase else { return };
-        let (ticket, until) = (held.ticket, held.until(self.config.policy.acting_time()));
+        let (ticket, until) = (held.ticket, self.until(held));
         let is_recorded = *is_recorded
             || self.view.as_ref().is_some_and(|view| view.record.epoch() == ticket)
             || mutant!("act-before-record");
@@ -403,7 +424,7 @@ impl Agent {
             self.release(ticket, out);
         } else if is_recorded && now < until {
             out.push(Output::Begin { ticket, until });
-            self.phase = Phase::Acting { held: held.clone(), ending_since: None };
+            self.phase = Phase::Acting { held: *held, ending_since: None };
             self.free_since = None;
             self.is_wanted = false;
         }
@@ -442,15 +463,13 @@ impl Agent {
             }
             Phase::Waiting | Phase::Acquiring | Phase::Lost(_) => return,
         };
-        if held.must_extend(now) {
-            out.push(Output::Extend { lock: Lock::Primary, ticket: held.ticket, sent: now });
-        }
+        held.extend(Lock::Primary, now, out);
     }
 
     /// Stops the program if its time is over.
     fn check_lease(&mut self, now: Instant, out: &mut Outbox<Output>) {
         if let Phase::Acting { held, .. } = &self.phase
-            && held.until(self.config.policy.acting_time()) <= now
+            && self.until(held) <= now
         {
             self.lose(out);
         }

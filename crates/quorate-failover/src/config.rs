@@ -97,10 +97,16 @@ impl FailoverPolicy {
     /// The program needs the last third of the lease to stop.
     #[must_use]
     pub fn acting_time(&self) -> Duration {
+        certain(self.lease()).saturating_sub(self.time_to_stop())
+    }
+
+    /// How long the program may take to stop after it has lost the role.
+    pub(crate) fn time_to_stop(&self) -> Duration {
         if quorate_core::mutant!("acting-time-without-reserve") {
-            return self.lease();
+            Duration::ZERO
+        } else {
+            self.lease() / 3
         }
-        certain(self.lease()).saturating_sub(self.lease() / 3)
     }
 
     /// How long the lock service may be without an answer before the program loses its role.

@@ -70,7 +70,6 @@
 
 mod agent;
 mod config;
-mod held;
 mod io;
 mod record;
 #[cfg(feature = "tokio")]

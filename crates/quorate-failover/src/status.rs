@@ -30,7 +30,7 @@ pub enum FailoverState {
 pub struct FailoverStatus {
     /// The state.
     pub state: FailoverState,
-    /// The node that holds the lock of the primary.
+    /// The node that holds the lock of the primary and has recorded its epoch.
     pub primary_node: Option<NodeId>,
     /// Whether the program of this node acts as primary and may go on.
     pub is_primary: bool,
@@ -44,7 +44,8 @@ pub struct FailoverStatus {
     pub is_paused: bool,
     /// Whether no node becomes primary until an operator acts.
     pub action_required: bool,
-    /// The fencing token of `primary_node`; without a primary that of the last one.
+    /// The fencing token of `primary_node`. Without a primary, that of the node that is taking over or of the last
+    /// primary.
     pub epoch: FencingToken,
     /// The state in words, and the next step for an operator if there is one.
     pub reason: String,
@@ -66,19 +67,28 @@ impl Agent {
     pub(crate) fn status_in(&self, now: Instant, view: &View, is_fresh: bool) -> FailoverStatus {
         let mode = self.config().policy.mode();
         let record = &view.record;
-        // The record gets the epoch of a new primary a moment after the lock. So the epoch is read from the
-        // lock: with an older one, the services that check it would admit the primary before.
-        let of_holder = |holder: &Holder| Some((holder.node()?, holder.ticket));
-        let primary = match self.acting_epoch() {
-            Some(epoch) => Some((self.me().clone(), epoch)),
-            None => view.holder.as_ref().filter(|_| is_fresh).and_then(of_holder),
+        let holder = view.holder.as_ref().filter(|_| is_fresh);
+        let holder = holder.and_then(|holder: &Holder| Some((holder.node()?, holder.ticket)));
+        // With the older epoch of the record, services that check it would still admit the previous primary.
+        let epoch = self.acting_epoch().or_else(|| Some(holder.as_ref()?.1));
+        let epoch = epoch.unwrap_or_else(|| record.epoch());
+        // The holder of the lock acts only once the record has its epoch.
+        let (recorded, beginning) = match holder {
+            Some((node, epoch)) if epoch > record.epoch() => (None, Some(node)),
+            holder => (holder.map(|(node, _)| node), None),
         };
-        let epoch = primary.as_ref().map_or_else(|| record.epoch(), |(_, epoch)| *epoch);
-        let primary_node = primary.map(|(node, _)| node);
+        let primary_node = self.is_primary().then(|| self.me().clone()).or(recorded);
         let (state, action_required, reason) = match &primary_node {
             Some(primary) => (with_primary(view, primary), false, with_primary_text(view, primary)),
             None if !is_fresh => (FailoverState::Detecting, false, CUT_OFF.to_owned()),
-            None => self.without_primary(now, view),
+            None => match &beginning {
+                Some(node) => (
+                    FailoverState::FailingOver,
+                    false,
+                    format!("{node} is about to become primary"),
+                ),
+                None => self.without_primary(now, view),
+            },
         };
         // An old view does not tell which nodes are ready either.
         let mut secondary_nodes = if is_fresh { view.ranking() } else { Vec::new() };

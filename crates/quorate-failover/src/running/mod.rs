@@ -5,7 +5,7 @@ mod orders;
 mod task;
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use quorate_core::{BootClock, Clock as _, LockService, NodeId, Unanswered, entropy, mutant};
@@ -26,6 +26,8 @@ pub struct Failover<S> {
     /// The task of the agent, or the reason why there is none.
     commands: Result<mpsc::Sender<Command<S>>, Arc<str>>,
     lease: Duration,
+    /// Why the lock service has failed. Set before the task ends.
+    failure: Arc<OnceLock<Unanswered>>,
 }
 
 /// The part of a node in failover.
@@ -51,7 +53,7 @@ impl Default for FailoverOptions {
 
 impl<S> Clone for Failover<S> {
     fn clone(&self) -> Self {
-        Self { commands: self.commands.clone(), lease: self.lease }
+        Self { commands: self.commands.clone(), lease: self.lease, failure: self.failure.clone() }
     }
 }
 
@@ -81,14 +83,15 @@ impl<S: LockService + Clone + 'static> Failover<S> {
         let config = AgentConfig { node, life, role, priority, policy };
         let agent = Agent::new(config, BootClock.now());
         let (commands, received) = mpsc::channel(COMMANDS_MAX);
-        tokio::spawn(Task::new(Group::new(service, &group), agent).run(received));
-        Ok(Self { commands: Ok(commands), lease })
+        let failure = Arc::new(OnceLock::new());
+        tokio::spawn(Task::new(Group::new(service, &group), agent).run(received, failure.clone()));
+        Ok(Self { commands: Ok(commands), lease, failure })
     }
 
     /// Failover that is not enabled. Each call fails with `reason`, which names the fix.
     #[must_use]
     pub fn off(reason: &str) -> Self {
-        Self { commands: Err(reason.into()), lease: Duration::ZERO }
+        Self { commands: Err(reason.into()), lease: Duration::ZERO, failure: Arc::default() }
     }
 
     /// Waits until this node is the primary, and returns the guard of the role. Dropping the guard lets
@@ -119,15 +122,14 @@ impl<S: LockService + Clone + 'static> Failover<S> {
     /// Runs `work` each time this node becomes primary. If the role is lost, the future of `work` is
     /// dropped. Tasks and threads that it started go on; only their writes through `Lock::state` fail.
     ///
-    /// If `work` returns by itself, another ready node takes over. This node waits for the role again one
-    /// second after it has called `work`. Each further run that ends by itself within a second doubles this
-    /// time, up to 30 s.
+    /// If `work` returns by itself, another ready node takes over, and this node waits for the role again one
+    /// second later. Each further run that returns within a second doubles this pause, up to 30 s.
     ///
-    /// Returns `Ok` when this node or the lock service stops, and this node has released the role.
+    /// Returns `Ok` when this node or the lock service was asked to stop, and this node has released the role.
     ///
     /// # Errors
     ///
-    /// [`Unanswered::Refused`] if failover is off.
+    /// [`Unanswered::Refused`] if failover is off, or with the cause if the node of this process has failed.
     ///
     /// # Cancel safety
     ///
@@ -144,7 +146,7 @@ impl<S: LockService + Clone + 'static> Failover<S> {
                 Ok(granted) => granted,
                 Err(Unanswered::Stopped) => {
                     self.released().await;
-                    return Ok(());
+                    return self.failure.get().cloned().map_or(Ok(()), Err);
                 }
                 Err(error) => return Err(error),
             };
@@ -155,14 +157,17 @@ impl<S: LockService + Clone + 'static> Failover<S> {
                 _ = is_ending.wait_for(|_| false), if !mutant!("program-outlives-role") => {}
                 outcome = work(guard) => tracing::info!(?outcome, "the program of the primary has ended"),
             }
+            let has_returned = !*is_ending.borrow();
             // A program that fails at once on every node must not keep the role moving.
-            let has_failed = !*is_ending.borrow() && began.elapsed() < RESTART_MIN;
+            let has_failed = has_returned && began.elapsed() < RESTART_MIN;
             if !has_failed {
                 pause = RESTART_MIN;
             }
+            // The last primary ranks first, so it stays away until another node has had its chance.
+            let from = if has_returned { tokio::time::Instant::now() } else { began };
             tokio::select! {
                 biased;
-                () = tokio::time::sleep_until(began + pause) => {}
+                () = tokio::time::sleep_until(from + pause) => {}
                 () = self.released() => {}
             }
             if has_failed {

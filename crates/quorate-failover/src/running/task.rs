@@ -1,6 +1,7 @@
 //! The task that drives one agent.
 
 use std::collections::VecDeque;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use quorate_core::{
@@ -59,6 +60,7 @@ pub(super) struct Task<S> {
     /// Why the service does not answer.
     trouble: Option<String>,
     is_stopping: bool,
+    has_service_stopped: bool,
     has_handles: bool,
 }
 
@@ -75,12 +77,17 @@ impl<S: LockService + Clone + 'static> Task<S> {
             releases: JoinSet::new(),
             trouble: None,
             is_stopping: false,
+            has_service_stopped: false,
             has_handles: true,
         }
     }
 
     /// Runs until the node or the service stops, or no handle and no program is left.
-    pub(super) async fn run(mut self, mut commands: mpsc::Receiver<Command<S>>) {
+    pub(super) async fn run(
+        mut self,
+        mut commands: mpsc::Receiver<Command<S>>,
+        failure: Arc<OnceLock<Unanswered>>,
+    ) {
         while !self.is_stopping || self.program.is_some() {
             let left = self.agent.deadline().map(|at| at.since(BootClock.now()));
             tokio::select! {
@@ -105,6 +112,11 @@ impl<S: LockService + Clone + 'static> Task<S> {
         }
         // Others can take over as soon as the locks are released.
         while self.releases.join_next().await.is_some() {}
+        if self.has_service_stopped
+            && let Err(error) = self.group.service.stopped().await
+        {
+            failure.get_or_init(|| error);
+        }
     }
 
     fn answered(&mut self, answer: Result<Answer, JoinError>) {
@@ -166,6 +178,7 @@ impl<S: LockService + Clone + 'static> Task<S> {
         }
         self.trouble = Some(text);
         if error == Unanswered::Stopped && !self.is_stopping {
+            self.has_service_stopped = true;
             self.stop();
         }
     }

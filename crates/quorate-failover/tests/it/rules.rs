@@ -221,7 +221,7 @@ fn the_status_names_each_reason() {
 }
 
 #[test]
-fn a_status_has_the_epoch_of_the_primary_that_it_names() {
+fn a_status_names_a_primary_only_once_the_record_has_its_epoch() {
     let record = r#"{"home":"b","changes":[{"epoch":7,"from":null,"to":"b","kind":"restart","reason":"",
         "is_automatic":true,"at_ms":0,"without_primary_ms":0}]}"#;
     let record: Record = serde_json::from_str(record).unwrap();
@@ -231,7 +231,11 @@ fn a_status_has_the_epoch_of_the_primary_that_it_names() {
     let mut script = Script::new(FailoverRole::Secondary, view);
     script.run(SHORT);
     let status = script.agent.status(script.now);
-    assert_eq!((status.primary_node, status.epoch), (Some(node("c")), FencingToken(9)));
+    assert_eq!((status.primary_node, status.epoch), (None, FencingToken(9)));
+    assert_eq!(
+        (status.state, &*status.reason),
+        (FailoverState::FailingOver, "c is about to become primary")
+    );
     // c fails, and a becomes primary. The last view of a is older than its own change of the record.
     script.view.holder = None;
     while !script.agent.is_primary() {
