@@ -4,7 +4,7 @@ use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 use std::time::Duration;
 
 use clap::Args;
-use quorate_core::{BootClock, Clock as _, Instant, certain};
+use quorate_core::{BootClock, Clock as _, Instant, Lease};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
@@ -54,28 +54,35 @@ impl Lock {
         let path = |action: &str| format!("/v1/locks/{}/{action}", encode(&self.name));
         // First, because the time of a held lock runs.
         let mut nodes = Nodes::of(api);
-        let mut sent = BootClock.now();
+        let mut lease = Lease::new(ttl, BootClock.now());
         let lock = nodes.acquire(&path("acquire"), ttl, Duration::from_secs(self.wait))?;
         let begun = BootClock.now();
         let body = json!({ "lock_id": lock["lock_id"] });
-        let mut extend = |within| {
+        let mut extend = |lease: &mut Lease, within: Duration| {
             let sent = BootClock.now();
-            let answer = nodes.call(&path("extend"), &body, within);
-            answer.map(|answer| answer["extended"].as_bool().unwrap_or(false).then_some(sent))
+            lease.renewing(sent);
+            let answer = nodes.call(&path("extend"), &body, within.min(lease.renewal_timeout()))?;
+            match answer["extended"].as_bool() {
+                Some(true) => lease.renewed(sent),
+                _ => lease.lose(),
+            }
+            Ok(())
         };
-        if BootClock.now().since(sent) > ttl / 3 {
-            let lost = || CommandError::Failed("the lock was lost at once: raise --ttl".to_owned());
-            sent = extend(ttl / 3)?.ok_or_else(lost)?;
+        if !lease.is_fresh(BootClock.now()) {
+            extend(&mut lease, Duration::MAX)?;
+        }
+        if lease.is_lost() {
+            return Err(CommandError::Failed("the lock was lost at once: raise --ttl".to_owned()));
         }
         let failed = |error: std::io::Error| CommandError::Failed(error.to_string());
         // If the parent ignores SIGCHLD, the exit code of a child is lost.
         let mut signals = Signals::new(&[Signal::CHILD]).map_err(failed)?;
         let token = lock["fencing_token"].to_string();
-        let started = RunningCommand::start(&self.command, &token, sent + certain(ttl));
+        let started = RunningCommand::start(&self.command, &token, lease.until());
         let ended = match started {
             Ok(command) => {
                 let until = begun + Duration::from_secs(self.at_least);
-                hold(command, (ttl, until), sent, &mut signals, &mut extend)
+                hold(command, until, lease, &mut signals, &mut extend)
             }
             Err(error) => Err(CommandError::Failed(format!("cannot start a process: {error}"))),
         };
@@ -151,17 +158,16 @@ impl Nodes {
 /// It writes no messages: if nobody reads them, a write may block or fail, and the command would outlive its lock.
 fn hold(
     mut command: RunningCommand,
-    (ttl, until): (Duration, Instant),
-    mut sent: Instant,
+    until: Instant,
+    mut lease: Lease,
     signals: &mut Signals,
-    extend: &mut impl FnMut(Duration) -> Result<Option<Instant>, CommandError>,
+    extend: &mut impl FnMut(&mut Lease, Duration) -> Result<(), CommandError>,
 ) -> Result<i32, CommandError> {
     let failed = |error: std::io::Error| CommandError::Failed(error.to_string());
     let lost = || {
         let text = "the lock was lost before the command had ended: no node extended it";
         Err(CommandError::Failed(text.to_owned()))
     };
-    let (mut next, stop_after) = (sent + ttl / 3, certain(ttl) - ttl / 10);
     let (mut is_lost, mut is_asked, mut is_signalled, mut code) = (false, false, false, None);
     loop {
         if code.is_none() {
@@ -188,35 +194,30 @@ fn hold(
         let now = BootClock.now();
         match code {
             Some(_) if is_lost => return lost(),
-            Some(code) if now >= until || is_asked || now.since(sent) >= certain(ttl) => {
+            Some(code) if now >= until || is_asked || now >= lease.until() => {
                 return Ok(code);
             }
             _ => {}
         }
-        // The command gets a tenth of the time to stop.
-        if now.since(sent) >= certain(ttl) {
+        if now >= lease.until() {
             command.tell(KILL);
             while command.code().map_err(failed)?.is_none() {
                 pause(POLL);
             }
             return lost();
         }
-        if now.since(sent) >= stop_after && !is_lost && code.is_none() {
+        // The command gets a tenth of the TTL to stop.
+        let stop_at = lease.stop_at(lease.ttl() / 10);
+        if now >= stop_at && !is_lost && code.is_none() {
             is_lost = true;
             command.tell(Signal::TERM);
         }
-        if now >= next && !is_lost {
-            // This ends before the command must be stopped.
-            let within = stop_after.saturating_sub(now.since(sent));
-            match extend(within.min(ttl / 3).min(ANSWER_WITHIN)) {
-                Ok(Some(confirmed)) => {
-                    (sent, next) = (confirmed, confirmed + ttl / 3);
-                    command.extend(sent + certain(ttl));
-                }
-                // Another machine may have the lock already.
-                Ok(None) => sent = Instant::ZERO,
-                Err(_) => next = BootClock.now() + ttl / 20,
-            }
+        // The request ends before the command must be stopped. If it fails, it is repeated when it is due again.
+        if now >= lease.renew_at()
+            && !is_lost
+            && extend(&mut lease, stop_at.since(now).min(ANSWER_WITHIN)).is_ok()
+        {
+            command.extend(lease.until());
         }
         pause(POLL);
     }
