@@ -2,10 +2,14 @@
 #![cfg(feature = "service")]
 #![allow(clippy::print_stdout, reason = "the examples print, and a failed test shows its runs")]
 
+mod cancellation;
 mod examples;
+mod failover;
 mod jobs;
+mod locks;
 mod node;
 mod promises;
+mod scene;
 mod verdict;
 
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,0 +1,78 @@
+//! When the role of the primary moves, when it stays, and how a program learns that its node has failed.
+
+use std::time::Duration;
+
+use quorate::{Config, FailoverRole, Unanswered};
+use quorate_sim::{Direction, Fault};
+use tokio::time::sleep;
+
+use crate::scene::{at, node_with, note, partition, play, seat};
+
+#[test]
+fn a_leader_that_stops_receiving_does_not_cost_another_node_its_role() {
+    for seed in 0..30 {
+        let deaf = (5_000 + seed * 17, partition(0, Direction::In, 60_000));
+        let notes = play((seed, 8), &[deaf], |me| async move {
+            let node = node_with(&me, Config::builder().enable_failover()).await?;
+            if me.index() == 1 {
+                let primary = node.failover().primary().await?;
+                note(&me, "begins");
+                primary.lost().await;
+                note(&me, "lost");
+            }
+            Ok(())
+        });
+        assert!(notes.time("begins") < 5_000 && notes.all("lost").is_empty(), "{seed}: {notes:?}");
+    }
+}
+
+#[test]
+fn another_node_takes_over_from_a_program_that_returns_after_a_while() {
+    let notes = play((1, 20), &[], |me| async move {
+        let role = if me.index() == 0 { FailoverRole::Primary } else { FailoverRole::Secondary };
+        let mut config = Config::builder().enable_failover().build()?;
+        config.failover.role = role;
+        let (node, me) = (me.node(config).await?, &me);
+        let program = |primary: quorate::Lock| async move {
+            note(me, "begins");
+            if me.index() == 0 { sleep(Duration::from_secs(3)).await } else { primary.ends().await }
+        };
+        Ok(node.failover().run(program).await?)
+    });
+    let begins = notes.all("begins");
+    let [(first, 0), (second, 1 | 2)] = begins[..] else { panic!("{notes:?}") };
+    assert!(second < first + 3_300, "{notes:?}");
+}
+
+#[test]
+fn jobs_and_failover_end_with_the_cause_if_the_disk_fails_and_with_ok_after_a_stop() {
+    let faults = [(5_000, Fault::SyncFails { target: seat(1) })];
+    let notes = play((1, 15), &faults, |me| async move {
+        let node = node_with(&me, Config::builder().enable_failover()).await?;
+        let report = |what: &str, ended: Result<(), Unanswered>| match ended {
+            Err(error) if error.to_string().contains("the journal failed") => {
+                note(&me, &format!("{what} failed"));
+            }
+            ended => note(&me, &format!("{what} {ended:?}")),
+        };
+        let (job, failover) = (node.job("j"), node.failover());
+        tokio::join!(
+            async { report("job", job.run(|lock| async move { lock.ends().await }).await) },
+            async {
+                report("primary", failover.run(|lock| async move { lock.ends().await }).await);
+            },
+            async {
+                at(10_000).await;
+                if me.index() == 2 {
+                    node.stop();
+                }
+            }
+        );
+        Ok(())
+    });
+    for (text, process) in
+        [("job failed", 1), ("primary failed", 1), ("job Ok(())", 2), ("primary Ok(())", 2)]
+    {
+        assert!(matches!(notes.all(text)[..], [(_, by)] if by == process), "{text}: {notes:?}");
+    }
+}
