@@ -86,7 +86,7 @@ impl fmt::Debug for Instant {
 /// The time of the replicated log, in microseconds since the bootstrap of the cluster.
 ///
 /// The time of an entry is the time of the previous entry plus the elapsed time on the leader's
-/// clock. It never goes back and needs no wall clock. It stops while there is no leader.
+/// clock. It never goes back and needs no wall clock. A new leader also counts the time since it saw the last entry.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]

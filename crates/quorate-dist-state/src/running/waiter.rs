@@ -178,7 +178,7 @@ impl<L: LockQueue> Waiter<L> {
                     continue;
                 }
                 LockError::Failed(Failure::Stopping | Failure::Rejected(_)) => false,
-                // A waiter keeps its place during an outage.
+                // A waiter that has a place goes on waiting during an outage.
                 LockError::Failed(_) => self.in_doubt || !self.places.is_empty(),
                 _ => self.in_doubt,
             };

@@ -160,8 +160,8 @@ fn a_remote_waiter_that_crashes_leaves_the_queue_after_two_seconds() {
 }
 
 #[test]
-fn waiters_keep_their_order_through_long_waits_and_outages() {
-    let outage = [0, 2].map(|node| (5_000, partition(node, Direction::Both, 25_000)));
+fn waiters_keep_their_order_through_long_waits_and_short_outages() {
+    let outage = [0, 2].map(|node| (5_000, partition(node, Direction::Both, 5_000)));
     let lost_connection = [(5_000, Fault::Reset { target: seat(1), half: false })];
     for faults in [&[][..], &outage, &lost_connection, &[(5_000, crash(2, 100_000))]] {
         for seed in 0..3 {
@@ -182,6 +182,24 @@ fn waiters_keep_their_order_through_long_waits_and_outages() {
             assert!(times.is_sorted() && times[2] < 45_300, "{faults:?}: {notes:?}");
         }
     }
+}
+
+#[test]
+fn waiters_whose_places_expire_in_a_long_outage_still_get_the_lock() {
+    let outage = [0, 2].map(|node| (5_000, partition(node, Direction::Both, 25_000)));
+    let notes = play((1, 50), &outage, |me| async move {
+        let state = node(&me).await?.state();
+        if me.index() == 1 {
+            let client = quorate_client::Client::connect(me.seeds()).await?;
+            tokio::try_join!(
+                hold(state.clone(), 45_000),
+                wait(&me, client, 3_000, "remote"),
+                wait(&me, state, 3_500, "local"),
+            )?;
+        }
+        Ok(())
+    });
+    assert!(notes.time("remote").max(notes.time("local")) < 45_300, "{notes:?}");
 }
 
 /// The node releases the call of a lost connection two seconds later. By then the client holds the lock.
