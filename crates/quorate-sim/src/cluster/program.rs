@@ -625,6 +625,12 @@ impl Program for NodeProgram {
                 self.track_reads(from, message);
             }
         }
+        // A leader that asks for pre-votes in its own term has stepped down, so a vote against it is allowed.
+        if let NodeInput::Message { from, message: PeerMessage::Election(message), .. } = &input
+            && let quorate_election::Message::PreVote { term, .. } = message
+        {
+            self.led_by.take_if(|(leader, led, _)| leader == from && led == term);
+        }
         let leader = match &input {
             NodeInput::Message { from, message: PeerMessage::Election(beat), .. } => {
                 let term = beat.term();
