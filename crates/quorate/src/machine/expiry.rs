@@ -73,10 +73,12 @@ impl Expiry {
             self.resumed_at = at;
         }
         self.sessions_at = Some(now + SESSIONS_EVERY);
-        if !raft.is_leading() {
+        let term = raft.voter().term();
+        // Until an entry of its own term is applied, the leader may not know that a session was used just before the
+        // outage.
+        if !raft.is_leading() || raft.applier().applied().term != term {
             return;
         }
-        let term = raft.voter().term();
         let available_since =
             |used_at: ClusterTime| self.uptime.between(used_at.max(self.resumed_at), at, term);
         let (sessions, is_more_due) = raft.applier().store().idle_sessions(at, available_since);
