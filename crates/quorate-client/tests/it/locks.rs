@@ -306,6 +306,44 @@ async fn the_longest_timeout_is_no_error() {
 }
 
 /// A loop that also serves other events cancels `next` at each of them.
+/// In a cluster before format 4, a node of version 3 holds a numbered call until its deadline, and only then refuses it.
+#[tokio::test]
+async fn a_node_of_version_3_gets_two_seconds_for_a_numbered_call() {
+    let node = Node::listen().await;
+    let (client, mut lost) = connected_pair(&node).await;
+    tokio::spawn(async move { client.within(WAIT_MAX).lock("x", TTL).await });
+    lost.next_call().await.expect("a call");
+    drop(lost);
+    let mut older = node.welcome_in(3, CLUSTER).await;
+    let wait_ms = loop {
+        if let ClientRequest::Ask { wait_ms, .. } = older.receive().await.expect("a request") {
+            break wait_ms;
+        }
+    };
+    assert!(wait_ms <= 2_000, "{wait_ms}");
+}
+
+/// Before format 4 all guards of an owner are one call, so a late release could free the lock of the next guard.
+#[tokio::test]
+async fn the_release_of_a_shared_call_is_not_repeated() {
+    let node = Node::listen().await;
+    let (client, mut lost) = connected_pair(&node).await;
+    let locking = tokio::spawn(async move { client.owner("job-7").lock("x", WAIT_MAX * 60).await });
+    lost.next_call().await.expect("a call");
+    drop(lost);
+    let mut older = node.welcome_in(2, CLUSTER).await;
+    reply(&mut older, LockReply::Acquired { ticket: FencingToken(3), holds: true }).await;
+    let lock = within_limit(locking).await.expect("no panic").expect("the lock is held");
+    let releasing = tokio::spawn(lock.release());
+    let (number, _) = older.next_call().await.expect("the release");
+    older.answer(number, Answer::Unknown(quorate::UnknownOutcome::Deadline)).await;
+    tokio::select! {
+        biased;
+        Some(call) = older.next_call() => panic!("the release was repeated: {call:?}"),
+        released = releasing => assert!(released.expect("no panic").is_err()),
+    }
+}
+
 #[tokio::test]
 async fn a_watch_that_is_cancelled_again_and_again_sends_one_request() {
     let node = Node::listen().await;
@@ -321,6 +359,9 @@ async fn a_watch_that_is_cancelled_again_and_again_sends_one_request() {
         next = connection.receive().await;
     }
     assert_eq!(next, Some(ClientRequest::Cancel { number }));
+    tokio::spawn(async move { client.get("k").await });
+    let (_, call) = connection.next_call().await.expect("the read");
+    assert!(matches!(call, ClientCall::Read { .. }), "a second request of the watch: {call:?}");
 }
 
 #[tokio::test]
@@ -338,6 +379,23 @@ async fn writes_of_a_client_that_lost_its_lock_are_refused() {
     within_limit(lock.lost()).await;
     let done = client.exclusively("x", |lock| async move { lock.state().delete("k").await }).await;
     assert_eq!(done, Ok(Ok(true)));
+}
+
+#[tokio::test]
+async fn a_watch_continues_after_the_last_change_that_it_returned_not_after_its_batch() {
+    let (node, _data_dir) = node(|config| config).await;
+    let client = client(&node).await;
+    let first = client.set("k0", "v").await.expect("written").mod_revision.expect("applied");
+    for key in ["k1", "k2", "k3"] {
+        client.set(key, "v").await.expect("written");
+    }
+    let mut seen = quorate::Seen::from(first);
+    for key in ["k1", "k2", "k3"] {
+        let mut watch = client.watch_since("k", seen);
+        let change = within_limit(watch.next()).await.expect("a change");
+        assert!(matches!(&change, Watched::Changed(it) if it.key == key), "{change:?}");
+        seen = watch.seen();
+    }
 }
 
 #[tokio::test]

@@ -283,3 +283,22 @@ fn locks_work_without_delay_before_format_4() {
     });
     notes.time("done");
 }
+
+#[test]
+fn a_remote_watch_that_nobody_polled_past_its_deadline_waits_again_for_its_node() {
+    let notes = play((1, 80), &[(5_000, crash(0, 57_000))], |me| async move {
+        let node = node(&me).await?;
+        if me.index() == 1 {
+            let client = client_of(&me, 0).await?;
+            let mut watch = client.watch_since("k", node.status().revision);
+            at(8_000).await;
+            assert!(timeout(SECOND, watch.next()).await.is_err(), "it is still connecting");
+            at(60_000).await;
+            node.state().set("k", "v").await?;
+            assert!(matches!(watch.next().await?, quorate::Watched::Changed(_)));
+            note(&me, "done");
+        }
+        Ok(())
+    });
+    notes.time("done");
+}
