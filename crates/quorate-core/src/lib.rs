@@ -122,6 +122,11 @@ pub use time::{ClusterTime, Instant, millis};
 pub use traits::{Applied, BoxFuture, Clock, LogView, RawStateMachine, RestoreError};
 pub use vote_count::{CurrentTerm, LeadershipProof, VoteCertificate, VoteCount};
 
+/// Whether this build contains switches for tests: seeded bugs, rare branches or a simulated clock. They are off
+/// until a test turns them on, but a shipped program should not contain them.
+pub const HAS_FAULT_SWITCHES: bool =
+    cfg!(any(feature = "mutants", feature = "rare", feature = "simulated"));
+
 /// `true` only in a build with feature `mutants` in which the named seeded bug was chosen.
 ///
 /// A seeded bug is a wrong line that the simulator must detect. Without the feature, this is the

@@ -32,6 +32,13 @@ use crate::exit::Exit;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
+// Cargo unifies the features of all packages in a build, including those that only the simulator needs.
+const _: () = assert!(
+    cfg!(any(debug_assertions, test)) || !quorate_core::HAS_FAULT_SWITCHES,
+    "a release build of quorated must not contain the simulator's fault switches: build it without `--workspace`, \
+     for example with `cargo build --release --package quorate-node`"
+);
+
 fn main() -> ExitCode {
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,
@@ -141,7 +148,7 @@ async fn serve(config: quorate::Config, drain: Duration) -> Result<End, (Exit, S
     let server =
         Server::bind(&config).await.map_err(|error| (Exit::of_api(&error), chain(&error)))?;
     let api = server.address();
-    tracing::info!("starting");
+    tracing::info!(fault_switches = quorate_core::HAS_FAULT_SWITCHES.then_some(true), "starting");
     // A task of its own: reading a long journal blocks its thread.
     let starting = tokio::spawn(start(server.drain_max(drain), config));
     let node = tokio::select! {
