@@ -8,7 +8,7 @@ use std::path::Path;
 use quorate_tests::{Client, Cluster, ClusterOptions, free_port, run_to_end, wait_until};
 use serde_json::{Value, json};
 
-use crate::PATIENCE;
+use super::PATIENCE;
 
 const OLD: &str = "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f";
 const NEW: &str = "101112131415161718191a1b1c1d1e1f000102030405060708090a0b0c0d0e0f";
@@ -105,7 +105,7 @@ fn gossip_keys_can_be_rotated_and_nodes_without_a_key_are_ignored() {
     }
     assert!(clients.iter().all(|client| ids(client) == [new.clone()]));
     clients[leader].put_with_retry("k", "v");
-    let stood_still = || wait_until(PATIENCE, || (crate::stalls(&cluster) > 0.0).then_some(()));
+    let stood_still = || wait_until(PATIENCE, || (super::stalls(&cluster) > 0.0).then_some(()));
     assert!(deaths(&clients) < 1.0 || stood_still().is_some(), "{}", cluster.logs());
 
     // The new key survives a restart.

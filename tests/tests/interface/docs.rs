@@ -171,7 +171,7 @@ fn events_have_rows() {
     let page = "docs/MONITORING.md";
     // The code has `(INFO, "founded", format!(..))`.
     let event = |text: &str| text.split_once("\", ").map(|(name, _)| name.to_owned());
-    let code = read("crates/quorate/src/machine/event.rs");
+    let code = read("crates/quorate-machine/src/event.rs");
     let (code, _) = code.split_once("fn describe_packet").expect("the events that are only logged");
     let levels = ["INFO, \"", "WARN, \"", "ERROR, \"", "DEBUG, \""];
     let events = levels.iter().flat_map(|level| code.split(level).skip(1).filter_map(event));

@@ -6,7 +6,7 @@ use std::{fs, io};
 use quorate_tests::{Client, Cluster, ClusterOptions, now, wait_until};
 use serde_json::Value;
 
-use crate::PATIENCE;
+use super::PATIENCE;
 
 /// Copies a directory. Fails if the node renames a file during the copy, as it does for a new
 /// segment.

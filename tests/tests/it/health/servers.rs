@@ -5,12 +5,11 @@ use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
 use std::path::Path;
 
+use HealthStatus::{Degraded, Healthy};
 use quorate_health::{Check, HealthStatus};
 use quorate_tests::{PATIENCE, Server, free_port, postgres, start_postgres, wait_until};
 
-use crate::server::Watch;
-
-use HealthStatus::{Degraded, Healthy};
+use super::server::Watch;
 
 #[test]
 fn postgres_is_checked() {

@@ -8,7 +8,7 @@ use quorate_core::{BootEpoch, ClusterId, NodeId};
 use quorate_tests::{DatagramFaults, Network, Traffic, now, wait_until};
 use quorate_wire::{FrameKind, Hello, Versions, encode_frame};
 
-use crate::PATIENCE;
+use super::PATIENCE;
 
 /// How long to wait for data that a partition should stop. If the time is too short, the test may
 /// miss a leak, but it never fails falsely.

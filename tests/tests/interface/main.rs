@@ -1,0 +1,4 @@
+//! The documentation and the names of earlier releases agree with the code.
+
+mod docs;
+mod released_names;

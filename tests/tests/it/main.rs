@@ -1,0 +1,31 @@
+//! End-to-end tests with real processes, sockets and disks.
+
+mod arbiter;
+mod backup;
+mod bad_days;
+mod client_protocol;
+mod configurations;
+mod containers;
+mod dashboard;
+mod embedded;
+mod exercises;
+mod failover;
+mod firewalls;
+mod full_disk;
+mod health;
+mod http;
+mod locked_command;
+mod locks;
+mod members;
+mod membership;
+mod merged;
+mod offline;
+mod older;
+mod overload;
+mod platforms;
+mod processes;
+mod quoratectl;
+mod systemd;
+mod tls;
+mod unusable_data_dir;
+mod whole_or_none;
