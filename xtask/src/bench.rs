@@ -48,7 +48,7 @@ fn simulators(flags: &[String]) -> bool {
         return run_package("quorate-bench-sim", flags);
     }
     let mut flags = flags.to_vec();
-    if madsim(&["build", "--quiet", "--release", "--package=quorate-bench-sim"]) {
+    if madsim(&["build", "--quiet", "--release", "--package=quorate-bench-sim", BENCHES]) {
         let program = target().join("madsim/release/quorate-bench-sim");
         flags.extend(["--madsim".to_owned(), program.to_string_lossy().into_owned()]);
     } else {
@@ -59,13 +59,16 @@ fn simulators(flags: &[String]) -> bool {
 
 fn run_package(package: &str, arguments: &[String]) -> bool {
     // Not quiet: this build takes minutes, and would look like a benchmark that hangs.
-    if !cargo(&["build", "--release", "--package", package]) {
-        return false;
-    }
-    let mut run = cargo_command();
-    run.args(["run", "--quiet", "--release", "--package", package, "--"]).args(arguments);
-    succeeds(&mut run)
+    let call = |command: &[&str], rest: &[String]| {
+        let mut cargo = cargo_command();
+        cargo.args(command).args(["--release", BENCHES, "--package", package]).args(rest);
+        succeeds(cargo.env("CARGO_TARGET_DIR", target()))
+    };
+    call(&["build"], &[]) && call(&["run", "--quiet"], &[&["--".to_owned()], arguments].concat())
 }
+
+/// The benchmarks are a workspace of their own. They share the build directory, because they run `quorated`.
+pub(crate) const BENCHES: &str = "--manifest-path=benches/Cargo.toml";
 
 /// This flag switches madsim to simulation, which replaces the clock of all crates.
 pub(crate) const MADSIM: (&str, &str) = ("RUSTFLAGS", "--cfg madsim");

@@ -4,7 +4,7 @@ use std::process::{Command, ExitCode};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::USAGE;
-use crate::bench::MADSIM;
+use crate::bench::{BENCHES, MADSIM};
 use crate::cargo::{Build, PROJECT, cargo_command, root, say, succeeds, target};
 use crate::suite::{self, Run};
 use crate::test::{cargo, logs, now, print_summary};
@@ -103,7 +103,7 @@ fn hashes() -> bool {
 
 fn older() -> Vec<Run> {
     // The test starts the `quorated` beside its own program. If the build fails, it is missing and the test fails.
-    Build::CHECKED.build(&["--quiet", "--bin", "quorated", "--test", "older"]);
+    Build::CHECKED.build(&["--quiet", "--bin", "quorated", "--test", "it"]);
     RELEASED.map(upgrade_from).into()
 }
 
@@ -126,7 +126,7 @@ fn upgrade_from(release: &str) -> Run {
     let quorated = folder.join(format!("quorated-{release}"));
     let _ = std::fs::copy(folder.join("release/quorated"), &quorated);
     let name = format!("an upgrade from {release} under load");
-    let test = cargo(&name, &["test", "--test=older"], PROJECT);
+    let test = cargo(&name, &["test", "--test=it", "older::"], PROJECT);
     test.with("QUORATE_OLDER", &quorated.to_string_lossy())
 }
 
@@ -141,15 +141,16 @@ fn benches() -> Vec<Run> {
         let option = format!("--package={package}");
         let lint = ["clippy", "--all-targets", "--", "-D", "warnings"];
         [("lints", &lint[..]), ("tests", &["test"])].map(|(what, call)| {
-            let run = cargo(&format!("{what} of {package}"), call, &[&option]);
+            let run = cargo(&format!("{what} of {package}"), call, &[BENCHES, &option]);
             environment.iter().fold(run, |run, (name, value)| run.with(name, value))
         })
     };
+    let shared = [("CARGO_TARGET_DIR", target().to_string_lossy().into_owned())];
     let madsim = [
         (MADSIM.0, MADSIM.1.to_owned()),
         ("CARGO_TARGET_DIR", target().join("madsim").to_string_lossy().into_owned()),
     ];
-    let mut runs: Vec<Run> = packages.iter().flat_map(|package| both(package, &[])).collect();
+    let mut runs: Vec<Run> = packages.iter().flat_map(|package| both(package, &shared)).collect();
     runs.extend(both("quorate-bench-sim", &madsim));
     runs
 }

@@ -5,18 +5,9 @@ use std::io::{ErrorKind, Write as _, stdout};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
 
-/// All packages except the examples, which `outside` checks, and the benchmarks, because their
-/// dependencies take longer to build than quorate. Every call uses the same list. Otherwise cargo
-/// would choose other features for shared dependencies and build them again.
-pub(crate) const PROJECT: &[&str] = &[
-    "--workspace",
-    "--exclude=quorate-bench",
-    "--exclude=quorate-bench-embedded",
-    "--exclude=quorate-bench-membership",
-    "--exclude=quorate-bench-report",
-    "--exclude=quorate-bench-sim",
-    "--exclude=quorate-examples",
-];
+/// All packages except the examples, which `outside` checks. Every call uses the same list. Otherwise cargo would
+/// choose other features for shared dependencies and build them again.
+pub(crate) const PROJECT: &[&str] = &["--workspace", "--exclude=quorate-examples"];
 
 /// A build of the project with its own directory below `target`.
 #[derive(Debug)]

@@ -1,134 +1,55 @@
-//! Deterministic simulation testing: runs whole clusters on a simulated network, disk and clock,
-//! from one seed, on one thread.
+//! Deterministic simulation testing: runs your service or protocol on a simulated network, disk and clock, from one
+//! seed, on one thread. A failure comes with a minimal plan of faults that reproduces it.
 //!
-//! A run takes events from a queue in order of simulated time. Each node is a [`Program`]: it
-//! receives messages as bytes, time as a number, and a disk that may lose unsynced writes in a
-//! crash. A [`Plan`] is the list of injected faults and client operations. [`Swarm`] draws a plan
-//! from a seed; a plan can be saved to a file, minimised and run again. A [`World`] starts the
-//! programs and checks the invariants after every event. [`exhaust`] is a model checker: it visits
-//! every state of a small world.
+//! | To test | use | with the feature |
+//! |---|---|---|
+//! | a service written for tokio, with its nodes | `service()` | `service` |
+//! | a replicated state machine | `cluster::state_machine` | `cluster` |
+//! | a sans-I/O protocol | [`machine`] | |
+//! | a gossip protocol with thousands of nodes | `membership` | `crowd` |
 //!
-//! [`machine`] makes a world from any `Machine` in a few lines. [`hunt()`] runs plans until an
-//! invariant is violated. [`Minimiser`] shrinks the failing plan, [`Sim::with_trace`] records its
-//! run, and [`Timeline`] renders the trace as an HTML page.
+//! `docs/TESTING.md` shows how to test a service. The items in the root of this crate are the engine,
+//! [`quorate_sim_engine`], whose page describes plans, worlds and the invariants of the simulator.
 //!
 //! # Example
 //!
 //! ```toml
 //! [dependencies]
-//! quorate-core = { path = "../quorate/crates/quorate-core" }
 //! quorate-sim = { path = "../quorate/crates/quorate-sim" }
 //! ```
 //!
 //! ```
-//! use quorate_core::Instant;
-//! use quorate_sim::{Boot, BootRefused, Effects, Input, Plan, Program, Sim, Swarm, World};
-//!
-//! struct Idle;
-//! impl Program for Idle {
-//!     type Request = ();
-//!     type Answer = ();
-//!     fn input(&mut self, _: Instant, _: Input<'_, ()>, _: &mut Effects<()>) {}
-//!     fn wake(&mut self, _: Instant, _: &mut Effects<()>) {}
-//!     fn deadline(&self) -> Option<Instant> { None }
-//! }
-//! struct Nothing;
-//! impl World for Nothing {
-//!     type Program = Idle;
-//!     type Operation = ();
-//!     fn boot(&mut self, _: Boot, _: &mut Effects<()>) -> Result<Idle, BootRefused> { Ok(Idle) }
-//! }
+//! use quorate_sim::{Plan, Swarm};
 //!
 //! fn main() {
+//!     // The faults that seed 7 injects, on every machine and in every run.
 //!     let plan: Plan<()> = Swarm::default().plan(7);
-//!     let run = || Sim::new(Nothing, &plan).run().0;
-//!     assert_eq!(run().hash, run().hash);
+//!     assert_eq!(plan, Swarm::default().plan(7));
+//!     println!("{:#?}", plan.faults);
 //! }
 //! ```
 //!
 //! `examples/examples/simulate_machine.rs` finds a bug in a protocol, and `examples/examples/simulate_state_machine.rs` one
 //! in a replicated state machine.
-//!
-//! # Invariants
-//!
-//! - **Y1** Equal plans make equal runs, event for event, in every build and process.
-//! - **Y2** A plan that is written as text and read back makes the same run.
-//! - **Y3** A crash may lose unsynced writes, but never synced ones.
-//! - **Y4** No message crosses a partition while the partition lasts.
-//! - **Y5** A node's clock never goes back. A node is never woken before its clock shows its
-//!   deadline.
-//! - **Y6** Recording a trace does not change the run.
-//! - **Y7** A minimised plan violates the same invariant as the original plan.
-//!
-//! # Not here
-//!
-//! Protocols. Feature `cluster` runs the node of `quorate` in the simulator, with your state
-//! machine if you like (`cluster::replicas`). Feature `service` runs services that are written for
-//! tokio.
-//!
-//! # Sources
-//!
-//! `FoundationDB`'s simulator (Zhou et al. 2021); swarm testing (Groce et al. 2012); delta
-//! debugging (Zeller and Hildebrandt 2002).
 
 #[cfg(all(doctest, feature = "service"))]
 #[doc = include_str!("../../../docs/TESTING.md")]
 struct Testing;
 
-mod clock;
 #[cfg(feature = "cluster")]
 pub mod cluster;
-mod context;
-mod deprecated;
-mod effects;
-mod event_queue;
-pub mod exhaust;
-mod fault;
-mod fault_text;
-mod hunt;
-pub mod machine;
 #[cfg(feature = "crowd")]
-pub mod membership;
-mod minimise;
-mod network;
-mod plan;
-mod recorder;
-mod report;
-mod seat;
+#[doc(hidden)]
+#[deprecated(note = "renamed to `membership`")]
+pub mod crowd;
+/// Simulates the gossip of thousands of nodes: see [`quorate_sim_gossip`].
+#[cfg(feature = "crowd")]
+pub mod membership {
+    pub use quorate_sim_gossip::*;
+}
 #[cfg(feature = "service")]
 pub mod service;
-mod sim;
-mod slots;
-mod swarm;
-mod timeline;
-mod trace_event;
-mod trace_hash;
-mod world;
 
-#[allow(deprecated, reason = "programs written for the old names must compile")]
-#[cfg(feature = "crowd")]
-pub use deprecated::crowd;
-#[allow(deprecated, reason = "programs written for the old names must compile")]
-pub use deprecated::{CutPoint, Ending, Harm, Shape, Way};
-
-pub use context::{Context, Tally};
-pub use effects::{Copies, Effects};
-pub use fault::{FaultCounts, FaultKind, FaultSet};
-pub use hunt::{Found, Hunt, hunt};
-pub use minimise::{Goal, Minimised, Minimiser};
-pub use plan::{
-    Corruption, CrashPoint, Direction, DiskLoss, Fault, Latency, MemberAct, PartitionShape, Plan,
-    PlanError, PlannedFault, PlannedOperation, Target,
-};
-pub use report::Report;
-pub use seat::{InvalidSeat, Seat, SeatSet};
+pub use quorate_sim_engine::*;
 #[cfg(feature = "service")]
 pub use service::service;
-pub use sim::Sim;
-pub use swarm::Swarm;
-pub use timeline::Timeline;
-pub use trace_event::{
-    Carrier, DiskWork, Label, MessageFate, Observation, OperationOutcome, TraceEvent, TraceKind,
-    to_ndjson,
-};
-pub use world::{Answer, Boot, BootRefused, Halt, Input, Program, Request, Violation, World};

@@ -1,8 +1,6 @@
 //! Old names of public items, so that programs written for them still compile.
 
-use quorate_core::Instant;
-
-use crate::{NodeMachine, UnknownOutcome};
+use crate::UnknownOutcome;
 
 #[allow(
     deprecated,
@@ -11,75 +9,30 @@ use crate::{NodeMachine, UnknownOutcome};
 pub use quorate_core::{EpochOnly, EpochSource, Kind, Ticket};
 
 /// See [`UnknownOutcome`].
+#[doc(hidden)]
 #[deprecated(note = "renamed to `UnknownOutcome`")]
 pub type Doubt = UnknownOutcome;
 
 /// See [`DataDirError`](crate::DataDirError).
 #[cfg(feature = "tokio")]
+#[doc(hidden)]
 #[deprecated(note = "renamed to `DataDirError`")]
 pub type FolderError = crate::DataDirError;
 
 /// See [`TransferReason`](crate::TransferReason).
+#[doc(hidden)]
 #[deprecated(note = "renamed to `TransferReason`")]
 pub type HandOverReason = crate::TransferReason;
 
 /// See [`PeerStatus`](crate::PeerStatus).
+#[doc(hidden)]
 #[deprecated(note = "renamed to `PeerStatus`")]
 pub type NeighbourStatus = crate::PeerStatus;
 
 /// See [`SequenceNumbers`](crate::SequenceNumbers).
+#[doc(hidden)]
 #[deprecated(note = "renamed to `SequenceNumbers`")]
 pub type Numbers = crate::SequenceNumbers;
-
-#[expect(non_upper_case_globals, reason = "the name was that of a variant")]
-impl crate::ConfigError {
-    /// See [`ArbiterWithDataDir`](Self::ArbiterWithDataDir).
-    #[deprecated(note = "renamed to `ArbiterWithDataDir`")]
-    pub const ArbiterWithFolder: Self = Self::ArbiterWithDataDir;
-}
-
-impl NodeMachine {
-    /// See [`NodeMachine::lacking_next_format`].
-    #[deprecated(note = "renamed to `lacking_next_format`")]
-    pub fn lacking_format_3(&self) -> impl Iterator<Item = &quorate_core::NodeId> {
-        self.lacking_next_format()
-    }
-
-    /// See [`keeps_leadership_until`](Self::keeps_leadership_until).
-    #[deprecated(note = "renamed to `keeps_leadership_until`")]
-    #[must_use]
-    pub const fn keeps_lead_until(&self) -> Instant {
-        self.keeps_leadership_until()
-    }
-
-    /// See [`is_transferring_leadership`](Self::is_transferring_leadership).
-    #[deprecated(note = "renamed to `is_transferring_leadership`")]
-    #[must_use]
-    pub fn is_handing_over(&self) -> bool {
-        self.is_transferring_leadership()
-    }
-
-    /// See [`transfer_patience`](Self::transfer_patience).
-    #[deprecated(note = "renamed to `transfer_patience`")]
-    #[must_use]
-    pub fn hand_over_patience(&self) -> std::time::Duration {
-        self.transfer_patience()
-    }
-
-    /// See [`is_disk_trusted`](Self::is_disk_trusted).
-    #[deprecated(note = "renamed to `is_disk_trusted`")]
-    #[must_use]
-    pub const fn is_mustered(&self) -> bool {
-        self.is_disk_trusted()
-    }
-
-    /// See [`must_restart`](Self::must_restart).
-    #[deprecated(note = "renamed to `must_restart`")]
-    #[must_use]
-    pub const fn must_start_again(&self) -> bool {
-        self.must_restart()
-    }
-}
 
 #[cfg(feature = "tokio")]
 pub use running::*;
@@ -96,38 +49,46 @@ mod running {
     };
 
     /// See [`DiskLease`].
+    #[doc(hidden)]
     #[deprecated(note = "renamed to `DiskLease`")]
     pub type Tenure = DiskLease;
 
     /// See [`TransferError`].
+    #[doc(hidden)]
     #[deprecated(note = "renamed to `TransferError`")]
     pub type HandOverError = TransferError;
 
     /// See [`Transferred`].
+    #[doc(hidden)]
     #[deprecated(note = "renamed to `Transferred`")]
     pub type HandedOver = Transferred;
 
     /// See [`RolledBackWrites`](crate::RolledBackWrites).
+    #[doc(hidden)]
     #[deprecated(note = "renamed to `RolledBackWrites`")]
     pub type RejectedTails = crate::RolledBackWrites;
 
     /// See [`RolledBackBatch`](crate::RolledBackBatch).
+    #[doc(hidden)]
     #[deprecated(note = "renamed to `RolledBackBatch`")]
     pub type RejectedTail = crate::RolledBackBatch;
 
     /// See [`RolledBackWrite`](crate::RolledBackWrite).
+    #[doc(hidden)]
     #[deprecated(note = "renamed to `RolledBackWrite`")]
     pub type RejectedWrite = crate::RolledBackWrite;
 
     #[expect(non_upper_case_globals, reason = "the name was that of a variant")]
     impl StopReason {
         /// See [`RestoredFromOldCopy`](Self::RestoredFromOldCopy).
+        #[doc(hidden)]
         #[deprecated(note = "renamed to `RestoredFromOldCopy`")]
         pub const SetBack: Self = Self::RestoredFromOldCopy;
     }
 
     impl Node {
         /// See [`since_last_turn`](Self::since_last_turn).
+        #[doc(hidden)]
         #[deprecated(note = "renamed to `since_last_turn`")]
         #[must_use]
         pub fn still_for(&self) -> Duration {
@@ -135,6 +96,7 @@ mod running {
         }
 
         /// See [`transport_stats`](Self::transport_stats).
+        #[doc(hidden)]
         #[deprecated(note = "renamed to `transport_stats`")]
         #[must_use]
         pub fn transfers(&self) -> TransportStats {
@@ -148,6 +110,7 @@ mod running {
         /// # Errors
         ///
         /// As `transfer_leadership`.
+        #[doc(hidden)]
         #[deprecated(note = "renamed to `transfer_leadership`")]
         pub async fn hand_over(
             &self,
@@ -160,12 +123,14 @@ mod running {
 
     impl NodeBuilder {
         /// See [`initial_members`](Self::initial_members).
+        #[doc(hidden)]
         #[deprecated(note = "renamed to `initial_members`")]
         pub fn founders(self, cluster: ClusterId, configuration: Configuration) -> Self {
             self.initial_members(cluster, configuration)
         }
 
         /// See [`disk_lease`](Self::disk_lease).
+        #[doc(hidden)]
         #[deprecated(note = "renamed to `disk_lease`")]
         pub fn tenure(self, lease: DiskLease) -> Self {
             self.disk_lease(lease)
@@ -174,6 +139,7 @@ mod running {
 
     impl Replication {
         /// See [`rolled_back_writes`](Self::rolled_back_writes).
+        #[doc(hidden)]
         #[deprecated(note = "renamed to `rolled_back_writes`")]
         #[must_use]
         pub fn rejected(&self) -> crate::RolledBackWrites {
@@ -183,6 +149,7 @@ mod running {
 
     impl Keyring {
         /// See [`is_persistent`](Self::is_persistent).
+        #[doc(hidden)]
         #[deprecated(note = "renamed to `is_persistent`")]
         #[must_use]
         pub fn is_kept(&self) -> bool {
@@ -192,6 +159,7 @@ mod running {
 
     impl WriteError {
         /// See [`unknown_outcome`](Self::unknown_outcome).
+        #[doc(hidden)]
         #[deprecated(note = "renamed to `unknown_outcome`")]
         #[must_use]
         pub const fn doubt(&self) -> Option<&UnknownOutcome> {
@@ -203,6 +171,7 @@ mod running {
 #[cfg(feature = "tokio")]
 pub(crate) mod in_offline {
     /// See [`BootstrapAbort`](crate::offline::BootstrapAbort).
+    #[doc(hidden)]
     #[deprecated(note = "renamed to `BootstrapAbort`")]
     pub type BirthAbort = crate::offline::BootstrapAbort;
 }

@@ -34,27 +34,10 @@
 //!
 //! # Invariants
 //!
-//! - **F1** Every request ends as ok, failed or unknown, by its deadline.
-//! - **F2** A request that was answered `failed` has no effect, then or later.
-//! - **F3** A message that depends on a record leaves the node only after the record is durable.
-//! - **F4** Each committed entry is applied once, in order.
-//! - **S9** Messages of a member count only from the disk that the configuration names for it. From
-//!   any other disk its votes, acknowledgements and heartbeats are ignored, and it never campaigns.
-//! - **X15** With a single voter, a write is confirmed only when a replica holds it, too, as long
-//!   as a replica keeps up. So the loss of either disk loses no confirmed write that two disks
-//!   could hold.
 //! - **X22** A node sends nothing after its disk lease is over, because another node may use the
 //!   disk from then on (`DiskLease`).
-//! - **X23** Format 3 begins only when each member of the configuration has shown that it reads it.
 //!
-//! # Not here
-//!
-//! HTTP (`quorate-api`), and the protocols themselves.
-//!
-//! # Sources
-//!
-//! Ongaro 2014 for the composition of election and log; `docs/ARCHITECTURE.md` for how the parts
-//! fit together.
+//! The invariants of the protocols are in the crates that implement them. HTTP is in `quorate-api`.
 
 /// Compiles the examples of the documentation.
 #[cfg(all(doctest, feature = "tokio"))]
@@ -96,7 +79,6 @@ pub mod merged {
 pub mod offline;
 #[cfg(feature = "tokio")]
 mod runtime;
-mod state_machine;
 pub mod status;
 
 // For services that run a node.

@@ -2,14 +2,14 @@
 
 use std::hash::{DefaultHasher, Hasher as _};
 
-use quorate::{EncodedStateMachine, StateMachine};
 use quorate_core::RawStateMachine as _;
+use quorate_raft::{EncodedStateMachine, StateMachine};
 
 use super::Replica;
 use super::replicas::compared_by;
 use crate::machine::MachineWorld;
 
-/// As [`replicas`](super::replicas()), for a [`quorate::StateMachine`]. `first` is its first state.
+/// As [`replicas`](super::replicas()), for a [`quorate_raft::StateMachine`]. `first` is its first state.
 ///
 /// # Example
 ///

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::Instant;
+use quorate_sim_engine::internal::shorten;
 use tokio::task::JoinHandle;
 
 use super::log::Log;
@@ -15,7 +16,6 @@ use super::outside::{Answer, Call, Calls};
 use super::paused_runtime::PausedRuntime;
 use super::watch::Watch;
 use super::{Me, Start};
-use crate::recorder::shorten;
 use crate::{Boot, Effects, Halt, Input, Program, Seat};
 
 /// A process from its start to its crash.

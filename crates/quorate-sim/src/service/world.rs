@@ -7,16 +7,13 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use quorate_core::Rng;
+use quorate_sim_engine::internal::{LocalClock, digest, random_majority, shorten};
 
 use super::Test;
 use super::outside::{Answer, Call};
 use super::paused_runtime::PausedRuntime;
 use super::process::{End, Process};
 use super::watch::Watch;
-use crate::clock::LocalClock;
-use crate::recorder::shorten;
-use crate::trace_hash::digest;
-use crate::world::random_majority;
 use crate::{
     Boot, BootRefused, Carrier, Context, Effects, Fault, Label, Latency, OperationOutcome, Plan,
     Seat, SeatSet, TraceKind, Violation, World,

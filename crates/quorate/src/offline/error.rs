@@ -3,10 +3,10 @@
 use std::io;
 
 use quorate_core::{ClusterId, RestoreError};
+use quorate_machine::internal::Unreadable;
 use quorate_storage::{DataDirError, OpenError, WriteError};
 
 use crate::OtherStateMachine;
-use crate::state_machine::Unreadable;
 
 /// Why a data directory was not read or changed. It is unchanged, except perhaps after
 /// [`Self::Write`].

@@ -9,12 +9,12 @@ use quorate_core::{
     LogView as _, Member, MemberKind, NodeId, Payload, Recovered, Snapshot, Term,
 };
 use quorate_dist_state::{Limits, Revision};
+use quorate_machine::internal::{Applier, is_of_witness};
 use quorate_storage::{Journal, Opened, Options, Torn};
 use quorate_tokio::entropy;
 
 use super::{OfflineError, log_of, read};
 use crate::NamedStateMachine;
-use crate::machine::{Applier, is_of_witness};
 
 /// How much higher the new term is than the last known one: 2^32.
 const TERM_STRIDE: u64 = 1 << 32;

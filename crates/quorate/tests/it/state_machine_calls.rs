@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use tokio::runtime::Runtime;
 
-use crate::own_state_machine::{Order, Stock, sell_3, stock};
+use crate::stock::{Order, Stock, sell_3, stock};
 
 /// A generous limit, which is reached only if a test fails.
 const PATIENCE: Duration = Duration::from_secs(60);

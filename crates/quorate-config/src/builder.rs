@@ -1,0 +1,197 @@
+//! Builder for a configuration in code, combined with a file, the environment and flags.
+
+use std::fmt;
+use std::path::Path;
+
+use quorate_failover::{FailoverPolicy, FailoverRole};
+use quorate_replication::ConsistencyLevel;
+use toml::Value;
+
+use crate::layers::{Layers, Origin};
+use crate::{Config, ConfigError, Preset, ReplicationMode, Timing};
+
+/// Collects settings; [`build`](Self::build) checks them.
+///
+/// Precedence, lowest first: default, preset, builder, file, environment, flag. The order of the calls does
+/// not matter.
+#[derive(Debug, Clone, Default)]
+#[must_use]
+pub struct ConfigBuilder {
+    layers: Layers,
+    error: Option<ConfigError>,
+}
+
+impl Config {
+    /// Starts from the defaults: everything disabled.
+    pub fn builder() -> ConfigBuilder {
+        ConfigBuilder::default()
+    }
+}
+
+impl ConfigBuilder {
+    fn with(mut self, name: &str, value: Value) -> Self {
+        let result = self.layers.set(name, value, Origin::Builder);
+        self.keep(result);
+        self
+    }
+
+    fn keep(&mut self, result: Result<(), ConfigError>) {
+        if let Err(error) = result {
+            self.error.get_or_insert(error);
+        }
+    }
+
+    /// The permanent node id, 1 to 64 characters of `[A-Za-z0-9._-]`.
+    pub fn node_id(self, id: impl fmt::Display) -> Self {
+        self.with("node.id", Value::String(id.to_string()))
+    }
+
+    /// The directory of the journal and snapshots; one per node.
+    pub fn data_dir(self, directory: impl AsRef<Path>) -> Self {
+        self.with("node.data_dir", Value::String(directory.as_ref().display().to_string()))
+    }
+
+    /// Sets several options at once, for a number of nodes. Each other setting overrides the preset.
+    pub fn preset(self, preset: Preset) -> Self {
+        self.with("ha.preset", Value::String(preset.name().to_owned()))
+    }
+
+    /// Enables the shared state, and with it the cluster.
+    pub fn enable_state(self) -> Self {
+        self.with("state.enabled", Value::Boolean(true))
+    }
+
+    /// Enables failover, and with it the shared state.
+    pub fn enable_failover(self) -> Self {
+        self.enable_state().with("failover.enabled", Value::Boolean(true))
+    }
+
+    /// The part that this node takes in failover. Default secondary.
+    pub fn failover_role(self, role: FailoverRole) -> Self {
+        let name = match role {
+            FailoverRole::Primary => "primary",
+            FailoverRole::Standby => "standby",
+            _ => "secondary",
+        };
+        self.with("failover.role", Value::String(name.to_owned()))
+    }
+
+    /// When the role of the primary moves. Give all nodes the same policy.
+    pub fn failover_policy(self, policy: FailoverPolicy) -> Self {
+        let FailoverPolicy {
+            auto_failover_enabled,
+            failure_threshold,
+            health_check_interval,
+            recovery_wait_time,
+        } = policy;
+        let time = |time: std::time::Duration| Value::String(format!("{}ms", time.as_millis()));
+        self.with("failover.auto_failover_enabled", Value::Boolean(auto_failover_enabled))
+            .with("failover.failure_threshold", Value::Integer(failure_threshold.into()))
+            .with("failover.health_check_interval", time(health_check_interval))
+            .with("failover.recovery_wait_time", time(recovery_wait_time))
+    }
+
+    /// How the data is replicated, and the default consistency level of writes. Enables the shared state.
+    pub fn replication(self, mode: ReplicationMode, consistency: ConsistencyLevel) -> Self {
+        self.enable_state()
+            .with("replication.mode", Value::String(mode.to_string()))
+            .with("replication.consistency", Value::String(consistency.to_string()))
+    }
+
+    /// Enables the cluster.
+    pub fn enable_cluster(self) -> Self {
+        self.with("cluster.enabled", Value::Boolean(true))
+    }
+
+    /// The name of the cluster; nodes with another name are refused. Default `quorate`.
+    pub fn cluster_name(self, name: impl Into<String>) -> Self {
+        self.with("cluster.name", Value::String(name.into()))
+    }
+
+    /// The address and port of the cluster port. Default `127.0.0.1:7946`; port 0 picks a free one.
+    pub fn bind(self, address: std::net::SocketAddr) -> Self {
+        self.with("cluster.address", Value::String(address.ip().to_string()))
+            .with("cluster.port", Value::Integer(address.port().into()))
+    }
+
+    /// The address and port of the HTTP API, which the crate `quorate-api` serves. Default `127.0.0.1:8080`; port
+    /// 0 picks a free one.
+    pub fn api_bind(self, address: std::net::SocketAddr) -> Self {
+        self.with("api.address", Value::String(address.ip().to_string()))
+            .with("api.port", Value::Integer(address.port().into()))
+    }
+
+    /// `host:port` under which peers reach this node. Default: the bound address.
+    pub fn advertise(self, address: impl Into<String>) -> Self {
+        self.with("cluster.advertise", Value::String(address.into()))
+    }
+
+    /// Allows a cluster port that is reachable from outside without encryption. Use it only in a
+    /// network where you trust every host.
+    pub fn insecure(self) -> Self {
+        self.with("cluster.insecure", Value::Boolean(true))
+    }
+
+    /// `host:port` of nodes through which this node finds the cluster; the same list everywhere.
+    /// With two or more seeds a new cluster waits for three nodes, unless
+    /// [`min_nodes`](Self::min_nodes) is set.
+    pub fn seeds<S: Into<String>>(self, seeds: impl IntoIterator<Item = S>) -> Self {
+        let seeds = seeds.into_iter().map(|seed| Value::String(seed.into())).collect();
+        self.with("cluster.seeds", Value::Array(seeds))
+    }
+
+    /// How many nodes create the cluster together. With 1 and no seeds, a node with an empty data
+    /// directory creates a new cluster at once, even if its old cluster still exists.
+    pub fn min_nodes(self, nodes: u32) -> Self {
+        self.with("cluster.min_nodes", Value::Integer(nodes.into()))
+    }
+
+    /// Joins an existing cluster, and never creates one. Needs [`seeds`](Self::seeds).
+    pub fn join(self) -> Self {
+        self.with("cluster.join", Value::Boolean(true))
+    }
+
+    /// The election timing: a faster one detects the loss of a leader sooner, but tolerates less
+    /// delay. Default `lan`.
+    pub fn timing(self, timing: Timing) -> Self {
+        self.with("election.timing", Value::String(timing.name().to_owned()))
+    }
+
+    /// Priority as leader, 0 to 255; a voter with a higher one campaigns earlier. Default 100.
+    pub fn priority(self, priority: u8) -> Self {
+        self.with("election.priority", Value::Integer(priority.into()))
+    }
+
+    /// Adds the settings of a TOML file.
+    pub fn file(mut self, text: &str) -> Self {
+        let result = self.layers.file(text);
+        self.keep(result);
+        self
+    }
+
+    /// Adds environment variables; unknown ones are ignored.
+    pub fn environment(mut self, variables: impl IntoIterator<Item = (String, String)>) -> Self {
+        let result = self.layers.environment(variables);
+        self.keep(result);
+        self
+    }
+
+    /// Adds a flag. `name` is the full name of an option, or a flag of `quorated`, such as `node_id`.
+    pub fn flag(mut self, name: &str, text: &str) -> Self {
+        let result = self.layers.set_by_flag(name, text, Origin::Flag);
+        self.keep(result);
+        self
+    }
+
+    /// Checks all settings together.
+    ///
+    /// # Errors
+    ///
+    /// The first problem; its text names the fix.
+    pub fn build(self) -> Result<Config, ConfigError> {
+        match self.error {
+            Some(error) => Err(error),
+            None => Config::from_layers(self.layers),
+        }
+    }
+}

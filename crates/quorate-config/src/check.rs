@@ -1,0 +1,362 @@
+//! Checks that the options of a configuration are consistent.
+
+use std::net::SocketAddr;
+
+use quorate_core::{Durability, bare};
+use quorate_wire::ClientToken;
+
+use crate::{ApiConfig, ClusterConfig, Config, ConfigError, PlainGossip, ReplicationMode};
+
+impl Config {
+    /// Validates the options again, after a change of the public fields.
+    ///
+    /// # Errors
+    ///
+    /// The first inconsistency, with its fix.
+    pub fn check(&self) -> Result<(), ConfigError> {
+        if self.state.enabled && self.cluster.enabled == Some(false) {
+            return Err(ConfigError::ClusterOff);
+        }
+        self.election_config().validate()?;
+        if self.failover.enabled {
+            if !self.state.enabled {
+                return Err(ConfigError::FailoverWithoutState);
+            }
+            self.failover_policy().check_with_elections(self.election_config().election_max)?;
+        }
+        self.replication_config().validate()?;
+        let (lease, timeout_min) = (self.lease(), self.election_config().election_min);
+        if lease > timeout_min {
+            return Err(ConfigError::LeaseTooLong { lease, timeout_min });
+        }
+        if self.election.drift > DRIFT_MAX {
+            return Err(ConfigError::Drift(self.election.drift));
+        }
+        let max_voters = self.cluster.max_voters;
+        if max_voters.is_multiple_of(2) || max_voters > 7 {
+            return Err(ConfigError::MaxVoters(max_voters));
+        }
+        let ClusterConfig { stabilisation, replace_after, .. } = self.cluster;
+        if stabilisation.is_zero() || replace_after < stabilisation {
+            return Err(ConfigError::ReplacedTooSoon { stabilisation, replace_after });
+        }
+        // Port 0 is replaced by a free port before it is published.
+        let bound = SocketAddr::new(self.cluster.address, self.cluster.port.max(1));
+        self.membership_config(&bound.to_string()).validate()?;
+        let is_merged = self.replication.mode == ReplicationMode::MultiMaster;
+        if is_merged && !cfg!(feature = "multi-master") {
+            let (key, part) = ("replication.mode".to_owned(), "feature `multi-master`".to_owned());
+            return Err(ConfigError::NotInThisVersion { key, part });
+        }
+        self.check_founding()?;
+        self.check_arbiter()?;
+        self.check_health()?;
+        if !self.cluster.keyring.is_empty() && self.cluster.keyring_file.is_some() {
+            return Err(ConfigError::TwoKeyrings);
+        }
+        #[cfg(feature = "tokio")]
+        self.keyring_of_config()?;
+        if let Some(token) = &self.cluster.client_token
+            && !(ClientToken::BYTES_MIN..=ClientToken::BYTES_MAX)
+                .contains(&bare(token.reveal()).len())
+        {
+            return Err(ConfigError::ClientToken { bytes: bare(token.reveal()).len() });
+        }
+        if self.cluster.plain != PlainGossip::Refused
+            && self.cluster.keyring.is_empty()
+            && self.cluster.keyring_file.is_none()
+        {
+            return Err(ConfigError::PlainWithoutKeyring);
+        }
+        self.check_api_tokens()?;
+        self.check_tls()?;
+        self.check_cluster_port()?;
+        let ApiConfig { address, insecure, .. } = self.api;
+        let is_protected = self.api.tls_cert.is_some() && self.api.token.is_some();
+        if !address.is_loopback() && !insecure && !is_protected {
+            return Err(ConfigError::InsecureApi { address: address.to_string() });
+        }
+        if address.is_unspecified() && self.api.advertise.is_none() {
+            return Err(ConfigError::NoApiAdvertise { address: address.to_string() });
+        }
+        Ok(())
+    }
+
+    fn check_api_tokens(&self) -> Result<(), ConfigError> {
+        let ApiConfig { token, read_token, .. } = &self.api;
+        if token.is_none() && read_token.is_some() {
+            let (key, fix) = ("api.token", "without it every client may read and write");
+            return Err(ConfigError::Missing { key, fix });
+        }
+        for (key, token) in [("api.token", token), ("api.read_token", read_token)] {
+            let Some(token) = token.as_ref().map(|token| bare(token.reveal())) else { continue };
+            if !(ClientToken::BYTES_MIN..=ClientToken::BYTES_MAX).contains(&token.len()) {
+                return Err(ConfigError::ApiToken { key, bytes: token.len() });
+            }
+            if token.contains(char::is_control) {
+                return Err(ConfigError::ApiTokenLines { key });
+            }
+        }
+        Ok(())
+    }
+
+    fn check_tls(&self) -> Result<(), ConfigError> {
+        let ClusterConfig { tls_ca, tls_cert, tls_key, .. } = &self.cluster;
+        let cluster = [
+            ("cluster.tls_ca", tls_ca),
+            ("cluster.tls_cert", tls_cert),
+            ("cluster.tls_key", tls_key),
+        ];
+        let api = [("api.tls_cert", &self.api.tls_cert), ("api.tls_key", &self.api.tls_key)];
+        for files in [&cluster[..], &api[..]] {
+            let missing = files.iter().find(|(_, file)| file.is_none());
+            if let Some((key, _)) = missing.filter(|_| files.iter().any(|(_, file)| file.is_some()))
+            {
+                return Err(ConfigError::Missing { key, fix: "TLS needs all of its files" });
+            }
+        }
+        Ok(())
+    }
+
+    fn check_founding(&self) -> Result<(), ConfigError> {
+        let ClusterConfig { join, witness, observer, max_voters, .. } = self.cluster;
+        let is_alone = self.cluster.seeds.is_empty();
+        if witness && is_alone {
+            return Err(ConfigError::WitnessAlone);
+        }
+        if observer && (is_alone || witness) {
+            return Err(ConfigError::ObserverVotes);
+        }
+        if join && is_alone {
+            return Err(ConfigError::JoinAlone);
+        }
+        if let Some(min_nodes) = self.cluster.min_nodes.filter(|nodes| join && *nodes != 1) {
+            return Err(ConfigError::JoinFounds { min_nodes });
+        }
+        let min_nodes = self.min_nodes();
+        if min_nodes > max_voters || min_nodes == 0 {
+            return Err(ConfigError::MinNodes { min_nodes, max_voters });
+        }
+        Ok(())
+    }
+
+    fn check_arbiter(&self) -> Result<(), ConfigError> {
+        let missing = |key, fix| Err(ConfigError::Missing { key, fix });
+        match (&self.arbiter.key, self.arbiter.seeds.is_empty()) {
+            (None, false) => missing("arbiter.key", "name a key for this arbiter alone"),
+            (Some(_), true) => {
+                missing("arbiter.seeds", "name cluster ports of the cluster that has the key")
+            }
+            (Some(_), false) if !self.cluster.witness => Err(ConfigError::ArbiterWithData),
+            (Some(_), false) if self.node.data_dir.is_some() => {
+                Err(ConfigError::ArbiterWithDataDir)
+            }
+            (Some(_), false) if self.replication.durability == Durability::Memory => {
+                Err(ConfigError::ArbiterInMemory)
+            }
+            (None, true) | (Some(_), false) => Ok(()),
+        }
+    }
+
+    fn check_cluster_port(&self) -> Result<(), ConfigError> {
+        let address = self.cluster.address;
+        let has_keyring = !self.cluster.keyring.is_empty() || self.cluster.keyring_file.is_some();
+        let is_protected = self.cluster.tls_ca.is_some() && has_keyring;
+        if !address.is_loopback() && !self.cluster.insecure && !is_protected {
+            return Err(ConfigError::InsecureCluster { address: address.to_string() });
+        }
+        // Names are not resolved here, so only addresses are checked.
+        let mut seeds = self.cluster.seeds.iter().filter_map(|it| it.parse::<SocketAddr>().ok());
+        let elsewhere = seeds.find(|seed| !seed.ip().is_loopback());
+        if let Some(advertise) = &self.cluster.advertise {
+            let published = advertise.parse::<SocketAddr>().map(|published| published.ip());
+            let is_wrong = published.is_ok_and(|published| {
+                published.is_unspecified() || published.is_loopback() && elsewhere.is_some()
+            });
+            let advertise = advertise.clone();
+            return if is_wrong { Err(ConfigError::WrongAdvertise { advertise }) } else { Ok(()) };
+        }
+        if address.is_unspecified() {
+            return Err(ConfigError::NoAdvertise { address: address.to_string() });
+        }
+        match elsewhere.filter(|_| address.is_loopback()) {
+            Some(seed) => Err(ConfigError::SeedsElsewhere { seed, address }),
+            None => Ok(()),
+        }
+    }
+}
+
+/// A clock that drifts more than this is broken.
+const DRIFT_MAX: u32 = 500_000;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ConfigBuilder;
+
+    /// The error text for a file with this text.
+    fn refused(text: &str) -> String {
+        Config::builder().file(text).build().unwrap_err().to_string()
+    }
+
+    #[test]
+    fn a_joining_node_creates_no_cluster() {
+        let seeds = ["127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3"];
+        let config = Config::builder().seeds(seeds).join();
+        let first_members =
+            |config: ConfigBuilder| config.build().unwrap().bootstrap_config().min_nodes;
+        assert_eq!(first_members(config.clone()), 1);
+        assert_eq!(first_members(config.clone().min_nodes(1)), 1);
+        let error = config.min_nodes(3).build().unwrap_err().to_string();
+        assert!(
+            error.contains("cluster.min_nodes = 3") && error.contains("cluster.join"),
+            "{error}"
+        );
+        let error = refused("[cluster]\njoin = true\n");
+        assert!(error.contains("cluster.seeds"), "{error}");
+    }
+
+    #[test]
+    fn environment_variables_set_their_options() {
+        let build = |variables: &[(&str, &str)]| {
+            let owned = variables.iter().map(|(name, text)| ((*name).into(), (*text).into()));
+            Config::builder().environment(owned.collect::<Vec<(String, String)>>()).build()
+        };
+        let on = build(&[("REPLICATION_ENABLED", "true"), ("REPLICATION_MODE", "master_slave")]);
+        assert!(on.unwrap().cluster_enabled(), "it needs the cluster");
+        for off in ["", "false", "0", "no", "off"] {
+            let config = build(&[("REPLICATION_ENABLED", off), ("FAILOVER_ENABLED", off)]);
+            assert!(!config.unwrap().cluster_enabled(), "{off}");
+        }
+        match build(&[("REPLICATION_MODE", "Multi-Master")]) {
+            Ok(config) => assert_eq!(config.replication.mode, ReplicationMode::MultiMaster),
+            // Without the feature `multi-master`.
+            Err(error) => assert!(matches!(error, ConfigError::NotInThisVersion { .. }), "{error}"),
+        }
+    }
+
+    #[test]
+    fn three_machines_are_set_up_in_code() {
+        let config = Config::builder().bind("10.0.0.1:7946".parse().unwrap());
+        let config = config.seeds(["10.0.0.1:7946", "10.0.0.2:7946", "10.0.0.3:7946"]);
+        let error = config.clone().build().unwrap_err().to_string();
+        assert!(error.contains("set cluster.insecure"), "{error}");
+        assert!(config.clone().insecure().build().is_ok());
+        let config = config.bind("0.0.0.0:7946".parse().unwrap()).insecure();
+        assert!(matches!(config.clone().build(), Err(ConfigError::NoAdvertise { .. })));
+        assert!(config.advertise("10.0.0.1:7946").build().is_ok());
+    }
+
+    #[test]
+    fn errors_name_existing_options() {
+        for (text, part) in [
+            ("[election]\ntimeout_min = '1ms'\n", "raise election.timeout_min to 150ms"),
+            ("[election]\ntimeout_max = '151ms'\n", "raise election.timeout_max to 200ms"),
+            ("[election]\nheartbeat = '0s'\n", "set election.heartbeat to 50ms"),
+            ("[election]\nstabilisation = '1ms'\n", "raise election.stabilisation to 300ms"),
+            ("[storage]\ncompact_bytes = 0\n", "`storage.compact_bytes` is zero"),
+            (
+                "[replication]\nsingle_copy_after = '0s'\n",
+                "`replication.single_copy_after` is zero",
+            ),
+            ("[cluster]\nname = ''\n", "[cluster] name is empty"),
+        ] {
+            let error = refused(text);
+            assert!(error.contains(part), "{error}");
+        }
+    }
+
+    #[test]
+    fn members_are_not_replaced_at_once() {
+        for (stabilisation, replace_after) in [("0s", "60s"), ("0s", "0s"), ("5s", "4s")] {
+            let error = refused(&format!(
+                "[cluster]\nstabilisation = '{stabilisation}'\nreplace_after = '{replace_after}'\n"
+            ));
+            assert!(error.contains("cluster.stabilisation <= cluster.replace_after"), "{error}");
+        }
+        let equal = "[cluster]\nstabilisation = '1s'\nreplace_after = '1s'\n";
+        assert!(Config::builder().file(equal).build().is_ok());
+    }
+
+    #[test]
+    fn an_open_api_needs_an_explicit_setting() {
+        let error = refused("[api]\naddress = '10.0.0.1'\n");
+        assert!(error.contains("set api.insecure"), "{error}");
+        let error = refused("[api]\naddress = '0.0.0.0'\ninsecure = true\n");
+        assert!(error.contains("set api.advertise"), "{error}");
+        let open = "[api]\naddress = '0.0.0.0'\ninsecure = true\nadvertise = 'a.example:80'\n";
+        assert!(Config::builder().file(open).build().is_ok());
+    }
+
+    #[test]
+    fn a_port_with_encryption_may_be_open() {
+        let tls = "tls_ca = 'ca'\ntls_cert = 'cert'\ntls_key = 'key'\n";
+        let open = format!("[cluster]\naddress = '10.0.0.1'\n{tls}");
+        let error = refused(&open);
+        assert!(error.contains("cluster.keyring_file"), "gossip would be open: {error}");
+        let config = Config::builder().file(&format!("{open}keyring_file = 'keys'\n"));
+        assert!(config.build().is_ok());
+        assert!(refused("[cluster]\ntls_ca = 'ca'\n").contains("cluster.tls_cert"));
+        let open = "[api]\naddress = '10.0.0.1'\ntls_cert = 'cert'\ntls_key = 'key'\n";
+        assert!(refused(open).contains("api.token"), "everybody could write");
+        let config = Config::builder().file(&format!("{open}token = '{}'\n", "t".repeat(16)));
+        assert!(config.build().is_ok());
+        assert!(refused("[api]\ntls_key = 'key'\n").contains("api.tls_cert"));
+    }
+
+    #[test]
+    fn a_loopback_api_address_is_not_published_to_other_machines() {
+        let published = |config: ConfigBuilder, bound: &str| {
+            config.build().unwrap().api_address(bound.parse().unwrap())
+        };
+        let here = Config::builder();
+        assert_eq!(
+            published(here.clone(), "127.0.0.1:80"),
+            "127.0.0.1:80",
+            "all are on one machine"
+        );
+        let apart = here.bind("10.0.0.1:7946".parse().unwrap()).insecure();
+        assert_eq!(published(apart.clone(), "127.0.0.1:80"), "");
+        assert_eq!(published(apart.clone(), "10.0.0.1:80"), "10.0.0.1:80");
+        let proxied = apart.flag("api.advertise", "a.example:80");
+        assert_eq!(published(proxied, "127.0.0.1:80"), "a.example:80");
+        let below = Config::builder().flag("api.advertise", "http://10.0.0.1:3000/cluster/");
+        assert_eq!(published(below, "127.0.0.1:80"), "10.0.0.1:3000/cluster");
+    }
+
+    #[test]
+    fn a_node_that_others_cannot_answer_is_refused() {
+        let seeds = |seeds: &[&str]| Config::builder().seeds(seeds.iter().copied());
+        let config = seeds(&["127.0.0.1:7946", "10.0.0.2:7946"]);
+        let error = config.clone().build().unwrap_err().to_string();
+        assert!(
+            ["10.0.0.2", "cluster.address", "cluster.advertise"]
+                .iter()
+                .all(|it| error.contains(it)),
+            "{error}"
+        );
+        assert!(config.advertise("10.0.0.1:7946").build().is_ok(), "the seeds can connect back");
+        let everywhere = || Config::builder().bind("0.0.0.0:7946".parse().unwrap()).insecure();
+        for (advertise, seed, is_right) in [
+            ("0.0.0.0:7946", "n2:7946", false),
+            ("[::]:7946", "n2:7946", false),
+            ("127.0.0.1:7946", "10.0.0.2:7946", false),
+            ("[::1]:7946", "10.0.0.2:7946", false),
+            ("127.0.0.1:7946", "127.0.0.1:7947", true),
+            ("n1:7946", "10.0.0.2:7946", true),
+            ("10.0.0.1:7946", "10.0.0.2:7946", true),
+            ("[0.0.0.0]:7946", "n2:7946", false),
+        ] {
+            let built = everywhere().advertise(advertise).seeds([seed]).build();
+            let error = built.err().map_or_else(String::new, |error| error.to_string());
+            assert_eq!(error.contains("cluster.advertise"), !is_right, "{advertise}: {error}");
+        }
+        for (typed, used) in
+            [("[10.0.0.1]:7946", "10.0.0.1:7946"), ("[fd00::1]:7946", "[fd00::1]:7946")]
+        {
+            let built = everywhere().advertise(typed).build().unwrap();
+            assert_eq!(built.cluster.advertise.as_deref(), Some(used));
+        }
+        assert!(seeds(&["127.0.0.2:7946", "[::1]:7946", "b.example:7946"]).build().is_ok());
+    }
+}

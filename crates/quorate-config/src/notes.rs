@@ -1,0 +1,50 @@
+//! Remarks about valid settings that are probably a mistake.
+
+use crate::{Config, Origin};
+
+impl Config {
+    /// Remarks about valid settings that are probably a mistake. Each remark names the fix.
+    /// `NodeBuilder::start` logs them.
+    #[must_use]
+    pub fn notes(&self) -> Vec<String> {
+        let set = |name: &str| self.layers.origin(name).is_some_and(|it| it != Origin::Preset);
+        let mut notes = Vec::new();
+        let mut note = |text: &str| notes.push(text.to_owned());
+        let cluster = &self.cluster;
+        let has_failover = self.failover.enabled;
+        if cluster.seeds.is_empty() && self.min_nodes() > 1 {
+            note(
+                "no seeds are set, so this node waits until another node finds it: set cluster.seeds, or \
+                 set cluster.min_nodes to 1 for a cluster of this node alone",
+            );
+        }
+        let is_elsewhere = |seed: &String| {
+            let host = seed.rsplit_once(':').map_or(seed.as_str(), |(host, _)| host);
+            let is_address = seed.parse::<std::net::SocketAddr>().is_ok();
+            !is_address && !host.eq_ignore_ascii_case("localhost")
+        };
+        let published = cluster.advertise.as_deref().map(str::parse::<std::net::SocketAddr>);
+        let is_hidden = match published {
+            Some(published) => published.is_ok_and(|published| published.ip().is_loopback()),
+            None => cluster.address.is_loopback(),
+        };
+        if is_hidden && cluster.seeds.iter().any(is_elsewhere) {
+            note(
+                "other machines cannot reach this node at 127.0.0.1: set cluster.address, or cluster.advertise \
+                 if it is set, to an address or a host name of this machine",
+            );
+        }
+        let failover = ["role", "failure_threshold", "health_check_interval", "recovery_wait_time"];
+        let is_set = failover.iter().any(|option| set(&format!("failover.{option}")));
+        if !has_failover && (is_set || set("failover.auto_failover_enabled")) {
+            note("failover is off, so its settings have no effect: set failover.enabled");
+        }
+        if self.health.enabled == Some(true) && self.health.checks.is_empty() {
+            note(
+                "health.enabled watches only the nodes, because no checks are set: name your services in \
+                 health.checks",
+            );
+        }
+        notes
+    }
+}

@@ -1,0 +1,474 @@
+//! Applies committed entries to the shared state, each once, in order.
+
+use bytes::Bytes;
+use quorate_core::{
+    Applied, ClusterTime, Configuration, Entry, LogId, LogIndex, Payload, RestoreError, Snapshot,
+    mutant, newest_format, should_diverge,
+};
+use quorate_dist_state::{
+    CallImage, Command, Found, Image, ImageParts, KeyChange, Limits, LockImage, LockInfo, Query,
+    Reply, SessionKeysImage, StateMachineOp, StateMachineRecord, Store,
+};
+use quorate_wire::{DecodeError, Limit};
+
+use crate::NamedStateMachine;
+use crate::state_machine::{Unreadable, named};
+
+/// Further parts of a state from format 3 on, behind the image of the store, by name.
+///
+/// A node refuses a snapshot with a part that it does not know, because later commands may depend on
+/// it.
+type Parts = Vec<(String, Bytes)>;
+
+/// The part with the locks. It is missing until a lock was acquired.
+const LOCKS: &str = "locks";
+
+/// The part with the calls that hold the tickets of locks. Only in format 4.
+const CALLS: &str = "calls";
+
+/// The part with the keys that end with their session. Only in format 4.
+const SESSION_KEYS: &str = "session_keys";
+
+/// The part with the state machine of the program: its record in the store, and its encoded state. It is
+/// missing until the state machine has begun.
+const STATE_MACHINE: &str = "state_machine";
+
+/// The shared state at one moment, not encoded yet. Encoding takes time in proportion to the size
+/// of the state.
+#[derive(Debug, Clone)]
+pub struct StateImage {
+    last: LogId,
+    time: ClusterTime,
+    configuration: Configuration,
+    image: Box<Image>,
+    /// An upper bound for the size of the encoded `image`, in bytes.
+    image_bytes: usize,
+    parts: ImageParts,
+    /// The state machine of this program.
+    own: Option<NamedStateMachine>,
+}
+
+impl StateImage {
+    /// Encodes the state as a snapshot; `None` if it is larger than a snapshot may be, which the
+    /// limits of the state prevent. O(state).
+    #[must_use]
+    pub fn encode(self) -> Option<Snapshot> {
+        let Self { last, time, configuration, image, image_bytes, parts, own } = self;
+        let ImageParts { format, locks, calls, session_keys, state_machine } = parts;
+        // A growing buffer would take up to three times the memory for a moment.
+        let mut state = Vec::with_capacity(image_bytes);
+        Limit::Record.encode_into(&image, &mut state).ok()?;
+        if format >= 3 {
+            let mut parts = Parts::new();
+            if !locks.is_unused() && !mutant!("locks-not-in-snapshot") {
+                parts.push((LOCKS.to_owned(), Limit::Record.encode(&locks).ok()?.into()));
+            }
+            if let Some((record, own)) = state_machine.zip(own) {
+                let part = (record, own.encode().ok()?);
+                parts.push((STATE_MACHINE.to_owned(), Limit::Record.encode(&part).ok()?.into()));
+            }
+            if format >= 4 {
+                parts.push((CALLS.to_owned(), Limit::Record.encode(&calls).ok()?.into()));
+                if !mutant!("session-keys-not-in-snapshot") {
+                    let part = Limit::Record.encode(&session_keys).ok()?;
+                    parts.push((SESSION_KEYS.to_owned(), part.into()));
+                }
+            }
+            Limit::Record.encode_into(&parts, &mut state).ok()?;
+            state.extend_from_slice(match format {
+                3 => &Snapshot::FORMAT_3,
+                _ => &Snapshot::FORMAT_4,
+            });
+        }
+        Some(Snapshot { last, time, configuration, state: Bytes::from(state) })
+    }
+}
+
+impl PartialEq for StateImage {
+    fn eq(&self, other: &Self) -> bool {
+        (self.last, self.image.digest()) == (other.last, other.image.digest())
+    }
+}
+
+impl Eq for StateImage {}
+
+/// A state that the leader sent, not decoded yet. Decoding takes time in proportion to the size of the state.
+#[derive(Debug, Clone)]
+pub struct EncodedState {
+    snapshot: Snapshot,
+    /// The state machine of this program.
+    own: Option<NamedStateMachine>,
+}
+
+impl EncodedState {
+    pub(crate) const fn new(snapshot: Snapshot, own: Option<NamedStateMachine>) -> Self {
+        Self { snapshot, own }
+    }
+
+    /// Decodes the state. O(state).
+    #[must_use]
+    pub fn decode(self) -> DecodedState {
+        let Self { snapshot, own } = self;
+        let mut applier = Applier::new(Limits::default()).with(own);
+        DecodedState {
+            last: snapshot.last,
+            applier: applier.install(&snapshot).map(|()| Box::new(applier)),
+        }
+    }
+}
+
+impl PartialEq for EncodedState {
+    fn eq(&self, other: &Self) -> bool {
+        self.snapshot == other.snapshot
+    }
+}
+
+impl Eq for EncodedState {}
+
+/// The result of [`EncodedState::decode`].
+#[derive(Debug, Clone)]
+pub struct DecodedState {
+    /// The last entry that the state includes.
+    last: LogId,
+    applier: Result<Box<Applier>, Unreadable>,
+}
+
+impl DecodedState {
+    pub(crate) fn into_applier(self) -> Result<Applier, Unreadable> {
+        self.applier.map(|applier| *applier)
+    }
+}
+
+impl PartialEq for DecodedState {
+    fn eq(&self, other: &Self) -> bool {
+        (self.last, self.applier.is_ok()) == (other.last, other.applier.is_ok())
+    }
+}
+
+impl Eq for DecodedState {}
+
+/// A state that a newer one has replaced.
+#[derive(Debug, Clone)]
+pub struct ReplacedState(Box<Applier>);
+
+impl ReplacedState {
+    pub(crate) fn new(applier: Applier) -> Self {
+        Self(Box::new(applier))
+    }
+}
+
+impl PartialEq for ReplacedState {
+    fn eq(&self, other: &Self) -> bool {
+        self.0.applied == other.0.applied
+    }
+}
+
+impl Eq for ReplacedState {}
+
+/// The shared state, and the last entry applied to it.
+///
+/// Cheap to clone: clones share their data.
+#[derive(Debug, Clone)]
+pub struct Applier {
+    store: Store,
+    /// The state machine of this program.
+    own: Option<NamedStateMachine>,
+    /// Whether this is a preview of entries that may be rolled back, for reads of keys. It applies no
+    /// commands to the state machine of the program, because that would copy the state.
+    is_preview: bool,
+    /// Invariant: the last entry that `store` includes; never falls.
+    applied: LogId,
+    time: ClusterTime,
+    /// The configuration in force at `applied`.
+    configuration: Configuration,
+    /// The changes of keys by the entry at `applied`, if it raised the revision.
+    changes: Option<Vec<KeyChange>>,
+}
+
+impl Applier {
+    /// An empty state.
+    pub fn new(limits: Limits) -> Self {
+        Self {
+            store: Store::new(limits),
+            own: None,
+            is_preview: false,
+            applied: LogId::ZERO,
+            time: ClusterTime::ZERO,
+            configuration: Configuration::default(),
+            changes: None,
+        }
+    }
+
+    /// The same state with the state machine of this program.
+    pub fn with(self, own: Option<NamedStateMachine>) -> Self {
+        Self { own, ..self }
+    }
+
+    /// The state machine of this program.
+    pub(crate) const fn own(&self) -> Option<&NamedStateMachine> {
+        self.own.as_ref()
+    }
+
+    /// The digest of the whole state.
+    pub(crate) fn digest(&self) -> u64 {
+        let own = self.own.as_ref().filter(|_| self.store.state_machine().is_some());
+        self.store.digest() ^ own.map_or(0, NamedStateMachine::digest)
+    }
+
+    /// Takes the changes of keys by the entry that was applied last; `None` if it did not raise the revision.
+    pub(crate) const fn take_changes(&mut self) -> Option<Vec<KeyChange>> {
+        self.changes.take()
+    }
+
+    /// The last entry that the state includes.
+    pub const fn applied(&self) -> LogId {
+        self.applied
+    }
+
+    /// The key-value store.
+    pub const fn store(&self) -> &Store {
+        &self.store
+    }
+
+    /// Applies the next entry. Returns the state machine's answer if the entry holds a readable
+    /// command.
+    ///
+    /// # Errors
+    ///
+    /// In format 3, if this release or this program cannot read the command. A newer one can, so
+    /// skipping the entry would let the states diverge. Nothing was applied; apply no later entry either.
+    ///
+    /// # Panics
+    ///
+    /// If an entry is skipped or applied twice: the states would diverge unnoticed.
+    pub fn apply(&mut self, entry: &Entry) -> Result<Option<Reply>, Unreadable> {
+        assert_eq!(
+            entry.id.index,
+            self.applied.index.next(),
+            "entries are applied one by one, each once"
+        );
+        self.changes = None;
+        let reply = match &entry.payload {
+            // `Withheld` entries exist only in logs of witnesses, which apply nothing.
+            Payload::Noop | Payload::LeaseEnded | Payload::Compare(_) | Payload::Withheld => None,
+            Payload::Configuration(configuration) => {
+                self.configuration = configuration.clone();
+                None
+            }
+            Payload::Format3 => {
+                self.store.begin_format(3);
+                None
+            }
+            Payload::Format4 => {
+                self.store.begin_format(4);
+                None
+            }
+            Payload::Command(bytes) => {
+                if should_diverge() {
+                    self.store.advance_revision_to(self.store.revision().next());
+                }
+                match quorate_wire::decode::<Command>(bytes) {
+                    Ok(command) => {
+                        let at = Applied { id: entry.id, time: entry.time };
+                        if let Some(op) = command.op.state_machine_op() {
+                            self.check_own(op)?;
+                        }
+                        let (op, before) = (command.op.clone(), self.store.revision());
+                        let ending = self.store.keys_of_ending(&op);
+                        let own = &mut self.own.as_mut().filter(|_| !self.is_preview);
+                        let reply = self.store.apply_with(at, command, &mut |at, op| {
+                            own.as_mut().map_or_else(Bytes::new, |own| own.run(at, op))
+                        });
+                        let revision = self.store.revision();
+                        if revision != before {
+                            let ended =
+                                ending.into_iter().filter(|key| self.store.get(key).is_none());
+                            let deletion = |key| KeyChange { revision, key, value: None };
+                            let mut changes = KeyChange::of(&op, &reply, revision);
+                            changes.extend(ended.map(deletion));
+                            self.changes = Some(changes);
+                        }
+                        Some(reply)
+                    }
+                    Err(error) if self.store.format() >= 3 => {
+                        let text = format!(
+                            "the command at {} is of a newer release: upgrade this node ({error})",
+                            entry.id
+                        );
+                        return Err(RestoreError(text).into());
+                    }
+                    // In format 2 every node ignores it alike.
+                    Err(_) => None,
+                }
+            }
+        };
+        self.applied = entry.id;
+        self.time = entry.time;
+        Ok(reply)
+    }
+
+    /// Checks that this program can apply `op`.
+    fn check_own(&self, op: &StateMachineOp) -> Result<(), Unreadable> {
+        let begun = self.store.state_machine();
+        let has_effect = match op {
+            StateMachineOp::Begin { .. } => begun.is_none(),
+            StateMachineOp::Apply { name, .. } => begun.is_some_and(|begun| begun.name() == name),
+        };
+        if has_effect && !self.is_preview {
+            named(self.own.as_ref(), op.name())?.check(op)?;
+        }
+        Ok(())
+    }
+
+    /// The state as it is now, for a snapshot.
+    pub fn image(&self) -> StateImage {
+        StateImage {
+            last: self.applied,
+            time: self.time,
+            configuration: self.configuration.clone(),
+            image: Box::new(self.store.image()),
+            image_bytes: usize::try_from(self.store.bytes()).unwrap_or_default(),
+            parts: self.store.image_parts(),
+            own: self.own.clone(),
+        }
+    }
+
+    /// Makes the applied state the start of another log, which continues after `last`.
+    pub fn begin_anew(
+        &mut self,
+        last: LogId,
+        revision: quorate_dist_state::Revision,
+        configuration: Configuration,
+    ) {
+        self.store.advance_revision_to(revision);
+        self.applied = last;
+        self.configuration = configuration;
+    }
+
+    /// Replaces the state by `snapshot`. O(state).
+    ///
+    /// # Errors
+    ///
+    /// The snapshot is damaged, or belongs to another state machine.
+    pub fn install(&mut self, snapshot: &Snapshot) -> Result<(), Unreadable> {
+        let Decoded { image, parts, state } = decode(snapshot)?;
+        let own = match &parts.state_machine {
+            Some(record) => Some(named(self.own.as_ref(), record.name())?.restored(&state)?),
+            None => None,
+        };
+        self.store = Store::restore_parts(image, parts).map_err(RestoreError::from)?;
+        self.own = own.or_else(|| self.own.take());
+        self.applied = snapshot.last;
+        self.time = snapshot.time;
+        self.configuration = snapshot.configuration.clone();
+        Ok(())
+    }
+
+    /// A copy of the state with the entries of `tail`, which follow, applied.
+    pub(crate) fn ahead<'a>(&self, mut tail: impl Iterator<Item = &'a Entry>) -> Self {
+        let mut ahead = Self { is_preview: true, ..self.clone() };
+        // An unreadable command ends the preview.
+        let _ = tail.try_for_each(|entry| ahead.apply(entry).map(drop));
+        ahead
+    }
+
+    pub(crate) fn query(&self, query: &Query) -> Found {
+        match query {
+            Query::Get { key } => Found::Item(self.store.get(key)),
+            Query::Range { prefix, after, limit } => {
+                let page = self.store.range(prefix, after.as_deref(), *limit as usize);
+                Found::Page { items: page.items, more: page.more }
+            }
+            Query::Revision => Found::Revision,
+            Query::Ticket { name, ticket } => {
+                Found::Ticket(self.store.lock_image().state_of(name, *ticket))
+            }
+            Query::Locks { prefix, after } => self.locks(prefix, after.as_ref()),
+        }
+    }
+
+    fn locks(&self, prefix: &Bytes, after: Option<&Bytes>) -> Found {
+        let mut locks: Vec<LockInfo> = Vec::new();
+        let mut bytes = 0;
+        for (name, ticket, place) in
+            self.store.locks_from(after.map_or(prefix, |after| after.max(prefix)))
+        {
+            if !name.starts_with(prefix) {
+                break;
+            }
+            if Some(name) == after {
+                continue;
+            }
+            if let Some(lock) = locks.last_mut().filter(|lock| lock.name == name) {
+                lock.waiters += 1;
+                continue;
+            }
+            bytes += name.len() + place.owner.len();
+            if locks.len() == LOCKS_MAX || (bytes > LOCK_BYTES_MAX && !locks.is_empty()) {
+                return Found::Locks { locks, more: true };
+            }
+            locks.push(LockInfo {
+                name: name.clone(),
+                owner: place.owner.clone(),
+                ticket,
+                expires_in_ms: place.until.0.saturating_sub(self.time.0).div_ceil(1_000),
+                waiters: 0,
+            });
+        }
+        Found::Locks { locks, more: false }
+    }
+
+    /// Whether the state includes everything up to `index`.
+    pub(crate) fn reaches(&self, index: LogIndex) -> bool {
+        self.applied.index >= index
+    }
+}
+
+/// The highest number of locks in one answer.
+const LOCKS_MAX: usize = 1_000;
+
+/// The size of the names and owners in one answer, in bytes.
+const LOCK_BYTES_MAX: usize = 1 << 20;
+
+/// The parts of a snapshot.
+struct Decoded {
+    image: Image,
+    parts: ImageParts,
+    /// The state of the program's state machine, encoded; empty until it has begun.
+    state: Bytes,
+}
+
+/// The parts of `snapshot`, if this release knows all of them.
+fn decode(snapshot: &Snapshot) -> Result<Decoded, RestoreError> {
+    let unreadable = |error: DecodeError| RestoreError(error.to_string());
+    // Releases that read only earlier formats take the last bytes for a part of the state.
+    let format = snapshot.format();
+    let (image, encoded): (Image, Parts) = if format >= 3 && format <= newest_format() {
+        let end = snapshot.state.len() - Snapshot::FORMAT_3.len();
+        Limit::Record.decode(&snapshot.state[..end]).map_err(unreadable)?
+    } else {
+        (Limit::Record.decode(&snapshot.state).map_err(unreadable)?, Parts::new())
+    };
+    let (mut locks, mut calls) = (LockImage::default(), CallImage::default());
+    let (mut session_keys, mut state_machine) = (SessionKeysImage::default(), None);
+    for (name, bytes) in encoded {
+        match name.as_str() {
+            LOCKS => locks = Limit::Record.decode(&bytes).map_err(unreadable)?,
+            CALLS => calls = Limit::Record.decode(&bytes).map_err(unreadable)?,
+            SESSION_KEYS => session_keys = Limit::Record.decode(&bytes).map_err(unreadable)?,
+            STATE_MACHINE => {
+                let part: (StateMachineRecord, Bytes) =
+                    Limit::Record.decode(&bytes).map_err(unreadable)?;
+                state_machine = Some(part);
+            }
+            _ => {
+                return Err(RestoreError(format!(
+                    "it has the part `{name}`, which a newer release wrote: upgrade this node"
+                )));
+            }
+        }
+    }
+    let (state_machine, state) = state_machine.unzip();
+    let parts = ImageParts { format, locks, calls, session_keys, state_machine };
+    Ok(Decoded { image, parts, state: state.unwrap_or_default() })
+}

@@ -1,0 +1,185 @@
+//! [`Beginning`]: each format, and the state machine of the program, begin once all members can read them.
+//! Nodes with another state machine do not join.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use quorate_core::{Instant, MemberKind, NodeId, Outbox, mutant, newest_format};
+use quorate_dist_state::{Command, Failure, Op, OtherStateMachine, Rejection, StateMachineOp};
+use quorate_membership::{MemberView, Tags};
+use quorate_replication as replication;
+
+use crate::members::Members;
+use crate::peers::{Peers, STATE_MACHINE_TAG, name_of};
+use crate::raft::RaftReplica;
+use crate::{Effect, NamedStateMachine, NodeEvent};
+
+/// How long a leader waits for the entry that begins the state machine before it proposes another one.
+const BEGIN_EVERY: Duration = Duration::from_millis(500);
+
+/// The begin of the state machine, as far as this node has seen it.
+#[derive(Debug, Default)]
+pub(crate) struct Beginning {
+    /// Whether the state machine has begun, and the commands that waited for that are served.
+    is_over: bool,
+    /// When this leader last proposed the entry.
+    proposed_at: Option<Instant>,
+    /// The nodes with another state machine, or none, and its name.
+    others: BTreeMap<NodeId, String>,
+}
+
+/// A step towards the begin of the state machine.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Step {
+    None,
+    /// This leader proposed the entry that begins it.
+    Proposed,
+    /// It has begun: serve the commands that waited for it.
+    Begun,
+}
+
+/// Publishes the name of `own` by gossip.
+pub(crate) fn publish(own: Option<&NamedStateMachine>, tags: &mut Tags) {
+    if let Some(own) = own {
+        tags.extra.insert(STATE_MACHINE_TAG.to_owned(), own.name().to_owned());
+    }
+}
+
+/// Starts the next format when this leader sees that all members read it: see `docs/DEPLOY.md`. Returns whether
+/// it did.
+pub(crate) fn begin_next_format(now: Instant, raft: &mut RaftReplica, peers: &Peers) -> bool {
+    let before = raft.log().format();
+    // An old leader that leaves the cluster is not in the configuration itself.
+    let is_due = raft.is_leading() && before < newest_format();
+    let may_begin = || {
+        Members::new(raft, peers).lacking_next_format().next().is_none()
+            || mutant!("format-for-some")
+    };
+    if is_due && may_begin() {
+        raft.replicate(now, replication::Input::BeginFormat(before + 1));
+    }
+    raft.log().format() > before
+}
+
+/// Whether every member can read `op`. The state machine of the program begins a moment after the start of a new
+/// cluster.
+pub(crate) fn can_be_read(op: &Op, raft: &RaftReplica) -> bool {
+    let has_begun = raft.applier().store().state_machine().is_some();
+    let waits_for_begin = op.state_machine_op().is_some() && !has_begun;
+    let is_readable = op.format() <= raft.log().format();
+    (is_readable || mutant!("locks-in-format-2")) && !waits_for_begin
+}
+
+/// Why a write was not proposed until its deadline.
+pub(crate) fn why_held(op: &Op, raft: &RaftReplica, peers: &Peers) -> Failure {
+    if can_be_read(op, raft) {
+        return Failure::NoLeader;
+    }
+    if !matches!(op, Op::StateMachine(_)) && op.format() > raft.log().format() {
+        return Failure::OlderRelease;
+    }
+    let members: Vec<NodeId> = Members::new(raft, peers).lacking_state_machine().cloned().collect();
+    // If all members run it, no majority has confirmed its first entry.
+    if members.is_empty() { Failure::NoLeader } else { Failure::StateMachineMissing { members } }
+}
+
+impl Beginning {
+    /// Begins the state machine of this program when this leader sees that all members with data run it.
+    pub(crate) fn step(&mut self, now: Instant, raft: &mut RaftReplica, peers: &Peers) -> Step {
+        if self.is_over || raft.applier().own().is_none() {
+            return Step::None;
+        }
+        if raft.applier().store().state_machine().is_some() {
+            self.is_over = true;
+            return Step::Begun;
+        }
+        let was_proposed = self.proposed_at.is_some_and(|at| now.since(at) < BEGIN_EVERY);
+        let is_due = raft.is_leading() && raft.log().format() >= 3 && !was_proposed;
+        if !is_due || Members::new(raft, peers).lacking_state_machine().next().is_some() {
+            return Step::None;
+        }
+        self.proposed_at = Some(now);
+        // The driver has checked that the first state can be encoded.
+        let own = raft.applier().own().and_then(|own| Some((own.name(), own.encode().ok()?)));
+        let Some((name, state)) = own else { return Step::None };
+        let op = Op::StateMachine(StateMachineOp::Begin { name: name.to_owned(), state });
+        if raft.propose_unasked(now, &Command { tag: None, op }) {
+            Step::Proposed
+        } else {
+            Step::None
+        }
+    }
+
+    /// Checks `op` before it is written, or sent to the leader.
+    pub(crate) fn may_run(
+        &self,
+        op: &StateMachineOp,
+        raft: &RaftReplica,
+        peers: &Peers,
+    ) -> Result<(), Failure> {
+        let StateMachineOp::Apply { name, .. } = op else {
+            // Only a leader begins a state machine.
+            return Err(Failure::Rejected(Rejection::NoStateMachine));
+        };
+        let other = |theirs: &str| {
+            let (theirs, ours) = (theirs.to_owned(), Some(name.clone()));
+            Err(Failure::OtherStateMachine(OtherStateMachine { theirs, ours }))
+        };
+        let begun = raft.applier().store().state_machine();
+        if let Some(begun) = begun.filter(|begun| begun.name() != name) {
+            return other(begun.name());
+        }
+        let is_member = !raft.configuration().is_empty();
+        if let Some(theirs) = self.others.values().next().filter(|_| !is_member) {
+            return other(theirs);
+        }
+        // An older release cannot read the request, so it would never answer.
+        let leader = raft.leader().filter(|leader| *leader != raft.me() && begun.is_none());
+        if let Some(leader) = leader
+            && let Some(member) = peers.membership().member(leader)
+            && name_of(&member).is_none()
+        {
+            return Err(Failure::StateMachineMissing { members: vec![leader.clone()] });
+        }
+        // The program here may be older than that of the caller.
+        let own = raft.applier().own().filter(|own| own.name() == name);
+        if own.map_or_else(|| raft.is_witness(), |own| own.check(op).is_ok()) {
+            Ok(())
+        } else {
+            Err(Failure::StateMachineMissing { members: vec![raft.me().clone()] })
+        }
+    }
+
+    /// Reports the nodes that cannot be in one cluster with this node because of their state machine, each
+    /// once.
+    pub(crate) fn report_others(
+        &mut self,
+        raft: &RaftReplica,
+        peers: &Peers,
+        out: &mut Outbox<Effect>,
+    ) {
+        let ours = raft.applier().own().map(NamedStateMachine::name);
+        let has_begun = raft.applier().store().state_machine().is_some();
+        let is_member = !raft.configuration().is_empty();
+        let is_other = |member: &MemberView<'_>| match (name_of(member), ours) {
+            (Some(theirs), Some(ours)) => theirs != ours,
+            // Until the state machine begins, members without one may still be upgraded.
+            (None, Some(_)) => has_begun && member.info.tags.kind != MemberKind::Witness,
+            (Some(_), None) => !is_member && !raft.is_witness(),
+            (None, None) => false,
+        };
+        let live = peers.membership().members().filter(|(_, member)| member.state.is_live());
+        let others: BTreeMap<NodeId, String> = live
+            .filter(|(_, member)| is_other(member))
+            .map(|(id, member)| (id.clone(), name_of(&member).unwrap_or_default().to_owned()))
+            .collect();
+        let ours = ours.unwrap_or_default();
+        for (peer, theirs) in &others {
+            if self.others.get(peer) != Some(theirs) {
+                let (peer, theirs, ours) = (peer.clone(), theirs.clone(), ours.to_owned());
+                out.push(Effect::Event(NodeEvent::OtherStateMachine { peer, theirs, ours }));
+            }
+        }
+        self.others = others;
+    }
+}

@@ -1,0 +1,219 @@
+//! [`Bootstrapping`]: how a node gets its cluster. It agrees on a new one with other nodes, or joins the
+//! cluster of a leader.
+
+use std::collections::VecDeque;
+
+use quorate_core::{
+    BootstrapPromise, BootstrapProposal, ClusterId, Instant, Lane, Machine as _, NodeId, Outbox,
+    PersistBarrier, Record, Recovered, Rng, Token, newest_format,
+};
+use quorate_election::{
+    Bootstrap, BootstrapInput, BootstrapMessage, BootstrapOutput, BootstrapStatus, Discovery,
+};
+
+use crate::peers::Peers;
+use crate::raft::RaftReplica;
+use crate::setup::NodeSetup;
+use crate::{Effect, NodeEvent, PeerMessage};
+
+/// The bootstrap protocol, and its records on their way to the disk.
+#[derive(Debug)]
+pub(crate) struct Bootstrapping {
+    protocol: Bootstrap,
+    outputs: Outbox<BootstrapOutput>,
+    /// Holds back messages until the pledges that they rest on are durable.
+    barrier: PersistBarrier<Effect>,
+    pledges: VecDeque<(Token, BootstrapPromise)>,
+    /// The identity record with the cluster, until it is durable.
+    joined_with: Option<Token>,
+    /// The format that all first members read according to the caller, whatever gossip shows.
+    initial_format: u32,
+}
+
+impl Bootstrapping {
+    /// Continues from the pledge on the disk. Also returns the cluster that this node must create, if its
+    /// first members are known.
+    pub(crate) fn recover(
+        setup: &NodeSetup,
+        initial_format: u32,
+        recovered: &Recovered,
+        raft: &RaftReplica,
+        seed: u64,
+        now: Instant,
+    ) -> (Self, Option<BootstrapProposal>) {
+        let (cluster, has_log) = (raft.cluster(), !raft.configuration().is_empty());
+        // A crash may have interrupted a bootstrap between the cluster's record and its first
+        // entry.
+        let pledged = recovered.pledge.accepted.as_ref().map(|(_, proposal)| proposal.clone());
+        let interrupted = pledged.filter(|proposal| Some(proposal.cluster) == cluster);
+        let proposal = interrupted.or_else(|| setup.founders.clone()).filter(|_| !has_log);
+        let protocol = Bootstrap::new(
+            setup.me.clone(),
+            setup.bootstrap.clone(),
+            recovered.pledge.clone(),
+            cluster.filter(|_| has_log || proposal.is_some()),
+            Rng::stream(seed, "bootstrap"),
+            now,
+        );
+        let this = Self {
+            protocol,
+            outputs: Outbox::new(),
+            barrier: PersistBarrier::new(Token(0)),
+            pledges: VecDeque::new(),
+            joined_with: None,
+            initial_format,
+        };
+        (this, proposal)
+    }
+
+    /// Whether the cluster exists, and if not, the reason why the bootstrap waits.
+    pub(crate) fn status(&self, peers: &Peers) -> BootstrapStatus {
+        match self.protocol.status() {
+            // Operators often count a witness as one of the first nodes.
+            status @ BootstrapStatus::WaitingForNodes { .. } if peers.has_live_witness() => {
+                status.beside_witness()
+            }
+            status => status,
+        }
+    }
+
+    pub(crate) const fn is_quiet(&self) -> bool {
+        self.outputs.is_empty()
+    }
+
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        self.protocol.deadline()
+    }
+
+    pub(crate) fn wake(&mut self, now: Instant) {
+        self.protocol.wake(now, &mut self.outputs);
+    }
+
+    fn step(&mut self, now: Instant, input: BootstrapInput) {
+        self.protocol.handle(now, input, &mut self.outputs);
+    }
+
+    pub(crate) fn received(
+        &mut self,
+        now: Instant,
+        from: NodeId,
+        message: BootstrapMessage,
+        is_member: bool,
+    ) {
+        // A node with a configuration accepts no new bootstrap, even before it knows the name of its
+        // cluster.
+        let asks =
+            matches!(message, BootstrapMessage::Prepare { .. } | BootstrapMessage::Accept { .. });
+        if !(is_member && asks) {
+            self.step(now, BootstrapInput::Received { from, message });
+        }
+    }
+
+    /// Gossip or the connections have changed.
+    pub(crate) fn saw(&mut self, now: Instant, discovery: Discovery) {
+        self.step(now, BootstrapInput::Saw(discovery));
+    }
+
+    /// Processes the outputs of the protocol.
+    pub(crate) fn settle(
+        &mut self,
+        now: Instant,
+        raft: &mut RaftReplica,
+        peers: &mut Peers,
+        out: &mut Outbox<Effect>,
+    ) {
+        let mut outputs = std::mem::take(&mut self.outputs);
+        for output in outputs.drain() {
+            match output {
+                BootstrapOutput::Persist(pledge) => {
+                    if let Some(token) = raft.persist(Record::Pledge(pledge.clone()), out) {
+                        self.barrier.depend_on(token);
+                        self.pledges.push_back((token, pledge));
+                    }
+                }
+                BootstrapOutput::Send { to, message } => {
+                    let message = PeerMessage::Bootstrap(message);
+                    let send = Effect::Send { to, lane: Lane::Urgent, message };
+                    self.barrier.push(send, |effect| out.push(effect));
+                }
+                BootstrapOutput::Founded(proposal) => self.create(now, proposal, raft, peers, out),
+                BootstrapOutput::Conflict { ours, theirs } => {
+                    out.push(Effect::Event(NodeEvent::TwoClusters { ours, theirs }));
+                }
+            }
+        }
+        if self.outputs.is_empty() {
+            self.outputs = outputs;
+        }
+    }
+
+    /// The cluster was created, and this node is one of its first members.
+    pub(crate) fn create(
+        &mut self,
+        now: Instant,
+        proposal: BootstrapProposal,
+        raft: &mut RaftReplica,
+        peers: &mut Peers,
+        out: &mut Outbox<Effect>,
+    ) {
+        self.join(now, proposal.cluster, raft, peers, out);
+        let format = self.first_format(&proposal, peers);
+        raft.bootstrap(now, proposal.configuration, format);
+        out.push(Effect::Event(NodeEvent::Founded { cluster: proposal.cluster }));
+    }
+
+    /// The newest format that all first members read. They have just accepted the proposal, so one that fails a
+    /// moment later still counts.
+    fn first_format(&self, proposal: &BootstrapProposal, peers: &Peers) -> u32 {
+        let reads = |id, format| {
+            let member = peers.membership().member(id);
+            member.is_some_and(|member| member.info.protocol.reads_format(format))
+        };
+        let all_read = |format: &u32| {
+            *format <= self.initial_format
+                || proposal.configuration.ids().all(|id| reads(id, *format))
+        };
+        (3..=newest_format()).take_while(all_read).last().unwrap_or(2)
+    }
+
+    /// Makes this node a node of `cluster`.
+    pub(crate) fn join(
+        &mut self,
+        now: Instant,
+        cluster: ClusterId,
+        raft: &mut RaftReplica,
+        peers: &mut Peers,
+        out: &mut Outbox<Effect>,
+    ) {
+        if cluster == ClusterId::NONE || raft.cluster().is_some() {
+            return;
+        }
+        // Written before any entry, so that a disk with a configuration also names its cluster.
+        let written = raft.persist_identity(|identity| identity.cluster = cluster, out);
+        if let Some(token) = written {
+            self.barrier.depend_on(token);
+            self.joined_with = Some(token);
+        }
+        self.barrier.push(Effect::Belong { cluster }, |effect| out.push(effect));
+        self.step(now, BootstrapInput::Formed(cluster));
+        peers.note_change();
+    }
+
+    /// All records up to `token` are durable. Returns whether the cluster of this node became durable.
+    pub(crate) fn persisted(
+        &mut self,
+        now: Instant,
+        token: Token,
+        out: &mut Outbox<Effect>,
+    ) -> bool {
+        self.barrier.release(token, |effect| out.push(effect));
+        let mut pledge = None;
+        while let Some((_, written)) = self.pledges.pop_front_if(|(written, _)| *written <= token) {
+            pledge = Some(written);
+        }
+        if let Some(pledge) = pledge {
+            self.step(now, BootstrapInput::Persisted(pledge));
+        }
+        self.joined_with.take_if(|written| *written <= token).is_some()
+    }
+}

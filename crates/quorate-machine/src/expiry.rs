@@ -1,0 +1,121 @@
+//! [`Expiry`]: the leader lets sessions and lock tickets expire on time.
+
+use std::time::Duration;
+
+use quorate_core::{ClusterTime, Entry, Instant, mutant};
+use quorate_dist_state::{Command, LockOp, Op};
+
+use crate::raft::RaftReplica;
+use crate::uptime::Uptime;
+
+/// How often a leader looks for expired sessions.
+const SESSIONS_EVERY: Duration = Duration::from_secs(1);
+
+/// The time for such an entry to be applied.
+const SESSIONS_AGAIN: Duration = Duration::from_millis(50);
+
+/// A leader that looks so much later than planned was paused.
+const PAUSE: Duration = Duration::from_millis(500);
+
+/// How long a leader waits for the entry that lets tickets expire before it proposes another one.
+const LOCKS_EVERY: Duration = Duration::from_millis(500);
+
+/// When this leader next acts.
+#[derive(Debug)]
+pub(crate) struct Expiry {
+    /// The next look for expired sessions; `None` while another node leads.
+    sessions_at: Option<Instant>,
+    /// Clients cannot renew their sessions without a leader, so only this time counts towards a TTL.
+    uptime: Uptime,
+    /// When this leader last resumed after a pause, which the log does not show.
+    resumed_at: ClusterTime,
+    /// When this leader last proposed an entry to let tickets expire.
+    locks_expired_at: Instant,
+}
+
+impl Expiry {
+    pub(crate) fn new() -> Self {
+        Self {
+            sessions_at: None,
+            uptime: Uptime::default(),
+            resumed_at: ClusterTime::ZERO,
+            locks_expired_at: Instant::ZERO,
+        }
+    }
+
+    /// This node was elected (`now`) or lost its leadership (`None`).
+    pub(crate) const fn led(&mut self, now: Option<Instant>) {
+        self.sessions_at = now;
+    }
+
+    /// This node has applied `entry`, as leader or follower.
+    pub(crate) fn applied(&mut self, entry: &Entry) {
+        self.uptime.applied(entry.id.term, entry.time);
+    }
+
+    pub(crate) fn deadline(&self, raft: &RaftReplica) -> Option<Instant> {
+        [self.sessions_at, self.locks_at(raft)].into_iter().flatten().min()
+    }
+
+    /// Proposes what is due.
+    pub(crate) fn wake(&mut self, now: Instant, raft: &mut RaftReplica) {
+        self.expire_sessions(now, raft);
+        self.expire_locks(now, raft);
+    }
+
+    fn expire_sessions(&mut self, now: Instant, raft: &mut RaftReplica) {
+        if self.sessions_at.is_none_or(|due| due > now) {
+            return;
+        }
+        let at = raft.replicator().cluster_time(now);
+        if self.sessions_at.is_some_and(|due| now.since(due) > PAUSE) {
+            // No client could renew its session while this leader was paused.
+            self.resumed_at = at;
+        }
+        self.sessions_at = Some(now + SESSIONS_EVERY);
+        let term = raft.voter().term();
+        // Until an entry of its own term is applied, the leader may not know that a session was used just before the
+        // outage.
+        if !raft.is_leading() || raft.applier().applied().term != term {
+            return;
+        }
+        let available_since =
+            |used_at: ClusterTime| self.uptime.between(used_at.max(self.resumed_at), at, term);
+        let (sessions, is_more_due) = raft.applier().store().idle_sessions(at, available_since);
+        if !sessions.is_empty() || must_show_uptime(at, raft) {
+            if is_more_due {
+                // Otherwise a burst of forgotten sessions would fill the store.
+                self.sessions_at = Some(now + SESSIONS_AGAIN);
+            }
+            let op = Op::ExpireSessions { sessions, at };
+            raft.propose_unasked(now, &Command { tag: None, op });
+        }
+    }
+
+    /// When this leader must let a ticket expire.
+    fn locks_at(&self, raft: &RaftReplica) -> Option<Instant> {
+        let deadline = raft.applier().store().lock_deadline()?;
+        let due = raft.replicator().instant_of(deadline);
+        let expires = raft.is_leading() && !mutant!("locks-expire-by-writes-only");
+        expires.then(|| due.max(self.locks_expired_at + LOCKS_EVERY))
+    }
+
+    /// Lets tickets expire while no client writes: every entry lets time pass in the state.
+    fn expire_locks(&mut self, now: Instant, raft: &mut RaftReplica) {
+        if self.locks_at(raft).is_some_and(|due| due <= now) {
+            self.locks_expired_at = now;
+            let op = Op::Lock(LockOp::Expire);
+            raft.propose_unasked(now, &Command { tag: None, op });
+        }
+    }
+}
+
+/// Whether this leader must write an entry although no session ends. The next leader counts the time after the last
+/// entry as an outage, so in an idle cluster whose leaders keep failing, an overdue session would never end.
+fn must_show_uptime(at: ClusterTime, raft: &RaftReplica) -> bool {
+    let store = raft.applier().store();
+    let overdue = store.sessions_due(at).next().and_then(|id| store.session(id));
+    overdue.is_some_and(|session| {
+        raft.log().tip_time() + Duration::from_millis(session.ttl_ms) / 8 <= at
+    })
+}

@@ -1,0 +1,169 @@
+//! Follower reads: a node answers reads from its own state, either with bounded staleness or at
+//! least as new as the caller's last read.
+//!
+//! Revisions order the states: two nodes at the same revision hold the same data. When a leader
+//! reports its revision in a linearizable read, this revision includes every write acknowledged
+//! before the question. So a follower that has reached the revision is at least as fresh as the
+//! question.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use quorate_core::{Instant, mutant};
+use quorate_dist_state::{Answer, Failure, Query, ReadLevel, Request, Revision};
+
+use crate::RequestId;
+use crate::forwards::Waiting;
+use crate::raft::RaftReplica;
+use crate::turn::Turn;
+
+/// How many reads may wait for the state to catch up.
+const WAITING_MAX: usize = 4_096;
+
+/// Reads that wait for the own state to catch up, and how fresh that state is.
+#[derive(Debug, Default)]
+pub(crate) struct FollowerReads {
+    /// The time of the newest question to the leader, and a revision that includes all writes
+    /// acknowledged before it.
+    confirmed: Option<(Instant, Revision)>,
+    /// By the revision that each read needs, and its number.
+    waiting: BTreeMap<(Revision, u64), (RequestId, Instant, Query)>,
+    deadlines: BTreeSet<(Instant, Revision, u64)>,
+    last: u64,
+}
+
+impl FollowerReads {
+    /// The earliest deadline of a waiting read.
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        self.deadlines.first().map(|(deadline, ..)| *deadline)
+    }
+
+    /// A read that can be answered at `revision`.
+    fn take_ready(&mut self, revision: Revision) -> Option<(RequestId, Query)> {
+        let first = self.waiting.first_entry().filter(|first| first.key().0 <= revision)?;
+        let ((wanted, number), (client, deadline, query)) = first.remove_entry();
+        self.deadlines.remove(&(deadline, wanted, number));
+        Some((client, query))
+    }
+
+    /// Removes a read that has reached its deadline; returns its client.
+    fn take_expired(&mut self, now: Instant) -> Option<RequestId> {
+        let (_, wanted, number) =
+            self.deadlines.first().filter(|(due, ..)| *due <= now).copied()?;
+        self.deadlines.pop_first();
+        self.waiting.remove(&(wanted, number)).map(|(client, ..)| client)
+    }
+
+    /// The answer from the own state, if that is fresh enough for `level`.
+    pub(crate) fn read_locally(
+        &self,
+        now: Instant,
+        query: &Query,
+        level: ReadLevel,
+        raft: &RaftReplica,
+    ) -> Option<Answer> {
+        if raft.replicator().has_diverged() {
+            return None;
+        }
+        let here = raft.applier().store().revision();
+        let is_fresh = |max_age: Duration, missing: u64| {
+            self.confirmed.is_some_and(|(at, revision)| {
+                minus(revision, missing) <= here && now.since(at) <= max_age
+            })
+        };
+        let is_enough = match level {
+            ReadLevel::Local => true,
+            ReadLevel::Session { seen } => seen <= here || mutant!("session-read-goes-back"),
+            ReadLevel::Bounded { max_age_ms, max_entries } => {
+                is_fresh(Duration::from_millis(max_age_ms), max_entries)
+            }
+            ReadLevel::Linearizable | ReadLevel::Lease | ReadLevel::Dirty => false,
+        };
+        is_enough.then(|| raft.state().find(query))
+    }
+
+    /// Answers a read as soon as the own state has reached `wanted`.
+    pub(crate) fn read_at(
+        &mut self,
+        (client, deadline): (RequestId, Instant),
+        query: Query,
+        wanted: Revision,
+        turn: &mut Turn<'_>,
+    ) {
+        let here = turn.raft.applier().store().revision();
+        if wanted <= here && !turn.raft.replicator().has_diverged() {
+            return turn.answer(client, turn.raft.state().find(&query));
+        }
+        if self.waiting.len() >= WAITING_MAX {
+            return turn.answer(client, Answer::Failed(Failure::Overloaded));
+        }
+        self.last += 1;
+        self.waiting.insert((wanted, self.last), (client, deadline, query));
+        self.deadlines.insert((deadline, wanted, self.last));
+    }
+
+    /// The leader reported its revision, which this node asked for at `asked_at` for the read
+    /// `waiting`.
+    pub(crate) fn leader_revision(
+        &mut self,
+        asked_at: Instant,
+        revision: Revision,
+        waiting: Waiting,
+        turn: &mut Turn<'_>,
+    ) {
+        // Answers may arrive out of order: keep that of the latest question.
+        if self.confirmed.is_none_or(|(at, _)| at < asked_at) {
+            self.confirmed = Some((asked_at, revision));
+        }
+        if let Request::Read { query, level } = waiting.request {
+            let missing = match level {
+                ReadLevel::Bounded { max_entries, .. } => max_entries,
+                _ => 0,
+            };
+            let wanted = minus(revision, missing);
+            self.read_at((waiting.client, waiting.deadline), query, wanted, turn);
+        }
+    }
+
+    /// Answers the reads that waited for the current revision.
+    pub(crate) fn serve(&mut self, turn: &mut Turn<'_>) {
+        if turn.raft.replicator().has_diverged() {
+            return;
+        }
+        let revision = turn.raft.applier().store().revision();
+        while let Some((client, query)) = self.take_ready(revision) {
+            turn.answer(client, turn.raft.state().find(&query));
+        }
+    }
+
+    /// Fails the reads that reached their deadline before the state caught up.
+    pub(crate) fn expire(&mut self, turn: &mut Turn<'_>) {
+        while let Some(client) = self.take_expired(turn.now) {
+            turn.answer(client, Answer::Failed(Failure::Behind));
+        }
+    }
+
+    /// Fails all waiting reads, because the node stops.
+    pub(crate) fn stop(&mut self, turn: &mut Turn<'_>) {
+        for (client, ..) in std::mem::take(self).waiting.into_values() {
+            turn.answer(client, Answer::Failed(Failure::Stopping));
+        }
+    }
+}
+
+/// The lowest revision that lacks at most `missing` changes of `revision`. An entry makes at most
+/// one revision.
+const fn minus(revision: Revision, missing: u64) -> Revision {
+    Revision(revision.0.saturating_sub(missing))
+}
+
+/// The request to send to the leader on behalf of `request`. For a bounded read the revision is
+/// enough: this node reads the data itself.
+pub(crate) fn leader_request(request: &Request) -> Request {
+    match request {
+        Request::Read { level: ReadLevel::Bounded { .. }, .. } => {
+            Request::Read { query: Query::Revision, level: ReadLevel::Linearizable }
+        }
+        other => other.clone(),
+    }
+}

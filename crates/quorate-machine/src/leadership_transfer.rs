@@ -1,0 +1,421 @@
+//! Leadership transfer: when a leader passes leadership on (on request, before it stops, when its
+//! disk hangs, or to a better voter), and how that ends.
+
+use std::time::Duration;
+
+use quorate_core::{Change, Instant, LogIndex, LogView as _, MemberKind, NodeId, mutant};
+use quorate_dist_state::{Answer, Failure};
+use quorate_election::{self as election, LeaderHealth, Role, TransferPolicy};
+use quorate_membership::HealthDigest;
+use quorate_replication::{PeerState, Progress};
+
+use crate::members::Members;
+use crate::peers::Peers;
+use crate::raft::RaftReplica;
+use crate::vote_transfer::Votes;
+
+/// Why a leader transfers its leadership.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TransferReason {
+    /// A client or operator asked for it.
+    Asked,
+    /// The node stops.
+    Stopping,
+    /// The target has a higher priority.
+    Preferred,
+    /// The leader's vote moved to the target.
+    Moved,
+    /// The leader's disk hangs, or it reports itself as degraded.
+    Unwell,
+}
+
+/// The state of a leader between its regular checks.
+#[derive(Debug)]
+pub(crate) struct LeadershipTransfer {
+    transfer_policy: TransferPolicy,
+    /// When the leader next checks whether another voter should lead.
+    check_at: Instant,
+    /// The commit index at the last check. A peer that holds this entry keeps up.
+    commit_before: LogIndex,
+    /// The commit index at the check before the last; the highest index before the second check.
+    commit_earlier: LogIndex,
+    why: TransferReason,
+    /// The earliest time at which a stopping node asks the leader again to take its vote away.
+    return_vote_at: Instant,
+    /// Whether a client waits for the transfer.
+    is_requested: bool,
+    /// Since when records have been in flight without any answer from the disk.
+    disk_waits_since: Option<Instant>,
+    follower_latency: FollowerLatency,
+    /// Whether the autopilot manages the members.
+    is_managed: bool,
+    is_stopping: bool,
+}
+
+/// How long followers recently took to hold the leader's entries. A disk that is as slow as theirs
+/// does not hang.
+#[derive(Debug)]
+struct FollowerLatency {
+    /// The longest delay in the current period and in the one before.
+    longest: [Duration; 2],
+    /// When the period began.
+    since: Instant,
+}
+
+impl LeadershipTransfer {
+    pub(crate) fn new(now: Instant, is_managed: bool) -> Self {
+        Self {
+            transfer_policy: TransferPolicy::default(),
+            check_at: now,
+            commit_before: LogIndex::ZERO,
+            commit_earlier: LogIndex::ZERO,
+            why: TransferReason::Asked,
+            return_vote_at: now,
+            is_requested: false,
+            disk_waits_since: None,
+            follower_latency: FollowerLatency { longest: [Duration::ZERO; 2], since: now },
+            is_managed,
+            is_stopping: false,
+        }
+    }
+
+    /// Until when this node starts no transfer by itself, because the last one failed or leadership
+    /// came back.
+    pub(crate) const fn keeps_until(&self) -> Instant {
+        self.transfer_policy.rests_until()
+    }
+
+    /// The disk has answered.
+    pub(crate) const fn disk_answered(&mut self) {
+        self.disk_waits_since = None;
+    }
+
+    pub(crate) const fn is_stopping(&self) -> bool {
+        self.is_stopping
+    }
+
+    /// When [`transfer_if_better`](Self::transfer_if_better) is due next.
+    pub(crate) fn deadline(&self, raft: &RaftReplica) -> Option<Instant> {
+        raft.is_leading().then_some(self.check_at)
+    }
+
+    /// This node was elected.
+    pub(crate) fn begin(&mut self, now: Instant, config: &election::Config) {
+        self.transfer_policy.begin(now, config);
+        (self.commit_before, self.commit_earlier) = (NOT_CHECKED, NOT_CHECKED);
+        self.check_at = now + config.election_min / 2;
+    }
+
+    /// Notes whether the disk has answered all records.
+    pub(crate) fn watch_disk(&mut self, now: Instant, raft: &RaftReplica) {
+        if raft.records_in_flight() == 0 {
+            self.disk_waits_since = None;
+        } else {
+            self.disk_waits_since.get_or_insert(now);
+        }
+    }
+
+    /// For how long the leader's disk has hung, and for how long it may before another voter should lead.
+    fn hangs_for(&self, now: Instant, raft: &RaftReplica) -> Option<(Duration, Duration)> {
+        let hangs_for = self.disk_waits_since.map_or(Duration::ZERO, |at| now.since(at));
+        let hangs = hangs_for >= raft.config().election_max && !mutant!("disk-not-watched");
+        hangs.then(|| (hangs_for, self.disk_patience(now, raft)))
+    }
+
+    /// Resigns if the disk has hung for too long and another voter could be elected. Returns whether it
+    /// did. A leader without a possible successor keeps leading.
+    pub(crate) fn resigns(&self, now: Instant, raft: &mut RaftReplica) -> bool {
+        let hangs_for_too_long =
+            |(hangs, patience): (Duration, Duration)| hangs >= patience.saturating_mul(3) / 2;
+        let resigns = self.hangs_for(now, raft).is_some_and(hangs_for_too_long)
+            && transfer_candidates(raft).any(|(id, _)| raft.replicator().could_lead(id));
+        if resigns {
+            raft.vote(now, election::Input::Resign);
+        }
+        resigns
+    }
+
+    /// Checks regularly whether another voter should lead. Returns whether a transfer began.
+    pub(crate) fn transfer_if_better(
+        &mut self,
+        now: Instant,
+        raft: &mut RaftReplica,
+        peers: &Peers,
+    ) -> bool {
+        if now < self.check_at {
+            return false;
+        }
+        let hangs = self.hangs_for(now, raft);
+        let health = peers.health_of(raft.me());
+        let unfit = hangs.is_some_and(|(hangs, patience)| hangs >= patience)
+            || health >= HealthDigest::Degraded;
+        self.check_at = now + raft.config().election_min / 2;
+        self.measure_followers(now, hangs.is_some(), raft);
+        let mut targets = self.transfer_targets(raft);
+        // A node in no better health is no target, even with a higher priority.
+        let limit = health.max(HealthDigest::Degraded);
+        targets.retain(|(id, _)| peers.health_of(id) < limit);
+        self.commit_earlier = self.commit_before;
+        self.commit_before = raft.log().commit();
+        if self.is_stopping || raft.voter().transfer_target().is_some() {
+            return false;
+        }
+        let own = LeaderHealth { priority: own_priority(raft), unfit };
+        let target = self.transfer_policy.choose_target(now, raft.config(), own, &targets);
+        let Some(to) = target else { return false };
+        let why = if unfit { TransferReason::Unwell } else { TransferReason::Preferred };
+        self.transfer(now, to, why, raft);
+        true
+    }
+
+    fn measure_followers(&mut self, now: Instant, hangs: bool, raft: &RaftReplica) {
+        let wait = raft.replicator().quorum_lag(now);
+        let latency = &mut self.follower_latency;
+        // Keep the delays while the own disk hangs: it may be as slow as theirs.
+        if !hangs && now >= latency.since + raft.config().election_max * 2 {
+            (latency.longest, latency.since) = ([Duration::ZERO, latency.longest[0]], now);
+        }
+        latency.longest[0] = latency.longest[0].max(wait);
+    }
+
+    /// How long a leader's disk may hang before another voter should lead: the longest election
+    /// timeout, or 3 times as long as the followers take.
+    pub(crate) fn disk_patience(&self, now: Instant, raft: &RaftReplica) -> Duration {
+        let [this, before] = self.follower_latency.longest;
+        let others = this.max(before).max(raft.replicator().quorum_lag(now));
+        raft.config().election_max.max(others.saturating_mul(SLOWER_THAN_OTHERS))
+    }
+
+    /// The best transfer target: healthy before degraded, then by highest priority, then by lowest
+    /// name.
+    fn best_transfer_target(&self, raft: &RaftReplica, peers: &Peers) -> Option<NodeId> {
+        let targets = self.transfer_targets(raft).into_iter().rev();
+        let best = targets
+            .max_by_key(|(id, priority)| (peers.health_of(id) < HealthDigest::Degraded, *priority));
+        best.map(|(id, _)| id)
+    }
+
+    /// Candidates that keep up, ordered by name.
+    fn transfer_targets(&self, raft: &RaftReplica) -> Vec<(NodeId, u8)> {
+        let fit = transfer_candidates(raft).filter(|(id, _)| self.keeps_up(id, raft));
+        fit.map(|(id, priority)| (id.clone(), priority)).collect()
+    }
+
+    /// Whether `id` answers and holds the commit index of the last check.
+    fn keeps_up(&self, id: &NodeId, raft: &RaftReplica) -> bool {
+        let holds = |peer: Progress| {
+            peer.id == *id
+                && peer.state == PeerState::Streaming
+                && peer.durable >= self.commit_before
+        };
+        raft.voter().hears(id) && raft.replicator().progress().any(holds)
+    }
+
+    /// Whether `id` will probably hold the newest entries soon: it answers, and holds the commit
+    /// index of the check before the last. Entries committed since may still be on their way.
+    pub(crate) fn follows_closely(&self, id: &NodeId, raft: &RaftReplica) -> bool {
+        let earlier = self.commit_earlier;
+        let holds = |peer: Progress| peer.id == *id && peer.durable >= earlier;
+        let keeps_up = || raft.voter().hears(id) && raft.replicator().progress().any(holds);
+        // A new leader has not checked any peer yet.
+        raft.reaches(id) && (earlier == NOT_CHECKED || keeps_up())
+    }
+
+    fn transfer(&mut self, now: Instant, to: NodeId, why: TransferReason, raft: &mut RaftReplica) {
+        self.why = why;
+        raft.vote(now, election::Input::HandOver { to });
+    }
+
+    /// A client asks this leader to transfer its leadership. Returns the answer, or `None` if the client
+    /// waits for the end of the transfer.
+    pub(crate) fn requested(
+        &mut self,
+        now: Instant,
+        to: Option<NodeId>,
+        raft: &mut RaftReplica,
+        peers: &Peers,
+    ) -> Option<Answer> {
+        if to.as_ref() == Some(raft.me()) {
+            let (leader, term) = (raft.me().clone(), raft.voter().term());
+            return Some(Answer::HandedOver { leader, term });
+        }
+        let current = raft.voter().transfer_target().cloned();
+        if let Some(target) = &current
+            && to.as_ref().is_some_and(|to| to != target)
+        {
+            return Some(Answer::Failed(Failure::TransferInProgress));
+        }
+        let any = || transfer_candidates(raft).next().map(|(id, _)| id.clone());
+        let target = match &to {
+            Some(to) => transfer_candidates(raft).any(|(id, _)| id == to).then(|| to.clone()),
+            None => current.clone().or_else(|| self.best_transfer_target(raft, peers)).or_else(any),
+        };
+        if target.is_none() && !self.transfer_vote(now, to.as_ref(), raft, peers) {
+            return Some(Answer::Failed(Failure::NoTransferTarget));
+        }
+        self.is_requested = true;
+        // If the vote is moving already, leadership follows it without another transfer.
+        if let Some(target) = target
+            && current.is_none()
+            && !self.votes(raft, peers).is_given_away()
+        {
+            self.transfer(now, target, TransferReason::Asked, raft);
+        }
+        None
+    }
+
+    /// The reason for the transfer that the election began.
+    pub(crate) const fn reason(&self) -> TransferReason {
+        self.why
+    }
+
+    /// The transfer ended.
+    pub(crate) fn transfer_ended(&mut self, now: Instant, failed: bool, config: &election::Config) {
+        self.is_requested = false;
+        match self.why {
+            TransferReason::Preferred if failed => self.transfer_policy.failed(now, config),
+            TransferReason::Unwell if failed => self.transfer_policy.failed_urgently(now, config),
+            _ => {}
+        }
+    }
+
+    /// A node that stops resigns, whether its transfer succeeded or not.
+    pub(crate) fn resign_if_stopping(&self, now: Instant, raft: &mut RaftReplica) {
+        if self.is_stopping {
+            raft.vote(now, election::Input::Resign);
+        }
+    }
+
+    /// The node stops: transfers leadership, if a target exists. Returns whether a transfer of leadership or
+    /// of the vote began.
+    pub(crate) fn stop(&mut self, now: Instant, raft: &mut RaftReplica, peers: &Peers) -> bool {
+        self.is_stopping = true;
+        let votes = self.votes(raft, peers);
+        if !raft.is_leading() || raft.voter().transfer_target().is_some() || votes.is_given_away() {
+            return false;
+        }
+        // A target that does not keep up would block writes for longer than an election takes.
+        let target = self.best_transfer_target(raft, peers).filter(|_| !votes.are_needed());
+        let Some(target) = target else { return self.transfer_after_vote(now, raft, peers) };
+        self.transfer(now, target, TransferReason::Stopping, raft);
+        true
+    }
+
+    /// After [`stop`](Self::stop): resigns, unless the transfer is under way or no other node could lead.
+    pub(crate) fn resign_before_stop(&self, now: Instant, raft: &mut RaftReplica, peers: &Peers) {
+        // The only voter commits its last writes.
+        let is_alone = raft.configuration().has_quorum(|id| id == raft.me());
+        let leads = raft.voter().role() == Role::Leader;
+        let goes_on = is_alone || (leads && self.is_transferring(raft, peers));
+        if !goes_on {
+            raft.vote(now, election::Input::Resign);
+        }
+    }
+
+    /// Whether this stopping node still waits for another leader, or for another voter to take over
+    /// its vote.
+    pub(crate) fn is_transferring(&self, raft: &RaftReplica, peers: &Peers) -> bool {
+        let is_needed = || self.is_stopping && self.votes(raft, peers).are_needed();
+        raft.voter().transfer_target().is_some() || is_needed()
+    }
+}
+
+/// The transfer of the vote: see [`Votes`].
+impl LeadershipTransfer {
+    pub(crate) const fn votes<'a>(&self, raft: &'a RaftReplica, peers: &'a Peers) -> Votes<'a> {
+        Votes { raft, peers, is_managed: self.is_managed, is_stopping: self.is_stopping }
+    }
+
+    /// Begins to leave the only vote to `to`, or to the best replica; leadership follows. `false`
+    /// if no node can take it now.
+    fn transfer_vote(
+        &self,
+        now: Instant,
+        to: Option<&NodeId>,
+        raft: &mut RaftReplica,
+        peers: &Peers,
+    ) -> bool {
+        // A node of priority 0 leads only if no other node can.
+        let votes = self.votes(raft, peers);
+        let fit = votes.successors().filter(|(id, member)| {
+            (member.priority > 0 || self.is_stopping)
+                && to.is_none_or(|to| to == *id)
+                && self.follows_closely(id, raft)
+        });
+        let Some((target, _)) = fit.max_by_key(|(_, member)| member.priority) else { return false };
+        let own = (raft.me().clone(), MemberKind::Replica);
+        let change = Change::Recast { kinds: [own, (target.clone(), MemberKind::Voter)].into() };
+        let may = Members::new(raft, peers).keeps_quorum(&change).is_ok();
+        if may {
+            raft.change_unasked(now, change);
+        }
+        may
+    }
+
+    /// Transfers leadership to the node that has the vote. A stopping node also starts the vote
+    /// transfer here, because the other node may have been unreachable when the stop began. Returns
+    /// whether it started one of them.
+    pub(crate) fn transfer_after_vote(
+        &mut self,
+        now: Instant,
+        raft: &mut RaftReplica,
+        peers: &Peers,
+    ) -> bool {
+        if raft.voter().transfer_target().is_some() {
+            return false;
+        }
+        if !self.votes(raft, peers).is_given_away() {
+            return self.is_stopping && self.transfer_vote(now, None, raft, peers);
+        }
+        if raft.configuration().is_joint() {
+            return false;
+        }
+        let Some(target) = self.best_transfer_target(raft, peers) else { return false };
+        let why = match (self.is_stopping, self.is_requested) {
+            (true, _) => TransferReason::Stopping,
+            (false, true) => TransferReason::Asked,
+            (false, false) => TransferReason::Moved,
+        };
+        self.transfer(now, target, why, raft);
+        true
+    }
+
+    /// If this node stops and is one of two voters: the leader, which it must ask to take its vote away, and
+    /// that change.
+    pub(crate) fn vote_to_return(
+        &mut self,
+        now: Instant,
+        raft: &RaftReplica,
+        peers: &Peers,
+    ) -> Option<(NodeId, Change)> {
+        if !self.is_stopping || !self.votes(raft, peers).has_one_to_return() {
+            return None;
+        }
+        let leader = raft.leader().filter(|_| now >= self.return_vote_at)?;
+        self.return_vote_at = now + raft.config().election_min;
+        let kinds = [(raft.me().clone(), MemberKind::Replica)].into();
+        Some((leader.clone(), Change::Recast { kinds }))
+    }
+}
+
+/// The priority from the configuration, as for other members. With its own setting two nodes
+/// could each prefer the other.
+fn own_priority(raft: &RaftReplica) -> u8 {
+    let ruled = raft.configuration().member(raft.me());
+    let ruled = ruled.filter(|_| !mutant!("priority-of-the-start"));
+    ruled.map_or_else(|| raft.config().priority, |member| member.priority)
+}
+
+/// Voters that the configuration lets lead and that this node reaches, with their priority.
+fn transfer_candidates(raft: &RaftReplica) -> impl Iterator<Item = (&NodeId, u8)> {
+    let configuration = raft.configuration();
+    let others = configuration.ids().filter(|id| *id != raft.me());
+    others
+        .filter(|id| configuration.is_electable(id) && raft.reaches(id))
+        .filter_map(|id| Some((id, configuration.member(id)?.priority)))
+}
+
+/// Stands for the commit index before the first check.
+const NOT_CHECKED: LogIndex = LogIndex(u64::MAX);
+/// A disk hangs if it is this many times slower than those of the followers.
+const SLOWER_THAN_OTHERS: u32 = 3;

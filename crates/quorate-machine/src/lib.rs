@@ -1,0 +1,114 @@
+//! A quorate node without I/O: [`NodeMachine`] combines membership (SWIM), election and replication (Raft) and the
+//! shared state into one deterministic state machine.
+//!
+//! It takes a [`NodeInput`] and the current time, and returns [`Effect`]s: messages to send, records to persist and
+//! responses to deliver. The crate `quorate` drives it with sockets, a disk and a clock, and the simulator drives the
+//! same code with simulated ones. Depend on this crate only to write a driver of your own; `quorate::machine`
+//! re-exports it.
+//!
+//! # Example
+//!
+//! The core of a driver: pass an input to the machine, and carry out the effects in order.
+//!
+//! ```toml
+//! [dependencies]
+//! quorate-core = { path = "../quorate/crates/quorate-core" }
+//! quorate-machine = { path = "../quorate/crates/quorate-machine" }
+//! ```
+//!
+//! ```
+//! use quorate_core::{Instant, Machine, Outbox};
+//! use quorate_machine::{Effect, NodeInput, NodeMachine};
+//!
+//! fn step(node: &mut NodeMachine, now: Instant, input: NodeInput) {
+//!     let mut effects = Outbox::new();
+//!     node.handle(now, input, &mut effects);
+//!     node.flush(now, &mut effects);
+//!     for effect in effects.drain() {
+//!         match effect {
+//!             Effect::Persist { token, .. } => println!("sync the record, then report {token:?} as persisted"),
+//!             Effect::Send { to, .. } => println!("send the message to {to}"),
+//!             other => println!("{other:?}"),
+//!         }
+//!     }
+//! }
+//!
+//! fn main() {
+//!     // `NodeMachine::new` creates the node from a `NodeSetup` and the contents of its disk.
+//!     let _ = step;
+//! }
+//! ```
+//!
+//! # Invariants
+//!
+//! - **F1** Every request ends as ok, failed or unknown, by its deadline.
+//! - **F2** A request that was answered `failed` has no effect, then or later.
+//! - **F3** A message that depends on a record leaves the node only after the record is durable.
+//! - **F4** Each committed entry is applied once, in order.
+//! - **S9** Messages of a member count only from the disk that the configuration names for it. From
+//!   any other disk its votes, acknowledgements and heartbeats are ignored, and it never campaigns.
+//! - **X15** With a single voter, a write is confirmed only when a replica holds it, too, as long
+//!   as a replica keeps up. So the loss of either disk loses no confirmed write that two disks
+//!   could hold.
+//! - **X23** Format 3 begins only when each member of the configuration has shown that it reads it.
+//!
+//! # Sources
+//!
+//! Ongaro 2014 for the composition of election and log; `docs/ARCHITECTURE.md` for how the parts fit together.
+
+mod applier;
+mod autopilot;
+mod beginning;
+mod bootstrapping;
+mod copies;
+mod deprecated;
+mod disk_trust;
+mod effect;
+mod event;
+mod expiry;
+mod follower_reads;
+mod forwards;
+mod leadership_transfer;
+mod levels;
+mod members;
+mod message;
+mod node;
+mod peers;
+mod pending;
+mod raft;
+mod recent_tickets;
+mod request;
+mod requests;
+mod rolled_back;
+#[cfg(feature = "tokio")]
+mod running;
+mod second_copy;
+mod setup;
+mod state;
+mod state_machine;
+mod status;
+mod turn;
+mod uptime;
+mod vote_transfer;
+mod witness;
+
+pub use applier::{DecodedState, EncodedState, ReplacedState, StateImage};
+pub use effect::{Effect, NodeInput};
+pub use event::{EventDescription, NodeEvent};
+pub use leadership_transfer::TransferReason;
+pub use message::PeerMessage;
+pub use node::NodeMachine;
+pub use request::RequestId;
+pub use setup::{AutopilotConfig, NodeError, NodeSetup};
+pub use state_machine::NamedStateMachine;
+pub use status::{GossipStatus, MemberChanges, NodeState, NodeStatus, PeerStatus};
+
+/// What the runtime and the offline tools of `quorate` need beyond the public API. Not covered by semantic versioning.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::applier::Applier;
+    pub use crate::rolled_back::command;
+    pub use crate::state_machine::Unreadable;
+    pub use crate::status::CUT_OFF;
+    pub use crate::witness::is_of_witness;
+}

@@ -1,0 +1,213 @@
+//! [`Members`]: the knowledge of a node about the members and the nodes that may join. Decides which changes
+//! are possible.
+
+use std::collections::BTreeMap;
+
+use quorate_core::{
+    Change, ChangeRefused, ClusterId, Configuration, DiskId, Member, MemberKind, NodeId,
+    newest_format,
+};
+use quorate_membership::{Info, MemberView, Membership, State};
+
+use crate::NamedStateMachine;
+use crate::peers::{Peers, name_of};
+use crate::raft::RaftReplica;
+
+/// A view of the log's configuration, of gossip, and of the connections.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Members<'a> {
+    raft: &'a RaftReplica,
+    membership: &'a Membership,
+}
+
+impl<'a> Members<'a> {
+    pub(crate) const fn new(raft: &'a RaftReplica, peers: &'a Peers) -> Self {
+        Self { raft, membership: peers.membership() }
+    }
+
+    pub(crate) const fn me(self) -> &'a NodeId {
+        self.raft.me()
+    }
+
+    /// The configuration in force.
+    pub(crate) fn configuration(self) -> &'a Configuration {
+        self.raft.configuration()
+    }
+
+    /// Peers with a stream from this node, and the disk that each runs on.
+    pub(crate) const fn connected(self) -> &'a BTreeMap<NodeId, DiskId> {
+        self.raft.connected()
+    }
+
+    /// Whether the learner `id` is about as far as the leader.
+    pub(crate) fn has_caught_up(self, id: &NodeId) -> bool {
+        self.raft.replicator().has_caught_up(id).is_ok()
+    }
+
+    /// `id` as gossip knows it.
+    pub(crate) fn gossiped(self, id: &NodeId) -> Option<MemberView<'a>> {
+        self.membership.member(id)
+    }
+
+    /// Whether `id` is this node, or is connected from the disk that the configuration names.
+    pub(crate) fn reaches(self, id: &NodeId) -> bool {
+        self.raft.reaches(id)
+    }
+
+    /// The members that this node does not reach, or that do not report by gossip that they read the format after
+    /// the one in force. Empty if this node knows no later format.
+    pub(crate) fn lacking_next_format(self) -> impl Iterator<Item = &'a NodeId> {
+        let next = self.raft.log().format() + 1;
+        let members = self.configuration().ids().filter(move |_| next <= newest_format());
+        members.filter(move |id| {
+            let member = self.gossiped(id).filter(|member| member.state.is_live());
+            let reads = member.is_some_and(|it| it.info.protocol.reads_format(next));
+            !reads || !self.reaches(id)
+        })
+    }
+
+    /// The members with data that do not run the state machine of this program, as far as this node knows,
+    /// or that it does not reach.
+    pub(crate) fn lacking_state_machine(self) -> impl Iterator<Item = &'a NodeId> {
+        let ours = self.raft.applier().own().map(NamedStateMachine::name);
+        let configuration = self.configuration();
+        configuration.ids().filter(move |id| {
+            let member = self.gossiped(id).filter(|member| member.state.is_live());
+            let runs_it = member.is_some_and(|member| ours.is_some() && name_of(&member) == ours);
+            configuration.kind(id) != Some(MemberKind::Witness) && !(runs_it && self.reaches(id))
+        })
+    }
+
+    /// Whether gossip shows that `id` cannot read `format`.
+    pub(crate) fn cannot_read(self, id: &NodeId, format: u32) -> bool {
+        self.gossiped(id).is_some_and(|member| !member.info.protocol.reads_format(format))
+    }
+
+    /// Whether a member certainly keeps the next format from beginning. Only the leader can tell that of a member
+    /// that is away, because a follower may merely be behind.
+    pub(crate) fn blocks_next_format(self) -> bool {
+        let next = self.raft.log().format() + 1;
+        self.lacking_next_format().any(|id| self.raft.is_leading() || self.cannot_read(id, next))
+    }
+
+    /// Why `id` cannot join this cluster or get a vote in it: it could not apply the log.
+    pub(crate) fn cannot_join(self, id: &NodeId) -> Option<ChangeRefused> {
+        // Such a node could never go beyond the entry that began the format.
+        if self.cannot_read(id, self.raft.log().format()) {
+            return Some(ChangeRefused::OlderRelease { id: id.clone() });
+        }
+        let member = self.gossiped(id)?;
+        let theirs = name_of(&member);
+        let begun = self.raft.applier().store().state_machine().map(|begun| begun.name());
+        let ours = begun.or_else(|| self.raft.applier().own().map(NamedStateMachine::name))?;
+        // Until the state machine begins, members without one may still be upgraded.
+        let fits = theirs.map_or_else(|| begun.is_none(), |theirs| theirs == ours);
+        let needs_it = member.info.tags.kind != MemberKind::Witness;
+        (needs_it && !fits).then(|| ChangeRefused::OtherStateMachine {
+            id: id.clone(),
+            theirs: theirs.unwrap_or_default().to_owned(),
+            ours: ours.to_owned(),
+        })
+    }
+
+    /// Whether `id` runs as a witness but is a data node in the configuration, or the reverse.
+    pub(crate) fn runs_as_another(self, id: &NodeId) -> bool {
+        let peer = self.gossiped(id);
+        let runs_as = peer.filter(|it| it.state == State::Alive).map(|it| it.info.tags.kind);
+        let is_witness = self.configuration().kind(id) == Some(MemberKind::Witness);
+        runs_as.is_some_and(|kind| (kind == MemberKind::Witness) != is_witness)
+    }
+
+    /// Live nodes of this cluster that are not members, with their disks. Excludes nodes that were
+    /// removed for good.
+    pub(crate) fn nonmembers(self) -> impl Iterator<Item = (&'a NodeId, &'a Info, DiskId)> {
+        let configuration = self.configuration();
+        self.membership.members().filter_map(move |(id, peer)| {
+            let cluster = peer.info.tags.cluster;
+            let ours = cluster == ClusterId::NONE || Some(cluster) == self.raft.cluster();
+            let disk = self.connected().get(id).copied().filter(|disk| *disk != DiskId::NONE)?;
+            let is_new = ours
+                && id != self.me()
+                && peer.state == State::Alive
+                && configuration.member(id).is_none()
+                && self.cannot_join(id).is_none()
+                && !configuration.removed.contains(id);
+            is_new.then_some((id, peer.info, disk))
+        })
+    }
+
+    /// Completes `change` with the disk that a joining node runs on, so that the client need not
+    /// know it.
+    ///
+    /// # Errors
+    ///
+    /// [`ChangeRefused::NotConnected`] if this leader does not know the disk either,
+    /// [`ChangeRefused::OtherDisk`] if the client named another one, or the reason why the log
+    /// refuses the change.
+    pub(crate) fn naming_disk(self, mut change: Change) -> Result<Change, ChangeRefused> {
+        let (id, asked) = match &change {
+            Change::Add { id, member } => (id, member.disk),
+            Change::Rejoin { id, disk } => (id, *disk),
+            Change::Promote { .. }
+            | Change::Remove { .. }
+            | Change::Replace { .. }
+            | Change::Prioritise { .. }
+            | Change::Recast { .. } => return Ok(change),
+        };
+        self.raft.replicator().may_change(&change)?;
+        if let Some(why) = self.cannot_join(id) {
+            return Err(why);
+        }
+        let runs_as = self.gossiped(id).map(|it| it.info.tags.kind);
+        // The autopilot would promote an observer that joined as another kind, and a witness has no
+        // data.
+        let is_other = |asked: MemberKind, runs_as: MemberKind| {
+            (asked == MemberKind::Witness) != (runs_as == MemberKind::Witness)
+                || (runs_as == MemberKind::Observer && asked != MemberKind::Observer)
+        };
+        if let (Change::Add { member, .. }, Some(kind)) = (&change, runs_as)
+            && is_other(member.kind, kind)
+        {
+            return Err(ChangeRefused::OtherKind { id: id.clone(), kind });
+        }
+        let there = self.connected().get(id).copied().filter(|there| *there != DiskId::NONE);
+        let there = there.ok_or_else(|| ChangeRefused::NotConnected { id: id.clone() })?;
+        if asked != DiskId::NONE && asked != there {
+            return Err(ChangeRefused::OtherDisk { id: id.clone(), there, asked });
+        }
+        if let Change::Add { member: Member { disk, .. }, .. } | Change::Rejoin { disk, .. } =
+            &mut change
+        {
+            *disk = there;
+        }
+        Ok(change)
+    }
+
+    /// Checks that this leader reaches a quorum of the configuration after `change`.
+    ///
+    /// # Errors
+    ///
+    /// The missing quorum, a new voter that cannot read the log, or the reason why the log refuses the
+    /// change.
+    pub(crate) fn keeps_quorum(self, change: &Change) -> Result<(), ChangeRefused> {
+        let next = self.raft.replicator().may_change(change)?;
+        let configuration = self.configuration();
+        let mut new_voters = next.voters().filter(|id| !configuration.votes(id));
+        if let Some(why) = new_voters.find_map(|id| self.cannot_join(id)) {
+            return Err(why);
+        }
+        // A member on another disk than the configuration names has no vote.
+        let is_reached = |id: &NodeId| {
+            let disk = self.connected().get(id);
+            id == self.me() || disk.is_some_and(|disk| next.accepts_disk(id, *disk))
+        };
+        if next.has_quorum(is_reached) {
+            return Ok(());
+        }
+        let (after, count) =
+            (next.without_outgoing(), |n: usize| u32::try_from(n).unwrap_or(u32::MAX));
+        let reachable = count(after.voters().filter(|id| is_reached(id)).count());
+        let voters = count(after.voters().count());
+        Err(ChangeRefused::WouldLoseQuorum { reachable, voters })
+    }
+}

@@ -1,0 +1,733 @@
+//! [`NodeMachine`]: composes the parts of a node. In one step it turns the output of one part into the
+//! input of another, and emits one ordered stream of effects.
+
+use std::any::Any;
+use std::time::Duration;
+
+use quorate_core::{
+    ClusterId, DiskId, Instant, LogId, Machine, NodeId, Outbox, Recovered, Rng, Token, mutant,
+};
+use quorate_dist_state::{Answer, Failure, UnknownOutcome};
+use quorate_election::{self as election, RollbackCheckInput, Voter};
+use quorate_membership::{self as membership, HealthDigest, Membership, Tags};
+use quorate_raft::Elected;
+use quorate_replication::{self as replication, ConsensusEffect, Leadership as _, Replicator};
+
+use crate::autopilot::Autopilot;
+use crate::beginning::publish;
+use crate::bootstrapping::Bootstrapping;
+use crate::expiry::Expiry;
+use crate::leadership_transfer::LeadershipTransfer;
+use crate::members::Members;
+use crate::peers::Peers;
+use crate::raft::RaftReplica;
+use crate::requests::Requests;
+use crate::setup::{NodeError, NodeSetup};
+use crate::status::status_of;
+use crate::turn::Turn;
+use crate::vote_transfer::VOTE_MOVES_MAX;
+use crate::{Effect, NamedStateMachine, NodeEvent, NodeInput, NodeStatus, PeerMessage};
+
+/// A node without I/O of its own: all protocols as one [`Machine`]. Drivers and the simulator run
+/// this very type.
+#[derive(Debug)]
+pub struct NodeMachine {
+    raft: RaftReplica,
+    peers: Peers,
+    bootstrapping: Bootstrapping,
+    autopilot: Autopilot,
+    leadership: LeadershipTransfer,
+    requests: Requests,
+    expiry: Expiry,
+}
+
+impl NodeMachine {
+    /// Creates a node from the state that its disk holds. `seed` makes its timers random.
+    ///
+    /// # Errors
+    ///
+    /// [`NodeError`] if the data directory belongs to another node, or its snapshot is unreadable.
+    pub fn new(
+        setup: NodeSetup,
+        recovered: &Recovered,
+        seed: u64,
+        now: Instant,
+        out: &mut Outbox<Effect>,
+    ) -> Result<Self, NodeError> {
+        Self::with_state_machine(setup, None, recovered, seed, now, out)
+    }
+
+    /// As [`new`](Self::new), with the state machine of the program. It must be the same on all nodes.
+    ///
+    /// # Errors
+    ///
+    /// As `new`. Also [`NodeError`] if the directory has the data of another state machine.
+    pub fn with_state_machine(
+        setup: NodeSetup,
+        own: Option<NamedStateMachine>,
+        recovered: &Recovered,
+        seed: u64,
+        now: Instant,
+        out: &mut Outbox<Effect>,
+    ) -> Result<Self, NodeError> {
+        Self::with_initial_format(setup, own, 2, recovered, seed, now, out)
+    }
+
+    /// Like [`with_state_machine`](Self::with_state_machine), if all first members are known to read `initial_format`.
+    #[doc(hidden)]
+    pub fn with_initial_format(
+        setup: NodeSetup,
+        own: Option<NamedStateMachine>,
+        initial_format: u32,
+        recovered: &Recovered,
+        seed: u64,
+        now: Instant,
+        out: &mut Outbox<Effect>,
+    ) -> Result<Self, NodeError> {
+        let mut tags = setup.tags.clone();
+        publish(own.as_ref(), &mut tags);
+        let raft = RaftReplica::recover(&setup, own, recovered, seed, now)?;
+        let tags = Tags { cluster: raft.cluster().unwrap_or(ClusterId::NONE), ..tags };
+        let (bootstrapping, proposal) =
+            Bootstrapping::recover(&setup, initial_format, recovered, &raft, seed, now);
+        let rng = Rng::stream(seed, "membership");
+        let (boot, instance) = (setup.boot, setup.instance);
+        let membership =
+            Membership::new(setup.me, boot, instance, setup.membership, tags.clone(), rng, now);
+        // 48 bits leave room to count and are short on the wire.
+        let random = Rng::stream(seed, "forwards").next_u64() >> 16;
+        let first_forward = if mutant!("forward-numbers-restart") { 0 } else { random };
+        // Held writes have the same limit as uncommitted ones.
+        let held_bytes_max = setup.replication.uncommitted_bytes;
+        let mut node = Self {
+            raft,
+            peers: Peers::new(membership, tags),
+            bootstrapping,
+            leadership: LeadershipTransfer::new(now, setup.autopilot.is_some()),
+            autopilot: Autopilot::new(setup.autopilot),
+            requests: Requests::new(
+                setup.limits,
+                held_bytes_max,
+                &recovered.rejected,
+                first_forward,
+            ),
+            expiry: Expiry::new(),
+        };
+        if let Some(proposal) = proposal {
+            node.bootstrapping.create(now, proposal, &mut node.raft, &mut node.peers, out);
+        }
+        node.apply(now, out);
+        while node.raft.goes_on_applying(Instant::FAR) {
+            node.apply(now, out);
+        }
+        if let Some(error) = node.raft.state().failure() {
+            return Err(error.clone().into());
+        }
+        node.update_peers(now, out);
+        node.settle(now, out);
+        node.raft.wake_rollback_check(now, out);
+        Ok(node)
+    }
+
+    /// The requests, with all that they use besides themselves.
+    const fn requests<'a>(
+        &'a mut self,
+        now: Instant,
+        out: &'a mut Outbox<Effect>,
+    ) -> (&'a mut Requests, Turn<'a>) {
+        let Self { raft, peers, leadership, requests, .. } = self;
+        (requests, Turn { now, raft, peers, leadership, out })
+    }
+
+    fn receive(
+        &mut self,
+        now: Instant,
+        from: NodeId,
+        disk: DiskId,
+        message: PeerMessage,
+        out: &mut Outbox<Effect>,
+    ) {
+        let counts = self.raft.configuration().accepts_disk(&from, disk);
+        if counts {
+            self.raft.remember(&from, disk, &message);
+        } else {
+            self.autopilot.heard_on_other_disk(from.clone(), disk);
+        }
+        match message {
+            // A stopping node accepts no leadership.
+            PeerMessage::Election(election::Message::StandNow { .. })
+                if self.leadership.is_stopping() => {}
+            PeerMessage::Election(message) => {
+                let counts = counts || mutant!("another-disk-votes");
+                if let Some(input) = Elected::received(from, message, counts) {
+                    self.raft.vote(now, input);
+                }
+            }
+            PeerMessage::Replication(message) => {
+                // The election sees the term first, so that both protocols agree on it.
+                let seen = election::Input::TermSeen { term: message.term(), from: from.clone() };
+                self.raft.vote(now, seen);
+                self.settle(now, out);
+                // Acknowledgements count only from the disk that the configuration names.
+                if counts || !message.is_answer() || mutant!("another-disk-acks") {
+                    self.raft.replicate(now, replication::Input::Received { from, message });
+                }
+            }
+            PeerMessage::Forward { id, wait_ms, request } => {
+                let (requests, mut turn) = self.requests(now, out);
+                requests.forwarded(from, id, wait_ms, request, &mut turn);
+            }
+            PeerMessage::Answer { id, answer } => {
+                let (requests, mut turn) = self.requests(now, out);
+                requests.answered(&from, id, answer, &mut turn);
+            }
+            PeerMessage::Bootstrap(message) => {
+                let is_member = self.raft.cluster().is_none() && self.peers.has_configuration();
+                self.bootstrapping.received(now, from, message, is_member);
+            }
+            PeerMessage::Muster(message) => {
+                let input = RollbackCheckInput::Received { from, disk, message };
+                self.raft.check_rollback(now, input, out);
+            }
+        }
+    }
+
+    fn persisted(&mut self, now: Instant, token: Token, out: &mut Outbox<Effect>) {
+        self.leadership.disk_answered();
+        self.raft.persisted(now, token, out);
+        if self.bootstrapping.persisted(now, token, out)
+            && let Some(cluster) = self.raft.cluster()
+        {
+            self.peers.set_cluster(now, cluster);
+        }
+    }
+
+    /// Passes outputs between the parts until none is left.
+    fn settle(&mut self, now: Instant, out: &mut Outbox<Effect>) {
+        while !(self.raft.is_quiet() && self.peers.is_quiet() && self.bootstrapping.is_quiet()) {
+            let mut turn = self.raft.begin_turn();
+            while let Some(effect) = self.raft.next(now, &mut turn) {
+                self.raft_effect(now, effect, out);
+            }
+            self.peers.settle(&mut self.raft, out);
+            self.bootstrapping.settle(now, &mut self.raft, &mut self.peers, out);
+        }
+    }
+
+    fn raft_effect(
+        &mut self,
+        now: Instant,
+        effect: ConsensusEffect<Elected>,
+        out: &mut Outbox<Effect>,
+    ) {
+        match effect {
+            ConsensusEffect::Led => {
+                self.expiry.led(Some(now));
+                self.autopilot.led(Some(now));
+                let (requests, mut turn) = self.requests(now, out);
+                requests.led(&mut turn);
+            }
+            ConsensusEffect::News(event) => self.election_event(now, event, out),
+            ConsensusEffect::RolledBack(entries) => {
+                let (requests, mut turn) = self.requests(now, out);
+                requests.rolled_back(entries, &mut turn);
+            }
+            ConsensusEffect::Log(output) => self.log_output(now, output, out),
+            effect => self.raft.carry_out(effect, out),
+        }
+    }
+
+    fn election_event(&mut self, now: Instant, event: election::Event, out: &mut Outbox<Effect>) {
+        let event = match event {
+            election::Event::BecameLeader { term } => {
+                self.raft.elected();
+                self.leadership.begin(now, self.raft.config());
+                NodeEvent::BecameLeader { term }
+            }
+            election::Event::BecameFollower { leader, term } => {
+                self.expiry.led(None);
+                self.autopilot.led(None);
+                let (requests, mut turn) = self.requests(now, out);
+                requests.forward_queued(&mut turn);
+                NodeEvent::BecameFollower { term, leader }
+            }
+            election::Event::QuorumLost => NodeEvent::QuorumLost,
+            election::Event::QuorumRegained => NodeEvent::QuorumRegained,
+            election::Event::BecameCandidate { .. } => return,
+            election::Event::HandingOver { to } => {
+                NodeEvent::HandingOver { to, why: self.leadership.reason() }
+            }
+            election::Event::HandedOver { to, term } => {
+                let answer = Answer::HandedOver { leader: to.clone(), term };
+                return self.transfer_ended(now, &answer, NodeEvent::HandedOver { to, term }, out);
+            }
+            election::Event::NotHandedOver { to, told } => {
+                let answer = match (self.raft.is_leading(), told) {
+                    (false, _) => Answer::Unknown(UnknownOutcome::Deposed { at: None }),
+                    (true, true) => Answer::Unknown(UnknownOutcome::TransferPending),
+                    (true, false) => Answer::Failed(Failure::TransferTimedOut),
+                };
+                return self.transfer_ended(now, &answer, NodeEvent::NotHandedOver { to }, out);
+            }
+        };
+        out.push(Effect::Event(event));
+    }
+
+    fn transfer_ended(
+        &mut self,
+        now: Instant,
+        answer: &Answer,
+        event: NodeEvent,
+        out: &mut Outbox<Effect>,
+    ) {
+        let failed = matches!(event, NodeEvent::NotHandedOver { .. });
+        // If the next transfer has begun already, the requests wait for its end.
+        let is_last = self.raft.voter().transfer_target().is_none();
+        if is_last {
+            self.leadership.transfer_ended(now, failed, self.raft.config());
+            let (requests, mut turn) = self.requests(now, out);
+            requests.transfer_ended(answer, &mut turn);
+        }
+        out.push(Effect::Event(event));
+        if is_last && failed && self.raft.is_leading() {
+            let (requests, mut turn) = self.requests(now, out);
+            requests.serve_held(&mut turn);
+        }
+        self.leadership.resign_if_stopping(now, &mut self.raft);
+    }
+
+    fn log_output(&mut self, now: Instant, output: replication::Output, out: &mut Outbox<Effect>) {
+        use replication::Output;
+        let (requests, mut turn) = self.requests(now, out);
+        match output {
+            Output::Proposed { id, at } => requests.placed(id.0, at, &turn),
+            Output::Refused { id, why } => requests.refused(id.0, &why, &mut turn),
+            Output::ChangeRefused { id, why } => requests.change_refused(id.0, why, &mut turn),
+            Output::ReadAt { id, index } => requests.readable(id.0, index, &mut turn),
+            Output::ReadRefused { id } => requests.read_refused(id.0, &mut turn),
+            Output::Deposed => requests.deposed(&mut turn),
+            Output::Committed(_) => self.apply(now, out),
+            Output::Install(snapshot) => {
+                self.raft.install(snapshot, out);
+                self.apply(now, out);
+            }
+            Output::SnapshotWanted { at } => self.raft.snapshot_wanted(now, at, out),
+            Output::Diverged { at } => {
+                self.raft.diverged(at, out);
+                self.peers.set_health(now, HealthDigest::Unhealthy);
+            }
+            Output::StatesDiffer { peer, at } => self.raft.peer_differs(peer, at, out),
+            Output::Distrusted { peer, why } => {
+                out.push(Effect::Event(NodeEvent::Distrusted { peer, why }));
+            }
+            // `Consensus` handles them.
+            Output::Persist(_)
+            | Output::Send { .. }
+            | Output::LeaderHeard { .. }
+            | Output::PeerHeard { .. }
+            | Output::CaughtUp { .. }
+            | Output::Removed => {}
+        }
+    }
+
+    /// Applies committed entries and answers the requests that waited for them.
+    fn apply(&mut self, now: Instant, out: &mut Outbox<Effect>) {
+        if self.raft.is_witness() {
+            return;
+        }
+        let Self { raft, peers, leadership, requests, expiry, .. } = self;
+        let mut turn = Turn { now, raft, peers, leadership, out };
+        while let Some((entry, reply)) = turn.raft.apply_next(now) {
+            expiry.applied(&entry);
+            requests.committed(&entry, reply, &mut turn);
+            turn.raft.take_snapshot(now, turn.out);
+        }
+        requests.state_changed(&mut turn);
+    }
+
+    /// After gossip or the configuration may have changed: informs the bootstrap and the driver.
+    fn update_peers(&mut self, now: Instant, out: &mut Outbox<Effect>) {
+        if !self.peers.update(now, &self.raft) {
+            return;
+        }
+        let (requests, mut turn) = self.requests(now, out);
+        requests.report_other_state_machines(&mut turn);
+        let discovery = self.peers.discovery(&self.raft);
+        if self.raft.cluster().is_none()
+            && let Some(cluster) = self.peers.cluster_of_the_log(self.raft.me())
+        {
+            // The leader's entries arrived before the bootstrap's result.
+            self.bootstrapping.join(now, cluster, &mut self.raft, &mut self.peers, out);
+        }
+        self.bootstrapping.saw(now, discovery);
+        self.peers.update_connections(now, &self.raft, out);
+    }
+
+    /// Checks whether another voter should lead.
+    fn check_leadership(&mut self, now: Instant, out: &mut Outbox<Effect>) {
+        let Self { raft, peers, leadership, requests, .. } = self;
+        leadership.watch_disk(now, raft);
+        if !raft.is_leading() {
+            if let Some((leader, change)) = leadership.vote_to_return(now, raft, peers) {
+                requests.ask_for(leader, change, out);
+            }
+            return;
+        }
+        if leadership.resigns(now, raft) {
+            return self.settle(now, out);
+        }
+        if leadership.transfer_after_vote(now, raft, peers) {
+            self.settle(now, out);
+        }
+        if self.leadership.transfer_if_better(now, &mut self.raft, &self.peers) {
+            self.settle(now, out);
+        }
+    }
+
+    /// Lets the autopilot make its next change, if a check is due.
+    fn run_autopilot(&mut self, now: Instant) {
+        if self.autopilot.deadline().is_some_and(|due| due <= now)
+            && let Some(change) = self.autopilot.check(now, Members::new(&self.raft, &self.peers))
+        {
+            self.raft.change_unasked(now, change);
+        }
+    }
+
+    /// Leaves the gossip, transfers leadership, and refuses the requests without an effect.
+    fn stop(&mut self, now: Instant, out: &mut Outbox<Effect>) {
+        self.peers.step(now, membership::Input::Leave);
+        if self.leadership.stop(now, &mut self.raft, &self.peers) {
+            self.settle(now, out);
+        }
+        self.leadership.resign_before_stop(now, &mut self.raft, &self.peers);
+        self.settle(now, out);
+        if let Some((leader, change)) = self.leadership.vote_to_return(now, &self.raft, &self.peers)
+        {
+            self.requests.ask_for(leader, change, out);
+        }
+        let (requests, mut turn) = self.requests(now, out);
+        requests.stop(&mut turn);
+    }
+
+    /// Steps that a change anywhere in the node can make possible.
+    fn finish(&mut self, now: Instant, out: &mut Outbox<Effect>) {
+        let (requests, mut turn) = self.requests(now, out);
+        if requests.begin_state_machine(&mut turn) {
+            self.settle(now, out);
+        }
+        if self.raft.resigns_after_divergence(now) {
+            self.settle(now, out);
+        }
+        self.raft.rejoin_if_diverged(out);
+        let (requests, mut turn) = self.requests(now, out);
+        requests.answer_levels(&mut turn);
+        self.check_leadership(now, out);
+    }
+}
+
+impl Machine for NodeMachine {
+    type Input = NodeInput;
+    type Output = Effect;
+
+    fn handle(&mut self, now: Instant, input: NodeInput, out: &mut Outbox<Effect>) {
+        let concerns_peers = matches!(
+            input,
+            NodeInput::Packet { .. }
+                | NodeInput::Resolved { .. }
+                | NodeInput::Gossip(_)
+                | NodeInput::PeerConnected { .. }
+                | NodeInput::PeerLost { .. }
+        );
+        match input {
+            NodeInput::Message { from, disk, message } => {
+                self.receive(now, from, disk, message, out);
+            }
+            NodeInput::Packet { from, over, packet } => {
+                self.peers.step(now, membership::Input::Received { from, over, packet });
+            }
+            NodeInput::Encoded(snapshot) => self.raft.encoded(now, snapshot, out),
+            NodeInput::Described(head) => {
+                self.raft.replicate(now, replication::Input::Described(head));
+            }
+            NodeInput::Decoded(state) => {
+                self.raft.decoded(state, out);
+                self.apply(now, out);
+            }
+            NodeInput::Resolved { name, addresses } => {
+                self.peers.step(now, membership::Input::Resolved { name, addresses });
+            }
+            NodeInput::Gossip(input) => self.peers.step(now, input),
+            NodeInput::PeerConnected { peer, disk } => {
+                self.peers.connected(now, &peer);
+                self.raft.peer_connected(now, peer, disk, out);
+                let (requests, mut turn) = self.requests(now, out);
+                requests.forward_queued(&mut turn);
+            }
+            NodeInput::PeerLost { peer, refused } => {
+                self.peers.lost(now, &peer);
+                self.raft.peer_lost(now, &peer, refused, out);
+                let (requests, mut turn) = self.requests(now, out);
+                requests.peer_lost(&peer, &mut turn);
+            }
+            NodeInput::Persisted(token) => self.persisted(now, token, out),
+            NodeInput::Request { id, deadline, request } => {
+                let (requests, mut turn) = self.requests(now, out);
+                requests.requested(id, deadline, request, &mut turn);
+            }
+            NodeInput::Health(health) => {
+                let is_diverged = self.raft.is_diverged();
+                let health = if is_diverged { HealthDigest::Unhealthy } else { health };
+                self.peers.set_health(now, health);
+            }
+            NodeInput::Tag { name, value } => self.peers.set_tag(now, name, value),
+            NodeInput::Stop => self.stop(now, out),
+        }
+        self.settle(now, out);
+        // An entry may have brought a new configuration.
+        if concerns_peers || self.peers.lacks_configuration(&self.raft) {
+            self.update_peers(now, out);
+            self.settle(now, out);
+        }
+        if !self.raft.disk_trust().is_there() {
+            self.raft.wake_rollback_check(now, out);
+        }
+        let (requests, mut turn) = self.requests(now, out);
+        requests.begin_formats(&mut turn);
+        self.finish(now, out);
+    }
+
+    fn wake(&mut self, now: Instant, out: &mut Outbox<Effect>) {
+        let is_due = |deadline: Option<Instant>| deadline.is_some_and(|due| due <= now);
+        if self.raft.goes_on_applying(now) {
+            self.apply(now, out);
+        }
+        self.raft.wake_election(now);
+        self.settle(now, out);
+        if is_due(self.peers.deadline()) || is_due(self.bootstrapping.deadline()) {
+            self.peers.wake(now);
+            self.bootstrapping.wake(now);
+            self.settle(now, out);
+            self.update_peers(now, out);
+            self.settle(now, out);
+        }
+        let (requests, mut turn) = self.requests(now, out);
+        requests.serve_reads(&mut turn);
+        requests.expire(&mut turn);
+        self.expiry.wake(now, &mut self.raft);
+        self.run_autopilot(now);
+        let disk_trust = self.raft.disk_trust();
+        if !disk_trust.is_there() || is_due(disk_trust.deadline()) {
+            self.raft.wake_rollback_check(now, out);
+        }
+        self.raft.wake_log(now);
+        self.settle(now, out);
+        // Settling may have made the log due again, for example to tell followers of a commit: do
+        // that in the same turn.
+        if is_due(self.raft.replicator().deadline()) {
+            self.raft.wake_log(now);
+            self.settle(now, out);
+        }
+        self.finish(now, out);
+    }
+
+    fn deadline(&self) -> Option<Instant> {
+        [
+            self.raft.deadline(),
+            self.requests.deadline(&self.raft),
+            self.expiry.deadline(&self.raft),
+            self.autopilot.deadline(),
+            self.peers.deadline(),
+            self.bootstrapping.deadline(),
+            self.raft.disk_trust().deadline(),
+            self.leadership.deadline(&self.raft),
+        ]
+        .into_iter()
+        .flatten()
+        .min()
+    }
+}
+
+/// The view of a node for drivers, tests and checks.
+impl NodeMachine {
+    /// The status of the node now.
+    #[must_use]
+    pub fn status(&self) -> NodeStatus {
+        let waits_for = self.lacking_next_format().cloned().collect();
+        let bootstrap = self.bootstrapping.status(&self.peers);
+        status_of(&self.raft, &self.peers, bootstrap, waits_for, self.requests.open())
+    }
+
+    const fn members(&self) -> Members<'_> {
+        Members::new(&self.raft, &self.peers)
+    }
+
+    /// The shared state as far as it is applied.
+    #[must_use]
+    pub const fn store(&self) -> &quorate_dist_state::Store {
+        self.raft.applier().store()
+    }
+
+    /// The last entry that the shared state contains.
+    #[must_use]
+    pub const fn applied(&self) -> LogId {
+        self.raft.applier().applied()
+    }
+
+    /// The state of the program's state machine. `None` until it has begun, on a witness, and while this
+    /// node repairs its state.
+    #[must_use]
+    pub fn own_state(&self) -> Option<&dyn Any> {
+        let applier = self.raft.applier();
+        let is_complete = self.raft.has_state() && applier.store().state_machine().is_some();
+        applier.own().filter(|_| is_complete).map(NamedStateMachine::state)
+    }
+
+    /// A copy of the state, which shares its memory; `None` if this node has no complete state.
+    #[doc(hidden)]
+    pub fn copy_state(&self) -> Option<crate::StateImage> {
+        self.raft.has_state().then(|| self.raft.applier().image())
+    }
+
+    /// The [keys](quorate_dist_state::LockImage::ticket_key) of the lock tickets that the entries after `index`
+    /// changed; `None` if there were too many, or if a snapshot has replaced the state.
+    #[doc(hidden)]
+    pub fn tickets_after(
+        &self,
+        index: quorate_core::LogIndex,
+    ) -> Option<impl Iterator<Item = bytes::Bytes>> {
+        let tickets = self.raft.state().recent_tickets().after(index)?;
+        Some(tickets.map(|(name, ticket)| quorate_dist_state::LockImage::ticket_key(name, *ticket)))
+    }
+
+    /// The log, for tests and checks.
+    #[must_use]
+    pub const fn log(&self) -> &replication::Log {
+        self.raft.log()
+    }
+
+    /// The progress of each replica, as this leader reports it; empty on other nodes.
+    #[must_use]
+    pub fn replicas(&self, now: Instant) -> Vec<replication::Replica> {
+        self.raft.replicas(now)
+    }
+
+    /// The replication, which knows the progress of each peer.
+    #[must_use]
+    pub const fn replicator(&self) -> &Replicator {
+        self.raft.replicator()
+    }
+
+    /// The election, for tests and checks.
+    #[must_use]
+    pub const fn voter(&self) -> &Voter {
+        self.raft.voter()
+    }
+
+    /// The gossip membership, for tests and checks.
+    #[must_use]
+    pub const fn membership(&self) -> &Membership {
+        self.peers.membership()
+    }
+
+    /// Whether this node is a witness.
+    #[must_use]
+    pub const fn is_witness(&self) -> bool {
+        self.raft.is_witness()
+    }
+
+    /// The error that keeps the node from going on; the driver must stop it.
+    #[must_use]
+    pub fn failure(&self) -> Option<&quorate_core::RestoreError> {
+        self.raft.state().failure().map(|why| &why.error)
+    }
+
+    /// How many records the journal has not confirmed yet.
+    #[must_use]
+    pub fn records_in_flight(&self) -> usize {
+        self.raft.records_in_flight()
+    }
+
+    /// The format in force, from 2 to 4. The next one begins once every member has shown that it reads it. Until
+    /// then, refuse commands that need it, and name [`Self::lacking_next_format`] in the error.
+    #[must_use]
+    pub const fn format(&self) -> u32 {
+        self.raft.log().format()
+    }
+
+    /// The members that this node does not reach, or that do not report by gossip that they read the next format.
+    /// An unreachable member may come back with an older release. Empty in the newest format.
+    pub fn lacking_next_format(&self) -> impl Iterator<Item = &NodeId> {
+        self.members().lacking_next_format()
+    }
+
+    /// The members that do not run the state machine of this program, as far as this node knows, or that
+    /// it does not reach. The state machine begins when there are none. Witnesses do not need it.
+    pub fn lacking_state_machine(&self) -> impl Iterator<Item = &NodeId> {
+        self.members().lacking_state_machine()
+    }
+
+    /// Whether the disk can be trusted: it holds everything that the reachable peers remember of
+    /// this node's promises. Until then the node does not vote and acknowledges nothing.
+    #[must_use]
+    pub const fn is_disk_trusted(&self) -> bool {
+        self.raft.disk_trust().is_there()
+    }
+
+    /// Whether the disk has a new id, durably, because it was restored from an old copy or its
+    /// state diverged ([`Self::has_diverged`]). The driver must restart the node, so that its
+    /// handshakes name the new id.
+    #[must_use]
+    pub const fn must_restart(&self) -> bool {
+        self.raft.disk_trust().is_renamed()
+    }
+
+    /// Whether the disk was restored from an old copy or its state diverged, but the configuration
+    /// names no disk for this node ([`DiskLossRisk::UnnamedDisk`](quorate_core::DiskLossRisk::UnnamedDisk)),
+    /// so it cannot rejoin by itself. The driver must stop the node for good and report the reason.
+    #[must_use]
+    pub const fn is_stranded(&self) -> bool {
+        self.raft.disk_trust().is_stranded()
+    }
+
+    /// Whether this node's state differs from the one that a quorum computed from the same log.
+    #[must_use]
+    pub const fn has_diverged(&self) -> bool {
+        self.raft.replicator().has_diverged()
+    }
+
+    /// How long a leader's disk may hang before another voter should lead: the longest election
+    /// timeout, or 3 times as long as the followers take.
+    #[must_use]
+    pub fn disk_patience(&self, now: Instant) -> Duration {
+        self.leadership.disk_patience(now, &self.raft)
+    }
+
+    /// Until when this leader looks for no better leader, because a transfer failed before.
+    #[must_use]
+    pub const fn keeps_leadership_until(&self) -> Instant {
+        self.leadership.keeps_until()
+    }
+
+    /// Whether this stopping node still waits for another leader, or for another voter to take over
+    /// its vote.
+    #[must_use]
+    pub fn is_transferring_leadership(&self) -> bool {
+        self.leadership.is_transferring(&self.raft, &self.peers)
+    }
+
+    /// How long a stopping node waits until another node leads: the longest election timeout, and 3
+    /// s more if the others have no quorum without this node.
+    #[must_use]
+    pub fn transfer_patience(&self) -> Duration {
+        let patience = self.raft.config().election_max;
+        let is_needed = self.leadership.votes(&self.raft, &self.peers).are_needed();
+        if is_needed { patience + VOTE_MOVES_MAX } else { patience }
+    }
+
+    /// Whether this stopping node still waits for another leader, or for the outcome of writes.
+    #[must_use]
+    pub fn is_finishing(&self) -> bool {
+        let has_open = self.leadership.is_stopping() && self.requests.has_open();
+        self.is_transferring_leadership() || has_open
+    }
+}

@@ -1,0 +1,360 @@
+//! [`Peers`]: the gossip about a node's peers, and the connections that the driver should keep.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_core::{ClusterId, Configuration, Instant, Machine as _, MemberKind, NodeId, Outbox};
+use quorate_election::{Candidate, Discovery};
+use quorate_membership::{self as membership, HealthDigest, MemberView, Membership, State, Tags};
+
+use crate::raft::RaftReplica;
+use crate::{Effect, GossipStatus, MemberChanges, NodeEvent, PeerStatus};
+
+/// The tag in gossip with the name of a node's state machine.
+pub(crate) const STATE_MACHINE_TAG: &str = "state_machine";
+
+/// The name of the state machine that a node publishes.
+pub(crate) fn name_of<'a>(member: &MemberView<'a>) -> Option<&'a str> {
+    member.info.tags.extra.get(STATE_MACHINE_TAG).map(String::as_str)
+}
+
+/// The gossip, and the last news of it that the driver received.
+#[derive(Debug)]
+pub(crate) struct Peers {
+    membership: Membership,
+    outputs: Outbox<membership::Output>,
+    tags: Tags,
+    /// The peers that the driver keeps a stream to, with their addresses.
+    streams: BTreeMap<NodeId, String>,
+    /// Whether there is a stream to a peer, and since when.
+    stream_since: BTreeMap<NodeId, (bool, Instant)>,
+    /// Peers that became reachable since the connections were last updated.
+    revived: BTreeSet<NodeId>,
+    /// The configuration last announced to gossip, and the number of that change in the log.
+    announced: Configuration,
+    announced_change: Option<u64>,
+    /// Whether gossip or the cluster has changed since the last update.
+    changed: bool,
+    /// When `view` is rebuilt at the latest: `heard_at` changes without an event.
+    publish_at: Instant,
+    /// The published status; rebuilt after a change.
+    view: Arc<BTreeMap<NodeId, PeerStatus>>,
+    gossip: GossipStatus,
+    changes: MemberChanges,
+}
+
+impl Peers {
+    pub(crate) fn new(membership: Membership, tags: Tags) -> Self {
+        Self {
+            membership,
+            outputs: Outbox::new(),
+            tags,
+            streams: BTreeMap::new(),
+            stream_since: BTreeMap::new(),
+            revived: BTreeSet::new(),
+            announced: Configuration::default(),
+            announced_change: None,
+            changed: true,
+            publish_at: Instant::ZERO,
+            view: Arc::default(),
+            gossip: GossipStatus::default(),
+            changes: MemberChanges::default(),
+        }
+    }
+
+    pub(crate) const fn membership(&self) -> &Membership {
+        &self.membership
+    }
+
+    /// All nodes known by gossip, as last published.
+    pub(crate) const fn view(&self) -> &Arc<BTreeMap<NodeId, PeerStatus>> {
+        &self.view
+    }
+
+    pub(crate) const fn gossip(&self) -> GossipStatus {
+        self.gossip
+    }
+
+    /// The health that a node reports of itself.
+    pub(crate) fn health_of(&self, id: &NodeId) -> HealthDigest {
+        let member = self.membership.member(id);
+        member.map_or_else(HealthDigest::default, |member| member.info.tags.health)
+    }
+
+    /// Whether `id` has announced that it stops.
+    pub(crate) fn has_left(&self, id: &NodeId) -> bool {
+        self.membership.member(id).is_some_and(|member| member.state == State::Left)
+    }
+
+    pub(crate) fn has_live_witness(&self) -> bool {
+        let mut live = self.membership.members().filter(|(_, member)| member.state.is_live());
+        live.any(|(_, member)| member.info.tags.kind == MemberKind::Witness)
+    }
+
+    /// Whether the log has a configuration, as far as gossip was told.
+    pub(crate) fn has_configuration(&self) -> bool {
+        !self.announced.is_empty()
+    }
+
+    pub(crate) const fn is_quiet(&self) -> bool {
+        self.outputs.is_empty()
+    }
+
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        self.membership.deadline()
+    }
+
+    pub(crate) fn wake(&mut self, now: Instant) {
+        self.membership.wake(now, &mut self.outputs);
+    }
+
+    pub(crate) fn step(&mut self, now: Instant, input: membership::Input) {
+        self.membership.handle(now, input, &mut self.outputs);
+    }
+
+    /// Processes the outputs of the gossip.
+    pub(crate) fn settle(&mut self, raft: &mut RaftReplica, out: &mut Outbox<Effect>) {
+        let mut outputs = std::mem::take(&mut self.outputs);
+        for output in outputs.drain() {
+            match output {
+                membership::Output::Send { to, over, packet } => {
+                    out.push(Effect::Packet { to, over, packet });
+                }
+                membership::Output::Resolve { name } => out.push(Effect::Resolve { name }),
+                membership::Output::Event(event) => {
+                    self.changed = true;
+                    self.count(&event);
+                    match &event {
+                        membership::Event::Reachable { id } => {
+                            self.revived.insert(id.clone());
+                        }
+                        // The next start must have a higher boot epoch, too.
+                        membership::Event::ClockBehind { boot, .. } => {
+                            raft.persist_identity(|identity| identity.boot = *boot, out);
+                        }
+                        _ => {}
+                    }
+                    out.push(Effect::Event(NodeEvent::Member(event)));
+                }
+            }
+        }
+        self.outputs = outputs;
+    }
+
+    pub(crate) fn connected(&mut self, now: Instant, peer: &NodeId) {
+        self.stream_since.insert(peer.clone(), (true, now));
+        self.publish_at = now;
+    }
+
+    pub(crate) fn lost(&mut self, now: Instant, peer: &NodeId) {
+        self.stream_since.insert(peer.clone(), (false, now));
+        // With the old time the peer would look as if it had never been connected.
+        self.publish_at = now;
+    }
+
+    /// The next update must look at everything again.
+    pub(crate) const fn note_change(&mut self) {
+        self.changed = true;
+    }
+
+    /// The identity record with the cluster is durable, so gossip may name the cluster from now on.
+    /// Nodes that hear of a cluster create no other, so a crash must not take back a name that was
+    /// gossiped.
+    pub(crate) fn set_cluster(&mut self, now: Instant, cluster: ClusterId) {
+        self.set_tags(now, |tags| tags.cluster = cluster);
+    }
+
+    /// Publishes the health of this node by gossip.
+    pub(crate) fn set_health(&mut self, now: Instant, health: HealthDigest) {
+        if self.tags.health != health {
+            self.set_tags(now, |tags| tags.health = health);
+        }
+    }
+
+    /// Publishes a tag by gossip, or removes it. Without room for it nothing changes.
+    pub(crate) fn set_tag(&mut self, now: Instant, name: String, value: Option<String>) {
+        let mut tags = self.tags.clone();
+        match value {
+            Some(value) => tags.extra.insert(name, value),
+            None => tags.extra.remove(&name),
+        };
+        if tags.validate().is_ok() {
+            self.set_tags(now, |old| *old = tags);
+        }
+    }
+
+    fn set_tags(&mut self, now: Instant, change: impl FnOnce(&mut Tags)) {
+        change(&mut self.tags);
+        self.step(now, membership::Input::SetTags(self.tags.clone()));
+        self.changed = true;
+    }
+
+    /// Whether the log's configuration changed since the last [`Self::update`].
+    pub(crate) fn lacks_configuration(&self, raft: &RaftReplica) -> bool {
+        self.announced_change != Some(raft.log().configuration_changes())
+    }
+
+    /// After gossip or the configuration may have changed. Returns whether the bootstrap and the driver
+    /// must hear of it.
+    pub(crate) fn update(&mut self, now: Instant, raft: &RaftReplica) -> bool {
+        if self.lacks_configuration(raft) {
+            let configuration = raft.configuration().clone();
+            self.announced_change = Some(raft.log().configuration_changes());
+            for (id, member) in &configuration.members {
+                if id != raft.me() && !member.address.is_empty() {
+                    let (id, address) = (id.clone(), member.address.clone());
+                    self.step(now, membership::Input::Known { id, address });
+                }
+            }
+            self.announced = configuration;
+            self.changed = true;
+        }
+        if now >= self.publish_at {
+            self.publish(now);
+        }
+        // Before there is a cluster, answers of seeds matter as well, and they raise no event.
+        raft.cluster().is_none() || self.changed
+    }
+
+    /// The cluster that the members in the log report by gossip. Other clusters that gossip
+    /// mentions do not count. Nor does the proposal that this node accepted in a bootstrap, because
+    /// another one may have been chosen.
+    pub(crate) fn cluster_of_the_log(&self, me: &NodeId) -> Option<ClusterId> {
+        let others = self.announced.ids().filter(|id| *id != me);
+        let known = others.filter_map(|id| self.membership.member(id));
+        let mut clusters = known.map(|member| member.info.tags.cluster);
+        let first = clusters.find(|cluster| *cluster != ClusterId::NONE)?;
+        // If they disagree, wait: a member will send the result of the bootstrap.
+        clusters.all(|other| other == ClusterId::NONE || other == first).then_some(first)
+    }
+
+    /// The view of gossip for the bootstrap: seeds, an existing cluster, and candidates for first
+    /// members.
+    pub(crate) fn discovery(&self, raft: &RaftReplica) -> Discovery {
+        let seeds = self.membership.seeds().into_iter().map(|seed| seed.node).collect();
+        let mut discovery = Discovery { seeds, ..Discovery::default() };
+        if raft.cluster().is_none() && self.has_configuration() {
+            return discovery;
+        }
+        for (id, member) in self.membership.members() {
+            let tags = &member.info.tags;
+            if tags.cluster != ClusterId::NONE {
+                // Also count dead nodes and those that left: they may return with their data. If
+                // the seeds lost their data and the cluster lives on other nodes, only these
+                // entries name it.
+                discovery.cluster.get_or_insert(tags.cluster);
+            } else if member.state == State::Alive
+                && tags.kind == MemberKind::Voter
+                && (id == raft.me() || raft.connected().contains_key(id))
+            {
+                let (priority, address) = (tags.priority, member.info.address.clone());
+                let disk = raft.connected().get(id).copied().unwrap_or_else(|| raft.disk());
+                let candidate = Candidate { priority, address, disk, kind: tags.kind };
+                discovery.candidates.insert(id.clone(), candidate);
+            }
+        }
+        discovery
+    }
+
+    /// After a change: has the driver keep a stream to every member in the log and every live peer, at
+    /// the address that gossip has for it.
+    pub(crate) fn update_connections(
+        &mut self,
+        now: Instant,
+        raft: &RaftReplica,
+        out: &mut Outbox<Effect>,
+    ) {
+        if !std::mem::take(&mut self.changed) {
+            return;
+        }
+        self.publish(now);
+        let live = self.membership.members().filter(|(_, member)| member.state.is_live());
+        let ids: BTreeSet<&NodeId> = live.map(|(id, _)| id).chain(self.announced.ids()).collect();
+        let mut streams = BTreeMap::new();
+        for id in ids.into_iter().filter(|id| *id != raft.me()) {
+            let known = self.membership.member(id).map(|member| member.info.address.clone());
+            let listed = || Some(self.announced.member(id)?.address.clone());
+            if let Some(address) = known.or_else(listed).filter(|address| !address.is_empty()) {
+                streams.insert(id.clone(), address);
+            }
+        }
+        for id in self.streams.keys().filter(|id| !streams.contains_key(*id)) {
+            out.push(Effect::Disconnect { peer: id.clone() });
+        }
+        let revived = std::mem::take(&mut self.revived);
+        for (id, address) in &streams {
+            let revived = revived.contains(id) && !raft.connected().contains_key(id);
+            if revived || self.streams.get(id) != Some(address) {
+                let (peer, address) = (id.clone(), address.clone());
+                out.push(Effect::Connect { peer, address });
+            }
+        }
+        self.streams = streams;
+    }
+
+    fn publish(&mut self, now: Instant) {
+        self.publish_at = now + PUBLISH_EVERY;
+        self.stream_since.retain(|id, _| self.membership.member(id).is_some());
+        let here = self.membership.coordinate();
+        let status = |(id, member): (&NodeId, MemberView<'_>)| {
+            let info = member.info.clone();
+            let stream = self.stream_since.get(id);
+            let since = |wanted| stream.filter(|(is_up, _)| *is_up == wanted).map(|(_, at)| *at);
+            let failed_at = member.failed_at;
+            let is_back = since(true)
+                .is_some_and(|at| Some(at) > failed_at && now.since(at) < ANSWERS_WITHIN);
+            let status = PeerStatus {
+                state: member.state,
+                incarnation: info.incarnation,
+                address: info.address,
+                tags: info.tags,
+                since: member.since,
+                heard_at: member.heard_at,
+                rtt: member.rtt,
+                rtt_expected: member.coordinate.map(|there| here.distance(&there)),
+                loss: member.loss,
+                missed_last_ping: member.missed_last_ping,
+                failed_at,
+                is_back,
+                connected_at: since(true),
+                lost_at: since(false),
+                suspected: member.suspected,
+                by_stream: member.by_stream,
+            };
+            (id.clone(), status)
+        };
+        self.view = Arc::new(self.membership.members().map(status).collect());
+        self.gossip = GossipStatus {
+            view_hash: self.membership.view_hash(),
+            health_multiplier: self.membership.health_multiplier(),
+            live: self.membership.live(),
+            suspicion: self.membership.suspicion_time(),
+            changes: self.changes,
+            counters: *self.membership.counters(),
+        };
+    }
+
+    /// Counts the changes of members by their new state.
+    const fn count(&mut self, event: &membership::Event) {
+        use membership::Event;
+        let changes = &mut self.changes;
+        let count = match event {
+            Event::Joined { .. } | Event::Reachable { .. } | Event::Restarted { .. } => {
+                &mut changes.alive
+            }
+            Event::Unreachable { .. } => &mut changes.unreachable,
+            Event::Dead { .. } => &mut changes.dead,
+            Event::Left { .. } => &mut changes.left,
+            // Other events do not change a member's state.
+            _ => return,
+        };
+        *count += 1;
+    }
+}
+
+/// Pings succeed again within this time after a connection to a member was made.
+const ANSWERS_WITHIN: Duration = Duration::from_secs(10);
+
+/// The maximal age of the published times.
+const PUBLISH_EVERY: Duration = Duration::from_secs(1);

@@ -1,0 +1,594 @@
+//! [`RaftReplica`]: the election, the log and the shared state of a node, on the disk that they rest on.
+
+use std::collections::BTreeMap;
+
+use quorate_core::{
+    Change, ClusterId, Configuration, DiskId, DiskLossRisk, Entry, Identity, Instant, Lane, LogId,
+    LogIndex, LogView as _, MemberKind, NodeId, Outbox, Payload, Record, Recovered, Rng, Snapshot,
+    StateDigest, Token,
+};
+use quorate_dist_state::{Command, KeyChange, Reply};
+use quorate_election::{
+    self as election, PeerMemory, RollbackCheck, RollbackCheckInput, RollbackCheckOutput, Voter,
+};
+use quorate_raft::Elected;
+use quorate_replication::{
+    self as replication, Consensus, ConsensusEffect, ConsensusTurn, ProposalId, Replicator,
+};
+
+use crate::applier::{Applier, DecodedState};
+use crate::disk_trust::DiskTrust;
+use crate::setup::{NodeError, NodeSetup};
+use crate::state::State;
+use crate::witness::check_kind;
+use crate::{Effect, NamedStateMachine, NodeEvent, PeerMessage};
+
+/// The election, the log and the shared state, on one disk.
+#[derive(Debug)]
+pub(crate) struct RaftReplica {
+    consensus: Consensus<Elected>,
+    state: State,
+    /// The election's settings.
+    config: election::Config,
+    /// The identity record of the disk.
+    identity: Identity,
+    disk_trust: DiskTrust,
+    /// Peers with a stream from this node, and the disk that each runs on.
+    connected: BTreeMap<NodeId, DiskId>,
+    /// How often the state was found to differ from a peer's.
+    states_differ: u64,
+    /// The index at which the state was found to differ from that of a quorum.
+    diverged_at: Option<LogIndex>,
+    /// Whether the state had diverged already when this node was elected: no other voter had the whole
+    /// log.
+    leads_diverged: bool,
+}
+
+impl RaftReplica {
+    /// Continues from the state that the disk holds.
+    ///
+    /// # Errors
+    ///
+    /// [`NodeError`] if the data directory belongs to another node, or its snapshot is unreadable.
+    pub(crate) fn recover(
+        setup: &NodeSetup,
+        own: Option<NamedStateMachine>,
+        recovered: &Recovered,
+        seed: u64,
+        now: Instant,
+    ) -> Result<Self, NodeError> {
+        let me = setup.me.clone();
+        if let Some(identity) = &recovered.identity
+            && identity.node != me
+        {
+            return Err(NodeError::OtherNode { ours: me, theirs: identity.node.clone() });
+        }
+        let is_witness = setup.tags.kind == MemberKind::Witness;
+        check_kind(is_witness, recovered)?;
+        let mut applier = Applier::new(setup.limits.clone()).with(own);
+        if let Some(snapshot) = recovered.snapshot.as_ref().filter(|_| !is_witness) {
+            applier.install(snapshot)?;
+        }
+        let config = setup.election.clone();
+        let (ballot, rng) = (recovered.ballot.clone(), Rng::stream(seed, "election"));
+        let mut voter = Voter::new(me.clone(), config.clone(), ballot, rng, now);
+        let replicator = Replicator::new(me.clone(), setup.replication.clone(), recovered, now)
+            .on_disk(setup.disk);
+        let replicator = if is_witness { replicator.as_witness() } else { replicator };
+        let found =
+            setup.was_used.then(|| PeerMemory::of_disk(&recovered.ballot, replicator.log()));
+        let rollback_check = RollbackCheck::new(me.clone(), setup.boot, found, &config, now);
+        let disk_trust = DiskTrust::new(rollback_check, seed);
+        voter.doubt_disk(!disk_trust.is_there());
+        let identity = Identity {
+            node: me,
+            cluster: recovered.identity.as_ref().map_or(ClusterId::NONE, |it| it.cluster),
+            boot: setup.boot,
+            disk: setup.disk,
+            lease: setup.replication.lease_terms(),
+        };
+        Ok(Self {
+            consensus: Consensus::new(Elected(voter), replicator),
+            state: State::new(applier),
+            config,
+            identity,
+            disk_trust,
+            connected: BTreeMap::new(),
+            states_differ: 0,
+            diverged_at: None,
+            leads_diverged: false,
+        })
+    }
+
+    pub(crate) const fn me(&self) -> &NodeId {
+        &self.identity.node
+    }
+
+    /// The cluster of this node; `None` until it has one.
+    pub(crate) fn cluster(&self) -> Option<ClusterId> {
+        Some(self.identity.cluster).filter(|cluster| *cluster != ClusterId::NONE)
+    }
+
+    pub(crate) const fn disk(&self) -> DiskId {
+        self.identity.disk
+    }
+
+    pub(crate) const fn disk_trust(&self) -> &DiskTrust {
+        &self.disk_trust
+    }
+
+    pub(crate) const fn config(&self) -> &election::Config {
+        &self.config
+    }
+
+    pub(crate) const fn voter(&self) -> &Voter {
+        &self.consensus.leadership().0
+    }
+
+    pub(crate) const fn replicator(&self) -> &Replicator {
+        self.consensus.replicator()
+    }
+
+    pub(crate) const fn log(&self) -> &replication::Log {
+        self.replicator().log()
+    }
+
+    /// The configuration in force.
+    pub(crate) fn configuration(&self) -> &Configuration {
+        self.log().configuration()
+    }
+
+    pub(crate) const fn state(&self) -> &State {
+        &self.state
+    }
+
+    pub(crate) const fn applier(&self) -> &Applier {
+        self.state.applier()
+    }
+
+    /// Takes the changes of keys by the last applied entry.
+    pub(crate) const fn take_changes(&mut self) -> Option<Vec<KeyChange>> {
+        self.state.take_changes()
+    }
+
+    pub(crate) const fn is_leading(&self) -> bool {
+        self.replicator().is_leading()
+    }
+
+    /// Whether this leader has begun to transfer its leadership. It then proposes no more writes.
+    pub(crate) fn is_transferring(&self) -> bool {
+        self.replicator().is_transferring_leadership() || self.voter().transfer_target().is_some()
+    }
+
+    /// Whether this node is a witness, which has no state.
+    pub(crate) const fn is_witness(&self) -> bool {
+        self.log().is_witness()
+    }
+
+    pub(crate) const fn connected(&self) -> &BTreeMap<NodeId, DiskId> {
+        &self.connected
+    }
+
+    pub(crate) const fn states_differ(&self) -> u64 {
+        self.states_differ
+    }
+
+    /// Whether the state of this node differs from that of a quorum.
+    pub(crate) const fn is_diverged(&self) -> bool {
+        self.diverged_at.is_some()
+    }
+
+    pub(crate) fn records_in_flight(&self) -> usize {
+        self.consensus.records_in_flight()
+    }
+
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        [self.consensus.deadline(), self.state.deadline()].into_iter().flatten().min()
+    }
+
+    /// Whether `id` is this node, or is connected from the disk that the configuration names.
+    pub(crate) fn reaches(&self, id: &NodeId) -> bool {
+        let disk = self.connected.get(id);
+        id == self.me() || disk.is_some_and(|disk| self.configuration().accepts_disk(id, *disk))
+    }
+
+    /// The leader, if this node knows one and can send to it.
+    pub(crate) fn leader(&self) -> Option<&NodeId> {
+        let leader = self.voter().leader()?;
+        let leads_here = leader == self.me() && self.is_leading();
+        (leads_here || self.connected.contains_key(leader)).then_some(leader)
+    }
+
+    /// Connected members, and this node, if they run on another disk than the configuration names.
+    pub(crate) fn on_another_disk(&self) -> BTreeMap<NodeId, DiskId> {
+        let configuration = self.configuration();
+        let own = std::iter::once((&self.identity.node, &self.identity.disk));
+        let there = own.chain(&self.connected);
+        let others = there.filter(|(id, disk)| !configuration.accepts_disk(id, **disk));
+        others.map(|(id, disk)| (id.clone(), *disk)).collect()
+    }
+
+    /// The last applied entry; on a witness, which applies none, the last committed one.
+    pub(crate) fn applied_or_committed(&self) -> LogId {
+        let index = self.log().commit();
+        match self.log().term_at(index).filter(|_| self.is_witness()) {
+            Some(term) => LogId { term, index },
+            None => self.applier().applied(),
+        }
+    }
+}
+
+/// The protocols.
+impl RaftReplica {
+    pub(crate) fn vote(&mut self, now: Instant, input: election::Input) {
+        self.consensus.step_leadership(now, input);
+    }
+
+    pub(crate) fn replicate(&mut self, now: Instant, input: replication::Input) {
+        self.consensus.step_log(now, input);
+    }
+
+    /// Proposes a command for which no client waits. Returns whether it could be encoded.
+    pub(crate) fn propose_unasked(&mut self, now: Instant, command: &Command) -> bool {
+        let Ok(bytes) = quorate_wire::encode(command) else { return false };
+        let (id, command) = (UNASKED, bytes.into());
+        self.replicate(now, replication::Input::Propose { id, command });
+        true
+    }
+
+    /// Proposes a membership change for which no client waits.
+    pub(crate) fn change_unasked(&mut self, now: Instant, change: Change) {
+        self.replicate(now, replication::Input::Change { id: UNASKED, change });
+    }
+
+    pub(crate) fn wake_election(&mut self, now: Instant) {
+        self.consensus.wake_leadership(now);
+    }
+
+    pub(crate) fn wake_log(&mut self, now: Instant) {
+        self.consensus.wake_log(now);
+    }
+
+    pub(crate) fn bootstrap(&mut self, now: Instant, configuration: Configuration, format: u32) {
+        self.consensus.bootstrap_in_format(now, configuration, format);
+    }
+
+    pub(crate) const fn is_quiet(&self) -> bool {
+        self.consensus.is_quiet()
+    }
+
+    pub(crate) fn begin_turn(&mut self) -> ConsensusTurn<Elected> {
+        self.consensus.begin_turn()
+    }
+
+    /// The next effect of this turn.
+    pub(crate) fn next(
+        &mut self,
+        now: Instant,
+        turn: &mut ConsensusTurn<Elected>,
+    ) -> Option<ConsensusEffect<Elected>> {
+        self.consensus.next(now, turn, &self.disk_trust)
+    }
+
+    /// Passes a record or a message on to the driver.
+    pub(crate) fn carry_out(&self, effect: ConsensusEffect<Elected>, out: &mut Outbox<Effect>) {
+        out.extend(to_effect(effect, self.applied_or_committed().index));
+    }
+
+    /// Writes a record. Returns its token, or `None` if this disk is abandoned.
+    pub(crate) fn persist(&mut self, record: Record, out: &mut Outbox<Effect>) -> Option<Token> {
+        let effect = self.consensus.persist(record, &self.disk_trust)?;
+        self.carry_out(effect, out);
+        Some(self.consensus.last_token())
+    }
+
+    /// Writes a record on which later messages of the log rest.
+    pub(crate) fn persist_before_log(&mut self, record: Record, out: &mut Outbox<Effect>) {
+        if let Some(effect) = self.consensus.persist_before_log(record, &self.disk_trust) {
+            self.carry_out(effect, out);
+        }
+    }
+
+    /// Writes the identity of this disk with `change`.
+    pub(crate) fn persist_identity(
+        &mut self,
+        change: impl FnOnce(&mut Identity),
+        out: &mut Outbox<Effect>,
+    ) -> Option<Token> {
+        change(&mut self.identity);
+        self.persist(Record::Identity(self.identity.clone()), out)
+    }
+
+    /// All records up to `token` are durable.
+    pub(crate) fn persisted(&mut self, now: Instant, token: Token, out: &mut Outbox<Effect>) {
+        let applied = self.applied_or_committed().index;
+        self.consensus.persisted(now, token, |effect| out.extend(to_effect(effect, applied)));
+        self.disk_trust.persisted(token);
+    }
+
+    /// The progress of each replica.
+    pub(crate) fn replicas(&self, now: Instant) -> Vec<replication::Replica> {
+        let mut replicas = self.replicator().replicas_at(now, self.applied_or_committed().index);
+        for replica in &mut replicas {
+            // Without writes the log is silent, but heartbeats go on.
+            let heard = self.voter().heard_at(&replica.id).map(|at| now.since(at));
+            let silent = replica.silent_for.map(|silent| heard.map_or(silent, |it| it.min(silent)));
+            replica.silent_for = silent;
+        }
+        replicas
+    }
+
+    /// This node was elected.
+    pub(crate) const fn elected(&mut self) {
+        self.leads_diverged = self.is_diverged();
+    }
+
+    /// The stream to `peer`, which runs on `disk`, is open.
+    pub(crate) fn peer_connected(
+        &mut self,
+        now: Instant,
+        peer: NodeId,
+        disk: DiskId,
+        out: &mut Outbox<Effect>,
+    ) {
+        self.connected.insert(peer.clone(), disk);
+        let configuration = self.configuration();
+        if let Some(named) = configuration.disk(&peer)
+            && !configuration.accepts_disk(&peer, disk)
+        {
+            let peer = peer.clone();
+            out.push(Effect::Event(NodeEvent::AnotherDisk { peer, named, disk }));
+        }
+        self.replicate(now, replication::Input::PeerConnected(peer.clone()));
+        self.check_rollback(now, RollbackCheckInput::Connected(peer), out);
+    }
+
+    /// The stream to `peer` broke, or `peer` refused it.
+    pub(crate) fn peer_lost(
+        &mut self,
+        now: Instant,
+        peer: &NodeId,
+        refused: bool,
+        out: &mut Outbox<Effect>,
+    ) {
+        self.connected.remove(peer);
+        self.check_rollback(now, RollbackCheckInput::Lost { peer: peer.clone(), refused }, out);
+        if refused {
+            self.vote(now, election::Input::LeaderLost { leader: peer.clone() });
+            self.replicate(now, replication::Input::PeerGone(peer.clone()));
+        } else {
+            self.replicate(now, replication::Input::PeerLost(peer.clone()));
+        }
+    }
+}
+
+/// The shared state.
+impl RaftReplica {
+    /// Whether more entries can be applied now.
+    pub(crate) fn goes_on_applying(&mut self, now: Instant) -> bool {
+        self.state.goes_on(now)
+    }
+
+    /// Applies the next committed entry. Returns it with the answer of the state.
+    pub(crate) fn apply_next(&mut self, now: Instant) -> Option<(Entry, Option<Reply>)> {
+        if self.replicator().has_diverged() {
+            return None;
+        }
+        let (entry, reply) = self.state.apply_next(now, self.consensus.replicator().log())?;
+        if let Payload::Compare(_) = &entry.payload {
+            let taken = StateDigest { index: entry.id.index, digest: self.applier().digest() };
+            self.replicate(now, replication::Input::Digested(taken));
+        }
+        Some((entry, reply))
+    }
+
+    /// The log wants a snapshot as soon as the state has reached `at`.
+    pub(crate) fn snapshot_wanted(&mut self, now: Instant, at: LogIndex, out: &mut Outbox<Effect>) {
+        if !self.is_witness() {
+            self.state.want_snapshot(at);
+            // The state may have passed `at` already.
+            return self.take_snapshot(now, out);
+        }
+        let no_state = Snapshot::no_state(self.log().format());
+        if let Some(snapshot) = self.log().snapshot_of(self.log().commit(), no_state) {
+            self.replicate(now, replication::Input::Snapshotted(snapshot));
+        }
+    }
+
+    /// Takes the wanted snapshot as soon as the state has reached its index.
+    pub(crate) fn take_snapshot(&mut self, now: Instant, out: &mut Outbox<Effect>) {
+        if !self.replicator().has_diverged()
+            && let Some(snapshot) = self.state.take_snapshot(out)
+        {
+            self.encoded(now, snapshot, out);
+        }
+    }
+
+    /// Replaces the log up to `snapshot`, unless the state has diverged.
+    pub(crate) fn encoded(&mut self, now: Instant, snapshot: Snapshot, out: &mut Outbox<Effect>) {
+        if self.replicator().has_diverged() {
+            return;
+        }
+        let last = snapshot.last;
+        self.replicate(now, replication::Input::Snapshotted(snapshot));
+        // A newer snapshot of the leader may have been installed meanwhile.
+        if self.log().snapshot().is_some_and(|newest| newest.last == last) {
+            out.push(Effect::Event(NodeEvent::Compacted { index: last.index }));
+        }
+    }
+
+    /// Replaces the state by a snapshot of the leader.
+    pub(crate) fn install(&mut self, snapshot: Snapshot, out: &mut Outbox<Effect>) {
+        // A witness has no state to replace.
+        if !self.is_witness() {
+            self.state.install(snapshot, out);
+        }
+    }
+
+    /// The driver has decoded a snapshot of the leader.
+    pub(crate) fn decoded(&mut self, state: DecodedState, out: &mut Outbox<Effect>) {
+        self.state.decoded(state, out);
+    }
+
+    /// Whether this node has a state that a reader may see.
+    pub(crate) const fn has_state(&self) -> bool {
+        !self.is_witness() && !self.is_diverged()
+    }
+}
+
+/// The trust in the disk.
+impl RaftReplica {
+    /// Remembers the promises that a peer made from its disk.
+    pub(crate) fn remember(&mut self, from: &NodeId, disk: DiskId, message: &PeerMessage) {
+        self.disk_trust.remember(from, disk, message);
+    }
+
+    /// Passes news of the peers to the rollback check.
+    pub(crate) fn check_rollback(
+        &mut self,
+        now: Instant,
+        input: RollbackCheckInput,
+        out: &mut Outbox<Effect>,
+    ) {
+        let outputs = self.disk_trust.step(now, input, self.consensus.replicator().log());
+        self.rollback_outputs(now, outputs, out);
+    }
+
+    /// Runs the timers of the rollback check, and asks members that became known since.
+    pub(crate) fn wake_rollback_check(&mut self, now: Instant, out: &mut Outbox<Effect>) {
+        let outputs = self.disk_trust.wake(now, self.consensus.replicator().log());
+        self.rollback_outputs(now, outputs, out);
+    }
+
+    fn rollback_outputs(
+        &mut self,
+        now: Instant,
+        mut outputs: Outbox<RollbackCheckOutput>,
+        out: &mut Outbox<Effect>,
+    ) {
+        for output in outputs.drain() {
+            match output {
+                RollbackCheckOutput::Send { to, message } => {
+                    let message = PeerMessage::Muster(message);
+                    out.push(Effect::Send { to, lane: Lane::Urgent, message });
+                }
+                RollbackCheckOutput::Over => self.doubt_disk(self.disk_trust.is_abandoned()),
+                // Messages to and from this peer before the check were not answered, so start its
+                // stream anew.
+                RollbackCheckOutput::Ready(peer) => {
+                    self.replicate(now, replication::Input::PeerConnected(peer));
+                }
+                RollbackCheckOutput::SetBack { leaves: true, .. } if self.is_unnamed() => {
+                    self.strand();
+                }
+                RollbackCheckOutput::SetBack { witness, leaves } => {
+                    if leaves {
+                        self.replace_disk(Record::Identity, out);
+                    }
+                    out.push(Effect::Event(NodeEvent::SetBack { witness, leaves }));
+                }
+            }
+        }
+    }
+
+    /// The state of a peer was found to differ from that of this leader.
+    pub(crate) fn peer_differs(&mut self, peer: NodeId, at: LogIndex, out: &mut Outbox<Effect>) {
+        self.states_differ += 1;
+        out.push(Effect::Event(NodeEvent::StatesDiffer { peer, at }));
+    }
+
+    /// The state of this node differs from that of a quorum.
+    pub(crate) fn diverged(&mut self, at: LogIndex, out: &mut Outbox<Effect>) {
+        self.states_differ += 1;
+        self.diverged_at = Some(at);
+        if self.disk_loss_risk().is_some() {
+            out.push(Effect::Event(NodeEvent::Diverged { at, leaves: false }));
+        }
+    }
+
+    /// After a divergence a leader resigns. If no other voter has the whole log, this node is elected
+    /// again, serves no reads, and transfers its leadership as soon as another voter has the log.
+    pub(crate) fn resigns_after_divergence(&mut self, now: Instant) -> bool {
+        let resigns = self.is_diverged()
+            && !self.disk_trust.is_abandoned()
+            && self.is_leading()
+            && !self.leads_diverged;
+        if resigns {
+            self.vote(now, election::Input::Resign);
+        }
+        resigns
+    }
+
+    /// After a divergence: abandons the disk as soon as the others have a quorum without this node. It
+    /// then rejoins without data, since its snapshots may be wrong as well. Until then its vote and its
+    /// log are still valid and may be needed.
+    pub(crate) fn rejoin_if_diverged(&mut self, out: &mut Outbox<Effect>) {
+        let Some(at) = self.diverged_at.filter(|_| !self.disk_trust.is_abandoned()) else { return };
+        match self.disk_loss_risk() {
+            None => {
+                self.replace_disk(Record::Anew, out);
+                self.disk_trust.abandon();
+                out.push(Effect::Event(NodeEvent::Diverged { at, leaves: true }));
+            }
+            Some(DiskLossRisk::UnnamedDisk) => self.strand(),
+            Some(DiskLossRisk::Quorum | DiskLossRisk::OnlyCopy) => {}
+        }
+    }
+
+    /// Whether this node is a voter and the configuration names no disk for it.
+    fn is_unnamed(&self) -> bool {
+        let members = self.configuration();
+        members.votes(self.me()) && members.disk(self.me()) == Some(DiskId::NONE)
+    }
+
+    /// The disk can neither be trusted nor replaced by itself: the node falls silent.
+    const fn strand(&mut self) {
+        self.doubt_disk(true);
+        self.disk_trust.strand();
+    }
+
+    const fn doubt_disk(&mut self, doubts: bool) {
+        self.consensus.leadership_mut().0.doubt_disk(doubts);
+    }
+
+    /// Why the reachable members cannot do without this node or its disk; `None` if they can.
+    fn disk_loss_risk(&self) -> Option<DiskLossRisk> {
+        self.log().disk_loss_risk(self.me(), |id| self.reaches(id))
+    }
+
+    /// Gives this disk a new id. The node sends nothing more, and restarts with that id.
+    fn replace_disk(&mut self, record: fn(Identity) -> Record, out: &mut Outbox<Effect>) {
+        self.doubt_disk(true);
+        self.consensus.drop_held_messages();
+        self.identity.disk = self.disk_trust.next_disk();
+        let written = self.persist(record(self.identity.clone()), out);
+        self.disk_trust.renamed_with(written);
+    }
+}
+
+/// The effect for a record or a message of a node that has applied the entries up to `applied`.
+fn to_effect(effect: ConsensusEffect<Elected>, applied: LogIndex) -> Option<Effect> {
+    Some(match effect {
+        ConsensusEffect::Persist { token, record, on_disk } => {
+            Effect::Persist { token, record, on_disk }
+        }
+        ConsensusEffect::SendLeadership { to, message } => {
+            let message = PeerMessage::Election(message);
+            Effect::Send { to, lane: Lane::Urgent, message }
+        }
+        ConsensusEffect::SendLog { to, lane, mut message } => {
+            // The leader reports this index as applied. A state that is being decoded is behind the log.
+            if let replication::Message::Appended { commit, .. } = &mut message {
+                *commit = applied.min(*commit);
+            }
+            Effect::Send { to, lane, message: PeerMessage::Replication(message) }
+        }
+        ConsensusEffect::Led
+        | ConsensusEffect::News(_)
+        | ConsensusEffect::RolledBack(_)
+        | ConsensusEffect::Log(_) => return None,
+    })
+}
+
+/// The number of proposals for which no client waits. Requests begin with 1.
+const UNASKED: ProposalId = ProposalId(0);

@@ -1,0 +1,149 @@
+//! Rolled-back writes: entries that another leader's log replaced. The node keeps them until an
+//! operator writes them again or discards them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_core::{Entry, LogId, Outbox, Payload, Record, RolledBackEntries};
+use quorate_dist_state::{Command, CommandOutcome};
+
+use crate::raft::RaftReplica;
+use crate::{Effect, NodeEvent};
+
+/// Limits of the batches of rolled-back writes, in number and bytes, without the newest batch. They
+/// are held in memory too, and must not fill the disk.
+const BATCHES_MAX: usize = 256;
+const BYTES_MAX: usize = 64 << 20;
+
+/// Batches of rolled-back writes by id, the oldest first.
+#[derive(Debug, Default)]
+pub(crate) struct RolledBackWrites {
+    batches: BTreeMap<LogId, Vec<Entry>>,
+    /// Batches whose fate is open: another node may still hold the entries and be elected.
+    undecided: BTreeSet<LogId>,
+}
+
+impl RolledBackWrites {
+    /// The batches that the disk holds from before the start.
+    pub(crate) fn recovered(rejected: &[RolledBackEntries]) -> Self {
+        let batches = rejected.iter().map(|batch| (batch.at, batch.entries.clone())).collect();
+        Self { undecided: rejected.iter().map(|batch| batch.at).collect(), batches }
+    }
+
+    fn is_full(&self) -> bool {
+        let bytes: usize = self.batches.values().flatten().map(Entry::size_bytes).sum();
+        self.batches.len() >= BATCHES_MAX || bytes > BYTES_MAX
+    }
+
+    /// Before the log drops `rejected`: stores the writes among them that could change a key.
+    pub(crate) fn keep(
+        &mut self,
+        mut rejected: RolledBackEntries,
+        raft: &mut RaftReplica,
+        out: &mut Outbox<Effect>,
+    ) {
+        let at = rejected.at;
+        rejected
+            .entries
+            .retain(|entry| command(entry).is_some_and(|command| command.op.changes_a_key()));
+        // After a crash the log may drop the same entries again.
+        if rejected.entries.is_empty() || self.batches.contains_key(&at) {
+            return;
+        }
+        while self.is_full()
+            && let Some(oldest) = self.batches.keys().next().copied()
+        {
+            let writes = self.forget(oldest, raft, out).map_or(0, |entries| entries.len());
+            out.push(Effect::Event(NodeEvent::RejectedForgotten { id: oldest, writes }));
+        }
+        self.batches.insert(at, rejected.entries.clone());
+        self.undecided.insert(at);
+        raft.persist_before_log(Record::Rejected(rejected), out);
+    }
+
+    /// Forgets the batch `at` and returns its entries.
+    fn forget(
+        &mut self,
+        at: LogId,
+        raft: &mut RaftReplica,
+        out: &mut Outbox<Effect>,
+    ) -> Option<Vec<Entry>> {
+        self.undecided.remove(&at);
+        let entries = self.batches.remove(&at)?;
+        raft.persist(Record::Settled(at), out);
+        Some(entries)
+    }
+
+    /// After entries were applied: reports the batches that are lost for certain now.
+    pub(crate) fn check(&mut self, raft: &mut RaftReplica, out: &mut Outbox<Effect>) {
+        if self.undecided.is_empty() {
+            return;
+        }
+        let (store, applied) = (raft.applier().store(), raft.applier().applied());
+        let is_decided = |at: &LogId| {
+            // The last entry of a batch is decided last.
+            let last = self.batches.get(at).and_then(|entries| entries.last());
+            last.is_none_or(|last| store.outcome_of(last.id, applied) != CommandOutcome::Undecided)
+        };
+        let decided: Vec<LogId> = self.undecided.iter().copied().filter(is_decided).collect();
+        for at in decided {
+            self.undecided.remove(&at);
+            if let Some(writes) = self.count_lost(at, raft, out) {
+                out.push(Effect::Event(NodeEvent::Rejected { id: at, writes }));
+            }
+        }
+    }
+
+    /// Drops the writes of batch `at` that took effect after all and counts the lost ones. A batch
+    /// without lost writes is forgotten.
+    fn count_lost(
+        &mut self,
+        at: LogId,
+        raft: &mut RaftReplica,
+        out: &mut Outbox<Effect>,
+    ) -> Option<usize> {
+        let (store, applied) = (raft.applier().store(), raft.applier().applied());
+        let entries = self.batches.get_mut(&at)?;
+        entries.retain(|entry| store.outcome_of(entry.id, applied) != CommandOutcome::Applied);
+        let writes = entries.len();
+        if writes == 0 {
+            self.forget(at, raft, out);
+            return None;
+        }
+        Some(writes)
+    }
+
+    /// The rolled-back writes that are lost, or may be. Forgets the batch `settled` before.
+    pub(crate) fn list(
+        &mut self,
+        settled: Option<LogId>,
+        raft: &mut RaftReplica,
+        out: &mut Outbox<Effect>,
+    ) -> Vec<RolledBackEntries> {
+        if let Some(at) = settled {
+            self.forget(at, raft, out);
+        }
+        // Another node may have written some of them again.
+        let all: Vec<LogId> = self.batches.keys().copied().collect();
+        for at in all {
+            self.count_lost(at, raft, out);
+        }
+        let batches = self.batches.iter();
+        batches
+            .map(|(at, entries)| RolledBackEntries { at: *at, entries: entries.clone() })
+            .collect()
+    }
+}
+
+/// The command in `entry`, if it can be read. An unreadable command never takes effect.
+pub fn command(entry: &Entry) -> Option<Command> {
+    match &entry.payload {
+        Payload::Command(bytes) => quorate_wire::decode(bytes).ok(),
+        Payload::Noop
+        | Payload::LeaseEnded
+        | Payload::Compare(_)
+        | Payload::Configuration(_)
+        | Payload::Withheld
+        | Payload::Format3
+        | Payload::Format4 => None,
+    }
+}

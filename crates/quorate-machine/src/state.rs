@@ -1,0 +1,182 @@
+//! [`State`]: the shared state of a node, and the snapshots of it.
+
+use std::time::Duration;
+
+use quorate_core::{Entry, Instant, LogIndex, LogView as _, Outbox, Snapshot, buggify, mutant};
+use quorate_dist_state::{Answer, Failure, KeyChange, Query, Reply};
+use quorate_replication::Log;
+
+use crate::applier::{Applier, DecodedState, EncodedState, ReplacedState};
+use crate::recent_tickets::RecentTickets;
+use crate::state_machine::Unreadable;
+use crate::{Effect, NodeEvent};
+
+/// How many unapplied entries a read may include. It blocks all other requests.
+const DIRTY_MAX: u64 = 4_096;
+
+/// States above this size are encoded, decoded and discarded outside of the node's loop. Up to it this takes 1
+/// to 2 ms, which does not delay writes noticeably.
+const CODED_AT_ONCE_MAX: u64 = 1 << 20;
+
+/// Entries of this size in total, in bytes, are applied in one turn of the node's loop, which takes up to 20 ms.
+const APPLIED_AT_ONCE_MAX: usize = 1 << 20;
+
+/// The applied entries.
+#[derive(Debug)]
+pub(crate) struct State {
+    applier: Applier,
+    /// The index at which the next snapshot is taken.
+    snapshot_at: Option<LogIndex>,
+    /// Why no further entry can be applied.
+    failure: Option<Unreadable>,
+    /// When entries were applied last, and how many bytes of them at that moment.
+    applied: (Instant, usize),
+    /// When the rest of the committed entries is applied.
+    rest_at: Option<Instant>,
+    tickets: RecentTickets,
+}
+
+impl State {
+    pub(crate) const fn new(applier: Applier) -> Self {
+        let applied = (Instant::ZERO, 0);
+        let tickets = RecentTickets::new(applier.applied().index);
+        Self { applier, snapshot_at: None, failure: None, applied, rest_at: None, tickets }
+    }
+
+    pub(crate) const fn recent_tickets(&self) -> &RecentTickets {
+        &self.tickets
+    }
+
+    pub(crate) const fn applier(&self) -> &Applier {
+        &self.applier
+    }
+
+    /// The error after which this node must not go on.
+    pub(crate) const fn failure(&self) -> Option<&Unreadable> {
+        self.failure.as_ref()
+    }
+
+    /// When to apply more entries.
+    pub(crate) const fn deadline(&self) -> Option<Instant> {
+        self.rest_at
+    }
+
+    /// Whether more entries can be applied now, after [`apply_next`](Self::apply_next) had stopped early.
+    pub(crate) fn goes_on(&mut self, now: Instant) -> bool {
+        let goes_on = self.rest_at.take_if(|at| *at <= now).is_some();
+        if goes_on {
+            self.applied = (now, 0);
+        }
+        goes_on
+    }
+
+    /// Applies the next committed entry of `log`. Returns it with the answer of the state. Stops after
+    /// [`APPLIED_AT_ONCE_MAX`]: while a snapshot was decoded, many entries may have arrived.
+    pub(crate) fn apply_next(&mut self, now: Instant, log: &Log) -> Option<(Entry, Option<Reply>)> {
+        let end = if mutant!("apply-uncommitted") { log.tip().index } else { log.commit() };
+        if self.applier.reaches(end) || self.failure.is_some() {
+            return None;
+        }
+        // An entry before the start of the log is part of a snapshot that is being installed.
+        let entry = log.entry(self.applier.applied().index.next())?.clone();
+        let (at, bytes) = self.applied;
+        let bytes = if at == now { bytes } else { 0 };
+        if bytes >= APPLIED_AT_ONCE_MAX {
+            self.rest_at = Some(now + Duration::from_nanos(1));
+            return None;
+        }
+        self.applied = (now, bytes + entry.size_bytes());
+        match self.applier.apply(&entry) {
+            Ok(reply) => {
+                if reply.is_some() {
+                    self.tickets.add(entry.id.index, self.applier.store().changed_tickets());
+                }
+                Some((entry, reply))
+            }
+            Err(error) => {
+                self.failure = Some(error);
+                None
+            }
+        }
+    }
+
+    /// Takes the changes of keys by the last applied entry.
+    pub(crate) const fn take_changes(&mut self) -> Option<Vec<KeyChange>> {
+        self.applier.take_changes()
+    }
+
+    /// The answer to `query`.
+    pub(crate) fn find(&self, query: &Query) -> Answer {
+        let revision = self.applier.store().revision();
+        Answer::Found { found: self.applier.query(query), revision }
+    }
+
+    /// The answer to `query` after all entries in `log`, also those that are not committed.
+    pub(crate) fn find_ahead(&self, query: &Query, log: &Log) -> Answer {
+        let (applied, tip) = (self.applier.applied().index, log.tip().index);
+        if tip.0 - applied.0 > DIRTY_MAX {
+            return Answer::Failed(Failure::Overloaded);
+        }
+        let ahead = self.applier.ahead(log.entries(applied.next()..=tip));
+        // Report the revision of the committed state, which is never rolled back, so that clients can
+        // use it for session reads.
+        let revision = self.applier.store().revision();
+        Answer::Found { found: ahead.query(query), revision }
+    }
+
+    /// The leader sent a newer state. The driver decodes a large one; until then no entry is applied, because
+    /// the log begins after the snapshot.
+    pub(crate) fn install(&mut self, snapshot: Snapshot, out: &mut Outbox<Effect>) {
+        self.snapshot_at = None;
+        let is_large = snapshot.state.len() as u64 > CODED_AT_ONCE_MAX;
+        let encoded = EncodedState::new(snapshot, self.applier.own().cloned());
+        if is_large || buggify("a state is decoded apart") {
+            out.push(Effect::Decode(encoded));
+        } else {
+            self.decoded(encoded.decode(), out);
+        }
+    }
+
+    /// Replaces the state by a newer one of the leader.
+    pub(crate) fn decoded(&mut self, state: DecodedState, out: &mut Outbox<Effect>) {
+        match state.into_applier() {
+            Ok(newer)
+                if !self.applier.reaches(newer.applied().index)
+                    || mutant!("snapshot-goes-back") =>
+            {
+                self.tickets = RecentTickets::new(newer.applied().index);
+                let replaced = std::mem::replace(&mut self.applier, newer);
+                if replaced.store().bytes() > CODED_AT_ONCE_MAX {
+                    out.push(Effect::Discard(ReplacedState::new(replaced)));
+                }
+                out.push(Effect::Event(NodeEvent::Installed { last: self.applier.applied() }));
+            }
+            // A later snapshot was decoded earlier.
+            Ok(_) => {}
+            // The snapshot is intact by its checksums, but this release cannot read it. Going on would
+            // apply later entries to an older state.
+            Err(error) => self.failure = Some(error),
+        }
+    }
+
+    /// The log wants a snapshot as soon as the state has reached `at`.
+    pub(crate) const fn want_snapshot(&mut self, at: LogIndex) {
+        self.snapshot_at = Some(at);
+    }
+
+    /// The wanted snapshot, as soon as the state has reached its index. The driver encodes that of a large
+    /// state.
+    pub(crate) fn take_snapshot(&mut self, out: &mut Outbox<Effect>) -> Option<Snapshot> {
+        self.snapshot_at.take_if(|at| self.applier.reaches(*at))?;
+        let image = self.applier.image();
+        // The size of the program's own state is unknown.
+        let store = self.applier.store();
+        let is_large = store.bytes() > CODED_AT_ONCE_MAX || store.state_machine().is_some();
+        if is_large || buggify("a state is encoded apart") {
+            // Encoding on the loop would silence this node for so long that a follower would campaign.
+            out.push(Effect::Encode(image));
+            return None;
+        }
+        image.encode()
+    }
+}

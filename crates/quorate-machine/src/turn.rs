@@ -1,0 +1,47 @@
+//! [`Turn`]: the other parts of the node, for its requests.
+
+use quorate_core::{Instant, Lane, Outbox};
+use quorate_dist_state::{Answer, Found};
+
+use crate::leadership_transfer::LeadershipTransfer;
+use crate::members::Members;
+use crate::message::FORWARD_LANE;
+use crate::peers::Peers;
+use crate::pending::Origin;
+use crate::raft::RaftReplica;
+use crate::{Effect, PeerMessage, RequestId};
+
+/// The other parts of the node, and the effects of this turn.
+#[derive(Debug)]
+pub(crate) struct Turn<'a> {
+    pub(crate) now: Instant,
+    pub(crate) raft: &'a mut RaftReplica,
+    pub(crate) peers: &'a Peers,
+    pub(crate) leadership: &'a mut LeadershipTransfer,
+    pub(crate) out: &'a mut Outbox<Effect>,
+}
+
+impl Turn<'_> {
+    pub(crate) const fn members(&self) -> Members<'_> {
+        Members::new(self.raft, self.peers)
+    }
+
+    /// Answers a client of this node.
+    pub(crate) fn answer(&mut self, client: RequestId, answer: Answer) {
+        self.out.push(Effect::Reply { id: client, answer });
+    }
+
+    /// Answers a request.
+    pub(crate) fn reply(&mut self, origin: Origin, answer: Answer) {
+        match origin {
+            Origin::Client(id) => self.answer(id, answer),
+            Origin::Peer { node, id } => {
+                // Large pages must not delay new entries.
+                let is_page = matches!(answer, Answer::Found { found: Found::Page { .. }, .. });
+                let lane = if is_page { Lane::CatchUp } else { FORWARD_LANE };
+                let message = PeerMessage::Answer { id, answer };
+                self.out.push(Effect::Send { to: node, lane, message });
+            }
+        }
+    }
+}

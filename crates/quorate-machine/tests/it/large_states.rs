@@ -1,0 +1,121 @@
+//! A node with a large state never stops its loop for long: the driver encodes and decodes the state.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_core::{
+    ClusterTime, Entry, Instant, LogId, LogIndex, LogView as _, Payload, Snapshot, Term,
+};
+use quorate_dist_state::{Answer, Command, Op, Request};
+use quorate_machine::{Effect, EncodedState, NodeEvent, NodeInput, PeerMessage};
+use quorate_replication::{Config, ConsistencyLevel as Level, Message as Log, SnapshotHead};
+
+use crate::test_node::{TestNode, id};
+
+const LATE: Instant = Instant::from_millis(60_000);
+const MIB: usize = 1 << 20;
+
+/// Sets one of 9 keys to a value of 1 MiB.
+fn large_set(number: u8) -> Command {
+    let (key, value) = (format!("k{}", number % 9).into(), vec![number; MIB].into());
+    Command { tag: None, op: Op::Set { key, value } }
+}
+
+/// Writes 9 values of 1 MiB twice. The log then wants a snapshot.
+fn leader_with_a_large_state() -> TestNode {
+    let config = Config { compact_log_bytes: 17 << 20, ..Config::default() };
+    let mut node = TestNode::with(&["a"], config);
+    node.sync();
+    node.run_until(Instant::from_millis(1_000), true);
+    for number in 0..18 {
+        let command = large_set(number);
+        node.now += Duration::from_millis(1);
+        node.ask(number.into(), LATE, Request::Write { command, level: Level::Quorum });
+        node.run_until(node.now, true);
+        assert!(matches!(node.answers(number.into())[..], [Answer::Written { .. }]));
+    }
+    node
+}
+
+fn snapshot_of_a_leader() -> Snapshot {
+    let node = leader_with_a_large_state();
+    let image = node.effects.iter().find_map(|effect| match effect {
+        Effect::Encode(image) => Some(image.clone()),
+        _ => None,
+    });
+    image.expect("one is wanted").encode().expect("it is within the limits")
+}
+
+impl TestNode {
+    /// b sends a large snapshot. Returns the state that the driver must decode.
+    fn receive_snapshot(&mut self, snapshot: &Snapshot) -> EncodedState {
+        self.effects.clear();
+        let (term, head) = (snapshot.last.term, SnapshotHead::of(snapshot));
+        for (number, data) in snapshot.state.chunks(MIB).enumerate() {
+            let (offset, data) = ((number * MIB) as u64, Bytes::copy_from_slice(data));
+            let head = head.clone();
+            let chunk = Log::SnapshotChunk { term, attempt: 1, head, offset, data };
+            self.receive("b", PeerMessage::Replication(chunk));
+        }
+        let decoding = self.effects.iter().find_map(|effect| match effect {
+            Effect::Decode(state) => Some(state.clone()),
+            _ => None,
+        });
+        decoding.expect("a large state is decoded apart")
+    }
+}
+
+#[test]
+fn a_large_state_is_encoded_outside_of_the_loop() {
+    let mut node = leader_with_a_large_state();
+    let is_encoding = |effect: &&Effect| matches!(effect, Effect::Encode(_));
+    assert_eq!(node.effects.iter().filter(is_encoding).count(), 1);
+    assert_eq!(node.node.log().snapshot(), None, "nothing was waited for");
+    let snapshot = snapshot_of_a_leader();
+    node.handle(NodeInput::Encoded(snapshot.clone()));
+    assert_eq!(node.node.log().snapshot(), Some(&snapshot));
+    // A late snapshot changes nothing.
+    node.handle(NodeInput::Encoded(snapshot));
+}
+
+#[test]
+fn a_large_state_is_decoded_outside_of_the_loop_and_then_the_log_goes_on() {
+    let snapshot = snapshot_of_a_leader();
+    let mut node = TestNode::with(&["a", "b", "c"], Config::default());
+    node.sync();
+    let (term, last) = (snapshot.last.term, snapshot.last);
+    let decoding = node.receive_snapshot(&snapshot);
+    // Meanwhile 5 more values of 1 MiB arrive.
+    let entries: Vec<Entry> = (1..=5)
+        .map(|number| {
+            let payload = quorate_wire::encode(&large_set(number)).expect("it is small enough");
+            Entry {
+                id: LogId { term, index: LogIndex(last.index.0 + u64::from(number)) },
+                time: ClusterTime(snapshot.time.0 + u64::from(number)),
+                payload: Payload::Command(payload.into()),
+            }
+        })
+        .collect();
+    let tip = LogIndex(last.index.0 + 5);
+    let append = Log::Append { term, prev: last, commit: tip, attempt: 2, entries };
+    node.receive("b", PeerMessage::Replication(append));
+    assert_eq!((node.node.log().commit(), node.node.applied()), (tip, LogId::new(0, 1)));
+
+    node.handle(NodeInput::Decoded(decoding.decode()));
+    let installed = NodeEvent::Installed { last };
+    assert!(node.effects.contains(&Effect::Event(installed)));
+    assert!(node.node.applied().index < tip, "5 MiB are too much for one turn");
+    node.run_until(node.now + Duration::from_millis(1), true);
+    assert_eq!(node.node.applied().index, tip);
+    let value = node.node.store().get(b"k5").expect("it is set").value;
+    assert_eq!(value, vec![5; MIB]);
+    assert_eq!(node.node.voter().leader(), Some(&id("b")));
+    assert_eq!(node.node.voter().term(), Term(1));
+
+    // The next snapshot replaces a large state, which takes time to drop.
+    let next = Snapshot { last: LogId { term, index: tip.next() }, ..snapshot };
+    let decoding = node.receive_snapshot(&next);
+    node.handle(NodeInput::Decoded(decoding.decode()));
+    assert_eq!(node.node.applied(), next.last);
+    assert!(node.effects.iter().any(|effect| matches!(effect, Effect::Discard(_))));
+}

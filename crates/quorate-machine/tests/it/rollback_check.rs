@@ -1,0 +1,113 @@
+//! Rollback check: a node starts on a disk that its peers remember.
+
+use quorate_core::{
+    Ballot, BootEpoch, ClusterId, ClusterTime, Configuration, DiskId, Entry, Identity, LeaseTiming,
+    LogId, LogIndex, Payload, Record, Recovered, Term,
+};
+use quorate_election::{PeerMemory, RollbackCheckMessage};
+use quorate_machine::{Effect, NodeInput, PeerMessage};
+use quorate_replication::Message as Log;
+
+use crate::test_node::{DISK, TestNode, id};
+
+/// A restarted follower in term 3, connected to b and c.
+fn restarted() -> TestNode {
+    restarted_with(DISK)
+}
+
+/// The same; the configuration names `disk` for all members.
+fn restarted_with(disk: DiskId) -> TestNode {
+    let mut configuration = Configuration::of_voters(["a", "b", "c"].map(id));
+    configuration.members.values_mut().for_each(|member| member.disk = disk);
+    let payload = Payload::Configuration(configuration);
+    let first = Entry { id: LogId::new(0, 1), time: ClusterTime::ZERO, payload };
+    let (boot, lease) = (BootEpoch(1), LeaseTiming::NONE);
+    let recovered = Recovered {
+        identity: Some(Identity { node: id("a"), cluster: ClusterId(7), boot, disk: DISK, lease }),
+        ballot: Ballot { term: Term(3), vote: None },
+        entries: vec![first],
+        commit: LogIndex(1),
+        ..Recovered::default()
+    };
+    let mut setup = TestNode::setup_without_cluster(3, &[]);
+    setup.was_used = true;
+    let mut node = TestNode::start(setup, &recovered);
+    for peer in ["b", "c"] {
+        node.handle(NodeInput::PeerConnected { peer: id(peer), disk: DISK });
+    }
+    node
+}
+
+impl TestNode {
+    /// The leader b sends an entry. Returns whether it is acknowledged.
+    fn acknowledges(&mut self, index: u64) -> bool {
+        let entry =
+            Entry { id: LogId::new(3, index), time: ClusterTime::ZERO, payload: Payload::Noop };
+        let prev = LogId::new(if index == 2 { 0 } else { 3 }, index - 1);
+        let (term, commit, entries) = (Term(3), LogIndex(1), vec![entry]);
+        let append = Log::Append { term, prev, commit, attempt: 1, entries };
+        self.effects.clear();
+        self.receive("b", PeerMessage::Replication(append));
+        self.sync();
+        let is_copy = |effect: &Effect| {
+            let Effect::Send { message: PeerMessage::Replication(message), .. } = effect else {
+                return false;
+            };
+            matches!(message, Log::Appended { .. })
+        };
+        self.effects.iter().any(is_copy)
+    }
+
+    fn receive_memory(&mut self, from: &str, promised: PeerMemory) {
+        let (boot, tip) = (BootEpoch(1), LogId::ZERO);
+        let configuration = Configuration::default();
+        let message = RollbackCheckMessage::Tell { boot, promised, tip, configuration };
+        self.receive(from, PeerMessage::Muster(message));
+    }
+}
+
+#[test]
+fn entries_are_acknowledged_after_all_peers_have_reported_their_memory() {
+    let mut node = restarted();
+    assert!(!node.acknowledges(2), "no peer has reported");
+    node.receive_memory("b", PeerMemory::default());
+    assert!(!node.acknowledges(3), "c has not reported");
+    node.receive_memory("c", PeerMemory { term: Term(3), voted: false, held: LogIndex(1) });
+    assert!(node.node.is_disk_trusted() && node.acknowledges(4));
+}
+
+#[test]
+fn a_disk_restored_from_an_old_copy_gets_a_new_id_and_falls_silent() {
+    let mut node = restarted();
+    node.receive_memory("b", PeerMemory { term: Term(3), voted: false, held: LogIndex(2) });
+    let renamed = node.effects.iter().any(|effect| match effect {
+        Effect::Persist { record: Record::Identity(identity), .. } => {
+            identity.disk != DISK && identity.cluster == ClusterId(7)
+        }
+        _ => false,
+    });
+    assert!(renamed && !node.node.must_restart(), "not before that is durable");
+    node.receive_memory("c", PeerMemory::default());
+    assert!(!node.acknowledges(2));
+    assert!(node.node.must_restart());
+    let later = node.now + std::time::Duration::from_secs(5);
+    node.run_until(later, true);
+    let speaks = |effect: &Effect| match effect {
+        Effect::Send { message, .. } => message.term().is_some(),
+        _ => false,
+    };
+    assert!(!node.effects.iter().any(speaks), "{:?}", node.effects);
+}
+
+/// The configuration accepts messages of this node from any disk, so a new id would not keep the
+/// restored disk from voting.
+#[test]
+fn x10_a_restored_disk_that_the_configuration_does_not_name_falls_silent_and_keeps_its_id() {
+    let mut node = restarted_with(DiskId::NONE);
+    node.receive_memory("b", PeerMemory { term: Term(3), voted: false, held: LogIndex(2) });
+    let renames =
+        |effect: &Effect| matches!(effect, Effect::Persist { record: Record::Identity(_), .. });
+    assert!(node.node.is_stranded() && !node.effects.iter().any(renames));
+    node.receive_memory("c", PeerMemory::default());
+    assert!(!node.acknowledges(2) && !node.node.must_restart());
+}

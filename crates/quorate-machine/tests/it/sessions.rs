@@ -1,0 +1,124 @@
+//! The expiry of sessions.
+
+use std::time::Duration;
+
+use quorate_core::{
+    Ballot, BootEpoch, ClusterId, ClusterTime, Configuration, Entry, Identity, LeaseTiming, LogId,
+    LogIndex, LogView as _, Payload, Recovered, Term,
+};
+use quorate_dist_state::{Answer, Command, Op, Reply, Request, UnknownOutcome};
+use quorate_replication::ConsistencyLevel;
+
+use crate::test_node::{DISK, TestNode, id};
+
+const TTL: Duration = Duration::from_secs(1);
+
+const fn write(op: Op) -> Request {
+    Request::Write { command: Command { tag: None, op }, level: ConsistencyLevel::Quorum }
+}
+
+#[test]
+fn a_burst_of_forgotten_sessions_ends_within_a_second_of_its_time_to_live() {
+    let mut node = TestNode::new(&["a"]);
+    node.run_until(node.now + Duration::from_secs(5), true);
+    let mut last = None;
+    for number in 0..3_000 {
+        let deadline = node.now + TTL;
+        node.ask(number, deadline, write(Op::OpenSession { ttl_ms: 1_000 }));
+        node.run_until(node.now, true);
+        if let [Answer::Written { reply: Reply::Session { session, .. }, .. }] =
+            node.answers(number)[..]
+        {
+            last = Some(*session);
+        }
+    }
+    let session = last.expect("a leader alone opens sessions");
+    // The leader looks for such sessions once per second.
+    node.run_until(node.now + 2 * TTL + Duration::from_millis(200), true);
+    node.ask(9_999, node.now + TTL, write(Op::KeepAlive { session }));
+    node.run_until(node.now, true);
+    let answers = node.answers(9_999);
+    assert!(matches!(answers[..], [Answer::Unknown(UnknownOutcome::Session(_))]), "{answers:?}");
+}
+
+#[test]
+fn a_leader_that_was_paused_gives_each_session_its_whole_time_to_live() {
+    let mut node = TestNode::new(&["a"]);
+    node.run_until(node.now + Duration::from_secs(5), true);
+    node.ask(1, node.now + TTL, write(Op::OpenSession { ttl_ms: 1_000 }));
+    node.run_until(node.now, true);
+    let [Answer::Written { reply: Reply::Session { session, .. }, .. }] = node.answers(1)[..]
+    else {
+        panic!("a leader alone opens sessions")
+    };
+    let session = *session;
+    // The machine was suspended, for example.
+    node.now += 9 * TTL;
+    node.run_until(node.now + TTL / 2, true);
+    node.ask(2, node.now + TTL, write(Op::KeepAlive { session }));
+    node.run_until(node.now, true);
+    let answers = node.answers(2);
+    assert!(matches!(answers[..], [Answer::Written { .. }]), "{answers:?}");
+}
+
+/// Starts the only voter on a log whose first entry opens a session with a TTL of 16 s at time 0. The session's
+/// deadline is at 17 s. `terms` has the seconds of the first and the last entry of each term.
+fn after_terms(terms: &[(u64, u64)]) -> TestNode {
+    let open = Command { tag: None, op: Op::OpenSession { ttl_ms: 16_000 } };
+    let open = Payload::Command(quorate_wire::encode(&open).expect("it is short").into());
+    let mut log =
+        vec![(0, 0, Payload::Configuration(Configuration::of_voters([id("a")]))), (1, 0, open)];
+    for (term, (first, last)) in (1..).zip(terms) {
+        log.extend([(term, *first, Payload::Noop), (term, *last, Payload::Noop)]);
+    }
+    let entry = |(index, (term, second, payload)): (u64, (u64, u64, Payload))| Entry {
+        id: LogId::new(term, index),
+        time: ClusterTime(second * 1_000_000),
+        payload,
+    };
+    let entries: Vec<Entry> = (1..).zip(log).map(entry).collect();
+    let (cluster, boot, lease) = (ClusterId(7), BootEpoch(1), LeaseTiming::NONE);
+    let recovered = Recovered {
+        identity: Some(Identity { node: id("a"), cluster, boot, disk: DISK, lease }),
+        ballot: Ballot { term: Term(terms.len() as u64), ..Ballot::default() },
+        commit: LogIndex(entries.len() as u64),
+        entries,
+        ..Recovered::default()
+    };
+    TestNode::start(TestNode::setup_without_cluster(1, &[]), &recovered)
+}
+
+#[test]
+fn only_the_time_with_a_leader_counts_towards_the_ttl_of_a_session() {
+    for (terms, seconds_left) in [
+        // Leadership moves every 4 s, without an outage.
+        (&[(0, 4), (4, 8), (8, 12)][..], 5),
+        // Two outages, each longer than the TTL.
+        (&[(0, 4), (60, 64), (120, 124)], 5),
+        (&[(0, 1), (60, 60)], 16),
+    ] {
+        let mut node = after_terms(terms);
+        let began = node.now;
+        node.run_until(began + (seconds_left - 1) * TTL, true);
+        assert_eq!(node.node.store().sessions_len(), 1, "{terms:?}");
+        // The election and the leader's next check take up to a second each.
+        node.run_until(began + (seconds_left + 2) * TTL, true);
+        assert_eq!(node.node.store().sessions_len(), 0, "{terms:?}");
+    }
+}
+
+#[test]
+fn an_idle_leader_shows_its_uptime_in_the_log_while_a_session_is_overdue() {
+    let mut node = after_terms(&[(0, 1), (60, 60)]);
+    node.run_until(node.now + 10 * TTL, true);
+    let last_entry = node.node.log().tip_time();
+    assert!(
+        last_entry >= ClusterTime(67_000_000),
+        "a successor would count an outage from {last_entry:?}"
+    );
+    // Once the session has ended, the log stays as it is.
+    node.run_until(node.now + 30 * TTL, true);
+    let tip = node.node.log().tip();
+    node.run_until(node.now + 30 * TTL, true);
+    assert_eq!(node.node.log().tip(), tip);
+}

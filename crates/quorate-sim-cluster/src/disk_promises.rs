@@ -1,0 +1,110 @@
+//! X10 for one node: which promises it received from the disks of others, and which messages its
+//! own disk permits.
+//!
+//! The simulator tracks this itself. So it finds a node that forgets a promise, or that sends votes
+//! and acknowledgements before its rollback check is complete.
+
+use std::collections::BTreeMap;
+
+use quorate_core::{BootEpoch, DiskId, LogIndex};
+use quorate_election::{Message as Vote, PeerMemory, RollbackCheckMessage};
+use quorate_machine::PeerMessage;
+use quorate_replication::Message as Log;
+use quorate_sim_engine::{Seat, SeatSet};
+
+/// The promises during one life of a node.
+#[derive(Debug)]
+pub(crate) struct DiskPromises {
+    boot: BootEpoch,
+    /// The promises on the disk at the start; `None` for a new disk.
+    found: Option<PeerMemory>,
+    /// The nodes that answered the rollback check.
+    answered: SeatSet,
+    /// Whether one of these answers shows more than the disk held.
+    is_known_old_copy: bool,
+    heard: BTreeMap<(Seat, DiskId), PeerMemory>,
+    /// The newest life of each node that sent a rollback check.
+    asked: BTreeMap<Seat, BootEpoch>,
+}
+
+impl DiskPromises {
+    pub(crate) const fn new(boot: BootEpoch, found: Option<PeerMemory>) -> Self {
+        Self {
+            boot,
+            found,
+            answered: SeatSet::NONE,
+            is_known_old_copy: false,
+            heard: BTreeMap::new(),
+            asked: BTreeMap::new(),
+        }
+    }
+
+    /// Whether another node remembers more of the disk than it held.
+    pub(crate) const fn is_known_old_copy(&self) -> bool {
+        self.is_known_old_copy
+    }
+
+    /// Notes a received message; `counts` if the sender's disk is that of a member.
+    pub(crate) fn hear(&mut self, from: Seat, disk: DiskId, message: &PeerMessage, counts: bool) {
+        if let PeerMessage::Muster(RollbackCheckMessage::Tell { boot, promised, .. }) = message
+            && let Some(found) = self.found
+            && *boot == self.boot
+            && !self.answered.contains(from)
+        {
+            self.answered = self.answered.with(from);
+            self.is_known_old_copy |= !promised.is_contained_in(found);
+        }
+        if let PeerMessage::Muster(RollbackCheckMessage::Ask { boot }) = message {
+            let newest = self.asked.entry(from).or_insert(*boot);
+            *newest = (*newest).max(*boot);
+        }
+        if let Some(promise) = promise(message).filter(|_| counts) {
+            self.heard.entry((from, disk)).or_default().add(promise);
+        }
+    }
+
+    /// The reason why the node must not send `message` to `to`, which is on `disk`.
+    pub(crate) fn breach(&self, to: Seat, disk: DiskId, message: &PeerMessage) -> Option<String> {
+        match message {
+            PeerMessage::Election(_) | PeerMessage::Replication(_) => {
+                let is_unchecked = self.found.is_some() && !self.answered.contains(to);
+                let what = if self.is_known_old_copy {
+                    "is an old copy"
+                } else {
+                    "has not passed the rollback check"
+                };
+                (is_unchecked || self.is_known_old_copy)
+                    .then(|| format!("sends to {to} from a disk that {what}"))
+            }
+            // A question from an earlier life may arrive late, from a disk that was replaced since.
+            // The sender does not use the answer.
+            PeerMessage::Muster(RollbackCheckMessage::Tell { boot, .. })
+                if self.asked.get(&to).is_some_and(|newest| newest > boot) =>
+            {
+                None
+            }
+            PeerMessage::Muster(RollbackCheckMessage::Tell { promised, .. }) => {
+                let heard = self.heard.get(&(to, disk)).copied().unwrap_or_default();
+                let forgets = !heard.is_contained_in(*promised);
+                forgets
+                    .then(|| format!("remembers {promised:?} of {to}, but had received {heard:?}"))
+            }
+            _ => None,
+        }
+    }
+}
+
+/// The promise that a message makes to its receiver.
+const fn promise(message: &PeerMessage) -> Option<PeerMemory> {
+    let (term, voted, held) = match message {
+        PeerMessage::Election(
+            Vote::Vote { term, .. }
+            | Vote::VoteAtOnce { term, .. }
+            | Vote::VoteReply { term, granted: true, .. },
+        ) => (*term, true, LogIndex::ZERO),
+        PeerMessage::Election(Vote::Heartbeat { term, held }) => (*term, true, *held),
+        PeerMessage::Replication(Log::Appended { term, matched, .. }) => (*term, false, *matched),
+        _ => return None,
+    };
+    Some(PeerMemory { term, voted, held })
+}

@@ -1,0 +1,33 @@
+//! Coverage marks: rare situations that a campaign must reach, so that they are tested.
+
+/// The marks that every campaign of some hundred short runs reaches.
+pub(crate) const MARKS: &[&str] = &[
+    "a damaged journal was moved aside",
+    "a joint configuration during a partition",
+    "a new leader has uncommitted entries",
+    "a leader removed itself",
+    "a learner became a voter",
+    "a node joined a running cluster",
+    "a process stopped itself",
+    "a process was asked to stop",
+    "a node refused a request because of overload",
+    "a session was lost",
+    "a voter left",
+    "a voter was replaced",
+    "an operator changed the members",
+    "a membership change was refused",
+    "crash after a sync",
+    "crash after a write",
+    "crash between effects",
+    "crash between sync and notification",
+    "crash between write and sync",
+    "crash of a leader",
+    "crash during disk work",
+    "entries that were not committed were replaced",
+    "log compacted",
+    "a snapshot brought a new configuration",
+    "pause of a leader",
+    "snapshot installed",
+    "stalled disk of a leader",
+    "two nodes lead in different terms",
+];

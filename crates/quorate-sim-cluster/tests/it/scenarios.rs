@@ -1,0 +1,85 @@
+//! Runs each named scenario with 20 seeds.
+
+use quorate_sim_cluster::{KvOperation, Profile, Scenario, scenarios};
+use quorate_sim_engine::{FaultKind, Plan};
+
+fn shows_what_it_must(name: &str) {
+    let scenario = Scenario::named(name).expect("it is listed");
+    for seed in 0..20 {
+        if let Err(error) = scenario.try_out(seed, scenario.nodes) {
+            panic!("{name}, seed {seed}: {error}");
+        }
+    }
+}
+
+macro_rules! each {
+    ($($test:ident $name:literal,)*) => {
+        $(#[test] fn $test() { shows_what_it_must($name); })*
+
+        #[test]
+        fn every_scenario_has_a_test_or_awaits_a_feature() {
+            let supported: Vec<&str> = vec![$($name),*];
+            for scenario in scenarios() {
+                let can = scenario.plan(1, scenario.nodes).is_some();
+                assert_eq!(can, scenario.awaits.is_none(), "{}", scenario.name);
+                assert_eq!(can, supported.contains(&scenario.name), "{}", scenario.name);
+            }
+        }
+    };
+}
+
+each! {
+    nodes_starting_at_random_times_form_one_cluster "formation",
+    repeated_leader_crashes_cause_timely_failovers "leader-crash",
+    invariants_hold_under_every_shape_of_partition "partition",
+    clients_make_progress_over_a_flapping_link "flapping",
+    a_rolling_upgrade_fails_no_request "rolling-upgrade",
+    a_deployment_causes_no_long_wait "zero-downtime-deploy",
+    either_of_two_nodes_can_restart "two-nodes",
+    the_cluster_survives_the_loss_of_a_zone "geo",
+    confirmed_writes_survive_a_total_power_failure "disaster-recovery",
+    the_cluster_survives_disk_faults "disk",
+    the_cluster_survives_clock_faults "clock",
+    the_cluster_survives_random_faults "swarm",
+}
+
+#[test]
+fn scenarios_run_with_other_numbers_of_nodes() {
+    for scenario in scenarios().iter().filter(|scenario| scenario.awaits.is_none()) {
+        for nodes in [1, 2, 3, 7] {
+            let plan = scenario.plan(5, nodes).unwrap();
+            assert_eq!((plan.nodes, scenario.plan(5, nodes).as_ref()), (nodes, Some(&plan)));
+            let text = plan.to_toml().unwrap();
+            assert_eq!(Plan::<KvOperation>::from_toml(&text).unwrap(), plan);
+            let profile = scenario.profile(nodes).unwrap();
+            let failure = quorate_sim_cluster::run_plan(&plan, &profile).failure;
+            assert_eq!(failure.map(|failure| failure.message), None, "{} {nodes}", scenario.name);
+        }
+    }
+}
+
+#[test]
+fn random_scenarios_inject_all_faults_of_their_kind() {
+    for (name, letter) in [("disk", "D"), ("clock", "C")] {
+        let scenario = Scenario::named(name).unwrap();
+        let profile = scenario.profile(scenario.nodes).unwrap();
+        let mut seeds = 0..60;
+        let summary = quorate_sim_cluster::run_seeds(&profile, || seeds.next(), |_| true);
+        for kind in FaultKind::supported().filter(|kind| kind.id().starts_with(letter)) {
+            assert!(summary.tally.faults.of(kind) > 0, "{name}: {} never struck", kind.id());
+        }
+    }
+}
+
+#[test]
+fn the_documentation_lists_every_scenario_and_its_plan_passes() {
+    const PAGE: &str = include_str!("../../../../docs/SIMULATOR.md");
+    for scenario in scenarios() {
+        assert!(PAGE.contains(&format!("`{}`", scenario.name)), "{}", scenario.name);
+    }
+    let (_, rest) = PAGE.split_once("```toml\n").unwrap();
+    let plan: Plan<KvOperation> = Plan::from_toml(rest.split_once("```").unwrap().0).unwrap();
+    let outcome = quorate_sim_cluster::run_plan(&plan, &Profile::short());
+    assert_eq!(outcome.failure.map(|failure| failure.message), None);
+    assert_eq!(outcome.tally.faults.of(FaultKind::Partition), 1);
+}

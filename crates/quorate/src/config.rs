@@ -1,0 +1,3 @@
+//! Configuration from code, a file, the environment and flags.
+
+pub use quorate_config::*;

@@ -1,0 +1,19 @@
+//! The node without sockets, disk and clock, for simulators and other drivers: [`NodeMachine`] with its inputs,
+//! effects, requests and status.
+
+pub use quorate_core::{
+    ChangeRefused, Disk, DiskFile, DiskId, FixedMaster, LogIndex, MasterNomination, MasterSource,
+    NamedMaster, Unanswered,
+};
+pub use quorate_dist_state::{
+    Answer, ClientCall, ClientMessage, ClientRequest, Command, Commands, Found, KeyWrite, LockOp,
+    LockReply, NodeMessage, Op, OtherStateMachine, Query, Rejection, Reply, Request, Seen,
+    SequenceNumbers, SessionId, StateMachineOp, Tag, TicketState, WaitCall, lock_calls,
+};
+pub use quorate_machine::{
+    AutopilotConfig, DecodedState, Effect, EncodedState, EventDescription, GossipStatus,
+    MemberChanges, NamedStateMachine, NodeError, NodeEvent, NodeInput, NodeMachine, NodeSetup,
+    NodeState, NodeStatus, PeerMessage, PeerStatus, ReplacedState, RequestId, StateImage,
+    TransferReason,
+};
+pub use quorate_wire::CLIENT_VERSIONS;

@@ -1,0 +1,183 @@
+//! The requests of remote clients that wait for others: for a change, or for their turn at a lock.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_core::{BootClock, Clock as _, FencingToken, millis};
+use quorate_dist_state::running::{LockQueue as _, QueuePlace, TakeLock, Turn, take_lock_for};
+use quorate_dist_state::{CLAIM, LockOp, Revision, TicketState, Watched};
+use tokio::sync::oneshot;
+use tokio::task::JoinSet;
+
+use crate::runtime::inner::Inner;
+use crate::runtime::link::Local;
+use crate::{Answer, Failure, Found, LockError, UnknownOutcome, WaitCall};
+
+/// The open waits of one client. They end with its connection.
+#[derive(Default)]
+pub(super) struct OpenWaits {
+    tasks: JoinSet<u64>,
+    /// Cancels a wait, by the number of its request.
+    cancels: BTreeMap<u64, oneshot::Sender<()>>,
+}
+
+impl OpenWaits {
+    /// Whether the client may not begin another wait. Waits that took all its slots would block its other
+    /// requests, and so cost it its locks.
+    pub(super) fn is_full(&mut self) -> bool {
+        while let Some(ended) = self.tasks.try_join_next() {
+            // An error means that the runtime ends.
+            ended.ok().and_then(|number| self.cancels.remove(&number));
+        }
+        self.cancels.len() >= WAITS_MAX
+    }
+
+    /// Runs `wait`, and calls `respond` once: with its result, or early if the request is cancelled.
+    pub(super) fn begin(
+        &mut self,
+        number: u64,
+        wait: impl Future<Output = Answer> + Send + 'static,
+        respond: impl FnOnce(Answer) + Send + 'static,
+    ) {
+        let (cancel, cancelled) = oneshot::channel();
+        self.cancels.insert(number, cancel);
+        self.tasks.spawn(async move {
+            respond(tokio::select! {
+                biased;
+                answer = wait => answer,
+                Ok(()) = cancelled => Answer::Unknown(UnknownOutcome::Deadline),
+            });
+            number
+        });
+    }
+
+    pub(super) fn cancel(&mut self, number: u64) {
+        // The wait may have ended already.
+        let _ = self.cancels.remove(&number).map(|cancel| cancel.send(()));
+    }
+}
+
+/// Serves [`ClientRequest::AwaitTurn`](quorate_dist_state::ClientRequest::AwaitTurn).
+pub(super) async fn await_turn(inner: Arc<Inner>, place: QueuePlace, wait: Duration) -> Answer {
+    let state = Local::state(&inner);
+    let mut abandoned = Abandoned { inner: &inner, place: Some(&place).filter(|it| it.call != 0) };
+    let turn = state.link().turn(&place, wait).await;
+    abandoned.place = None;
+    let turn = match turn {
+        Ok(Turn::Holds { ttl: Some(ttl), .. }) if place.call == 0 => Found::Changed(millis(ttl)),
+        Ok(Turn::Holds { .. }) => Found::Ticket(TicketState::Holds),
+        _ => Found::Ticket(TicketState::Waits),
+    };
+    found(&inner, turn)
+}
+
+/// Serves a [`WaitCall`], and responds after `wait` at the latest.
+pub(super) async fn wait_for(inner: Arc<Inner>, call: WaitCall, wait: Duration) -> Answer {
+    if inner.config.cluster.witness {
+        // It has no state to wait for. The client goes on to a node with data.
+        return Answer::Failed(Failure::NoLeader);
+    }
+    let lock = |name, owner: String, call, ttl_ms, wait_ms| {
+        let (ttl, wait) = (Duration::from_millis(ttl_ms), wait.min(Duration::from_millis(wait_ms)));
+        TakeLock { name, owner: Some(owner.into()), ttl, wait, call }
+    };
+    match call {
+        WaitCall::Lock { name, owner, ttl_ms, wait_ms } => {
+            let call = lock(name, owner, 0, ttl_ms, wait_ms);
+            take_lock(&inner, call, |ticket, _| Found::Lock(Ok(ticket))).await
+        }
+        WaitCall::LockCall { name, owner, call, ttl_ms, wait_ms } => {
+            let call = lock(name, owner, call, ttl_ms, wait_ms);
+            take_lock(&inner, call, |ticket, call| Found::LockCall { ticket, call }).await
+        }
+        WaitCall::Change { prefix, seen } => match inner.changed(&prefix, seen, wait).await {
+            Ok(number) => found(&inner, Found::Changed(number)),
+            Err(_) => Answer::Failed(Failure::Stopping),
+        },
+        WaitCall::Watch { prefix, seen } => {
+            let mut watch = Local::state(&inner).watch_since(prefix, seen);
+            let Some(changes) = watch.next_some(wait).await else {
+                return Answer::Failed(Failure::Stopping);
+            };
+            // The status may be older than the changes.
+            let revision = inner.published.status().revision.max(newest(&changes));
+            Answer::Found { found: Found::Watched { changes, seen: watch.seen() }, revision }
+        }
+    }
+}
+
+/// Takes a lock on behalf of a client that speaks version 2 or 3. `taken` builds the response from the ticket and
+/// the call number.
+async fn take_lock(
+    inner: &Arc<Inner>,
+    call: TakeLock,
+    taken: fn(FencingToken, u64) -> Found,
+) -> Answer {
+    let (state, ttl) = (Local::state(inner), call.ttl);
+    let owner = call.owner.as_deref().unwrap_or_default().to_owned();
+    let reconnected = Box::pin(time_to_reconnect(inner.clone()));
+    let result = take_lock_for(state.link(), call, Some(reconnected)).await;
+    let error = match result {
+        Ok(lock) if lock.ttl >= ttl => return found(inner, taken(lock.ticket, lock.call)),
+        // Before format 4, an owner that already has the lock keeps its earlier TTL. The response cannot say so.
+        Ok(lock) => LockError::Held { owner, expires_in: lock.ttl },
+        Err(LockError::Failed(failure)) => return Answer::Failed(failure),
+        Err(error) => error,
+    };
+    found(inner, Found::Lock(Err(error)))
+}
+
+/// If a wait for a turn is dropped, releases its call once the client has had time to continue at another node.
+struct Abandoned<'a> {
+    inner: &'a Arc<Inner>,
+    place: Option<&'a QueuePlace>,
+}
+
+impl Drop for Abandoned<'_> {
+    fn drop(&mut self) {
+        let Some(QueuePlace { name, ticket, call }) = self.place.cloned() else { return };
+        let inner = self.inner.clone();
+        self.inner.calls.runtime().spawn(async move {
+            let state = Local::state(&inner).within(RECONNECT_WITHIN);
+            time_to_reconnect(inner).await;
+            // If this fails, the place expires.
+            let _ = state.run_on_lock(LockOp::release(name.into(), ticket, call)).await;
+        });
+    }
+}
+
+/// Gives a client time to continue at another node. Only time with a leader counts. After an outage the client may
+/// be in a long backoff, so it gets as long as its place lasts anyway.
+async fn time_to_reconnect(inner: Arc<Inner>) {
+    let began = BootClock.now();
+    let mut end = began + RECONNECT_WITHIN;
+    while BootClock.now() < end.min(began + OUTAGE_MAX) {
+        if inner.published.status().leader.is_none() {
+            end = BootClock.now() + CLAIM;
+        }
+        tokio::time::sleep(RECONNECT_WITHIN / 20).await;
+    }
+}
+
+fn found(inner: &Inner, found: Found) -> Answer {
+    Answer::Found { found, revision: inner.published.status().revision }
+}
+
+/// The revision of the last of `changes`.
+const fn newest(changes: &[Watched]) -> Revision {
+    match changes.last() {
+        Some(Watched::Changed(change)) => change.revision,
+        Some(Watched::Gap { to, .. }) => *to,
+        _ => Revision::ZERO,
+    }
+}
+
+/// How many watches and waits for locks one client may have.
+const WAITS_MAX: usize = 768;
+
+/// How long a client that lost its connection may need to continue at another node.
+const RECONNECT_WITHIN: Duration = Duration::from_secs(2);
+
+/// How long the node remembers the wait of a lost client.
+const OUTAGE_MAX: Duration = Duration::from_secs(60);

@@ -1,0 +1,175 @@
+//! Problems that need attention, each in one sentence with its fix.
+
+use quorate_core::{Instant, MemberKind, NodeId, since_1970};
+use quorate_election::BootstrapStatus;
+
+use super::own_warnings::{DATA_DIR, FULL, HANGS, NO_LEADER};
+use super::renewals::{Renewal, renewals};
+use crate::runtime::handles::{Cluster, Node};
+use crate::{NodeState, NodeStatus, PeerStatus};
+
+impl Cluster {
+    /// Suggestions and problems, each in one sentence. The [verdict](Self::verdict) weighs them, and adds the nodes
+    /// that do not answer.
+    #[must_use]
+    pub fn advice(&self) -> Vec<String> {
+        let node = self.node.clone();
+        let renewals = renewals(&node.status(), since_1970());
+        let problems = problems(&node, &renewals);
+        let expired = renewals.into_iter().filter(|it| it.has_expired).map(|it| it.text);
+        self.size_advice().into_iter().chain(problems).chain(expired).collect()
+    }
+}
+
+/// The problems, without certificates that have expired: these come first in a verdict.
+pub(super) fn problems(node: &Node, renewals: &[Renewal]) -> Vec<String> {
+    let (status, now) = (node.status(), node.now());
+    // Nodes that refuse each other have no connection, either.
+    let is_refused = !node.inner.symptoms.refusals().recent(now).is_empty()
+        || renewals.iter().any(|it| it.has_expired);
+    let mut advice = if status.committed_configuration().voters().next().is_none() {
+        without_cluster(node, &status)
+    } else {
+        of_members(&status, node.config().cluster.autopilot)
+    };
+    advice.extend(of_links(&status, now, is_refused));
+    advice.extend(of_peers(&status));
+    if node.lacks_datagrams() {
+        let open = "gossip arrives over TCP only: let UDP through to the cluster port, too";
+        advice.push(open.to_owned());
+    }
+    advice.extend(renewals.iter().filter(|it| !it.has_expired).map(|it| it.text.clone()));
+    advice
+}
+
+/// Why this node is in no cluster yet.
+fn without_cluster(node: &Node, status: &NodeStatus) -> Vec<String> {
+    let (me, cluster) = (&status.node, &node.config().cluster);
+    let why = match &status.bootstrap {
+        why @ (BootstrapStatus::WaitingForSeeds { .. }
+        | BootstrapStatus::WaitingForNodes { .. }) => {
+            format!("start the other nodes of the new cluster ({why})")
+        }
+        why @ BootstrapStatus::OnlyJoins => {
+            let seeds = cluster.seeds.join(", ");
+            format!("{why}. Start a node at one of its seeds ({seeds}), or correct `cluster.seeds`")
+        }
+        why @ BootstrapStatus::Joining(_) if !cluster.autopilot => {
+            let mut others = status.neighbours.keys().filter(|id| *id != me);
+            let api = others.find_map(|id| api_address(status, id));
+            let api = api.as_deref().unwrap_or("HOST:PORT");
+            format!("{why}, because `cluster.autopilot` is off: `quoratectl --api {api} add {me}`")
+        }
+        why => format!("not a member of a cluster yet: {why}"),
+    };
+    let silent = node.inner.symptoms.silent_seeds().join(", ");
+    let silent = (!silent.is_empty()).then(|| format!("these seeds do not answer: {silent}"));
+    std::iter::once(why).chain(silent).collect()
+}
+
+/// Members that lack data, and nodes that wait to become members.
+fn of_members(status: &NodeStatus, has_autopilot: bool) -> Vec<String> {
+    let (members, nodes) = (&status.configuration, status.nodes());
+    let waiting = nodes.iter().filter(|(id, state)| {
+        !has_autopilot && members.member(id).is_none() && **state == NodeState::Joining
+    });
+    let waiting = waiting.map(|(id, _)| {
+        format!("`{id}` waits, because `cluster.autopilot` is off: `quoratectl add {id}`")
+    });
+    let lost = status.another_disk.iter().map(|(id, disk)| {
+        format!(
+            "`{id}` has returned with a new disk, {disk}: it cannot vote until it has joined again"
+        )
+    });
+    let without_copy = members.members.iter().filter_map(|(id, member)| match member.kind {
+        MemberKind::Replica if nodes.get(id) == Some(&NodeState::Unreachable) => Some(format!(
+            "replica `{id}` is unreachable: strong writes fail, other writes have one copy less"
+        )),
+        MemberKind::Lagging => {
+            Some(format!("voter `{id}` lags behind, so writes do not wait for it: check this node"))
+        }
+        _ => None,
+    });
+    let waits_for = status.change_waits_for().into_iter().map(|id| {
+        format!("a change of the members waits for `{id}`, which is unreachable: start this node")
+    });
+    waiting.chain(lost).chain(without_copy).chain(waits_for).collect()
+}
+
+/// Nodes that run, and cannot talk to each other.
+fn of_links(status: &NodeStatus, now: Instant, is_refused: bool) -> Vec<String> {
+    let (me, cut_off) = (&status.node, status.cut_off(now));
+    let own = cut_off.iter().map(|(id, address)| {
+        let fix = format!(
+            ": let TCP and UDP through between them, or correct the option cluster.advertise of {id}"
+        );
+        let fix = if is_refused { "" } else { &fix };
+        format!("`{id}` runs, but {me} cannot connect to it at {address}{fix}")
+    });
+    let others = status.cut_links(now).into_iter();
+    let others = others.filter(|link| !link.iter().any(|id| cut_off.contains_key(id)));
+    let others = others.map(|[one, other]| {
+        format!(
+            "`{one}` and `{other}` run, but cannot connect to each other: let TCP and UDP through between them"
+        )
+    });
+    let deaf = status.without_gossip(now);
+    let deaf = deaf.iter().map(|id| format!("`{id}`")).collect::<Vec<_>>().join(", ");
+    let deaf = (!deaf.is_empty()).then(|| {
+        format!(
+            "there are connections to {deaf}, but their gossip cannot be read: compare the options \
+             cluster.keyring and cluster.name"
+        )
+    });
+    own.chain(others).chain(deaf).collect()
+}
+
+/// The problems that gossip tells about each node.
+fn of_peers(status: &NodeStatus) -> Vec<String> {
+    let members = &status.configuration;
+    let of_peer = |(id, peer): (&NodeId, &PeerStatus)| {
+        let is_other = *id != status.node && peer.state.is_live();
+        let removed = (is_other && members.removed.contains(id)).then(|| {
+            format!(
+                "`{id}` runs, but was removed from the cluster: stop it, or run `quoratectl add {id}`"
+            )
+        });
+        // Of several nodes without a leader each tells for itself.
+        let is_left_out = is_other && status.leader.is_some() && members.member(id).is_some();
+        let leaderless = (is_left_out && peer.tags.extra.contains_key(NO_LEADER)).then(|| {
+            let why = ask(api_address(status, id).as_deref(), "status", &format!("on {id}"));
+            format!("`{id}` runs, but reaches no leader, so its clients fail. To see why: {why}")
+        });
+        let disk = match disk_of(status, id) {
+            Some(FULL) => Some(format!(
+                "the disk of `{id}` is almost full (`df`, `df -i`): make room, or {id} stops"
+            )),
+            Some(HANGS) if peer.state.is_live() => Some(format!(
+                "the disk of `{id}` has finished no write for some seconds (`dmesg`, `iostat -x`): repair it, and \
+                 keep its data, which may be the only copy of the newest writes"
+            )),
+            _ => None,
+        };
+        [removed, leaderless, disk]
+    };
+    status.neighbours.iter().flat_map(of_peer).flatten().collect()
+}
+
+/// The problem that `id` reports of its disk.
+pub(super) fn disk_of<'a>(status: &'a NodeStatus, id: &NodeId) -> Option<&'a str> {
+    status.neighbours.get(id)?.tags.extra.get(DATA_DIR).map(String::as_str)
+}
+
+/// The address of the API of `id`, if that node has announced it.
+pub(super) fn api_address(status: &NodeStatus, id: &NodeId) -> Option<String> {
+    let address = &status.neighbours.get(id)?.tags.api_address;
+    (!address.is_empty()).then(|| address.clone())
+}
+
+/// The command that asks another node. `place` says where, if its API answers only on its own machine.
+pub(super) fn ask(api: Option<&str>, command: &str, place: &str) -> String {
+    match api {
+        Some(api) => format!("`quoratectl --api {api} {command}`"),
+        None => format!("run `quoratectl {command}` {place}"),
+    }
+}

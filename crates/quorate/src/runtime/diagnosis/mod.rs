@@ -1,0 +1,100 @@
+//! The verdict on the cluster: one judgement for the program, the log, `quoratectl status` and the dashboard.
+
+mod advice;
+pub(super) mod log;
+pub(super) mod own_warnings;
+mod problems;
+mod renewals;
+mod situation;
+mod size_advice;
+mod stop_guards;
+pub(super) mod unserved_api;
+
+use std::time::Duration;
+
+use quorate_dist_state::{Failure, Query, ReadLevel};
+use serde::Serialize;
+
+use self::situation::Situation;
+use crate::runtime::handles::{Cluster, Node};
+use crate::{Answer, Request};
+
+pub(crate) use self::size_advice::SizeLog;
+pub use self::stop_guards::StopGuard;
+
+/// The state of the cluster as one node sees it, with the next steps. The sentences are for people, and may change
+/// with each release. Backquotes mark commands.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Verdict {
+    /// How urgent it is.
+    pub level: Level,
+    /// The worst problem, in one sentence.
+    pub title: String,
+    /// The leader and the quorum; then the primary, and the reason for it.
+    pub because: Vec<String>,
+    /// The steps for an operator, in order. If all is well, they would only make the cluster stronger.
+    pub next: Vec<String>,
+}
+
+/// How urgent a [`Verdict`] is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Level {
+    /// Nothing needs attention.
+    Good,
+    /// The cluster needs attention, or this node is no member of it.
+    Warning,
+    /// This node takes no writes, or no node is primary.
+    Bad,
+}
+
+impl Cluster {
+    /// The state of the cluster, with reasons and next steps. `quoratectl status` and the dashboard show the same,
+    /// and the node logs each change. The call returns at once, or within 2 s if the leader does not answer.
+    ///
+    /// ```no_run
+    /// # async fn run(node: quorate::Node) {
+    /// let verdict = node.cluster().verdict().await;
+    /// if verdict.level != quorate::status::Level::Good {
+    ///     eprintln!("{}: {:?}", verdict.title, verdict.next);
+    /// }
+    /// # }
+    /// ```
+    ///
+    /// # Cancel safety
+    ///
+    /// Safe.
+    pub async fn verdict(&self) -> Verdict {
+        self.verdict_within(READ_MAX).await
+    }
+
+    /// Like [`verdict`](Self::verdict), but waits no longer than `wait` for the leader.
+    ///
+    /// # Cancel safety
+    ///
+    /// Safe.
+    pub async fn verdict_within(&self, wait: Duration) -> Verdict {
+        let node = self.node.clone();
+        let is_unheard = is_unheard(&node, wait.min(READ_MAX)).await;
+        // An error means that failover is off, or that the node stops.
+        let failover = node.failover().last_status().await.ok();
+        Situation { is_unheard, ..Situation::of(&node, failover) }.verdict()
+    }
+}
+
+/// Whether the requests of this node do not reach the leader, although it hears the leader. A lost ping alone may
+/// be chance, so a read decides.
+async fn is_unheard(node: &Node, wait: Duration) -> bool {
+    let status = node.status();
+    let leader = status.leader.as_ref().and_then(|leader| status.neighbours.get(leader));
+    if !leader.is_some_and(|leader| leader.missed_last_ping) {
+        return false;
+    }
+    let read = Request::Read { query: Query::Revision, level: ReadLevel::Linearizable };
+    let answer = node.inner.calls.send_request(read, wait).await;
+    matches!(answer, Answer::Failed(Failure::NoLeader | Failure::NoQuorum | Failure::ForwardLost))
+}
+
+/// The dashboard waits 3 s for a verdict.
+const READ_MAX: Duration = Duration::from_secs(2);

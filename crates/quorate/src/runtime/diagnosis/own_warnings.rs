@@ -1,0 +1,136 @@
+//! Publishes the problems of this node that others cannot see, because an operator may ask any of them.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_core::{BootClock, Clock as _, NodeId, since_1970};
+use quorate_machine::internal::CUT_OFF;
+use quorate_tokio::blocking;
+use tokio::task::JoinHandle;
+
+use crate::NodeInput;
+use crate::runtime::inner::Inner;
+
+/// The tag for a problem of the disk: [`FULL`] or [`HANGS`].
+pub(super) const DATA_DIR: &str = "node.data_dir";
+pub(super) const FULL: &str = "full";
+pub(super) const HANGS: &str = "hangs";
+
+/// The tag of a member that has known no leader for some seconds.
+pub(super) const NO_LEADER: &str = "no_leader";
+
+/// Publishes the warnings as tags until the node stops. `directory` is that of the journal.
+pub(crate) async fn publish(inner: Arc<Inner>, directory: Option<PathBuf>) {
+    let mut published: BTreeMap<&str, String> = BTreeMap::new();
+    let mut watch = OwnWatch { directory, ..OwnWatch::default() };
+    loop {
+        let warnings = watch.look(&inner).await;
+        for name in published.keys().filter(|name| !warnings.contains_key(*name)) {
+            tell(&inner, name, None).await;
+        }
+        for (name, value) in
+            warnings.iter().filter(|(name, value)| published.get(*name) != Some(value))
+        {
+            tell(&inner, name, Some(value.clone())).await;
+        }
+        published = warnings;
+        tokio::select! {
+            biased;
+            () = tokio::time::sleep(CHECK_EVERY) => {}
+            _ = inner.stop.ended().wait() => return,
+        }
+    }
+}
+
+/// The results of the earlier looks at this node.
+#[derive(Debug, Default)]
+struct OwnWatch {
+    directory: Option<PathBuf>,
+    /// The question whether the disk is almost full, until it is answered. A file system that hangs blocks it.
+    asking: Option<JoinHandle<bool>>,
+    is_almost_full: bool,
+    /// The journal of the log, and that of merged data.
+    waits: [DiskWait; 2],
+    looks_without_leader: u32,
+}
+
+impl OwnWatch {
+    /// The warnings, by the names of their tags.
+    async fn look(&mut self, inner: &Inner) -> BTreeMap<&'static str, String> {
+        let date = since_1970();
+        let ending = inner.network.certificates().filter_map(|(option, validity)| {
+            let until = validity.filter(|it| it.ends_soon(date))?.until;
+            Some((option, until.as_secs().to_string()))
+        });
+        let mut warnings: BTreeMap<_, _> = ending.collect();
+        if self.disk_hangs(inner) {
+            warnings.insert(DATA_DIR, HANGS.to_owned());
+        } else if self.is_almost_full().await {
+            warnings.insert(DATA_DIR, FULL.to_owned());
+        }
+        let status = inner.published.status();
+        let lacks_leader =
+            status.leader.is_none() && status.configuration.member(&inner.me).is_some();
+        self.looks_without_leader = if lacks_leader { self.looks_without_leader + 1 } else { 0 };
+        if self.looks_without_leader >= LOOKS_MAX {
+            warnings.insert(NO_LEADER, "true".to_owned());
+        }
+        let voters = |id: &NodeId| status.configuration.votes(id);
+        let cut_off = status.cut_off(BootClock.now()).into_keys().filter(voters);
+        let cut_off: Vec<String> = cut_off.take(NAMED_MAX).map(|id| id.to_string()).collect();
+        if !cut_off.is_empty() {
+            warnings.insert(CUT_OFF, cut_off.join(","));
+        }
+        warnings
+    }
+
+    fn disk_hangs(&mut self, inner: &Inner) -> bool {
+        #[cfg(feature = "multi-master")]
+        self.waits[1].look(inner.merged.as_ref().and_then(|data| data.merged().waits_for_disk()));
+        self.waits[0].look(inner.symptoms.disk().waits_after());
+        self.waits.iter().any(|wait| wait.looks >= LOOKS_MAX)
+    }
+
+    async fn is_almost_full(&mut self) -> bool {
+        let Some(directory) = self.directory.clone() else { return false };
+        let ask = move || matches!(quorate_storage::is_almost_full(&directory), Ok(true));
+        let asking = self
+            .asking
+            .get_or_insert_with(|| tokio::spawn(async { blocking(ask).await.unwrap_or_default() }));
+        if let Ok(answer) = tokio::time::timeout(CHECK_EVERY, asking).await {
+            (self.asking, self.is_almost_full) = (None, answer.unwrap_or_default());
+        }
+        self.is_almost_full
+    }
+}
+
+/// The place at which a journal waits for the disk, and for how many looks it has been the same.
+#[derive(Debug, Default)]
+struct DiskWait {
+    place: Option<u64>,
+    looks: u32,
+}
+
+impl DiskWait {
+    fn look(&mut self, place: Option<u64>) {
+        let is_same = place.is_some() && place == self.place;
+        *self = Self { place, looks: if is_same { self.looks + 1 } else { 0 } };
+    }
+}
+
+async fn tell(inner: &Inner, name: &str, value: Option<String>) {
+    let tag = NodeInput::Tag { name: name.to_owned(), value };
+    // An error means that the node has stopped.
+    let _ = inner.calls.inputs().send(tag.into()).await;
+}
+
+/// The room for tags is small.
+const NAMED_MAX: usize = 2;
+
+/// An election, and a write to a slow disk, take less than this many looks.
+const LOOKS_MAX: u32 = 3;
+
+/// A look costs microseconds.
+const CHECK_EVERY: Duration = Duration::from_secs(2);

@@ -1,0 +1,173 @@
+//! The options of a node that are no configuration: [`NodeBuilder`].
+
+use std::marker::PhantomData;
+
+use quorate_core::{BootstrapProposal, ClusterId, Configuration, Disk, MasterSource};
+
+use super::disk_lease::DiskLease;
+use super::start_error::StartError;
+use crate::runtime::handles::Node;
+use crate::{Config, NamedStateMachine, StateMachine};
+
+/// Builds a node.
+#[derive(Debug)]
+#[must_use]
+pub struct NodeBuilder<S = ()> {
+    pub(super) config: Config,
+    pub(super) own: Option<NamedStateMachine>,
+    pub(super) of: PhantomData<fn() -> S>,
+    pub(super) disk: Option<DiskBox>,
+    pub(super) founders: Option<BootstrapProposal>,
+    pub(super) initial_format: u32,
+    /// `None` if this process serves no API of its own.
+    pub(super) api: Option<String>,
+    pub(super) master: Option<SourceBox>,
+    pub(super) disk_lease: Option<DiskLease>,
+}
+
+pub(super) struct DiskBox(pub(super) Box<dyn Disk>);
+
+impl std::fmt::Debug for DiskBox {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Disk")
+    }
+}
+
+pub(super) struct SourceBox(pub(super) Box<dyn MasterSource>);
+
+impl std::fmt::Debug for SourceBox {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("EpochSource")
+    }
+}
+
+impl Node {
+    /// Builds a node; [`NodeBuilder::start`] starts it.
+    pub const fn builder(config: Config) -> NodeBuilder {
+        NodeBuilder::new(config)
+    }
+}
+
+impl NodeBuilder {
+    pub(super) const fn new(config: Config) -> Self {
+        Self {
+            config,
+            own: None,
+            of: PhantomData,
+            disk: None,
+            founders: None,
+            initial_format: 2,
+            api: None,
+            master: None,
+            disk_lease: None,
+        }
+    }
+
+    /// Replicates a [`StateMachine`] of your own, beside the key-value store: see [`Node::machine`].
+    /// `name` must be the same on all nodes, and has 1 to 64 bytes. Enables the shared state.
+    ///
+    /// `state` is the first state, of at most 1 MiB. It counts only once, when all members run the state
+    /// machine. From then on the cluster keeps the state, and nodes without the state machine cannot join.
+    pub fn state_machine<S: StateMachine>(self, name: impl AsRef<str>, state: S) -> NodeBuilder<S> {
+        let mut builder = self.typed();
+        builder.config.state.enabled = true;
+        builder.own = Some(NamedStateMachine::new(name, state));
+        builder
+    }
+}
+
+impl<S> NodeBuilder<S> {
+    /// The same builder for a node with another type.
+    fn typed<T>(self) -> NodeBuilder<T> {
+        let Self { config, own, of: _, disk, founders, initial_format, api, master, disk_lease } =
+            self;
+        NodeBuilder {
+            config,
+            own,
+            of: PhantomData,
+            disk,
+            founders,
+            initial_format,
+            api,
+            master,
+            disk_lease,
+        }
+    }
+
+    /// Keeps the journal on your own disk instead of in `node.data_dir`.
+    pub fn disk(mut self, disk: Box<dyn Disk>) -> Self {
+        self.disk = Some(DiskBox(disk));
+        self
+    }
+
+    /// Stops the node when the lease is over: for a [`disk`](Self::disk) that another node can take
+    /// over.
+    pub fn disk_lease(mut self, disk_lease: DiskLease) -> Self {
+        self.disk_lease = Some(disk_lease);
+        self
+    }
+
+    /// Sets the first members instead of letting the nodes agree on them. Must be the same on all
+    /// first members; ignored by a node that has a configuration on its disk. `cluster` is the id
+    /// of the new cluster: choose it at random, once.
+    ///
+    /// Locks, transactions and session keys become available once the leader has reached every member. Add
+    /// [`initial_format`](Self::initial_format) to have them from the start.
+    pub fn initial_members(mut self, cluster: ClusterId, configuration: Configuration) -> Self {
+        self.founders = Some(BootstrapProposal { cluster, configuration });
+        self
+    }
+
+    /// Declares that all [initial members](Self::initial_members) read the log format `format`, so that the new
+    /// cluster starts in it even if a member is down. Format 4 has all features of this release. A member that runs an
+    /// older release cannot follow the log until you upgrade it.
+    ///
+    /// This has no effect on an existing cluster. Nodes that find each other through seeds don't need it, because
+    /// they learn each other's formats before they create the cluster.
+    pub const fn initial_format(mut self, format: u32) -> Self {
+        self.initial_format = format;
+        self
+    }
+
+    /// The configuration.
+    #[must_use]
+    pub const fn config(&self) -> &Config {
+        &self.config
+    }
+
+    /// Publishes `host:port` of this node's API, for clients of other nodes. By default that is `api.advertise`.
+    pub fn api_address(mut self, address: impl Into<String>) -> Self {
+        self.api = Some(address.into());
+        self
+    }
+
+    /// Lets an external source name the leader: a setting, an operator or a lock service. Use it on
+    /// all nodes.
+    ///
+    /// Elections go on, so that another node leads while the named one is down. A leader that is
+    /// not the named one transfers its leadership as soon as the named node has all entries. Leave
+    /// the priorities equal: a node of higher priority would take leadership back.
+    pub fn master(mut self, source: impl MasterSource + 'static) -> Self {
+        self.master = Some(SourceBox(Box::new(source)));
+        self
+    }
+
+    /// Opens the journal and the ports, and starts the node on the current tokio runtime.
+    ///
+    /// # Errors
+    ///
+    /// [`StartError`] with the fix in its text. No part of the node runs then.
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped early, nothing keeps running. The data directory stays in use until
+    /// a pending disk operation has ended.
+    ///
+    /// # Panics
+    ///
+    /// Outside of a tokio runtime with time and I/O enabled.
+    pub async fn start(self) -> Result<Node<S>, StartError> {
+        let node = self.typed().starting().await?;
+        Ok(node.typed())
+    }
+}

@@ -1,0 +1,344 @@
+//! The node's driver: carries out the effects that the machine emits, and logs its events.
+
+use std::collections::BTreeSet;
+use std::error::Error;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use quorate_core::{Instant, Lane, NodeId};
+use quorate_election::BootstrapStatus;
+use quorate_membership::{self as membership, Channel};
+use quorate_replication::SnapshotHead;
+use quorate_tokio::{
+    Perform, Resolver, SendError, StorageEnded, StorageError, StorageThread, WithPermit, blocking,
+    encode_packet,
+};
+use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
+use tracing::Level;
+
+use super::disk_lease::DiskLease;
+use super::known_peers::KnownPeers;
+use super::power_loss::PowerMark;
+use crate::runtime::diagnosis::SizeLog;
+use crate::runtime::error::StopReason;
+use crate::runtime::inner::Inner;
+use crate::{Effect, EventDescription, NodeEvent, NodeInput, NodeMachine, NodeStatus, PeerMessage};
+
+pub(super) struct Performer {
+    pub(super) inner: Arc<Inner>,
+    pub(super) storage: StorageThread,
+    /// Stops the node.
+    pub(super) failed: mpsc::Sender<StopReason>,
+    pub(super) resolver: Resolver,
+    /// Names without an address at their last lookup.
+    pub(super) unresolved: Arc<Mutex<BTreeSet<String>>>,
+    pub(super) size_log: SizeLog,
+    /// Whether the cluster was created since the last turn.
+    pub(super) has_created_cluster: bool,
+    /// Whether the configured priority has been compared with the one in the cluster.
+    pub(super) priority_checked: bool,
+    /// The file of known peers, with the task that writes it; `None` without a data directory.
+    pub(super) known_peers: Option<(KnownPeers, JoinHandle<()>)>,
+    /// When a protocol violation of a peer was last logged; there may be many.
+    pub(super) distrusted_logged_at: Option<Instant>,
+    /// The mark that entries may count before they are on the disk.
+    pub(super) mark: Option<PowerMark>,
+    /// Until when this node is certainly the only user of its disk; `None` if the disk is locked.
+    pub(super) disk_lease: Option<DiskLease>,
+}
+
+impl Performer {
+    /// Sends a message. If its queue is full the message is lost, and the transport counts it.
+    fn send(&self, to: &NodeId, lane: Lane, message: &PeerMessage) {
+        let sent = match quorate_wire::encode(message) {
+            Ok(bytes) => self.inner.network.transport().send(to, lane, Bytes::from(bytes)),
+            Err(error) => return tracing::error!(%error, %to, "could not encode a message"),
+        };
+        // Without any answer, the client of the peer would wait for its deadline.
+        if let (Err(error), PeerMessage::Answer { id, answer }) = (sent, message)
+            && let Some(answer) = answer.instead(error == SendError::TooLarge)
+        {
+            self.send(to, lane, &PeerMessage::Answer { id: *id, answer });
+        }
+    }
+
+    fn note_silent_seeds(&self, machine: &NodeMachine) {
+        let seeds = machine.membership().seeds();
+        let silent = seeds.iter().filter(|seed| seed.node.is_none());
+        self.inner.symptoms.set_silent_seeds(silent.map(|seed| seed.name.clone()).collect());
+    }
+
+    /// Warns if this node has just created a cluster alone although nothing asked for that.
+    fn warn_if_alone(&mut self, status: &NodeStatus) {
+        let cluster = &self.inner.config.cluster;
+        let is_alone = status.configuration.voters().count() == 1;
+        if std::mem::take(&mut self.has_created_cluster)
+            && is_alone
+            && cluster.seeds.is_empty()
+            && cluster.min_nodes.is_none()
+        {
+            tracing::warn!(
+                "this node has created a cluster alone, because no seeds are set. If there are other \
+                 nodes, stop it, empty its data directory, and set cluster.seeds on all nodes"
+            );
+        }
+    }
+
+    fn check_disk_lease(&self, now: Instant) -> Result<(), StopReason> {
+        match &self.disk_lease {
+            Some(disk_lease) if disk_lease.is_over(now) => Err(StopReason::Storage(format!(
+                "{} no longer confirms that this node alone uses it",
+                disk_lease.place()
+            ))),
+            _ => Ok(()),
+        }
+    }
+}
+
+impl Perform<NodeMachine> for Performer {
+    type Error = StopReason;
+
+    fn perform(&mut self, now: Instant, effect: Effect) -> Result<(), StopReason> {
+        self.check_disk_lease(now)?;
+        match effect {
+            Effect::Persist { token, record, on_disk } => {
+                self.inner.symptoms.disk().submit(token);
+                // The thread has reported separately why it ended.
+                let ended = |error: StorageEnded| StopReason::Storage(error.to_string());
+                let submitted = if on_disk {
+                    self.storage.submit_to_disk(token, record)
+                } else {
+                    self.storage.submit(token, record)
+                };
+                submitted.map_err(ended)?;
+            }
+            Effect::Send { to, lane, message } => self.send(&to, lane, &message),
+            Effect::Packet { to, over, packet } => match encode_packet(&packet) {
+                Ok(bytes) => match over {
+                    Channel::Datagram => self.inner.network.transport().send_datagram(to, &bytes),
+                    Channel::Stream => self.inner.network.transport().send_over_stream(to, &bytes),
+                },
+                Err(error) => tracing::error!(%error, %to, "could not encode a packet"),
+            },
+            Effect::Resolve { name } => {
+                let (resolver, unresolved) = (self.resolver.clone(), self.unresolved.clone());
+                tokio::spawn(resolve(
+                    name,
+                    resolver,
+                    unresolved,
+                    self.inner.calls.inputs().clone(),
+                ));
+            }
+            Effect::Encode(image) => {
+                let inputs = self.inner.calls.inputs().clone();
+                tokio::spawn(async move {
+                    let encode = || {
+                        let snapshot = image.encode()?;
+                        Some((SnapshotHead::of(&snapshot), snapshot))
+                    };
+                    match blocking(encode).await {
+                        // An error means that the node has stopped.
+                        Ok(Some((head, snapshot))) => {
+                            drop(inputs.send(NodeInput::Encoded(snapshot).into()).await);
+                            drop(inputs.send(NodeInput::Described(head).into()).await);
+                        }
+                        Ok(None) => tracing::error!(
+                            "the state is too large for a snapshot, so the log keeps growing"
+                        ),
+                        Err(error) => tracing::error!(%error, "no snapshot was made"),
+                    }
+                });
+            }
+            Effect::Decode(state) => {
+                let inputs = self.inner.calls.inputs().clone();
+                let failed = self.failed.clone();
+                tokio::spawn(async move {
+                    match blocking(|| state.decode()).await {
+                        Ok(state) => drop(inputs.send(NodeInput::Decoded(state).into()).await),
+                        // Without this state the node can apply nothing more.
+                        Err(_) => drop(failed.try_send(StopReason::Panicked)),
+                    }
+                });
+            }
+            Effect::Discard(state) => drop(tokio::spawn(blocking(|| drop(state)))),
+            Effect::Connect { peer, address } => {
+                self.inner.network.transport().set_peer(peer, address);
+            }
+            Effect::Disconnect { peer } => self.inner.network.transport().remove_peer(&peer),
+            Effect::Belong { cluster } => self.inner.network.transport().set_cluster(cluster),
+            Effect::Reply { id, answer } => {
+                self.inner.calls.answer(id, answer);
+            }
+            Effect::Changed(changes) => self.inner.waits.keys().add(changes),
+            Effect::Event(event) => {
+                let is_distrusted = matches!(event, NodeEvent::Distrusted { .. });
+                let logged_at = self.distrusted_logged_at.filter(|_| is_distrusted);
+                if logged_at.is_none_or(|at| now.since(at) >= DISTRUSTED_LOG_EVERY) {
+                    log(&event);
+                    if is_distrusted {
+                        self.distrusted_logged_at = Some(now);
+                    }
+                }
+                if is_refusal(&event) {
+                    let EventDescription { name, text, .. } = event.describe();
+                    self.inner.symptoms.refusals().note(name, event.node(), text, now);
+                }
+                if matches!(event, NodeEvent::Founded { .. }) {
+                    self.has_created_cluster = true;
+                }
+                // Without keys any host could send this packet. Then only a peer that refuses the
+                // connection counts.
+                if let NodeEvent::Member(membership::Event::Refused { by, holder }) = &event
+                    && self.inner.network.transport().trusts_packets()
+                {
+                    let text = format!(
+                        "{by} reports another process with this node id at {holder}: give this \
+                         node another node id, or stop the other process"
+                    );
+                    return Err(StopReason::DuplicateId(text));
+                }
+                if let NodeEvent::Member(membership::Event::ClockBehind { boot, .. }) = &event {
+                    self.inner.network.set_boot(*boot);
+                }
+                if event == NodeEvent::Member(membership::Event::LeaveSpread) {
+                    self.inner.stop.has_left();
+                }
+                self.inner.published.tell(event);
+            }
+        }
+        Ok(())
+    }
+
+    fn turned(&mut self, now: Instant, machine: &NodeMachine) -> Result<(), StopReason> {
+        self.check_disk_lease(now)?;
+        if let Some(error) = machine.failure() {
+            return Err(StopReason::Snapshot(error.to_string()));
+        }
+        if machine.is_stranded() {
+            return Err(StopReason::Stranded);
+        }
+        if machine.must_restart() {
+            let diverged = machine.has_diverged();
+            return Err(if diverged {
+                StopReason::Diverged
+            } else {
+                StopReason::RestoredFromOldCopy
+            });
+        }
+        if let Some((known_peers, _)) = &mut self.known_peers {
+            known_peers.update(machine.membership());
+        }
+        if !machine.is_finishing() {
+            self.inner.stop.has_transferred();
+        }
+        self.inner.waits.locks().follow(machine);
+        self.inner.waits.newest_state().serve(machine);
+        let status = machine.status();
+        self.warn_if_alone(&status);
+        if !matches!(status.bootstrap, BootstrapStatus::Formed(_)) {
+            self.note_silent_seeds(machine);
+        }
+        self.size_log.check(now, &self.inner.config, &status.configuration);
+        #[cfg(feature = "multi-master")]
+        if let Some(data) = &self.inner.merged {
+            data.members(&status.node, &status.configuration);
+        }
+        if !self.priority_checked
+            && let Some(member) = status.configuration.member(&status.node)
+        {
+            self.priority_checked = true;
+            let set = self.inner.config.election.priority;
+            if member.priority != set {
+                tracing::warn!(
+                    set,
+                    counts = member.priority,
+                    "`election.priority` applies to new members only: this member keeps its \
+                     priority in the cluster until POST /v1/members/{{id}}/priority changes it"
+                );
+            }
+        }
+        self.inner.published.update(now, status);
+        // Last, because an answer to a reader contains the revision of the status.
+        self.inner.waits.keys().reached(machine.store().revision());
+        Ok(())
+    }
+}
+
+/// How often protocol violations of peers are logged.
+const DISTRUSTED_LOG_EVERY: Duration = Duration::from_secs(10);
+
+/// Looks up a name. The node asks again if there is no address.
+async fn resolve(
+    name: String,
+    resolver: Resolver,
+    unresolved: Arc<Mutex<BTreeSet<String>>>,
+    inputs: mpsc::Sender<WithPermit<NodeInput>>,
+) {
+    let addresses = match resolver.resolve(&name).await {
+        Ok(addresses) => {
+            unresolved.lock().remove(&name);
+            addresses
+        }
+        Err(error) => {
+            // Log this once until the name has an address again. Containers that start together have no names at
+            // first. A node that finds no cluster warns of it later, with the names.
+            if unresolved.lock().insert(name.clone()) {
+                let error: &(dyn Error + 'static) = &error;
+                tracing::info!(%name, error, "a name has no address now; it will be looked up \
+                    again");
+            }
+            Vec::new()
+        }
+    };
+    // An error means that the node has stopped.
+    let _ = inputs.send(NodeInput::Resolved { name, addresses }.into()).await;
+}
+
+/// Whether the event says why this node and another one have nothing to do with each other.
+const fn is_refusal(event: &NodeEvent) -> bool {
+    use membership::Event::{DuplicateId, ForeignCluster, ForeignName, OtherVersion, Refused};
+    matches!(
+        event,
+        NodeEvent::TwoClusters { .. }
+            | NodeEvent::OtherStateMachine { .. }
+            | NodeEvent::Member(
+                ForeignName { .. }
+                    | ForeignCluster { .. }
+                    | OtherVersion { .. }
+                    | DuplicateId { .. }
+                    | Refused { .. }
+            )
+    )
+}
+
+fn log(event: &NodeEvent) {
+    let EventDescription { name, level, text, .. } = event.describe();
+    let node = event.node().map(NodeId::as_str);
+    match level {
+        Level::ERROR => tracing::error!(event = name, node, "{text}"),
+        Level::WARN => tracing::warn!(event = name, node, "{text}"),
+        Level::INFO => tracing::info!(event = name, node, "{text}"),
+        _ => tracing::debug!(?event),
+    }
+}
+
+/// The reason to stop after a failed write of the journal.
+pub(super) fn storage_failed(error: &StorageError) -> StopReason {
+    match error {
+        StorageError::DiskFull { source } => {
+            if let Some(error) = source.source() {
+                // The reason below has no place for the path.
+                tracing::error!(%error, "cannot write to the data directory");
+            }
+            StopReason::DiskFull
+        }
+        StorageError::Failed { source } => StopReason::Storage(match source.source() {
+            Some(why) => format!("{source}: {why}"),
+            None => source.to_string(),
+        }),
+        _ => StopReason::Storage(error.to_string()),
+    }
+}

@@ -1,0 +1,17 @@
+//! Drives the [`NodeMachine`](crate::NodeMachine): starts it, feeds it inputs, carries out its effects, and stops it.
+
+mod builder;
+mod disk_lease;
+mod effects;
+mod event_loop;
+mod identity;
+mod known_peers;
+mod listener;
+mod named_master;
+mod power_loss;
+mod start;
+mod start_error;
+
+pub use self::builder::NodeBuilder;
+pub use self::disk_lease::DiskLease;
+pub use self::start_error::StartError;

@@ -1,0 +1,297 @@
+//! Starts a node: opens the disk and the ports, and spawns the loop and the background tasks.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use quorate_core::{Clock as _, Machine as _, MemberKind, Outbox, Record, Recovered};
+use quorate_membership::Tags;
+use quorate_storage::{FileDisk, Journal, Options, PutAside};
+use quorate_tls::PeerTls;
+use quorate_tokio::{
+    BootClock, BoxedFuture, Resolver, StorageThread, Transport, TransportConfig, TransportLimits,
+    blocking, entropy,
+};
+use tokio::runtime::Handle;
+use tokio::sync::mpsc;
+use tokio::sync::mpsc::error::TrySendError;
+
+use super::builder::{DiskBox, NodeBuilder, SourceBox};
+use super::effects::{Performer, storage_failed};
+use super::event_loop::{StoppedOnDrop, run, supervise};
+use super::identity::{handle_power_loss, identify, new_disk, wait_for_old_lease};
+use super::known_peers::KnownPeers;
+use super::listener::listen;
+use super::named_master;
+use super::power_loss::PowerMark;
+use super::start_error::StartError;
+use crate::runtime::diagnosis::{SizeLog, log, own_warnings, unserved_api};
+use crate::runtime::handles::{Node, failover};
+#[cfg(feature = "multi-master")]
+use crate::runtime::inner::MergedData;
+use crate::runtime::inner::{
+    Calls, Inner, Keyring, Network, NodeHealth, OwnCalls, Published, Stop, Symptoms, Waits,
+};
+use crate::{Config, Effect, NamedStateMachine, NodeInput, NodeMachine, NodeSetup};
+
+/// How many inputs the loop queues before their senders must wait.
+const INPUTS_MAX: usize = 4_096;
+
+impl NodeBuilder {
+    pub(super) fn starting(self) -> BoxedFuture<Result<Node, StartError>> {
+        Box::pin(self.launch())
+    }
+
+    async fn launch(self) -> Result<Node, StartError> {
+        let Self { config, own, of: _, disk, founders, initial_format, api, master, disk_lease } =
+            self;
+        if !config.cluster_enabled() {
+            return Err(StartError::NothingEnabled);
+        }
+        // The public fields may have changed since `build`.
+        config.check()?;
+        if let Some(own) = &own {
+            own.check_start().map_err(StartError::StateMachine)?;
+        }
+        for note in config.notes() {
+            tracing::warn!("{note}");
+        }
+        let tags = Tags {
+            priority: config.election.priority,
+            api_address: api.or_else(|| config.api.advertise.clone()).unwrap_or_default(),
+            kind: match (config.cluster.witness, config.cluster.observer) {
+                (true, _) => MemberKind::Witness,
+                (false, true) => MemberKind::Observer,
+                (false, false) => MemberKind::Voter,
+            },
+            ..Tags::default()
+        };
+        tags.validate()?;
+        let srv = config.cluster.seeds.iter().find(|seed| Resolver::is_srv(seed));
+        if let Some(seed) = srv.filter(|_| !Resolver::knows_srv()) {
+            return Err(StartError::NoSrv { seed: seed.clone() });
+        }
+        let keyring = Keyring::of(&config)?;
+        let tls = peer_tls(&config)?;
+        let options = Options::default().segment_bytes(config.storage.segment_bytes);
+        let own_directory = disk.is_none();
+        let directory = config.node.data_dir.clone();
+        let (mut journal, mut recovered) =
+            run_blocking(move || open(disk, directory, options)).await??;
+        if let Some(PutAside { prefix, why }) = &journal.opened().put_aside {
+            tracing::error!(
+                damage = why,
+                files = %format_args!("{prefix}*"),
+                "the data directory was damaged. Its contents were set aside in the files named \
+                 here, and this node is now one that lost its disk. It does not vote until it has \
+                 the data of the others"
+            );
+        }
+        for file in &journal.opened().unreadable {
+            tracing::error!(file, "cannot read a file of rolled-back writes; it is left unchanged");
+        }
+        let own_directory = config.node.data_dir.clone().filter(|_| own_directory);
+        let directory = own_directory.as_deref();
+        let (known, known_peers) = KnownPeers::open(directory);
+        let durability = config.replication.durability;
+        let (mut mark, lost_power) = PowerMark::open(directory, durability)?;
+        let mut identity = identify(&config, &recovered)?;
+        if lost_power {
+            handle_power_loss(&mut identity, &recovered)?;
+        }
+        wait_for_old_lease(recovered.identity.as_ref().map(|before| before.lease), identity.lease)
+            .await;
+        let record = Record::Identity(identity.clone());
+        let journal = run_blocking(move || {
+            journal.write(&record)?;
+            journal.sync()?;
+            Ok::<_, StartError>(journal)
+        });
+        let journal = journal.await??;
+        let was_used = recovered.identity.replace(identity.clone()).is_some();
+        if let Some(mark) = &mut mark {
+            let unwritten = |source| quorate_storage::WriteError::Disk { source };
+            mark.leave(durability).map_err(unwritten)?;
+        }
+
+        #[cfg(feature = "multi-master")]
+        let merged = start_merged(&config, &identity.node).await?;
+        let seed = entropy();
+        let (transport, events) = Transport::bind(TransportConfig {
+            bind: config.cluster_bind(),
+            advertise: config.cluster.advertise.clone().unwrap_or_default(),
+            me: identity.node.clone(),
+            boot: identity.boot,
+            disk: identity.disk,
+            lease: identity.lease,
+            cluster_name: config.cluster.name.clone(),
+            cluster: identity.cluster,
+            keyring: keyring.as_ref().map(Keyring::ring),
+            tls: tls.clone(),
+            datagrams: true,
+            messages: true,
+            clients: client_access(&config),
+            limits: TransportLimits::default(),
+            seed,
+        })
+        .await?;
+        let clock = BootClock::new();
+        let setup = NodeSetup {
+            me: identity.node.clone(),
+            election: config.election_config(),
+            replication: config.replication_config(),
+            limits: quorate_dist_state::Limits::default(),
+            membership: config.membership_config(&transport.local_addr().to_string()),
+            tags,
+            bootstrap: config.bootstrap_config(),
+            boot: identity.boot,
+            disk: identity.disk,
+            was_used,
+            instance: seed,
+            founders,
+            autopilot: config.autopilot_config(),
+        };
+        let own_calls = OwnCalls::new(own.as_ref().map_or("", NamedStateMachine::name));
+        // Applying a large log takes seconds.
+        let machine = run_blocking(move || {
+            let (mut out, now) = (Outbox::new(), clock.now());
+            let machine = NodeMachine::with_initial_format(
+                setup,
+                own,
+                initial_format,
+                &recovered,
+                seed,
+                now,
+                &mut out,
+            )?;
+            Ok::<_, StartError>((machine, out, now))
+        });
+        let (mut machine, mut out, now) = machine.await??;
+        for (id, address) in known.into_iter().filter(|(id, _)| *id != identity.node) {
+            let known = quorate_membership::Input::Known { id, address };
+            machine.handle(now, NodeInput::Gossip(known), &mut out);
+        }
+        let first: Vec<Effect> = out.drain().collect();
+
+        let (inputs, received) = mpsc::channel(INPUTS_MAX);
+        let (failed, failure) = mpsc::channel(1);
+        let (refused, undecoded) = (failed.clone(), failed.clone());
+        let symptoms = Arc::new(Symptoms::new(now));
+        let (persisted, progress) = (inputs.clone(), symptoms.clone());
+        let storage = StorageThread::start(journal, durability, move |done| match done {
+            Ok(token) => {
+                progress.disk().finish(token);
+                // This runs on the storage thread, which may block on the loop's queue. The loop never
+                // waits for that thread.
+                if let Err(TrySendError::Full(done)) =
+                    persisted.try_send(NodeInput::Persisted(token).into())
+                {
+                    drop(persisted.blocking_send(done));
+                }
+            }
+            Err(error) => drop(failed.try_send(storage_failed(&error))),
+        })
+        .map_err(StartError::Thread)?;
+        let inner = Arc::new(Inner {
+            config,
+            me: identity.node,
+            calls: Calls::new(inputs.clone(), own_calls, Handle::current()),
+            published: Published::new(machine.status()),
+            waits: Waits::default(),
+            network: Arc::new(Network::new(transport, identity.boot, keyring, tls)),
+            symptoms,
+            health: NodeHealth::default(),
+            stop: Stop::new(),
+            #[cfg(feature = "multi-master")]
+            merged,
+        });
+        let node = Node::new(inner.clone(), failover::start(&inner).await?);
+        #[cfg(feature = "health")]
+        crate::runtime::handles::health_checks::start_configured(&node);
+        #[cfg(feature = "multi-master")]
+        inner.merged.iter().for_each(|data| data.attach(&inner.network));
+        tokio::spawn(listen(events, inputs, inner.clone(), refused));
+        if let Some(SourceBox(source)) = master {
+            tokio::spawn(named_master::follow(source, node.clone()));
+        }
+        let known_peers =
+            known_peers.map(|(known_peers, writer)| (known_peers, tokio::spawn(writer.run())));
+        let resolver = Resolver::new(inner.network.transport().local_addr());
+        let unresolved = Arc::default();
+        let performer = Performer {
+            inner: inner.clone(),
+            storage,
+            failed: undecoded,
+            resolver,
+            unresolved,
+            size_log: SizeLog::new(now),
+            has_created_cluster: false,
+            priority_checked: false,
+            known_peers,
+            distrusted_logged_at: None,
+            mark,
+            disk_lease,
+        };
+        let running =
+            run(StoppedOnDrop(inner.clone()), machine, performer, first, received, failure);
+        tokio::spawn(supervise(inner.clone(), running));
+        tokio::spawn(unserved_api::warn(inner.clone()));
+        tokio::spawn(own_warnings::publish(inner.clone(), own_directory));
+        tokio::spawn(log::follow(node.clone()));
+        Ok(node)
+    }
+}
+
+/// Runs `work`, which blocks on the disk, outside of the runtime's threads: there may be only one,
+/// and it has to handle signals.
+async fn run_blocking<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, StartError> {
+    blocking(work).await.map_err(StartError::Thread)
+}
+
+fn open(
+    disk: Option<DiskBox>,
+    directory: Option<PathBuf>,
+    options: Options,
+) -> Result<(Journal, Recovered), StartError> {
+    let disk = match disk {
+        Some(DiskBox(disk)) => disk,
+        None => Box::new(FileDisk::open(&directory.ok_or(StartError::NoDataDir)?)?),
+    };
+    Ok(Journal::open_or_put_aside(disk, options, new_disk())?)
+}
+
+/// The certificate of this node, if TLS is configured.
+fn peer_tls(config: &Config) -> Result<Option<PeerTls>, StartError> {
+    let cluster = &config.cluster;
+    let (Some(authorities), Some(certificate), Some(key)) =
+        (&cluster.tls_ca, &cluster.tls_cert, &cluster.tls_key)
+    else {
+        return Ok(None);
+    };
+    Ok(Some(PeerTls::load(authorities, certificate, key)?))
+}
+
+/// How remote clients may use the cluster port; `None` if the shared state is disabled.
+fn client_access(config: &Config) -> Option<quorate_tokio::ClientAccess> {
+    let token = config
+        .cluster
+        .client_token
+        .as_ref()
+        .map(|token| quorate_wire::ClientToken::new(token.reveal()));
+    let access = quorate_tokio::ClientAccess { versions: crate::CLIENT_VERSIONS, token };
+    config.state.enabled.then_some(access)
+}
+
+/// `None` unless this node is one of several masters.
+#[cfg(feature = "multi-master")]
+async fn start_merged(
+    config: &Config,
+    me: &quorate_core::NodeId,
+) -> Result<Option<MergedData>, StartError> {
+    if config.replication.mode != crate::ReplicationMode::MultiMaster || config.cluster.witness {
+        return Ok(None);
+    }
+    let data_dir = config.node.data_dir.as_ref().ok_or(StartError::NoDataDir)?;
+    Ok(Some(MergedData::start(data_dir, me).await?))
+}

@@ -1,0 +1,94 @@
+//! The health of a node: its checks, and the status that the other nodes see.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+
+use quorate_health::{ComponentHealth, Health, HealthStatus, overall_status};
+use quorate_membership::HealthDigest;
+use tokio::sync::watch;
+
+use super::node::Node;
+use super::readiness::NotReady;
+use crate::NodeState;
+use crate::runtime::inner::Inner;
+
+impl<S> Node<S> {
+    /// The health checks of this node, which begin with those of the option `health.checks`.
+    ///
+    /// Their overall status is published to the other nodes, unless
+    /// [`report_health`](super::Cluster::report_health) has reported a worse one: a degraded leader transfers its leadership to a healthier node.
+    /// The other nodes appear as components of the type `Node`. They do not count in the published
+    /// status, so that the failure of one node does not degrade all others.
+    #[must_use]
+    pub fn health(&self) -> Health {
+        self.inner.health.checks().get_or_init(|| start(&self.inner)).clone()
+    }
+}
+
+/// Starts the checks of the configuration, if there are any.
+pub(crate) fn start_configured(node: &Node) {
+    let inner = &node.inner;
+    // The configuration was valid when it was built.
+    let checks = inner.config.health_checks().unwrap_or_default();
+    if checks.is_empty() || inner.config.health.enabled == Some(false) {
+        return;
+    }
+    let health = node.health();
+    checks.into_iter().for_each(|check| health.add(check));
+}
+
+fn start(inner: &Arc<Inner>) -> Health {
+    let _inside = inner.calls.runtime().enter();
+    let node = Arc::downgrade(inner);
+    let health =
+        Health::start_with_nodes(move || node.upgrade().map_or_else(BTreeMap::new, others));
+    let node = Arc::downgrade(inner);
+    // The cluster counts, too: a node without a leader serves no caller.
+    let health = health.with_readiness(move || match node.upgrade().map(|it| it.readiness()) {
+        Some(Ok(())) => (true, "ready".to_owned()),
+        Some(Err(why)) => (false, why.to_string()),
+        None => (false, NotReady::Stopping.to_string()),
+    });
+    tokio::spawn(publish(Arc::downgrade(inner), health.changes()));
+    health
+}
+
+/// The other nodes as components.
+fn others(inner: Arc<Inner>) -> BTreeMap<String, ComponentHealth> {
+    let nodes = inner.published.status().nodes().into_iter().filter(|(id, _)| *id != inner.me);
+    let component = |state: NodeState| {
+        let status = match state {
+            NodeState::Active | NodeState::Leader => HealthStatus::Healthy,
+            NodeState::Degraded | NodeState::Joining | NodeState::Leaving => HealthStatus::Degraded,
+            NodeState::Unreachable => HealthStatus::Unhealthy,
+        };
+        ComponentHealth::of_node(status, state.to_string())
+    };
+    nodes.map(|(id, state)| (id.to_string(), component(state))).collect()
+}
+
+/// Publishes the status of the checks whenever it changes, until the node is dropped.
+async fn publish(node: Weak<Inner>, mut changes: watch::Receiver<()>) {
+    let mut published = HealthDigest::Unknown;
+    while changes.changed().await.is_ok() {
+        let Some(inner) = node.upgrade() else { return };
+        let Some(health) = inner.health.checks().get() else { return };
+        let digest = digest(&health.checked());
+        if digest != published {
+            published = digest;
+            inner.health.publish(&inner.calls, |reports| reports.checks = digest).await;
+        }
+    }
+}
+
+/// The status for the other nodes. A component without a result does not count: otherwise a leader
+/// would transfer its leadership when a check is added.
+fn digest(components: &BTreeMap<String, ComponentHealth>) -> HealthDigest {
+    let known = components.values().filter(|it| it.status != HealthStatus::Unknown);
+    match overall_status(known) {
+        HealthStatus::Unknown => HealthDigest::Unknown,
+        HealthStatus::Healthy => HealthDigest::Healthy,
+        HealthStatus::Degraded => HealthDigest::Degraded,
+        HealthStatus::Unhealthy => HealthDigest::Unhealthy,
+    }
+}

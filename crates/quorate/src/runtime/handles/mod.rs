@@ -1,0 +1,19 @@
+//! The public handles to a running node.
+
+mod cluster;
+pub(super) mod failover;
+#[cfg(feature = "health")]
+pub(super) mod health_checks;
+mod node;
+mod readiness;
+mod replication;
+mod rolled_back;
+mod shutdown;
+
+pub use self::cluster::{Cluster, ClusterInfo, LeaderNode, Transferred};
+pub use self::failover::Failover;
+pub use self::node::Node;
+pub use self::readiness::NotReady;
+pub use self::replication::{NodeLag, Replication, ReplicationStatus};
+pub use self::rolled_back::{Resubmitted, RolledBackBatch, RolledBackWrite, RolledBackWrites};
+pub use self::shutdown::StopDelay;

@@ -1,0 +1,206 @@
+//! [`Node`]: the handle to a running node.
+
+use std::fmt;
+use std::marker::PhantomData;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_core::{Clock as _, Instant, NodeId};
+use quorate_lock::Job;
+use quorate_tls::{ServerTls, Validity};
+use quorate_tokio::{BootClock, TransportStats};
+use tokio::sync::broadcast;
+
+use super::cluster::Cluster;
+use super::failover::Failover;
+use super::replication::Replication;
+use crate::runtime::inner::{Inner, Keyring, LockStats, OperationStats};
+use crate::runtime::link::{Local, State, StateMachineHandle};
+use crate::{Answer, Config, Failure, NodeEvent, NodeStatus, Request, StateMachine};
+
+/// A running node; clones are handles to the same node. It runs on when all handles are dropped;
+/// [`shutdown`](Self::shutdown) stops it.
+///
+/// `S` is the [state machine](Self::machine) of the program, if it has one.
+pub struct Node<S = ()> {
+    pub(crate) inner: Arc<Inner>,
+    /// Off unless `failover.enabled` is set.
+    pub(crate) failover: Failover,
+    of: PhantomData<fn() -> S>,
+}
+
+impl<S> Clone for Node<S> {
+    fn clone(&self) -> Self {
+        Self::new(self.inner.clone(), self.failover.clone())
+    }
+}
+
+impl<S> fmt::Debug for Node<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.inner.fmt(f)
+    }
+}
+
+impl<S> Node<S> {
+    pub(crate) const fn new(inner: Arc<Inner>, failover: Failover) -> Self {
+        Self { inner, failover, of: PhantomData }
+    }
+
+    /// A handle without the type of the [state machine](Self::machine), for code that serves any node.
+    #[must_use]
+    pub fn untyped(&self) -> Node {
+        self.typed()
+    }
+
+    pub(crate) fn typed<T>(&self) -> Node<T> {
+        Node::new(self.inner.clone(), self.failover.clone())
+    }
+
+    /// The node id.
+    #[must_use]
+    pub fn id(&self) -> &NodeId {
+        &self.inner.me
+    }
+
+    /// How often a node was started on the data directory, this time included.
+    #[must_use]
+    pub fn boot(&self) -> u64 {
+        self.inner.network.boot()
+    }
+
+    /// Its configuration.
+    #[must_use]
+    pub fn config(&self) -> &Config {
+        &self.inner.config
+    }
+
+    /// The status after the last turn of the node's loop. Cheap: a reference count.
+    #[must_use]
+    pub fn status(&self) -> Arc<NodeStatus> {
+        self.inner.published.status()
+    }
+
+    /// The cluster.
+    #[must_use]
+    pub fn cluster(&self) -> Cluster {
+        Cluster { node: self.untyped() }
+    }
+
+    /// The shared state.
+    #[must_use]
+    pub fn state(&self) -> State {
+        Local::state(&self.inner)
+    }
+
+    /// A job that runs on one node only, over the shared state. Call it on every node; the node that holds
+    /// the job's lock runs it. `docs/JOBS.md` has examples.
+    pub fn job(&self, name: impl AsRef<str>) -> Job<State> {
+        self.state().job(name)
+    }
+
+    /// The replication: the state of writes, and the progress of replicas.
+    #[must_use]
+    pub fn replication(&self) -> Replication {
+        Replication::new(self.inner.clone())
+    }
+
+    /// The data that all data nodes write at once; `None` unless `replication.mode` is
+    /// `multi_master` and this node stores data.
+    #[cfg(feature = "multi-master")]
+    #[must_use]
+    pub fn merged(&self) -> Option<crate::merged::Merged> {
+        self.inner.merged.as_ref().map(|data| data.merged().clone())
+    }
+
+    /// The gossip encryption keys; `None` without encryption.
+    #[must_use]
+    pub fn keyring(&self) -> Option<Keyring> {
+        self.inner.network.keyring()
+    }
+
+    /// A stream of events from now on, until the node has stopped. A listener that is more than
+    /// 1,024 events behind is told how many it missed.
+    #[must_use]
+    pub fn events(&self) -> broadcast::Receiver<NodeEvent> {
+        self.inner.published.events()
+    }
+
+    /// Sends a raw request to the node. Answered shortly after `wait` at the latest. Keys below `\0quorate/`
+    /// belong to quorate itself, and cannot be written.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future does not cancel a write.
+    pub async fn request(&self, request: Request, wait: Duration) -> Answer {
+        if let Request::Write { command, .. } = &request
+            && let Err(why) = command.op.check_reserved()
+        {
+            return Answer::Failed(Failure::Rejected(why));
+        }
+        self.inner.calls.request(request, wait).await
+    }
+
+    /// The time since the last turn of the node's loop. An idle loop runs once a second.
+    #[must_use]
+    pub fn since_last_turn(&self) -> Duration {
+        BootClock.now().since(self.inner.published.pulse().last_turned())
+    }
+
+    /// Whether gossip arrives only over TCP: a firewall drops the UDP packets on the cluster port. The
+    /// cluster works, but detects failures later.
+    #[must_use]
+    pub fn lacks_datagrams(&self) -> bool {
+        self.inner.symptoms.gossip().lacks_datagrams(BootClock.now())
+    }
+
+    /// The reads and writes of the shared state that this node was asked for, since its start.
+    #[must_use]
+    pub fn operation_stats(&self) -> OperationStats {
+        self.inner.calls.stats()
+    }
+
+    /// The locks in the state of this node.
+    #[must_use]
+    pub fn lock_stats(&self) -> LockStats {
+        self.inner.waits.locks().stats()
+    }
+
+    /// Counters of the transport.
+    #[must_use]
+    pub fn transport_stats(&self) -> TransportStats {
+        self.inner.network.stats()
+    }
+
+    /// The certificates of this node with the time in which they are valid, by the options that name their files.
+    #[must_use]
+    pub fn certificates(&self) -> Vec<(&'static str, Validity)> {
+        let known = |(option, validity): (_, Option<_>)| Some((option, validity?));
+        self.inner.network.certificates().filter_map(known).collect()
+    }
+
+    /// For the crate `quorate-api`: this certificate is in use.
+    #[doc(hidden)]
+    pub fn set_api_certificate(&self, tls: ServerTls) {
+        self.inner.network.set_api_certificate(tls);
+    }
+
+    /// The bound address of the cluster port.
+    #[must_use]
+    pub fn address(&self) -> std::net::SocketAddr {
+        self.inner.network.transport().local_addr()
+    }
+
+    /// The current time on the node's clock.
+    #[must_use]
+    pub fn now(&self) -> Instant {
+        BootClock.now()
+    }
+}
+
+impl<S: StateMachine> Node<S> {
+    /// The state machine of the program, which [`NodeBuilder::state_machine`](crate::NodeBuilder) started.
+    #[must_use]
+    pub fn machine(&self) -> StateMachineHandle<S> {
+        StateMachineHandle::new(self.state())
+    }
+}

@@ -1,0 +1,153 @@
+//! Graceful shutdown. It begins with draining: waiting calls end, locks and the role of the primary are released, and
+//! servers in this process answer their open requests.
+
+use std::future::Future;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_tokio::StopSignals;
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+use super::failover;
+use super::node::Node;
+use crate::runtime::error::StopReason;
+use crate::runtime::inner::Inner;
+
+/// Keeps a stopping node running until a server of this process has answered its open requests: see
+/// [`Node::delay_stop`].
+#[derive(Debug)]
+pub struct StopDelay {
+    inner: Arc<Inner>,
+    _delays: watch::Receiver<()>,
+}
+
+impl StopDelay {
+    /// As [`Node::stopping`].
+    pub fn stopping(&self) -> impl Future<Output = ()> + Send + 'static + use<> {
+        self.inner.stop.stopping()
+    }
+}
+
+impl<S> Node<S> {
+    /// Waits until the node stops for any reason.
+    ///
+    /// # Cancel safety
+    ///
+    /// Safe.
+    pub async fn stopped(&self) -> StopReason {
+        self.inner.stop.ended().wait().await
+    }
+
+    /// Stops the node: it [drains](Self::drain), transfers its leadership, answers all open requests and
+    /// completes its writes.
+    ///
+    /// # Cancel safety
+    ///
+    /// The node stops even if the future is dropped.
+    pub async fn shutdown(self) {
+        self.stop();
+        self.stopped().await;
+    }
+
+    /// Runs the node until this process gets SIGTERM, SIGINT (Ctrl-C) or SIGHUP, then stops the node as
+    /// [`shutdown`](Self::shutdown) does. At a second signal it returns at once, also if the disk
+    /// hangs.
+    ///
+    /// # Errors
+    ///
+    /// [`StopReason`] with the fix in its text, if the node stops by itself or its disk fails.
+    ///
+    /// # Cancel safety
+    ///
+    /// The node runs on. These signals no longer end the process by themselves.
+    ///
+    /// # Panics
+    ///
+    /// Outside of a tokio runtime with I/O enabled, or if the system accepts no signal handler.
+    pub async fn run_until_signal(&self) -> Result<(), StopReason> {
+        let mut signals = StopSignals::new().expect("the system takes a signal handler");
+        let mut is_stopping = false;
+        loop {
+            tokio::select! {
+                biased;
+                reason = self.stopped() => return match reason {
+                    StopReason::Asked => Ok(()),
+                    reason => Err(reason),
+                },
+                () = signals.next() => {}
+            }
+            if is_stopping {
+                return Ok(());
+            }
+            self.stop();
+            is_stopping = true;
+        }
+    }
+
+    /// Asks the node to stop; [`stopped`](Self::stopped) returns when it has.
+    pub fn stop(&self) {
+        let node = self.untyped();
+        self.inner.calls.runtime().spawn(async move {
+            tokio::join!(drain(node.clone()), node.inner.stop.servers_ended());
+            node.inner.stop.order();
+        });
+    }
+
+    /// Prepares a stop while the node still serves requests. Calls that wait for a lock fail with
+    /// [`Stopping`](crate::Failure::Stopping), [`Lock::ends`](super::Lock::ends) returns, and a primary gives
+    /// up its role. Returns when all locks of this process are released, after 1 s at the latest, and when
+    /// the program of the primary has finished. [`stop`](Self::stop) does this first.
+    ///
+    /// # Cancel safety
+    ///
+    /// The locks and the role are released even if the future is dropped.
+    pub async fn drain(&self) {
+        // An error means that the runtime of the node has ended.
+        let _ = self.inner.calls.runtime().spawn(drain(self.untyped())).await;
+    }
+
+    /// Lets a server of this process answer its open requests before the node stops. The node waits until the
+    /// result is dropped, for at most `max`.
+    ///
+    /// ```no_run
+    /// # struct Server;
+    /// # impl Server { async fn serve_until(self, _: impl Future<Output = ()>) {} }
+    /// # fn run(node: quorate::Node, server: Server) {
+    /// let delay = node.delay_stop(std::time::Duration::from_secs(15));
+    /// tokio::spawn(async move {
+    ///     server.serve_until(delay.stopping()).await; // in axum: `with_graceful_shutdown`
+    ///     drop(delay);
+    /// });
+    /// # }
+    /// ```
+    #[must_use]
+    pub fn delay_stop(&self, max: Duration) -> StopDelay {
+        let delays = self.inner.stop.delay(max);
+        StopDelay { inner: self.inner.clone(), _delays: delays }
+    }
+
+    /// Returns when the node begins to stop, or has stopped by itself.
+    pub fn stopping(&self) -> impl Future<Output = ()> + Send + 'static + use<S> {
+        self.inner.stop.stopping()
+    }
+
+    /// Asks the node to stop at once, without waiting for the servers, locks and the primary of this process.
+    /// It still transfers its leadership and completes its writes.
+    pub fn stop_now(&self) {
+        self.inner.stop.begin();
+        self.inner.stop.order();
+    }
+}
+
+async fn drain(node: Node) {
+    let inner = &node.inner;
+    inner.stop.begin();
+    let released = timeout(RELEASE_MAX, inner.stop.locks_released());
+    // An error means that a holder does not finish. Its lock expires.
+    let _ = tokio::join!(released, failover::give_up(&node));
+}
+
+/// How long a stopping node waits for the locks of its process. Programs that do not finish must not delay
+/// the stop by much.
+const RELEASE_MAX: Duration = Duration::from_secs(1);

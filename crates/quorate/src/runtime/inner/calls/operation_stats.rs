@@ -1,0 +1,96 @@
+//! Counts the reads and writes of the shared state, and the time that writes took.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use quorate_core::Instant;
+
+use crate::{Answer, Request};
+
+/// The reads and writes of the shared state that a node was asked for.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct OperationStats {
+    /// Reads.
+    pub reads: OperationKindStats,
+    /// Writes.
+    pub writes: OperationKindStats,
+    /// The time of all successful writes together, from the call to the answer.
+    pub write_time: Duration,
+}
+
+/// The outcomes of reads or writes.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct OperationKindStats {
+    /// Successful ones.
+    pub ok: u64,
+    /// Those without any effect.
+    pub failed: u64,
+    /// Those that may have taken effect.
+    pub unknown: u64,
+}
+
+/// An open read or write; `None` for other requests.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Operation(Option<(Kind, Instant)>);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Read,
+    Write,
+}
+
+impl Operation {
+    pub(crate) const fn begin(request: &Request, now: Instant) -> Self {
+        Self(match request {
+            Request::Read { .. } => Some((Kind::Read, now)),
+            Request::Write { .. } => Some((Kind::Write, now)),
+            _ => None,
+        })
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct OperationCounts {
+    reads: KindCounts,
+    writes: KindCounts,
+    write_nanos: AtomicU64,
+}
+
+#[derive(Debug, Default)]
+struct KindCounts {
+    ok: AtomicU64,
+    failed: AtomicU64,
+    unknown: AtomicU64,
+}
+
+impl OperationCounts {
+    pub(crate) fn end(&self, Operation(operation): Operation, answer: &Answer, now: Instant) {
+        let Some((kind, begun)) = operation else { return };
+        let counts = if kind == Kind::Write { &self.writes } else { &self.reads };
+        let count = match answer {
+            Answer::Failed(_) => &counts.failed,
+            Answer::Unknown(_) => &counts.unknown,
+            _ => &counts.ok,
+        };
+        count.fetch_add(1, Ordering::Relaxed);
+        if kind == Kind::Write && !matches!(answer, Answer::Failed(_) | Answer::Unknown(_)) {
+            let took = u64::try_from(now.since(begun).as_nanos()).unwrap_or(u64::MAX);
+            self.write_nanos.fetch_add(took, Ordering::Relaxed);
+        }
+    }
+
+    pub(crate) fn stats(&self) -> OperationStats {
+        let write_time = Duration::from_nanos(self.write_nanos.load(Ordering::Relaxed));
+        OperationStats { reads: self.reads.stats(), writes: self.writes.stats(), write_time }
+    }
+}
+
+impl KindCounts {
+    fn stats(&self) -> OperationKindStats {
+        let [ok, failed, unknown] =
+            [&self.ok, &self.failed, &self.unknown].map(|count| count.load(Ordering::Relaxed));
+        OperationKindStats { ok, failed, unknown }
+    }
+}

@@ -1,0 +1,50 @@
+//! Merges the two sources of a node's health: the program's reports and the health checks.
+
+use parking_lot::Mutex;
+use quorate_membership::HealthDigest;
+
+use super::calls::Calls;
+use crate::NodeInput;
+
+/// The last status from each source.
+#[derive(Debug, Default)]
+pub(crate) struct HealthReports {
+    pub(crate) program: HealthDigest,
+    pub(crate) checks: HealthDigest,
+}
+
+/// The health of this node.
+#[derive(Default)]
+pub(crate) struct NodeHealth {
+    reports: Mutex<HealthReports>,
+    /// The health checks, once there are some.
+    #[cfg(feature = "health")]
+    checks: std::sync::OnceLock<quorate_health::Health>,
+}
+
+impl NodeHealth {
+    /// Updates one source, and publishes the worse of the two.
+    pub(crate) async fn publish(&self, calls: &Calls, update: impl FnOnce(&mut HealthReports)) {
+        // An error means that the node has stopped.
+        let Ok(slot) = calls.inputs().reserve().await else { return };
+        // Sending under the mutex keeps concurrent updates in order.
+        let mut reports = self.reports.lock();
+        update(&mut reports);
+        slot.send(NodeInput::Health(reports.worse()).into());
+    }
+
+    pub(crate) fn is_unhealthy(&self) -> bool {
+        self.reports.lock().worse() == HealthDigest::Unhealthy
+    }
+
+    #[cfg(feature = "health")]
+    pub(crate) const fn checks(&self) -> &std::sync::OnceLock<quorate_health::Health> {
+        &self.checks
+    }
+}
+
+impl HealthReports {
+    fn worse(&self) -> HealthDigest {
+        self.program.max(self.checks)
+    }
+}

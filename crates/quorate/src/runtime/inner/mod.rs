@@ -1,0 +1,64 @@
+//! [`Inner`]: the state that the handles share with the node's loop. Each part keeps its fields private, and none
+//! knows `Inner`.
+
+mod calls;
+mod health;
+mod keyring;
+#[cfg(feature = "multi-master")]
+mod multi_master;
+mod network;
+mod published;
+mod stop;
+mod symptoms;
+mod waits;
+
+use std::fmt;
+use std::sync::Arc;
+
+use quorate_core::NodeId;
+
+use crate::Config;
+use crate::runtime::error::StopReason;
+
+pub(crate) use self::calls::{Caller, Calls, Number, OwnCalls, Ready, Responses};
+pub use self::calls::{OperationKindStats, OperationStats};
+pub(crate) use self::health::NodeHealth;
+pub use self::keyring::{KeyStatus, Keyring, KeyringError};
+#[cfg(feature = "multi-master")]
+pub(crate) use self::multi_master::MergedData;
+pub(crate) use self::network::Network;
+pub(crate) use self::published::Published;
+pub(crate) use self::stop::Stop;
+pub(crate) use self::symptoms::{RecentRefusal, Symptoms};
+pub use self::waits::LockStats;
+pub(crate) use self::waits::{Reading, Waits, change_size};
+
+/// The parts of a running node.
+pub(crate) struct Inner {
+    pub(crate) config: Config,
+    pub(crate) me: NodeId,
+    pub(crate) calls: Calls,
+    pub(crate) published: Published,
+    pub(crate) waits: Waits,
+    pub(crate) network: Arc<Network>,
+    pub(crate) symptoms: Arc<Symptoms>,
+    pub(crate) health: NodeHealth,
+    pub(crate) stop: Stop,
+    #[cfg(feature = "multi-master")]
+    pub(crate) merged: Option<MergedData>,
+}
+
+impl fmt::Debug for Inner {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Node").field("me", &self.me).finish_non_exhaustive()
+    }
+}
+
+impl Inner {
+    /// Ends the events and publishes why the node has stopped.
+    pub(crate) fn end(&self, reason: StopReason) {
+        self.published.close_events();
+        self.waits.newest_state().end();
+        self.stop.ended().set(reason);
+    }
+}

@@ -1,0 +1,135 @@
+//! Merged data: registers, counters and sets that every data node writes at once.
+//!
+//! It has its own journal and loop. It uses the connections and the members of the node, and never
+//! waits for the leader.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::{Arc, OnceLock, Weak};
+
+use bytes::{BufMut as _, Bytes, BytesMut};
+use quorate_core::{Configuration, Lane, MemberKind, NodeId};
+use quorate_multi_master::{Link, Merged, MultiMaster};
+use quorate_tokio::TransportEvent;
+use tokio::sync::watch;
+
+use super::network::Network;
+
+/// The first byte of messages between masters. No encoded `PeerMessage` begins with it, because
+/// the encoding numbers the variants from 0.
+const MARK: u8 = 0xff;
+
+/// The merged data of a node.
+pub(crate) struct MergedData {
+    merged: Merged,
+    link: Arc<Link>,
+    peers: watch::Sender<Peers>,
+    /// The node. Its transport sends the messages.
+    node: Arc<OnceLock<Weak<Network>>>,
+}
+
+/// The data nodes of the cluster, and the connected nodes.
+#[derive(Debug, Clone, Default, PartialEq)]
+struct Peers {
+    /// Empty if this node was removed; `None` until the configuration is known.
+    masters: Option<BTreeSet<NodeId>>,
+    connected: BTreeSet<NodeId>,
+}
+
+impl MergedData {
+    pub(crate) const fn merged(&self) -> &Merged {
+        &self.merged
+    }
+
+    /// Opens the journal; `None` if the mode is another one or the node stores no data.
+    pub(crate) async fn start(
+        data_dir: &Path,
+        me: &NodeId,
+    ) -> Result<Self, quorate_multi_master::StartError> {
+        let data_dir = data_dir.join("merged");
+        let node = Arc::new(OnceLock::<Weak<Network>>::new());
+        let sender = Arc::clone(&node);
+        let send = move |to: &NodeId, message: Bytes| {
+            if let Some(network) = sender.get().and_then(Weak::upgrade) {
+                let mut marked = BytesMut::with_capacity(message.len() + 1);
+                marked.put_u8(MARK);
+                marked.put(message);
+                // A lost message is noticed and repaired.
+                let _ = network.transport().send(to, Lane::CatchUp, marked.freeze());
+            }
+        };
+        let (merged, link) = MultiMaster::start_over(me.clone(), data_dir, send).await?;
+        let (peers, changes) = watch::channel(Peers::default());
+        let link = Arc::new(link);
+        tokio::spawn(follow(changes, Arc::clone(&link)));
+        Ok(Self { merged, link, peers, node })
+    }
+
+    /// Sends over the transport of `node` from now on.
+    pub(crate) fn attach(&self, node: &Arc<Network>) {
+        // It is set once.
+        let _ = self.node.set(Arc::downgrade(node));
+    }
+
+    /// Takes the messages of other masters, and notes the connections. Returns all other events.
+    pub(crate) fn hear(&self, event: TransportEvent) -> Option<TransportEvent> {
+        match event {
+            TransportEvent::Message { from, bytes, room, .. } if bytes.first() == Some(&MARK) => {
+                self.link.offer(from, &bytes[1..], room);
+                return None;
+            }
+            TransportEvent::Connected { ref peer, .. } => {
+                self.peers.send_if_modified(|peers| peers.connected.insert(peer.clone()));
+            }
+            TransportEvent::Lost { ref peer, .. } => {
+                self.peers.send_if_modified(|peers| peers.connected.remove(peer));
+            }
+            _ => {}
+        }
+        Some(event)
+    }
+
+    /// Updates the masters. A node that is no member yet, or that was replaced and will return, keeps its
+    /// last list.
+    pub(crate) fn members(&self, me: &NodeId, configuration: &Configuration) {
+        let is_removed = configuration.removed.contains(me);
+        if configuration.member(me).is_none() && !is_removed {
+            return;
+        }
+        let stores_data = |id: &&NodeId| {
+            !is_removed
+                && configuration.member(id).is_some_and(|member| member.kind != MemberKind::Witness)
+        };
+        let masters: BTreeSet<NodeId> = configuration.ids().filter(stores_data).cloned().collect();
+        self.peers.send_if_modified(|peers| {
+            let is_new = peers.masters.as_ref() != Some(&masters);
+            peers.masters = Some(masters);
+            is_new
+        });
+    }
+}
+
+/// Passes the changes of the peers on, so that the node never waits for the masters.
+async fn follow(mut changes: watch::Receiver<Peers>, link: Arc<Link>) {
+    let mut known = Peers::default();
+    while changes.changed().await.is_ok() {
+        let peers = changes.borrow_and_update().clone();
+        match &peers.masters {
+            Some(masters) if peers.masters != known.masters => {
+                if masters.is_empty() {
+                    link.removed().await;
+                } else {
+                    link.masters(masters.clone()).await;
+                }
+            }
+            _ => {}
+        }
+        for peer in known.connected.difference(&peers.connected) {
+            link.lost(peer.clone()).await;
+        }
+        for peer in peers.connected.difference(&known.connected) {
+            link.connected(peer.clone()).await;
+        }
+        known = peers;
+    }
+}

@@ -1,0 +1,122 @@
+//! [`Stop`]: how far the shutdown of a node has come.
+
+use std::future::Future;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use quorate_core::millis;
+use quorate_tokio::Ended;
+use tokio::sync::futures::Notified;
+use tokio::sync::{Notify, watch};
+use tokio::time::timeout;
+
+use crate::runtime::error::StopReason;
+
+/// The steps of a stop.
+#[derive(Debug)]
+pub(crate) struct Stop {
+    /// Whether the node begins to stop. The locks of this process have receivers.
+    begun: watch::Sender<bool>,
+    /// Has a receiver for each server that delays the stop of the node.
+    delays: watch::Sender<()>,
+    /// The longest delay.
+    delay_max_ms: AtomicU64,
+    /// The node's loop ends.
+    order: Notify,
+    /// The node's leave message has spread by gossip.
+    left: Notify,
+    /// A stopping node has transferred its leadership, or does not lead, and has answered all writes.
+    transferred: Notify,
+    ended: Ended<StopReason>,
+}
+
+impl Stop {
+    pub(crate) fn new() -> Self {
+        Self {
+            begun: watch::Sender::default(),
+            delays: watch::Sender::default(),
+            delay_max_ms: AtomicU64::new(0),
+            order: Notify::new(),
+            left: Notify::new(),
+            transferred: Notify::new(),
+            ended: Ended::new(),
+        }
+    }
+
+    /// Why the node has stopped, once it has.
+    pub(crate) const fn ended(&self) -> &Ended<StopReason> {
+        &self.ended
+    }
+
+    /// Returns when the node begins to stop, or has stopped by itself.
+    pub(crate) fn stopping(&self) -> impl Future<Output = ()> + Send + 'static + use<> {
+        let (mut begun, mut stopped) = (self.begun.subscribe(), self.ended.subscribe());
+        async move {
+            // An error means that the node is gone.
+            tokio::select! {
+                biased;
+                _ = begun.wait_for(|has_begun| *has_begun) => {}
+                _ = stopped.wait_for(Option::is_some) => {}
+            }
+        }
+    }
+
+    /// Returns when the node begins to stop.
+    pub(crate) async fn drained(&self) {
+        // The sender is `self`, so this never fails.
+        let _ = self.begun.subscribe().wait_for(|has_begun| *has_begun).await;
+    }
+
+    pub(crate) fn begin(&self) {
+        self.begun.send_replace(true);
+    }
+
+    pub(crate) fn has_begun(&self) -> bool {
+        *self.begun.borrow()
+    }
+
+    /// While the result exists, a stopping node waits a moment for a lock.
+    pub(crate) fn for_lock(&self) -> watch::Receiver<bool> {
+        self.begun.subscribe()
+    }
+
+    pub(crate) async fn locks_released(&self) {
+        self.begun.closed().await;
+    }
+
+    pub(crate) fn delay(&self, max: Duration) -> watch::Receiver<()> {
+        self.delay_max_ms.fetch_max(millis(max), Ordering::Relaxed);
+        self.delays.subscribe()
+    }
+
+    pub(crate) async fn servers_ended(&self) {
+        let delay_max = Duration::from_millis(self.delay_max_ms.load(Ordering::Relaxed));
+        // An error means that a server does not finish.
+        let _ = timeout(delay_max, self.delays.closed()).await;
+    }
+
+    /// Orders the node's loop to end.
+    pub(crate) fn order(&self) {
+        self.order.notify_one();
+    }
+
+    pub(crate) fn ordered(&self) -> Notified<'_> {
+        self.order.notified()
+    }
+
+    pub(crate) fn has_left(&self) {
+        self.left.notify_one();
+    }
+
+    pub(crate) fn left(&self) -> Notified<'_> {
+        self.left.notified()
+    }
+
+    pub(crate) fn has_transferred(&self) {
+        self.transferred.notify_one();
+    }
+
+    pub(crate) fn transferred(&self) -> Notified<'_> {
+        self.transferred.notified()
+    }
+}

@@ -1,0 +1,37 @@
+//! Copies the shared state of a running node.
+
+use std::time::Duration;
+
+use quorate_dist_state::running::CopyState;
+
+use super::Local;
+use crate::offline::Backup;
+use crate::runtime::error::ReadError;
+
+/// Why there is no backup.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum BackupError {
+    /// No leader confirmed the newest revision in time, or this node did not reach it.
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    /// This node is a witness, or is copying the state from another node.
+    #[error("this node has no complete copy of the state: ask another data node")]
+    Incomplete,
+    /// The state is larger than 1 GiB.
+    #[error("the state is too large for a backup: copy the data directory of a stopped node")]
+    TooLarge,
+}
+
+impl CopyState for Local {
+    type Backup = Result<Backup, BackupError>;
+
+    async fn backup(&self, wait: Duration) -> Result<Backup, BackupError> {
+        let copied = self.in_newest_state(wait, |machine| Some(machine.copy_state())).await?;
+        let (Some(image), newest) = copied else { return Err(BackupError::Incomplete) };
+        let cluster = self.inner.published.status().cluster.ok_or(BackupError::Incomplete)?;
+        let encoding = quorate_tokio::blocking(move || image.encode());
+        let snapshot = encoding.await.ok().flatten().ok_or(BackupError::TooLarge)?;
+        Ok(Backup { cluster, revision: newest, snapshot })
+    }
+}

@@ -1,0 +1,51 @@
+//! Locks through the node in this process.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_core::{BootClock, Clock as _};
+use quorate_dist_state::running::{LockQueue, QueuePlace, Turn, poll_turn};
+use quorate_tokio::sleep_until;
+
+use super::{Local, State};
+use crate::LockError;
+use crate::runtime::error::WriteError;
+
+/// A held lock of the shared state, which is extended until it is released or dropped.
+pub type Lock = quorate_lock::Lock<State>;
+
+impl LockQueue for Local {
+    async fn turn(&self, place: &QueuePlace, wait: Duration) -> Result<Turn, LockError> {
+        let inner = &self.inner;
+        let began = BootClock.now();
+        let turn = if inner.config.cluster.witness {
+            poll_turn(self, place, wait).await
+        } else {
+            let until = |is_applied| {
+                let wait = if is_applied { wait } else { wait.max(APPLY_WITHIN) };
+                sleep_until(&BootClock, began + wait)
+            };
+            let name = Bytes::from(place.name.clone());
+            inner.waits.locks().turn(&name, place.ticket, until).await.map_or(
+                Turn::NotYet,
+                |turn| Turn::Holds {
+                    since: turn.since,
+                    ttl: Some(Duration::from_millis(turn.ttl_ms)),
+                },
+            )
+        };
+        inner.waits.locks().add_waited(BootClock.now().since(began));
+        Ok(turn)
+    }
+
+    fn lock_error(error: WriteError) -> LockError {
+        match error {
+            WriteError::Failed(failure) => LockError::Failed(failure),
+            WriteError::Unknown(_) => LockError::Unknown { waited: Duration::ZERO },
+            WriteError::Disabled => LockError::Disabled,
+        }
+    }
+}
+
+/// How long a follower may take to apply the command that created a ticket, even if the caller does not wait.
+const APPLY_WITHIN: Duration = Duration::from_millis(500);

@@ -1,0 +1,43 @@
+//! Reads the newest state inside the node's loop, for backups and the program's state machine.
+
+use std::time::Duration;
+
+use quorate_dist_state::running::Link as _;
+use tokio::sync::oneshot;
+
+use super::Local;
+use crate::runtime::error::ReadError;
+use crate::{Failure, NodeMachine, Query, ReadLevel, Revision};
+
+impl Local {
+    /// Runs `call` in the loop of the node when the state contains every write that was acknowledged
+    /// before, and again until it returns a value. Returns the value and the newest revision at the call.
+    pub(crate) async fn in_newest_state<T: Send + 'static>(
+        &self,
+        wait: Duration,
+        mut call: impl FnMut(&NodeMachine) -> Option<T> + Send + 'static,
+    ) -> Result<(T, Revision), ReadError> {
+        let (_, newest) = self.read(Query::Revision, ReadLevel::Linearizable, wait).await?;
+        let (caller, result) = oneshot::channel();
+        let mut caller = Some(caller);
+        let call = move |machine: Option<&NodeMachine>| {
+            if let Some(found) = machine.and_then(&mut call)
+                && let Some(caller) = caller.take()
+            {
+                // An error means that the caller has given up.
+                let _ = caller.send(found);
+            }
+            caller.as_ref().is_none_or(oneshot::Sender::is_closed)
+        };
+        if !self.inner.waits.newest_state().add(newest, Box::new(call)) {
+            return Err(ReadError::Failed(Failure::Overloaded));
+        }
+        // Returns when this node has reached the revision. The call runs in the same turn of its loop.
+        self.read(Query::Revision, ReadLevel::Session { seen: newest }, wait).await?;
+        match tokio::time::timeout(wait, result).await {
+            Ok(Ok(found)) => Ok((found, newest)),
+            Ok(Err(_)) => Err(ReadError::Failed(Failure::Stopping)),
+            Err(_) => Err(ReadError::Failed(Failure::Behind)),
+        }
+    }
+}

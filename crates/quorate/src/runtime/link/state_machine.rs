@@ -1,0 +1,213 @@
+//! Calls to the state machine of the program: [`StateMachineHandle`].
+
+use std::fmt;
+use std::marker::PhantomData;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::time::Duration;
+
+use quorate_core::{BootClock, Clock as _, Instant, millis};
+use quorate_dist_state::running::unexpected;
+use quorate_dist_state::{Command, Op, Rejection, Reply, StateMachineOp};
+use quorate_raft::{decode, encode};
+
+use super::State;
+use crate::runtime::error::{ReadError, WriteError};
+use crate::runtime::inner::{Number, OwnCalls};
+use crate::{Failure, NodeMachine, Ran, StateMachine, UnknownOutcome};
+
+/// Why [`apply`](StateMachineHandle::apply) returned no reply, and whether the command took effect.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum ApplyError {
+    /// The command had no effect and will have none.
+    #[error(transparent)]
+    Failed(Failure),
+    /// The command may have taken effect, or may still do so. A second call may apply it again.
+    #[error(transparent)]
+    Unknown(UnknownOutcome),
+    /// The command cannot be encoded. It had no effect.
+    #[error("the command cannot be encoded, so it had no effect: {0}")]
+    Encoding(String),
+    /// The command has taken effect, but its reply cannot be decoded, or is too large to be sent from the
+    /// leader to this node.
+    #[error("the command has taken effect, but its reply cannot be read: {0}")]
+    UnreadableReply(String),
+}
+
+impl From<WriteError> for ApplyError {
+    fn from(error: WriteError) -> Self {
+        match error {
+            WriteError::Failed(failure) => Self::Failed(failure),
+            WriteError::Unknown(outcome) => Self::Unknown(outcome),
+            // A node with a state machine has the shared state enabled.
+            WriteError::Disabled => Self::Failed(Failure::Rejected(Rejection::NoStateMachine)),
+        }
+    }
+}
+
+/// How long an unused session of a node lives: longer than a node repeats a command. Commands that come
+/// later use a new session.
+const SESSION_TTL: Duration = Duration::from_secs(10 * 60);
+
+/// A handle to the [`StateMachine`] of the program; cheap to clone.
+///
+/// Any node accepts any call. Every call ends by its deadline.
+pub struct StateMachineHandle<S> {
+    state: State,
+    of: PhantomData<fn() -> S>,
+}
+
+impl<S> Clone for StateMachineHandle<S> {
+    fn clone(&self) -> Self {
+        Self { state: self.state.clone(), of: PhantomData }
+    }
+}
+
+impl<S> fmt::Debug for StateMachineHandle<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("StateMachineHandle")
+            .field("name", &self.calls().name())
+            .finish_non_exhaustive()
+    }
+}
+
+impl<S> StateMachineHandle<S> {
+    pub(crate) const fn new(state: State) -> Self {
+        Self { state, of: PhantomData }
+    }
+
+    /// The same handle with another timeout for its calls. Default 5 s.
+    #[must_use]
+    pub fn within(self, wait: Duration) -> Self {
+        Self { state: self.state.within(wait), of: PhantomData }
+    }
+
+    fn calls(&self) -> &OwnCalls {
+        self.state.link().inner.calls.own()
+    }
+
+    /// Repeats `command` until its outcome is known or the time is over. The command must take effect only
+    /// once, however often it is repeated.
+    async fn write(&self, end: Instant, command: &Command) -> Result<Ran, WriteError> {
+        let mut unknown = None;
+        loop {
+            let left = end.since(BootClock.now());
+            let error = match self.state.clone().within(left).write(command.clone()).await {
+                Ok(ran) => return Ok(ran),
+                Err(error) => error,
+            };
+            match (error, unknown) {
+                (
+                    WriteError::Unknown(
+                        why @ (UnknownOutcome::Deposed { .. } | UnknownOutcome::ForwardLost),
+                    ),
+                    _,
+                ) if !left.is_zero() => unknown = Some(why),
+                // Nothing was sent before, so the missing session proves that nothing took effect.
+                (WriteError::Unknown(UnknownOutcome::Session(why)), None) => {
+                    return Err(WriteError::Failed(Failure::Rejected(why)));
+                }
+                (WriteError::Failed(_), Some(why)) => return Err(WriteError::Unknown(why)),
+                (error, _) => return Err(error),
+            }
+        }
+    }
+}
+
+impl<S: StateMachine> StateMachineHandle<S> {
+    /// Applies `command` on all nodes, and returns the reply. The command is on the disks of a majority then.
+    /// It takes effect once, also if the leader fails meanwhile and the node sends it again.
+    ///
+    /// # Errors
+    ///
+    /// [`ApplyError`].
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future does not cancel the command.
+    pub async fn apply(&self, command: S::Command) -> Result<S::Reply, ApplyError> {
+        let command = encode(&command).map_err(|error| ApplyError::Encoding(error.0))?;
+        let op = Op::StateMachine(StateMachineOp::Apply {
+            name: self.calls().name().to_owned(),
+            command,
+        });
+        let end = BootClock.now() + self.state.timeout();
+        loop {
+            let number = self.next_number(end).await?;
+            let command = Command { tag: Some(number.tag), op: op.clone() };
+            let reply = match self.write(end, &command).await {
+                Err(WriteError::Failed(Failure::Rejected(Rejection::SessionExpired))) => {
+                    self.calls().expired(number.tag.session);
+                    continue;
+                }
+                ran => ran?.reply,
+            };
+            return match reply {
+                Reply::StateMachine { answer, .. } => {
+                    decode(&answer).map_err(|error| ApplyError::UnreadableReply(error.0))
+                }
+                Reply::Pending => Err(ApplyError::UnreadableReply(
+                    "it has more than 8 MiB, so only the leader could return it".to_owned(),
+                )),
+                other => Err(unexpected::<WriteError>(&other).into()),
+            };
+        }
+    }
+
+    /// Reads the state with every command that was acknowledged before the call. `read` runs in the loop of
+    /// the node, so it must be fast: copy out what you need.
+    ///
+    /// # Errors
+    ///
+    /// [`ReadError`]; [`Behind`](Failure::Behind) if this node has no complete state in time.
+    ///
+    /// # Panics
+    ///
+    /// If `read` panics.
+    ///
+    /// # Cancel safety
+    ///
+    /// Safe.
+    pub async fn read<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&S) -> T + Send + 'static,
+    ) -> Result<T, ReadError> {
+        let mut read = Some(read);
+        let run = move |machine: &NodeMachine| {
+            let state = machine.own_state()?.downcast_ref::<S>()?;
+            let read = read.take()?;
+            Some(catch_unwind(AssertUnwindSafe(|| read(state))))
+        };
+        let (found, _) = self.state.link().in_newest_state(self.state.timeout(), run).await?;
+        Ok(found.unwrap_or_else(|panic| resume_unwind(panic)))
+    }
+
+    /// A number for the next command. Opens a session if the others have no number left.
+    async fn next_number(&self, end: Instant) -> Result<Number<'_>, WriteError> {
+        let (calls, inner) = (self.calls(), &self.state.link().inner);
+        if let Some(number) = calls.next_number() {
+            return Ok(number);
+        }
+        // One caller opens a session for all that wait.
+        let _opening = tokio::select! {
+            biased;
+            opening = calls.opening() => opening,
+            () = inner.calls.sleep(end.since(BootClock.now())) => {
+                return Err(WriteError::Failed(Failure::NoQuorum));
+            }
+        };
+        loop {
+            if let Some(number) = calls.next_number() {
+                return Ok(number);
+            }
+            let op = Op::OpenSession { ttl_ms: millis(SESSION_TTL) };
+            match self.write(end, &Command { tag: None, op }).await {
+                Ok(Ran { reply: Reply::Session { session, .. }, .. }) => calls.opened(session),
+                Ok(ran) => return Err(unexpected(&ran.reply)),
+                // The command itself was not sent yet.
+                Err(WriteError::Unknown(_)) => return Err(WriteError::Failed(Failure::NoQuorum)),
+                Err(error) => return Err(error),
+            }
+        }
+    }
+}

@@ -1,0 +1,109 @@
+//! Watches: every change of a key, once and in order, or an explicit gap.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_dist_state::{Seen, Watched};
+
+use super::Local;
+use crate::runtime::inner::{Inner, Reading, change_size};
+use crate::{Query, ReadLevel};
+
+/// The changes of all keys with one prefix. [`State::watch`](super::State::watch) returns it.
+#[derive(Debug)]
+pub struct Watch {
+    inner: Arc<Inner>,
+    reading: Reading,
+    seen: Seen,
+    /// Whether the cluster has reached `seen`. It has not if it was created anew since.
+    is_reached: bool,
+}
+
+impl Watch {
+    pub(crate) fn new(inner: Arc<Inner>, prefix: Bytes, seen: Seen) -> Self {
+        let reading = inner.waits.keys().read(prefix);
+        Self { inner, reading, seen, is_reached: false }
+    }
+
+    /// Returns the position of the reader, to continue the watch later.
+    #[must_use]
+    pub fn seen(&self) -> Seen {
+        self.reading.seen(self.seen)
+    }
+
+    /// The next change; `None` once the node has stopped, and on a witness, which has no data. Each node keeps the last 4,096 changes, of 16 MiB
+    /// at most, for its readers. A reader that is slower gets a [`Watched::Gap`].
+    ///
+    /// # Cancel safety
+    ///
+    /// Safe: no change is lost.
+    pub async fn next(&mut self) -> Option<Watched> {
+        if self.inner.config.cluster.witness {
+            tracing::warn!("a witness sees no changes: watch on a node with data");
+            return None;
+        }
+        let mut stopped = self.inner.stop.ended().subscribe();
+        loop {
+            if let Some(gap) = self.check_position().await {
+                return Some(gap);
+            }
+            if let Some(found) = self.reading.after(&mut self.seen) {
+                return Some(found);
+            }
+            if stopped.borrow_and_update().is_some() {
+                return None;
+            }
+            tokio::select! {
+                biased;
+                () = self.reading.changed() => {}
+                changed = stopped.changed() => changed.ok()?,
+            }
+        }
+    }
+}
+
+impl Watch {
+    /// Returns a gap if the position is above the newest revision of the cluster. The watch would be silent
+    /// until that is reached.
+    async fn check_position(&mut self) -> Option<Watched> {
+        let from = self.seen.revision;
+        if self.is_reached || from <= self.inner.published.status().revision {
+            self.is_reached = true;
+            return None;
+        }
+        // This node may only be behind.
+        let state = Local::state(&self.inner);
+        let (_, to) = state.read_at(Query::Revision, ReadLevel::Linearizable).await.ok()?;
+        self.is_reached = true;
+        (to < from).then(|| {
+            self.seen = to.into();
+            Watched::Gap { from, to }
+        })
+    }
+
+    /// The next changes that are known already, or the next one within `wait`. `None` once the node has
+    /// stopped.
+    pub(crate) async fn next_some(&mut self, wait: Duration) -> Option<Vec<Watched>> {
+        let mut changes = match tokio::time::timeout(wait, self.next()).await {
+            Ok(first) => vec![first?],
+            // A change may have arrived just now. The client continues after it, so it must be returned.
+            Err(_) => Vec::new(),
+        };
+        let mut bytes = 0;
+        while changes.len() < BATCH_MAX && bytes < BATCH_BYTES_MAX {
+            let Some(next) = self.reading.after(&mut self.seen) else { break };
+            if let Watched::Changed(change) = &next {
+                bytes += change_size(change);
+            }
+            changes.push(next);
+        }
+        Some(changes)
+    }
+}
+
+/// The most changes in one answer to a remote client.
+const BATCH_MAX: usize = 256;
+
+/// A batch ends with the change that exceeds this size, in bytes.
+const BATCH_BYTES_MAX: usize = 256 << 10;
