@@ -8,6 +8,7 @@ pub use quorate_dist_state::Ticket;
 #[deprecated(note = "renamed to `UnknownOutcome`")]
 pub type Doubt = UnknownOutcome;
 
+#[doc(hidden)]
 impl WriteError {
     /// See [`Self::unknown_outcome`].
     #[deprecated(note = "renamed to `unknown_outcome`")]

@@ -66,6 +66,7 @@ mod locks;
 mod watch;
 
 pub use client::{Client, ClientBuilder, Remote, Session};
+#[doc(hidden)]
 pub use deprecated::*;
 pub use error::{DialError, ReadError, Unreachable, WriteError};
 pub use locks::Lock;

@@ -80,6 +80,7 @@ pub fn simulate_old_release(simulate: bool) -> bool {
 }
 
 #[allow(non_upper_case_globals, reason = "the old names of enum variants")]
+#[doc(hidden)]
 impl DiskLossRisk {
     /// Renamed to [`DiskLossRisk::Quorum`].
     #[deprecated(note = "renamed to `Quorum`")]
@@ -92,6 +93,7 @@ impl DiskLossRisk {
     pub const Name: Self = Self::UnnamedDisk;
 }
 
+#[doc(hidden)]
 impl MemberKind {
     /// Renamed to [`MemberKind::counts_for_strong`].
     #[deprecated(note = "renamed to `counts_for_strong`")]
@@ -101,6 +103,7 @@ impl MemberKind {
     }
 }
 
+#[doc(hidden)]
 impl Configuration {
     /// Renamed to [`Configuration::disk_loss_risk`].
     #[deprecated(note = "renamed to `disk_loss_risk`")]
@@ -162,6 +165,7 @@ impl Configuration {
     }
 }
 
+#[doc(hidden)]
 impl LeaseTiming {
     /// Renamed to [`LeaseTiming::expires_after`].
     #[deprecated(note = "renamed to `expires_after`")]
@@ -171,6 +175,7 @@ impl LeaseTiming {
     }
 }
 
+#[doc(hidden)]
 impl CurrentTerm {
     /// Renamed to [`CurrentTerm::advance_to`].
     #[deprecated(note = "renamed to `advance_to`")]
@@ -179,6 +184,7 @@ impl CurrentTerm {
     }
 }
 
+#[doc(hidden)]
 impl LeadershipProof {
     /// Renamed to [`LeadershipProof::is_current`].
     #[deprecated(note = "renamed to `is_current`")]
@@ -188,6 +194,7 @@ impl LeadershipProof {
     }
 }
 
+#[doc(hidden)]
 impl crate::NamedMaster {
     /// Renamed to [`NamedMaster::nomination`](crate::NamedMaster::nomination).
     #[deprecated(note = "renamed to `nomination`")]
@@ -197,6 +204,7 @@ impl crate::NamedMaster {
     }
 }
 
+#[doc(hidden)]
 impl<E> PersistBarrier<E> {
     /// Renamed to [`PersistBarrier::depend_on`].
     #[deprecated(note = "renamed to `depend_on`")]

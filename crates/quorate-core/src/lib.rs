@@ -91,6 +91,7 @@ pub use change::{Change, ChangeRefused};
 pub use configuration::{Configuration, Member, MemberKind};
 pub use consistency::{ConsistencyLevel, WriteState, WriteStatus};
 pub use contract::{ContractViolation, check_contract};
+#[doc(hidden)]
 pub use deprecated::*;
 pub use disk::{Disk, DiskFile};
 pub use disk_loss::DiskLossRisk;

@@ -20,6 +20,7 @@ pub type Bounded = LimitKind;
 pub const WINDOW: u64 = crate::SEQ_WINDOW;
 
 #[allow(non_upper_case_globals, reason = "the old names of enum variants")]
+#[doc(hidden)]
 impl CommandOutcome {
     /// Renamed to [`CommandOutcome::Applied`].
     #[deprecated(note = "renamed to `Applied`")]
@@ -30,6 +31,7 @@ impl CommandOutcome {
 }
 
 #[allow(non_upper_case_globals, reason = "the old name of an enum variant")]
+#[doc(hidden)]
 impl Rejection {
     /// Renamed to [`Rejection::AlreadyApplied`].
     #[deprecated(note = "renamed to `AlreadyApplied`")]
@@ -37,12 +39,14 @@ impl Rejection {
 }
 
 #[allow(non_upper_case_globals, reason = "the old name of an enum variant")]
+#[doc(hidden)]
 impl Reply {
     /// Renamed to [`Reply::Pending`].
     #[deprecated(note = "renamed to `Pending`")]
     pub const Awaited: Self = Self::Pending;
 }
 
+#[doc(hidden)]
 impl Op {
     /// Renamed to [`Op::is_session_op`].
     #[deprecated(note = "renamed to `is_session_op`")]
@@ -59,6 +63,7 @@ impl Op {
     }
 }
 
+#[doc(hidden)]
 impl Limits {
     /// Renamed to [`Limits::check_key`].
     ///
@@ -71,12 +76,14 @@ impl Limits {
     }
 }
 
+#[doc(hidden)]
 impl SessionId {
     /// Renamed to [`SessionId::ROLLED_BACK`].
     #[deprecated(note = "renamed to `ROLLED_BACK`")]
     pub const DROPPED: Self = Self::ROLLED_BACK;
 }
 
+#[doc(hidden)]
 impl Tag {
     /// Renamed to [`Tag::of_rolled_back`].
     #[deprecated(note = "renamed to `of_rolled_back`")]
@@ -93,6 +100,7 @@ impl Tag {
     }
 }
 
+#[doc(hidden)]
 impl Store {
     /// Renamed to [`Store::outcome_of`].
     #[deprecated(note = "renamed to `outcome_of`")]
@@ -109,6 +117,7 @@ impl Store {
 }
 
 #[expect(non_upper_case_globals, reason = "the names were those of variants")]
+#[doc(hidden)]
 impl Failure {
     /// See [`NoTransferTarget`](Self::NoTransferTarget).
     #[deprecated(note = "renamed to `NoTransferTarget`")]
@@ -122,6 +131,7 @@ impl Failure {
 }
 
 #[expect(non_upper_case_globals, reason = "the name was that of a variant")]
+#[doc(hidden)]
 impl UnknownOutcome {
     /// See [`TransferPending`](Self::TransferPending).
     #[deprecated(note = "renamed to `TransferPending`")]

@@ -117,6 +117,7 @@ pub use applied_commands::CommandOutcome;
 pub use client::{ClientCall, ClientMessage, ClientRequest, NodeMessage, WaitCall};
 pub use command::{Command, Condition, Expected, KeyWrite, Op, SessionId, Tag};
 pub use commands::{Commands, Transaction, lock_calls};
+#[doc(hidden)]
 pub use deprecated::*;
 pub use failure::{Failure, OtherStateMachine, UnknownOutcome};
 pub use image::{Image, ImageParts, RestoreError};

@@ -40,6 +40,7 @@ pub type Solo = crate::StandaloneElection;
 #[deprecated(note = "renamed to `TransferPolicy`")]
 pub type Preference = TransferPolicy;
 
+#[doc(hidden)]
 impl PeerMemory {
     /// See [`Self::of_disk`].
     #[deprecated(note = "renamed to `of_disk`")]
@@ -63,6 +64,7 @@ impl PeerMemory {
     }
 }
 
+#[doc(hidden)]
 impl crate::RollbackCheck {
     /// See [`Self::may_send_to`].
     #[deprecated(note = "renamed to `may_send_to`")]
@@ -72,6 +74,7 @@ impl crate::RollbackCheck {
     }
 }
 
+#[doc(hidden)]
 impl TransferPolicy {
     /// See [`Self::choose_target`].
     #[deprecated(note = "renamed to `choose_target`")]
@@ -86,6 +89,7 @@ impl TransferPolicy {
     }
 }
 
+#[doc(hidden)]
 impl Voter {
     /// See [`Self::current_term`].
     #[deprecated(note = "renamed to `current_term`")]
@@ -103,6 +107,7 @@ impl Voter {
 }
 
 #[cfg(feature = "tokio")]
+#[doc(hidden)]
 impl crate::Election {
     /// See [`Self::transfer_leadership`].
     #[deprecated(note = "renamed to `transfer_leadership`")]

@@ -113,6 +113,7 @@ pub use bootstrap::{
     Candidate, Discovery,
 };
 pub use config::{Config, ConfigError};
+#[doc(hidden)]
 pub use deprecated::*;
 pub use io::{Event, Input, Output, Role};
 pub use message::Message;

@@ -14,6 +14,7 @@ pub type Told = crate::Notification;
 #[deprecated(note = "renamed to `RequestError`")]
 pub type OrderError = crate::RequestError;
 
+#[doc(hidden)]
 impl Membership {
     /// See [`known_peers`](Self::known_peers).
     #[deprecated(note = "renamed to `known_peers`")]
@@ -30,6 +31,7 @@ impl Membership {
 }
 
 #[cfg(feature = "tokio")]
+#[doc(hidden)]
 impl crate::Options {
     /// See [`data_dir`](Self::data_dir).
     #[deprecated(note = "renamed to `data_dir`")]

@@ -11,6 +11,7 @@ use crate::{
     Replicator,
 };
 
+#[doc(hidden)]
 impl Input {
     /// See [`Input::CancelTransfer`].
     #[deprecated(note = "renamed to `CancelTransfer`")]
@@ -20,18 +21,21 @@ impl Input {
     pub const BeginFormat3: Self = Self::BeginFormat(3);
 }
 
+#[doc(hidden)]
 impl MastershipOutput {
     /// See [`MastershipOutput::CancelTransfer`].
     #[deprecated(note = "renamed to `CancelTransfer`")]
     pub const Keep: Self = Self::CancelTransfer;
 }
 
+#[doc(hidden)]
 impl ProposeRefused {
     /// See [`ProposeRefused::LeadershipTransfer`].
     #[deprecated(note = "renamed to `LeadershipTransfer`")]
     pub const HandingOver: Self = Self::LeadershipTransfer;
 }
 
+#[doc(hidden)]
 impl Replicator {
     /// See [`Replicator::bootstrap`].
     #[deprecated(note = "renamed to `bootstrap`")]
@@ -66,6 +70,7 @@ impl Replicator {
     }
 }
 
+#[doc(hidden)]
 impl Log {
     /// See [`Log::tolerates_lost_tail`].
     #[deprecated(note = "renamed to `tolerates_lost_tail`")]
@@ -75,6 +80,7 @@ impl Log {
     }
 }
 
+#[doc(hidden)]
 impl Mastership {
     /// See [`Mastership::current_term`].
     #[deprecated(note = "renamed to `current_term`")]
@@ -91,6 +97,7 @@ impl Mastership {
     }
 }
 
+#[doc(hidden)]
 impl<S: RawStateMachine> Replicated<S> {
     /// See [`Replicated::bootstrap`].
     #[deprecated(note = "renamed to `bootstrap`")]
@@ -110,6 +117,7 @@ mod running {
 
     use crate::{Options, Running};
 
+    #[doc(hidden)]
     impl Options {
         /// See [`Options::bootstrap`].
         #[deprecated(note = "renamed to `bootstrap`")]
@@ -130,6 +138,7 @@ mod running {
         }
     }
 
+    #[doc(hidden)]
     impl<S: 'static> Running<S> {
         /// See [`Running::wait_for_leader`].
         #[deprecated(note = "renamed to `wait_for_leader`")]

@@ -12,6 +12,7 @@ pub type FolderError = DataDirError;
 #[deprecated(note = "renamed to `DataDirView`")]
 pub type FolderView = DataDirView;
 
+#[doc(hidden)]
 impl Journal {
     /// See [`Self::mark_durable`].
     ///
@@ -48,6 +49,7 @@ impl Journal {
     }
 }
 
+#[doc(hidden)]
 impl CellDisk {
     /// See [`Self::had_previous_owner`].
     #[deprecated(note = "renamed to `had_previous_owner`")]

@@ -109,6 +109,7 @@ mod terms;
 pub use aside::PutAside;
 pub use cell_disk::{Cell, CellDisk, CellError};
 pub use data_dir_view::DataDirView;
+#[doc(hidden)]
 pub use deprecated::*;
 pub use error::{Damage, OpenError, WriteError};
 pub use examine::Examined;

@@ -24,6 +24,7 @@ pub type Room = MemoryPermit;
 #[deprecated(note = "renamed to `StateDir`")]
 pub type StateFolder = StateDir;
 
+#[doc(hidden)]
 impl ClientStream {
     /// See [`Self::count_violation`].
     #[deprecated(note = "renamed to `count_violation`")]
@@ -32,6 +33,7 @@ impl ClientStream {
     }
 }
 
+#[doc(hidden)]
 impl<E: Clone> Ended<E> {
     /// See [`Self::set`].
     #[deprecated(note = "renamed to `set`")]

@@ -100,6 +100,7 @@ mod net {
 pub use blocking::blocking;
 pub use boxed::BoxedFuture;
 pub use clock::sleep_until;
+#[doc(hidden)]
 pub use deprecated::*;
 pub use drive::{DriveEnd, IDLE_MAX, Perform, Pulse, WithPermit, drive};
 pub use ended::Ended;

@@ -14,6 +14,7 @@ pub type ClientDoor<'a> = ClientAdmission<'a>;
 #[deprecated(note = "renamed to `ClientToken`")]
 pub type Token = ClientToken;
 
+#[doc(hidden)]
 impl ClusterTag {
     /// Renamed to [`ClusterTag::accepts`].
     #[deprecated(note = "renamed to `accepts`")]
@@ -23,6 +24,7 @@ impl ClusterTag {
     }
 }
 
+#[doc(hidden)]
 impl FrameDecoder {
     /// Renamed to [`FrameDecoder::buffered`].
     #[deprecated(note = "renamed to `buffered`")]

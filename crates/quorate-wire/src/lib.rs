@@ -63,6 +63,7 @@ pub use client::{
 };
 pub use codec::{DecodeError, EncodeError, Limit, decode, decode_first, encode, encode_into};
 pub use datagram::{DATAGRAM_HEADER_BYTES, decode_datagram, encode_datagram, encode_datagram_raw};
+#[doc(hidden)]
 pub use deprecated::*;
 pub use frame::{
     ClusterTag, Frame, FrameError, FrameHeader, FrameKind, HEADER_BYTES, decode_frame, encode_frame,
