@@ -58,8 +58,6 @@ mod disk;
 mod disk_loss;
 mod durable;
 mod entry;
-#[cfg(feature = "boot-clock")]
-mod environment;
 mod format;
 mod id;
 mod lease;
@@ -78,6 +76,8 @@ mod simulated;
 mod time;
 mod traits;
 mod vote_count;
+#[cfg(feature = "boot-clock")]
+mod wall_clock_and_entropy;
 mod witness;
 
 pub use address::{ADDRESS_MAX, is_address};
@@ -100,8 +100,6 @@ pub use durable::{
     Recovered, RolledBackEntries, Snapshot,
 };
 pub use entry::{Entry, Payload, StateDigest};
-#[cfg(feature = "boot-clock")]
-pub use environment::{entropy, since_1970};
 pub use format::newest_format;
 #[cfg(feature = "rare")]
 pub use format::simulate_newest_format;
@@ -122,6 +120,8 @@ pub use simulated::SimulatedMachine;
 pub use time::{ClusterTime, Instant, millis};
 pub use traits::{Applied, BoxFuture, Clock, LogView, RawStateMachine, RestoreError};
 pub use vote_count::{CurrentTerm, LeadershipProof, VoteCertificate, VoteCount};
+#[cfg(feature = "boot-clock")]
+pub use wall_clock_and_entropy::{entropy, since_1970};
 
 /// Whether this build contains switches for tests: seeded bugs, rare branches or a simulated clock. They are off
 /// until a test turns them on, but a shipped program should not contain them.

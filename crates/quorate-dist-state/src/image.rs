@@ -5,8 +5,8 @@ use std::fmt;
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
-use crate::answers::AnswerMap;
 use crate::applied_commands::AppliedCommands;
+use crate::deduplication::AnswerMap;
 use crate::key::Key;
 use crate::session_keys::SessionKeysImage;
 use crate::ticket_calls::CallImage;

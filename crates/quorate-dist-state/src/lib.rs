@@ -81,11 +81,11 @@
 //! acknowledged answers); the data model of etcd 3 (revision, create and mod revision, version).
 
 mod answer;
-mod answers;
 mod applied_commands;
 mod client;
 mod command;
 mod commands;
+mod deduplication;
 mod deprecated;
 mod digest;
 mod failure;
@@ -112,11 +112,11 @@ mod store;
 mod ticket_calls;
 
 pub use answer::{Answer, Found, LockInfo, NotDone};
-pub use answers::SEQ_WINDOW;
 pub use applied_commands::CommandOutcome;
 pub use client::{ClientCall, ClientMessage, ClientRequest, NodeMessage, WaitCall};
 pub use command::{Command, Condition, Expected, KeyWrite, Op, SessionId, Tag};
 pub use commands::{Commands, Transaction, lock_calls};
+pub use deduplication::SEQ_WINDOW;
 #[doc(hidden)]
 pub use deprecated::*;
 pub use failure::{Failure, OtherStateMachine, UnknownOutcome};

@@ -6,7 +6,7 @@ use imbl::{OrdMap, OrdSet};
 use quorate_core::{ClusterTime, mutant};
 use serde::{Deserialize, Serialize};
 
-use crate::answers::{AnswerMap, Answers};
+use crate::deduplication::{AnswerMap, Answers};
 use crate::digest::Digest;
 use crate::{Limits, Rejection, Reply, SEQ_WINDOW, SessionId, Tag};
 

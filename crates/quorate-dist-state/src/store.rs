@@ -7,8 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_core::{Applied, ClusterTime, LogId, mutant};
 
-use crate::answers::AnswerMap;
 use crate::applied_commands::{AppliedCommands, CommandOutcome};
+use crate::deduplication::AnswerMap;
 use crate::digest::Digest;
 use crate::keys::{Keys, NUMBERS_BYTES, size};
 use crate::locks::{LockImage, Locks, Place};

@@ -305,7 +305,7 @@ impl Replicator {
                 }
             }
             Message::Diverged { attempt, prev, table, .. } => {
-                peer.diverged(context, attempt, prev, &table);
+                peer.back_off_after_conflict(context, attempt, prev, &table);
             }
             Message::SnapshotReply { attempt, last, received, .. } => {
                 peer.chunk_acked(context, attempt, last, received);

@@ -101,6 +101,7 @@ mod config;
 mod consensus;
 mod deprecated;
 mod follower;
+mod install_snapshot;
 mod io;
 mod lag;
 mod leader;

@@ -334,8 +334,9 @@ impl Peer {
         self.ask_at = Some(context.now + self.answer_timeout);
     }
 
-    /// Processes a refused append with the last entries of the peer's terms.
-    pub(crate) fn diverged(
+    /// The peer rejected an append because its log conflicts with the leader's. Moves the next index
+    /// back to the last common entry, which `table`, the last entry of each of the peer's terms, reveals.
+    pub(crate) fn back_off_after_conflict(
         &mut self,
         context: SendContext<'_>,
         attempt: u64,

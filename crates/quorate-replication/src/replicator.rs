@@ -11,7 +11,7 @@ use quorate_core::{
 };
 
 use crate::config::Config;
-use crate::follower::IncomingSnapshot;
+use crate::install_snapshot::IncomingSnapshot;
 use crate::io::{Distrust, Input, Output};
 use crate::leader::LeaderState;
 use crate::log::Log;

@@ -1,4 +1,4 @@
-//! Stores the answers to tagged commands, so that a retry gets the first answer (exactly-once).
+//! Deduplication: stores the responses to tagged commands, so that a retry gets the first response.
 
 use imbl::OrdMap;
 use quorate_core::mutant;

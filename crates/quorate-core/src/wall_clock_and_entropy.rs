@@ -1,4 +1,4 @@
-//! The date and the randomness of the machine, for drivers.
+//! The wall clock and the entropy of the operating system, for drivers.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::time::Duration;
