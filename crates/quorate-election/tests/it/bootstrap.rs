@@ -2,7 +2,6 @@
 //! the faults have ended.
 
 use std::collections::BTreeSet;
-
 use std::time::Duration;
 
 use quorate_core::{
@@ -13,20 +12,33 @@ use quorate_election::{
     Bootstrap, BootstrapConfig, BootstrapInput, BootstrapMessage, BootstrapOutput, BootstrapStatus,
     Candidate, Discovery,
 };
+use quorate_testnet::{World as _, catch_violation, node_id as id};
 
-use crate::bootstrap_simulation::{BootstrapSimulation, Faults, id};
-
-const NO_FAULTS: Faults = Faults { loss: 0, repeats: 0, fault_millis: 0, disk_millis: 5 };
+use crate::bootstrap_simulation::BootstrapSimulation;
 
 /// Runs without faults until all first members know their cluster.
 fn must_create_cluster(simulation: &mut BootstrapSimulation, context: &str) {
-    assert_eq!(simulation.violation, None, "{context}");
     simulation.heal();
     simulation.run(30_000);
-    assert_eq!(simulation.violation, None, "{context}");
-    let first = simulation.first_members.clone().unwrap_or_default();
-    assert!(!first.is_empty(), "{context}: no cluster was created: {:?}", simulation.statuses());
-    assert_eq!(simulation.formed(), first, "{context}: {:?}", simulation.statuses());
+    let first = simulation.created.clone().map(|(_, members)| members);
+    let formed = simulation.nodes_with(|node| node.formed);
+    assert_eq!(first, Some(formed), "{context}: {}", simulation.statuses());
+}
+
+/// Runs for thirty seconds. Returns whether a node reported `status` meanwhile.
+fn reports(simulation: &mut BootstrapSimulation, status: &str) -> bool {
+    let reports = (0..300).filter(|_| {
+        simulation.run(100);
+        simulation.statuses().contains(status)
+    });
+    reports.count() > 0
+}
+
+/// `count` nodes that are all seeds and all needed, on slow disks.
+fn on_slow_disks(seed: u64, count: usize) -> BootstrapSimulation {
+    let mut simulation = BootstrapSimulation::new(seed, count, (0..count).collect(), count);
+    simulation.disk_millis = 300;
+    simulation
 }
 
 /// All ways to divide `count` nodes into groups. Each result lists the group of every node.
@@ -44,7 +56,7 @@ fn partitions(count: usize) -> Vec<Vec<usize>> {
     all
 }
 
-fn subset(bits: usize, count: usize) -> BTreeSet<usize> {
+fn subset(bits: usize, count: usize) -> Vec<usize> {
     (0..count).filter(|index| bits & (1 << index) != 0).collect()
 }
 
@@ -55,11 +67,11 @@ fn e12_every_partition_leads_to_at_most_one_cluster() {
             for bits in 1..1 << count {
                 for min_nodes in 2..=count {
                     let seeds = subset(bits, count);
-                    let mut simulation =
-                        BootstrapSimulation::new(7, NO_FAULTS, count, &seeds, min_nodes);
-                    simulation.partition(&groups);
-                    simulation.run(6_000);
                     let context = format!("{groups:?} seeds {seeds:?} min_nodes {min_nodes}");
+                    println!("{context}");
+                    let mut simulation = BootstrapSimulation::new(7, count, seeds, min_nodes);
+                    simulation.net.partition(&groups);
+                    simulation.run(6_000);
                     must_create_cluster(&mut simulation, &context);
                 }
             }
@@ -72,22 +84,19 @@ fn run_with_faults(seed: u64) -> BootstrapSimulation {
     let count = 2 + rng.index(6);
     let bits = 1 + rng.index((1 << count) - 1);
     let min_nodes = 2 + rng.index(count - 1);
-    let faults = Faults {
-        loss: [0, 50_000, 300_000][rng.index(3)],
-        repeats: [0, 200_000][rng.index(2)],
-        fault_millis: [40, 150, 600][rng.index(3)],
-        disk_millis: [2, 30, 300][rng.index(3)],
-    };
-    BootstrapSimulation::new(seed, faults, count, &subset(bits, count), min_nodes)
+    let mut simulation = BootstrapSimulation::new(seed, count, subset(bits, count), min_nodes);
+    simulation.start_faults(&mut rng);
+    simulation.run(20_000);
+    simulation
 }
 
 #[test]
 fn e12_random_faults_lead_to_at_most_one_cluster() {
     let (mut created_clusters, mut crashes) = (0, 0);
     for seed in 0..400 {
+        println!("seed {seed}");
         let mut simulation = run_with_faults(seed);
-        simulation.run(20_000);
-        created_clusters += usize::from(!simulation.created_clusters.is_empty());
+        created_clusters += usize::from(simulation.created.is_some());
         crashes += simulation.crashes_while_writing;
         must_create_cluster(&mut simulation, &format!("seed {seed}"));
     }
@@ -102,12 +111,10 @@ fn e12_random_faults_lead_to_at_most_one_cluster() {
 /// a cluster.
 #[test]
 fn two_proposers_that_share_one_seed_create_one_cluster() {
-    let seeds = BTreeSet::from([4, 5, 6]);
     for seed in 0..50 {
-        let mut simulation = BootstrapSimulation::new(seed, NO_FAULTS, 7, &seeds, 2);
+        let mut simulation = BootstrapSimulation::new(seed, 7, vec![4, 5, 6], 2);
         for (a, b) in [(0, 2), (0, 3), (1, 2), (1, 3), (0, 6), (1, 6), (2, 4), (3, 4)] {
-            simulation.cut.insert((id(a), id(b)));
-            simulation.cut.insert((id(b), id(a)));
+            simulation.net.disconnect(a, b);
         }
         simulation.run(10_000);
         must_create_cluster(&mut simulation, &format!("seed {seed}"));
@@ -126,11 +133,13 @@ fn discovery_of(count: usize, disk: DiskId) -> Discovery {
     }
 }
 
+/// A node with an empty disk.
+fn new_node(me: usize, config: BootstrapConfig) -> Bootstrap {
+    Bootstrap::new(id(me), config, BootstrapPromise::default(), None, Rng::seeded(1), Instant::ZERO)
+}
+
 fn fresh(me: usize, discovery: &Discovery) -> Bootstrap {
-    let config = BootstrapConfig::new(discovery.candidates.len());
-    let rng = Rng::seeded(1);
-    let mut bootstrap =
-        Bootstrap::new(id(me), config, BootstrapPromise::default(), None, rng, Instant::ZERO);
+    let mut bootstrap = new_node(me, BootstrapConfig::new(discovery.candidates.len()));
     let saw = BootstrapInput::Saw(discovery.clone());
     bootstrap.handle(Instant::ZERO, saw, &mut Outbox::new());
     bootstrap
@@ -156,18 +165,9 @@ fn proposer(count: usize) -> Bootstrap {
 /// Seed lists may change. A node that hears of the old cluster must not create a new one.
 #[test]
 fn a_node_that_knows_a_cluster_creates_none_and_reports_it() {
-    let me = id(0);
     let discovery = discovery_of(2, DiskId::NONE);
     for known in [None, Some(ClusterId(7))] {
-        let (config, rng) = (BootstrapConfig::new(2), Rng::seeded(1));
-        let mut bootstrap = Bootstrap::new(
-            me.clone(),
-            config,
-            BootstrapPromise::default(),
-            None,
-            rng,
-            Instant::ZERO,
-        );
+        let mut bootstrap = new_node(0, BootstrapConfig::new(2));
         let mut out = Outbox::new();
         let discovery = Discovery { cluster: known, ..discovery.clone() };
         bootstrap.handle(Instant::ZERO, BootstrapInput::Saw(discovery), &mut out);
@@ -191,9 +191,7 @@ fn a_node_that_knows_a_cluster_creates_none_and_reports_it() {
 /// A promise for the last possible round would prevent all later rounds.
 #[test]
 fn a_round_too_far_ahead_is_not_promised() {
-    let (config, rng) = (BootstrapConfig::new(2), Rng::seeded(1));
-    let mut bootstrap =
-        Bootstrap::new(id(0), config, BootstrapPromise::default(), None, rng, Instant::ZERO);
+    let mut bootstrap = new_node(0, BootstrapConfig::new(2));
     let mut out = Outbox::new();
     let ballot = BootstrapBallot { round: u64::MAX, priority: 255, proposer: Some(id(1)) };
     let message = BootstrapMessage::Prepare { ballot };
@@ -210,39 +208,25 @@ fn a_round_too_far_ahead_is_not_promised() {
 fn gossip_about_an_accepted_proposal_does_not_stop_its_completion() {
     let mut lost = 0;
     for seed in 0..60 {
-        let slow = Faults { disk_millis: 300, ..NO_FAULTS };
-        let mut simulation = BootstrapSimulation::new(seed, slow, 3, &BTreeSet::from([0, 1, 2]), 3);
-        while simulation.created_clusters.is_empty() {
+        let mut simulation = on_slow_disks(seed, 3);
+        let informed = |it: &BootstrapSimulation| it.nodes_with(|node| node.known_cluster);
+        while simulation.created.is_none() {
             simulation.run(1);
         }
-        let deciders = simulation.nodes_with_cluster();
         // The other nodes discover each other, but the decision does not reach them in time.
-        for _ in 0..250 {
-            if simulation.nodes_with_cluster().len() == 1 {
-                simulation.run(1);
-            }
-        }
-        if simulation.nodes_with_cluster().len() > 1 {
-            continue;
-        }
-        let decider = deciders.first().expect("a node knows the chosen proposal").clone();
-        simulation.lose(&decider);
+        simulation.run(250);
+        let [decider] = Vec::from_iter(informed(&simulation))[..] else { continue };
+        simulation.lose(decider);
         simulation.heal();
         simulation.run(1_000);
-        if !simulation.nodes_with_cluster().is_empty() {
+        if !informed(&simulation).is_empty() {
             continue;
         }
         lost += 1;
-        let asked = format!("waiting for the answer of {decider}");
-        let mut was_asked = false;
-        for _ in 0..300 {
-            simulation.run(100);
-            was_asked |= format!("{:?}", simulation.statuses()).contains(&asked);
-        }
-        assert!(was_asked, "seed {seed}: {:?}", simulation.statuses());
-        assert_eq!(simulation.violation, None, "seed {seed}");
-        assert_eq!(simulation.formed().len(), 0, "seed {seed}: {:?}", simulation.statuses());
-        simulation.bring_back(&decider);
+        let was_asked = reports(&mut simulation, &format!("waiting for the answer of n{decider}"));
+        let formed = simulation.nodes_with(|node| node.formed);
+        assert!(was_asked && formed.is_empty(), "seed {seed}: {}", simulation.statuses());
+        simulation.start(decider);
         must_create_cluster(&mut simulation, &format!("seed {seed}"));
     }
     assert!(lost > 5, "the node that knows the proposal must be lost in time: {lost}");
@@ -255,30 +239,20 @@ fn gossip_about_an_accepted_proposal_does_not_stop_its_completion() {
 fn no_cluster_is_created_without_a_quorum_on_the_proposed_disks() {
     let mut blocked = BTreeSet::new();
     for (count, seed) in (2..=4).flat_map(|count| (0..40).map(move |seed| (count, seed))) {
-        let slow = Faults { disk_millis: 300, ..NO_FAULTS };
-        let mut simulation =
-            BootstrapSimulation::new(seed, slow, count, &(0..count).collect(), count);
+        let mut simulation = on_slow_disks(seed, count);
         let follower = loop {
             simulation.run(1);
             if let Some(follower) = simulation.follower() {
                 break follower;
             }
         };
-        if !simulation.created_clusters.is_empty() {
+        if simulation.created.is_some() {
             continue;
         }
-        for other in (0..count).map(id).filter(|id| *id != follower) {
-            simulation.lose_disk(&other);
-        }
+        (0..count).filter(|it| *it != follower).for_each(|other| simulation.lose_disk(other));
         simulation.heal();
-        let mut was_asked = false;
-        for _ in 0..300 {
-            simulation.run(100);
-            was_asked |=
-                format!("{:?}", simulation.statuses()).contains("waiting for the answer of n");
-        }
-        assert_eq!(simulation.violation, None, "{count} nodes, seed {seed}");
-        assert!(simulation.created_clusters.is_empty() && was_asked, "{count} nodes, seed {seed}");
+        let was_asked = reports(&mut simulation, "waiting for the answer of n");
+        assert!(simulation.created.is_none() && was_asked, "{count} nodes, seed {seed}");
         blocked.insert(count);
         simulation.abort();
         must_create_cluster(&mut simulation, &format!("{count} nodes, seed {seed}, aborted"));
@@ -291,15 +265,14 @@ fn no_cluster_is_created_without_a_quorum_on_the_proposed_disks() {
 #[test]
 fn peers_do_not_keep_reports_of_a_deleted_cluster_alive() {
     for seed in 0..40 {
-        let mut simulation =
-            BootstrapSimulation::new(seed, NO_FAULTS, 3, &BTreeSet::from([0, 1, 2]), 3);
-        let hears = id(Rng::seeded(seed).index(3));
-        simulation.gossiped_clusters.insert(hears, ClusterId(7));
+        let mut simulation = BootstrapSimulation::new(seed, 3, vec![0, 1, 2], 3);
+        let hears = Rng::seeded(seed).index(3);
+        simulation.nodes[hears].gossiped_cluster = Some(ClusterId(7));
         simulation.run(20_000);
-        assert!(simulation.created_clusters.is_empty(), "seed {seed}");
-        let told = format!("{:?}", simulation.statuses()).matches("waiting to be added").count();
-        assert!(told > 1, "seed {seed}: {:?}", simulation.statuses());
-        simulation.gossiped_clusters.clear();
+        assert!(simulation.created.is_none(), "seed {seed}");
+        let told = simulation.statuses().matches("waiting to be added").count();
+        assert!(told > 1, "seed {seed}: {}", simulation.statuses());
+        simulation.nodes[hears].gossiped_cluster = None;
         simulation.run(30_000);
         must_create_cluster(&mut simulation, &format!("seed {seed}"));
     }
@@ -426,9 +399,7 @@ fn invalid_messages_are_ignored() {
         proposal(ClusterId(7), crowd),
     ];
     for proposal in absurd {
-        let (config, rng) = (BootstrapConfig::new(2), Rng::seeded(1));
-        let mut bootstrap =
-            Bootstrap::new(id(0), config, BootstrapPromise::default(), None, rng, Instant::ZERO);
+        let mut bootstrap = new_node(0, BootstrapConfig::new(2));
         let before = bootstrap.status();
         let ballot = ballot.clone();
         for message in [
@@ -446,9 +417,7 @@ fn invalid_messages_are_ignored() {
 #[test]
 fn a_higher_round_is_always_possible() {
     for round in [1 << 32, (1 << 32) - 1, u64::MAX - 1, u64::MAX] {
-        let (config, rng) = (BootstrapConfig::new(2), Rng::seeded(1));
-        let mut bootstrap =
-            Bootstrap::new(id(0), config, BootstrapPromise::default(), None, rng, Instant::ZERO);
+        let mut bootstrap = new_node(0, BootstrapConfig::new(2));
         let ballot = BootstrapBallot { round, priority: 255, proposer: Some(id(1)) };
         received(&mut bootstrap, BootstrapMessage::Prepare { ballot: ballot.clone() });
         let pledge = bootstrap.pledge().clone();
@@ -463,19 +432,8 @@ fn a_higher_round_is_always_possible() {
 
 #[test]
 fn a_node_that_only_joins_reports_it() {
-    let (config, rng) = (BootstrapConfig::new(1), Rng::seeded(1));
-    let mut bootstrap =
-        Bootstrap::new(id(0), config, BootstrapPromise::default(), None, rng, Instant::ZERO);
-    let me = Candidate {
-        priority: 100,
-        address: "n0:1".to_owned(),
-        disk: DiskId::NONE,
-        kind: MemberKind::Voter,
-    };
-    let discovery =
-        Discovery { candidates: [(id(0), me)].into(), seeds: vec![Some(id(0))], cluster: None };
-    let mut out = Outbox::new();
-    bootstrap.handle(Instant::ZERO, BootstrapInput::Saw(discovery), &mut out);
+    let (mut bootstrap, mut out) = (new_node(0, BootstrapConfig::new(1)), Outbox::new());
+    bootstrap.handle(Instant::ZERO, BootstrapInput::Saw(discovery_of(1, DiskId::NONE)), &mut out);
     bootstrap.wake(Instant::from_millis(60_000), &mut out);
     assert!(out.is_empty());
     assert_eq!(bootstrap.status(), BootstrapStatus::OnlyJoins);
@@ -483,17 +441,9 @@ fn a_node_that_only_joins_reports_it() {
 
 #[test]
 fn a_single_node_without_seeds_creates_its_cluster_at_once() {
-    let (config, rng) = (BootstrapConfig::new(1), Rng::seeded(1));
-    let config = BootstrapConfig { settle: Duration::ZERO, ..config };
     let mut bootstrap =
-        Bootstrap::new(id(0), config, BootstrapPromise::default(), None, rng, Instant::ZERO);
-    let me = Candidate {
-        priority: 100,
-        address: "n0:1".to_owned(),
-        disk: DiskId::NONE,
-        kind: MemberKind::Voter,
-    };
-    let discovery = Discovery { candidates: [(id(0), me)].into(), ..Discovery::default() };
+        new_node(0, BootstrapConfig { settle: Duration::ZERO, ..BootstrapConfig::new(1) });
+    let discovery = Discovery { seeds: Vec::new(), ..discovery_of(1, DiskId::NONE) };
     let mut out = Outbox::new();
     bootstrap.handle(Instant::ZERO, BootstrapInput::Saw(discovery), &mut out);
     bootstrap.wake(Instant::ZERO, &mut out);
@@ -513,11 +463,7 @@ fn every_seeded_bug_of_the_bootstrap_is_found() {
         "bootstrap-pledge-not-durable",
     ] {
         quorate_core::choose_mutant(Some(name));
-        let caught = (0..4_000).any(|seed| {
-            let mut simulation = run_with_faults(seed);
-            simulation.run(20_000);
-            simulation.violation.is_some()
-        });
+        let caught = (0..4_000).any(|seed| catch_violation(|| run_with_faults(seed)).is_err());
         quorate_core::choose_mutant(None);
         if !caught {
             missed.push(name);

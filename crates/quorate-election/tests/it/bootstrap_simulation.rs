@@ -1,422 +1,239 @@
-//! Simulates nodes without a cluster: links break, messages are lost and repeated, disks are slow,
-//! and processes crash and restart with their durable state.
+//! Simulates nodes without a cluster: links break, messages are lost and duplicated, disks are slow,
+//! and processes crash and restart with their durable state. Every step checks E12.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorate_core::{
-    BootstrapBallot, BootstrapPromise, BootstrapProposal, ClusterId, DiskId, Instant, Machine as _,
-    MemberKind, NodeId, Outbox, Rng,
+    BootstrapBallot, BootstrapPromise, BootstrapProposal, ClusterId, DiskId, MemberKind, NodeId,
+    Rng,
 };
 use quorate_election::{
-    Bootstrap, BootstrapConfig, BootstrapInput as Input, BootstrapMessage as Message,
-    BootstrapOutput as Output, Candidate, Discovery,
+    Bootstrap, BootstrapConfig, BootstrapInput as Input, BootstrapOutput as Output, Candidate,
+    Discovery,
 };
+use quorate_testnet::{Links, Net, World, node_id, node_index};
 
-/// The writes of a node, in order. A crash loses those that are not durable yet.
-enum Write {
-    Pledge(BootstrapPromise),
+pub(crate) enum Record {
+    Promise(BootstrapPromise),
     Formed(ClusterId),
 }
 
-struct Node {
-    disk: DiskId,
-    /// `None` while the node is down.
-    bootstrap: Option<Bootstrap>,
-    pledge: BootstrapPromise,
-    formed: Option<ClusterId>,
-    /// The cluster that this process knows, durable or not.
-    known_cluster: Option<ClusterId>,
-    writing: VecDeque<Write>,
-    waiting_messages: VecDeque<(u64, NodeId, Message)>,
-    written: u64,
-    issued: u64,
-    boot: u64,
-    is_gone: bool,
+#[derive(Default)]
+pub(crate) struct Node {
+    priority: u8,
+    /// How many disks the node has lost.
+    lost_disks: u64,
+    promise: BootstrapPromise,
+    /// The cluster on its disk.
+    pub(crate) formed: Option<ClusterId>,
+    /// The cluster that its process knows, durable or not.
+    pub(crate) known_cluster: Option<ClusterId>,
+    /// An earlier cluster of which it hears in gossip.
+    pub(crate) gossiped_cluster: Option<ClusterId>,
 }
 
-enum Action {
-    Deliver { from: NodeId, to: NodeId, message: Message },
-    Durable { node: NodeId, boot: u64 },
-    Discover { node: NodeId },
-    Restart { node: NodeId },
-    Fault,
-}
-
-/// The faults of a run.
-#[derive(Debug, Clone)]
-pub(crate) struct Faults {
-    /// Lost and repeated messages per million.
-    pub(crate) loss: u32,
-    pub(crate) repeats: u32,
-    /// The mean time between faults. Zero means no faults.
-    pub(crate) fault_millis: u64,
-    pub(crate) disk_millis: u64,
+impl Node {
+    const fn disk(&self) -> DiskId {
+        DiskId(1 + self.lost_disks)
+    }
 }
 
 pub(crate) struct BootstrapSimulation {
-    pub(crate) now: Instant,
-    rng: Rng,
-    faults: Faults,
-    nodes: BTreeMap<NodeId, Node>,
-    priorities: BTreeMap<NodeId, u8>,
+    pub(crate) net: Net<Self>,
+    /// The longest delay of a write.
+    pub(crate) disk_millis: u64,
+    /// The mean time between faults. Zero means no faults.
+    fault_millis: u64,
+    pub(crate) nodes: Vec<Node>,
     /// The seed list, the same on every node.
-    seeds: Vec<NodeId>,
+    seeds: Vec<usize>,
     min_nodes: usize,
-    /// Earlier clusters, by the node that hears of them in gossip.
-    pub(crate) gossiped_clusters: BTreeMap<NodeId, ClusterId>,
-    /// Broken links, one direction each.
-    pub(crate) cut: BTreeSet<(NodeId, NodeId)>,
-    events: BTreeMap<(Instant, u64), Action>,
-    sequence: u64,
-    pub(crate) created_clusters: BTreeSet<ClusterId>,
-    pub(crate) first_members: Option<BTreeSet<NodeId>>,
-    pub(crate) violation: Option<String>,
+    /// The cluster that was created, and its first members.
+    pub(crate) created: Option<(ClusterId, BTreeSet<usize>)>,
     pub(crate) crashes_while_writing: u64,
 }
 
 impl BootstrapSimulation {
-    pub(crate) fn new(
-        seed: u64,
-        faults: Faults,
-        count: usize,
-        seeds: &BTreeSet<usize>,
-        min_nodes: usize,
-    ) -> Self {
+    /// `count` nodes without faults.
+    pub(crate) fn new(seed: u64, count: usize, seeds: Vec<usize>, min_nodes: usize) -> Self {
         let mut rng = Rng::stream(seed, "birth");
-        let ids: Vec<NodeId> = (0..count).map(id).collect();
+        let node = |_| Node { priority: [100, 100, 150][rng.index(3)], ..Node::default() };
         let mut simulation = Self {
-            now: Instant::ZERO,
-            faults,
-            nodes: BTreeMap::new(),
-            priorities: ids.iter().map(|id| (id.clone(), [100, 100, 150][rng.index(3)])).collect(),
-            seeds: seeds.iter().map(|seed| id(*seed)).collect(),
+            nodes: (0..count).map(node).collect(),
+            net: Net::new(rng),
+            disk_millis: 5,
+            fault_millis: 0,
+            seeds,
             min_nodes,
-            gossiped_clusters: BTreeMap::new(),
-            cut: BTreeSet::new(),
-            events: BTreeMap::new(),
-            sequence: 0,
-            created_clusters: BTreeSet::new(),
-            first_members: None,
-            violation: None,
+            created: None,
             crashes_while_writing: 0,
-            rng,
         };
-        for id in ids {
-            let node = Node {
-                disk: DiskId(1),
-                bootstrap: None,
-                pledge: BootstrapPromise::default(),
-                formed: None,
-                known_cluster: None,
-                writing: VecDeque::new(),
-                waiting_messages: VecDeque::new(),
-                written: 0,
-                issued: 0,
-                boot: 0,
-                is_gone: false,
-            };
-            simulation.nodes.insert(id.clone(), node);
-            simulation.restart(&id);
-        }
-        if simulation.faults.fault_millis > 0 {
-            simulation.schedule(simulation.faults.fault_millis, Action::Fault);
+        simulation.heal();
+        for node in 0..count {
+            simulation.start(node);
+            simulation.net.after(millis(1)..=millis(1), move |it| it.discover(node));
         }
         simulation
     }
 
-    fn node(&mut self, id: &NodeId) -> &mut Node {
-        self.nodes.get_mut(id).expect("all nodes exist from the start")
-    }
-
-    fn schedule(&mut self, millis: u64, action: Action) {
-        self.sequence += 1;
-        self.events.insert((self.now + Duration::from_millis(millis), self.sequence), action);
-    }
-
-    pub(crate) fn partition(&mut self, group_of: &[usize]) {
-        self.cut.clear();
-        for (a, in_a) in group_of.iter().enumerate() {
-            for (b, in_b) in group_of.iter().enumerate() {
-                if in_a != in_b {
-                    self.cut.insert((id(a), id(b)));
-                }
-            }
-        }
+    /// Starts faults of random kinds and rates.
+    pub(crate) fn start_faults(&mut self, rng: &mut Rng) {
+        self.net.links.loss = [0, 50_000, 300_000][rng.index(3)];
+        self.net.links.duplicates = [0, 200_000][rng.index(2)];
+        self.net.links.duplicate_delay = millis(4_000);
+        self.fault_millis = [40, 150, 600][rng.index(3)];
+        self.disk_millis = [2, 30, 300][rng.index(3)];
+        self.net.at(self.net.now + millis(self.fault_millis), Self::fault);
     }
 
     /// Ends all faults.
     pub(crate) fn heal(&mut self) {
-        self.cut.clear();
-        self.faults = Faults { loss: 0, repeats: 0, fault_millis: 0, disk_millis: 5 };
+        self.net.cut.clear();
+        self.net.links = Links::reliable(millis(1)..=millis(8));
+        (self.fault_millis, self.disk_millis) = (0, 5);
     }
 
-    pub(crate) fn run(&mut self, millis: u64) {
-        let end = self.now + Duration::from_millis(millis);
-        while self.violation.is_none() {
-            let action_at = self.events.keys().next().map_or(Instant::FAR, |(at, _)| *at);
-            let wake_at =
-                self.nodes.values().filter_map(|n| n.bootstrap.as_ref()?.deadline()).min();
-            let next = action_at.min(wake_at.unwrap_or(Instant::FAR)).max(self.now);
-            if next >= end {
-                self.now = end;
-                return;
-            }
-            self.now = next;
-            if wake_at.is_some_and(|at| at <= next) {
-                let ids: Vec<NodeId> = self.nodes.keys().cloned().collect();
-                for id in ids {
-                    self.step(&id, None);
-                }
-            } else if let Some((_, action)) = self.events.pop_first() {
-                self.action(action);
-            }
-        }
-    }
-
-    fn action(&mut self, action: Action) {
-        match action {
-            Action::Deliver { from, to, message } => {
-                if !self.cut.contains(&(from.clone(), to.clone())) {
-                    self.step(&to, Some(Input::Received { from, message }));
-                }
-            }
-            Action::Durable { node, boot } => self.durable(&node, boot),
-            Action::Discover { node } => {
-                let discovery = self.discovery(&node);
-                self.step(&node, Some(Input::Saw(discovery)));
-                let next = self.rng.between(20, 400);
-                self.schedule(next, Action::Discover { node });
-            }
-            Action::Restart { node } => self.restart(&node),
-            Action::Fault => self.fault(),
-        }
-    }
-
-    /// The nodes that `node` can reach and that can answer.
-    fn discovery(&self, node: &NodeId) -> Discovery {
-        let can_talk = |other: &NodeId| {
-            self.nodes[other].bootstrap.is_some()
-                && !self.cut.contains(&(node.clone(), other.clone()))
-                && !self.cut.contains(&(other.clone(), node.clone()))
-        };
-        let seen: Vec<&NodeId> = self.nodes.keys().filter(|other| can_talk(other)).collect();
-        let candidate = |id: &&NodeId| {
-            let (priority, address) = (self.priorities[*id], format!("{id}:1"));
-            let disk = self.nodes[*id].disk;
-            ((*id).clone(), Candidate { priority, address, disk, kind: MemberKind::Voter })
-        };
-        let free = seen.iter().filter(|id| self.nodes[**id].known_cluster.is_none());
-        Discovery {
-            candidates: free.map(candidate).collect(),
-            seeds: self
-                .seeds
-                .iter()
-                .map(|seed| seen.contains(&seed).then(|| seed.clone()))
-                .collect(),
-            cluster: (seen.iter().find_map(|id| self.nodes[*id].known_cluster))
-                .or_else(|| self.gossiped_clusters.get(node).copied()),
-        }
-    }
-
-    fn step(&mut self, id: &NodeId, input: Option<Input>) {
-        let mut out = Outbox::new();
-        let now = self.now;
-        let Some(node) = self.nodes.get_mut(id) else { return };
-        let Some(bootstrap) = &mut node.bootstrap else { return };
-        match input {
-            Some(input) => bootstrap.handle(now, input, &mut out),
-            None => bootstrap.wake(now, &mut out),
-        }
-        for output in out.drain() {
-            match output {
-                Output::Persist(pledge) => self.write(id, Write::Pledge(pledge)),
-                Output::Send { to, message } => {
-                    let node = self.node(id);
-                    node.waiting_messages.push_back((node.issued, to, message));
-                }
-                Output::Founded(BootstrapProposal { cluster, configuration }) => {
-                    self.add_cluster(cluster, configuration.ids().cloned().collect());
-                    let can_talk =
-                        |id: &NodeId| configuration.accepts_disk(id, self.nodes[id].disk);
-                    if !configuration.has_quorum(can_talk) {
-                        self.violation = Some(format!("{cluster} can never elect a leader"));
-                    }
-                    self.node(id).known_cluster = Some(cluster);
-                    self.write(id, Write::Formed(cluster));
-                }
-                Output::Conflict { ours, theirs } => {
-                    self.violation = Some(format!("{id} of {ours} met {theirs}"));
-                }
-            }
-        }
-        self.release(id);
-    }
-
-    fn add_cluster(&mut self, cluster: ClusterId, members: BTreeSet<NodeId>) {
-        self.created_clusters.insert(cluster);
-        let first = self.first_members.get_or_insert_with(|| members.clone());
-        if self.created_clusters.len() > 1 || *first != members {
-            self.violation = Some(format!("two clusters: {:?}", self.created_clusters));
-        }
-    }
-
-    fn write(&mut self, id: &NodeId, write: Write) {
-        let took = self.rng.between(1, self.faults.disk_millis.max(2));
-        let node = self.node(id);
-        node.writing.push_back(write);
-        node.issued += 1;
-        let boot = node.boot;
-        self.schedule(took, Action::Durable { node: id.clone(), boot });
-    }
-
-    /// The oldest write is durable.
-    fn durable(&mut self, id: &NodeId, boot: u64) {
-        let node = self.node(id);
-        if node.boot != boot {
+    fn fault(&mut self) {
+        if self.fault_millis == 0 {
             return;
         }
-        node.written += 1;
-        match node.writing.pop_front() {
-            Some(Write::Pledge(pledge)) => {
-                node.pledge = pledge.clone();
-                self.step(id, Some(Input::Persisted(pledge)));
+        self.net.after(millis(1)..=millis(self.fault_millis * 2), Self::fault);
+        let rng = &mut self.net.rng;
+        let (victim, other) = (rng.index(self.nodes.len()), rng.index(self.nodes.len()));
+        match rng.below(4) {
+            0 => self.crash(victim),
+            1 => self.net.cut.clear(),
+            2 => {
+                let groups: Vec<usize> = self.nodes.iter().map(|_| rng.index(3)).collect();
+                self.net.cut.clear();
+                self.net.partition(&groups);
             }
-            Some(Write::Formed(cluster)) => node.formed = Some(cluster),
-            None => {}
-        }
-        self.release(id);
-    }
-
-    fn release(&mut self, id: &NodeId) {
-        let node = self.node(id);
-        let mut free = Vec::new();
-        while node.waiting_messages.front().is_some_and(|(behind, ..)| *behind <= node.written) {
-            free.extend(node.waiting_messages.pop_front());
-        }
-        for (_, to, message) in free {
-            if self.rng.chance(self.faults.loss) {
-                continue;
-            }
-            if self.rng.chance(self.faults.repeats) {
-                let late = self.rng.between(1, 4_000);
-                let (from, to, message) = (id.clone(), to.clone(), message.clone());
-                self.schedule(late, Action::Deliver { from, to, message });
-            }
-            let delay = self.rng.between(1, 8);
-            self.schedule(delay, Action::Deliver { from: id.clone(), to, message });
+            _ => self.net.cut.extend([(victim, other)]),
         }
     }
 
-    fn restart(&mut self, id: &NodeId) {
-        let config = BootstrapConfig::new(self.min_nodes);
-        let (rng, now) = (self.rng.fork(), self.now);
-        let node = self.node(id);
-        if node.bootstrap.is_some() || node.is_gone {
-            return;
-        }
-        let (pledge, formed) = (node.pledge.clone(), node.formed);
-        node.bootstrap = Some(Bootstrap::new(id.clone(), config, pledge, formed, rng, now));
-        node.known_cluster = node.formed;
-        if node.boot == 0 {
-            self.schedule(1, Action::Discover { node: id.clone() });
-        }
-    }
-
-    fn crash(&mut self, id: &NodeId) {
-        self.crashes_while_writing += u64::from(!self.nodes[id].writing.is_empty());
-        let node = self.node(id);
-        node.bootstrap = None;
-        node.known_cluster = None;
-        node.boot += 1;
-        node.writing.clear();
-        node.waiting_messages.clear();
-        (node.issued, node.written) = (0, 0);
-        let down = self.rng.between(1, 2_000);
-        self.schedule(down, Action::Restart { node: id.clone() });
-    }
-
-    pub(crate) fn lose(&mut self, id: &NodeId) {
-        self.crash(id);
-        let node = self.node(id);
-        node.is_gone = true;
-    }
-
-    pub(crate) fn lose_disk(&mut self, id: &NodeId) {
-        self.crash(id);
-        let node = self.node(id);
-        node.disk.0 += 1;
-        (node.pledge, node.formed) = (BootstrapPromise::default(), None);
-    }
-
-    /// A node with an accepted proposal of another node on its disk.
-    pub(crate) fn follower(&self) -> Option<NodeId> {
-        let follows = |(id, node): &(&NodeId, &Node)| {
-            let accepted = node.pledge.accepted.as_ref();
-            accepted.is_some_and(|(ballot, _)| ballot.proposer.as_ref() != Some(*id))
+    /// Tells `node` again and again which nodes it can reach.
+    fn discover(&mut self, node: usize) {
+        self.net.after(millis(20)..=millis(400), move |it| it.discover(node));
+        let running = self.net.machines().map(|(other, _)| other);
+        let seen: Vec<usize> =
+            running.filter(|other| self.net.is_connected(node, *other)).collect();
+        let candidate = |other: &usize| {
+            let (it, address) = (&self.nodes[*other], format!("n{other}:1"));
+            let (priority, disk, kind) = (it.priority, it.disk(), MemberKind::Voter);
+            (node_id(*other), Candidate { priority, address, disk, kind })
         };
-        self.nodes.iter().find(follows).map(|(id, _)| id.clone())
+        let cluster_of = |other: &usize| self.nodes[*other].known_cluster;
+        let discovery = Discovery {
+            candidates: seen.iter().filter(|it| cluster_of(it).is_none()).map(candidate).collect(),
+            seeds: self.seeds.iter().map(|it| seen.contains(it).then(|| node_id(*it))).collect(),
+            cluster: seen.iter().find_map(cluster_of).or(self.nodes[node].gossiped_cluster),
+        };
+        self.input(node, Input::Saw(discovery));
+    }
+
+    pub(crate) fn start(&mut self, node: usize) {
+        if self.net.machine(node).is_none() {
+            let (it, config) = (&mut self.nodes[node], BootstrapConfig::new(self.min_nodes));
+            let (id, rng, now) = (node_id(node), self.net.rng.fork(), self.net.now);
+            self.net
+                .start(node, Bootstrap::new(id, config, it.promise.clone(), it.formed, rng, now));
+            it.known_cluster = it.formed;
+        }
+    }
+
+    /// Kills `node` until the test starts it again.
+    pub(crate) fn lose(&mut self, node: usize) {
+        self.crashes_while_writing += u64::from(!self.kill(node).is_empty());
+        self.nodes[node].known_cluster = None;
+    }
+
+    fn crash(&mut self, node: usize) {
+        self.lose(node);
+        self.net.after(millis(1)..=millis(2_000), move |it| it.start(node));
+    }
+
+    pub(crate) fn lose_disk(&mut self, node: usize) {
+        self.crash(node);
+        let Node { priority, lost_disks, .. } = self.nodes[node];
+        self.nodes[node] = Node { priority, lost_disks: lost_disks + 1, ..Node::default() };
     }
 
     /// Does the same as `quoratectl bootstrap abort`, on every node.
     pub(crate) fn abort(&mut self) {
-        for id in self.nodes.keys().cloned().collect::<Vec<_>>() {
-            self.crash(&id);
-            let pledge = &mut self.node(&id).pledge;
-            let round = pledge.promised.round + 1;
+        for node in 0..self.nodes.len() {
+            self.crash(node);
+            let round = self.nodes[node].promise.promised.round + 1;
             let promised = BootstrapBallot { round, ..BootstrapBallot::default() };
-            *pledge = BootstrapPromise { promised, accepted: None };
+            self.nodes[node].promise = BootstrapPromise { promised, accepted: None };
         }
     }
 
-    pub(crate) fn bring_back(&mut self, id: &NodeId) {
-        self.node(id).is_gone = false;
-        self.restart(id);
+    /// A node with an accepted proposal of another node on its disk.
+    pub(crate) fn follower(&self) -> Option<usize> {
+        (0..self.nodes.len()).find(|node| {
+            let accepted = self.nodes[*node].promise.accepted.as_ref();
+            accepted.is_some_and(|(ballot, _)| ballot.proposer != Some(node_id(*node)))
+        })
     }
 
-    /// The nodes that know their cluster, durable or not.
-    pub(crate) fn nodes_with_cluster(&self) -> BTreeSet<NodeId> {
-        let nodes_with_cluster = self.nodes.iter().filter(|(_, node)| node.known_cluster.is_some());
-        nodes_with_cluster.map(|(id, _)| id.clone()).collect()
+    /// The nodes for which `cluster` returns a cluster.
+    pub(crate) fn nodes_with(&self, cluster: fn(&Node) -> Option<ClusterId>) -> BTreeSet<usize> {
+        (0..self.nodes.len()).filter(|node| cluster(&self.nodes[*node]).is_some()).collect()
     }
 
-    fn fault(&mut self) {
-        if self.faults.fault_millis == 0 {
-            return;
-        }
-        let ids: Vec<NodeId> = self.nodes.keys().cloned().collect();
-        let victim = ids[self.rng.index(ids.len())].clone();
-        match self.rng.below(4) {
-            0 => self.crash(&victim),
-            1 => self.cut.clear(),
-            2 => {
-                let groups: Vec<usize> = ids.iter().map(|_| self.rng.index(3)).collect();
-                self.partition(&groups);
-            }
-            _ => {
-                let other = ids[self.rng.index(ids.len())].clone();
-                self.cut.insert((victim, other));
-            }
-        }
-        let next = self.rng.between(1, self.faults.fault_millis * 2);
-        self.schedule(next, Action::Fault);
+    /// The statuses of the running nodes, one on each line.
+    pub(crate) fn statuses(&self) -> String {
+        self.net.machines().map(|(node, it)| format!("\nn{node}: {}", it.status())).collect()
     }
 
-    /// The nodes that have durably stored their cluster.
-    pub(crate) fn formed(&self) -> BTreeSet<NodeId> {
-        let formed = self.nodes.iter().filter(|(_, node)| node.formed.is_some());
-        formed.map(|(id, _)| id.clone()).collect()
-    }
-
-    pub(crate) fn statuses(&self) -> Vec<String> {
-        let status = |(id, node): (&NodeId, &Node)| match &node.bootstrap {
-            Some(bootstrap) => format!("{id}: {}", bootstrap.status()),
-            None => format!("{id}: down"),
-        };
-        self.nodes.iter().map(status).collect()
+    fn write(&mut self, node: usize, record: Record) {
+        self.net.write(node, millis(1)..=millis(self.disk_millis), record);
     }
 }
 
-pub(crate) fn id(index: usize) -> NodeId {
-    NodeId::new(&format!("n{index}")).expect("a name")
+impl World for BootstrapSimulation {
+    type Machine = Bootstrap;
+    type Record = Record;
+
+    fn net(&mut self) -> &mut Net<Self> {
+        &mut self.net
+    }
+
+    fn carry_out(&mut self, node: usize, output: Output) {
+        match output {
+            Output::Persist(promise) => self.write(node, Record::Promise(promise)),
+            Output::Send { to, message } => self.when_durable(node, move |it| {
+                let (from, to) = (node_id(node), node_index(&to));
+                it.net.send(node, to, move |it| it.input(to, Input::Received { from, message }));
+            }),
+            Output::Founded(BootstrapProposal { cluster, configuration }) => {
+                let created = (cluster, configuration.ids().map(node_index).collect());
+                assert_eq!(*self.created.get_or_insert_with(|| created.clone()), created, "E12");
+                let has_disk =
+                    |id: &NodeId| configuration.accepts_disk(id, self.nodes[node_index(id)].disk());
+                assert!(configuration.has_quorum(has_disk), "{cluster} can never elect a leader");
+                self.nodes[node].known_cluster = Some(cluster);
+                self.write(node, Record::Formed(cluster));
+            }
+            Output::Conflict { ours, theirs } => panic!("E12: n{node} of {ours} met {theirs}"),
+        }
+    }
+
+    fn durable(&mut self, node: usize, records: Vec<Record>) {
+        for record in records {
+            match record {
+                Record::Promise(promise) => {
+                    self.nodes[node].promise = promise.clone();
+                    self.input(node, Input::Persisted(promise));
+                }
+                Record::Formed(cluster) => self.nodes[node].formed = Some(cluster),
+            }
+        }
+    }
+}
+
+const fn millis(millis: u64) -> Duration {
+    Duration::from_millis(millis)
 }

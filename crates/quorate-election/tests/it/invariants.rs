@@ -1,35 +1,35 @@
 //! One test per invariant of the crate, over simulated clusters with all kinds of faults.
 
-use std::sync::OnceLock;
+use std::sync::LazyLock;
 
-use quorate_core::{Instant, MemberKind, NodeId, Rng};
+use quorate_core::{Instant, MemberKind, Rng};
 use quorate_election::{Config, LeaderHealth, TransferPolicy};
+use quorate_testnet::{World as _, catch_violation};
 
-use crate::cluster::{Cluster, Coverage, Faults};
+use crate::cluster::{Cluster, Coverage};
 use crate::script::id;
 
 /// Runs a cluster with the faults of `seed`. Returns its coverage, or the first violation.
 pub(crate) fn run_with_faults(seed: u64) -> Result<Coverage, String> {
-    let mut cluster = Cluster::drawn(seed);
-    cluster.run(6_000).map_err(|what| format!("seed {seed}: {what}"))?;
-    cluster.heal();
-    cluster.run(6_000).map_err(|what| format!("seed {seed}: {what}"))?;
-    if cluster.leader().is_none() {
-        return Err(format!("seed {seed}: E8: no leader six seconds after the faults ended"));
-    }
-    Ok(cluster.coverage)
+    let run = catch_violation(|| {
+        let mut cluster = Cluster::random(seed);
+        cluster.run(6_000);
+        cluster.heal();
+        cluster.run(6_000);
+        assert!(cluster.leader().is_some(), "E8: no leader six seconds after the faults ended");
+        cluster.coverage
+    });
+    run.map_err(|what| format!("seed {seed}: {what}"))
 }
 
-/// All tests share the same runs. Each test fails on the id of its invariant.
+/// All tests share the same runs.
+static RUNS: LazyLock<Vec<Result<Coverage, String>>> =
+    LazyLock::new(|| (0..120).map(run_with_faults).collect());
+
 fn assert_never_broken(invariant: &str) {
-    static RUNS: OnceLock<Vec<Result<Coverage, String>>> = OnceLock::new();
-    let runs = RUNS.get_or_init(|| (0..SEEDS).map(run_with_faults).collect());
-    let broken: Vec<_> = runs.iter().filter_map(|run| run.as_ref().err()).collect();
-    let of_this = |what: &&&String| what.contains(&format!(" {invariant}: "));
-    assert_eq!(broken.iter().find(of_this), None);
+    let mut violations = RUNS.iter().filter_map(|run| run.as_ref().err());
+    assert_eq!(violations.find(|what| what.contains(&format!(" {invariant}: "))), None);
 }
-
-const SEEDS: u64 = 120;
 
 #[test]
 fn e1_one_leader_per_term() {
@@ -74,16 +74,10 @@ fn e11_a_leader_that_hears_no_quorum_steps_down_within_an_election_timeout() {
 
 #[test]
 fn the_runs_cover_elections_crashes_and_commits() {
-    let mut sum = Coverage::default();
-    for seed in 0..24 {
-        let coverage = run_with_faults(seed).expect("the test made it so");
-        sum.elections += coverage.elections;
-        sum.crashes_before_durable += coverage.crashes_before_durable;
-        sum.commits += coverage.commits;
-        sum.quorum_lost += coverage.quorum_lost;
-    }
-    assert!(sum.elections > 100 && sum.commits > 500, "{sum:?}");
-    assert!(sum.crashes_before_durable > 5 && sum.quorum_lost > 20, "{sum:?}");
+    let runs: Vec<Coverage> = RUNS.iter().map(|run| run.clone().unwrap()).collect();
+    let sum = |count: fn(&Coverage) -> u64| runs[..24].iter().map(count).sum::<u64>();
+    assert!(sum(|it| it.elections) > 100 && sum(|it| it.commits) > 500, "{runs:?}");
+    assert!(sum(|it| it.crashes_before_durable) > 5 && sum(|it| it.quorum_lost) > 20, "{runs:?}");
 }
 
 #[test]
@@ -119,29 +113,21 @@ fn e9_leadership_moves_to_the_best_voter_by_one_transfer() {
 fn e10_a_returning_node_does_not_depose_the_leader() {
     for seed in 0..60 {
         let mut rng = Rng::stream(seed, "return");
-        let names = ["a", "b", "c", "d", "e"];
-        let members: Vec<(NodeId, MemberKind, Config)> = names[..3 + 2 * rng.index(2)]
-            .iter()
-            .map(|name| {
-                let priority = [50, 100, 200][rng.index(3)];
-                (id(name), MemberKind::Voter, Config { priority, ..Config::lan() })
-            })
-            .collect();
-        let mut cluster = Cluster::new(seed, Faults::NONE, members, None);
-        cluster.run(1_500).expect("the test made it so");
+        let count = 3 + 2 * rng.index(2);
+        let config = |_| Config { priority: [50, 100, 200][rng.index(3)], ..Config::lan() };
+        let members = (0..count).map(config).map(|config| (MemberKind::Voter, config));
+        let mut cluster = Cluster::new(seed, members.collect(), 0);
+        cluster.run(1_500);
         let before = cluster.leader().expect("a calm cluster has a leader");
-        let followers: Vec<_> = cluster.ids().into_iter().filter(|id| *id != before.0).collect();
-        for round in 0..3 {
-            // The node receives nothing, sends nothing, or both.
-            let (receives, sends) = [(false, false), (false, true), (true, false)][round];
-            cluster.isolate(&followers[rng.index(followers.len())], receives, sends);
-            cluster.run(2_000).expect("the test made it so");
-            assert_eq!(cluster.leader().as_ref(), Some(&before), "seed {seed}, isolated");
-            cluster.mend();
-            cluster.run(500).expect("the test made it so");
-            assert_eq!(cluster.leader().as_ref(), Some(&before), "seed {seed}, back");
+        // A follower receives nothing, sends nothing, or both.
+        for (receives, sends) in [(false, false), (false, true), (true, false)] {
+            cluster.isolate((before.0 + 1 + rng.index(count - 1)) % count, receives, sends);
+            cluster.run(2_000);
+            assert_eq!(cluster.leader(), Some(before), "seed {seed}, isolated");
+            cluster.heal();
+            cluster.run(500);
+            assert_eq!(cluster.leader(), Some(before), "seed {seed}, back");
         }
-        assert!(cluster.now >= Instant::from_millis(9_000));
     }
 }
 
