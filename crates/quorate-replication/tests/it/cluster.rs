@@ -1,615 +1,477 @@
-//! A simulated cluster of replicators: slow disks, a lossy network, crashes, and frequent
-//! elections. Each leader is elected by valid vote certificates.
+//! A simulated cluster with slow disks, a lossy network, crashes and membership changes. Each node
+//! gets its own, contradicting nominations, so that two masters at once are the rule.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::{Range, RangeInclusive};
 use std::time::Duration;
 
 use quorate_core::{
-    Configuration, Entry, Instant, LogId, LogIndex, LogView, MemberKind, NodeId, Outbox, Record,
-    Rng, Snapshot, Term, Token, VoteCertificate, VoteCount,
+    Ballot, Change, Configuration, DiskId, Entry, Instant, LogId, LogIndex, LogView as _,
+    MasterNomination, Member, MemberKind, NodeId, Record, Rng, Term, Token,
 };
-use quorate_replication::{Config, Input, Message, Output, ProposalId, ReadId};
+use quorate_replication::{
+    MastershipMessage, Message, ProposalId, ReadId, Replicated, ReplicatedInput as Input,
+    ReplicatedMessage, ReplicatedOutput as Output, ReplicatedSetup,
+};
+use quorate_testnet::{Links, Net, World, node_id, node_index};
 
-use crate::node::{Node, decode, encode};
+use crate::faults::Faults;
+use crate::journal::{last_entry, replay};
+use crate::ledger::{Ledger, encode};
 
-#[derive(Debug)]
-enum Event {
-    Deliver { from: NodeId, to: usize, message: Message },
-    Written { node: usize, boot: u64, token: Token },
-    Wake { node: usize, boot: u64 },
-    Snapshot { node: usize, boot: u64 },
-    Client,
-    Chaos,
-}
-
-/// The faults of a world, in millionths.
-#[derive(Debug, Clone)]
-pub(crate) struct World {
-    pub(crate) voters: usize,
-    pub(crate) learners: usize,
-    pub(crate) loss: u32,
-    pub(crate) copies: u32,
-    pub(crate) delay_max: Duration,
-    pub(crate) fsync_max: Duration,
-    pub(crate) crash: u32,
-    pub(crate) election: u32,
-    pub(crate) partition: u32,
-    pub(crate) pause_max_micros: u64,
-    pub(crate) config: Config,
-}
-
-impl World {
-    pub(crate) fn mixed(seed: u64) -> Self {
-        match seed % 4 {
-            0 => Self::frequent_elections(seed),
-            1 => Self::long_partitions(seed),
-            _ => Self::random(seed),
-        }
-    }
-
-    /// A world with random faults. Each fault is off in half of the seeds.
-    pub(crate) fn random(seed: u64) -> Self {
-        let mut rng = Rng::stream(seed, "world");
-        let mut rate = |most: u64| if rng.chance(500_000) { rng.below(most) as u32 } else { 0 };
-        let (loss, copies) = (rate(150_000), rate(150_000));
-        let (crash, partition) = (rate(150_000), rate(300_000));
-        let election = 50_000 + rate(400_000);
-        let millis =
-            |rng: &mut Rng, most: u64| Duration::from_micros(rng.between(100, most * 1_000));
-        Self {
-            voters: rng.pick(&[1, 2, 3, 3, 3, 5]).copied().unwrap(),
-            learners: rng.index(2),
-            loss,
-            copies,
-            delay_max: millis(&mut rng, 20),
-            fsync_max: millis(&mut rng, 30),
-            crash,
-            election,
-            partition,
-            pause_max_micros: rng.between(1_000, 30_000),
-            config: small_config(&mut rng),
-        }
-    }
-}
-
-impl World {
-    /// A world with many elections, so that entries of older terms spread slowly under newer
-    /// leaders.
-    pub(crate) fn frequent_elections(seed: u64) -> Self {
-        let mut world = Self::random(seed);
-        world.voters = if seed.is_multiple_of(2) { 3 } else { 5 };
-        (world.election, world.loss, world.crash) = (800_000, 250_000, 50_000);
-        (world.config.batch_bytes, world.config.inflight_messages) = (1, 1);
-        world.config.resend_after = Duration::from_millis(5);
-        (world.delay_max, world.fsync_max) = (Duration::from_millis(4), Duration::from_millis(2));
-        world
-    }
-}
-
-impl World {
-    /// A world without faults, with the default limits.
-    pub(crate) fn calm(seed: u64) -> Self {
-        let mut world = Self { config: Config::default(), ..Self::random(seed) };
-        (world.loss, world.copies, world.crash, world.partition) = (0, 0, 0, 0);
-        (world.election, world.pause_max_micros) = (10_000, 5_000);
-        (world.delay_max, world.fsync_max) = (Duration::from_micros(300), Duration::from_millis(1));
-        world
-    }
-
-    /// A world with long partitions and early snapshots. A leader that was cut off returns with a
-    /// longer log than the snapshot that it is sent.
-    pub(crate) fn long_partitions(seed: u64) -> Self {
-        let mut world = Self::random(seed);
-        world.voters = 3;
-        (world.election, world.partition, world.loss) = (400_000, 700_000, 0);
-        world.config.compact_log_entries = 5;
-        (world.config.keep_log_bytes, world.config.uncommitted_entries) = (0, 60);
-        (world.config.batch_bytes, world.config.inflight_bytes) = (400, 4_000);
-        (world.delay_max, world.fsync_max) = (Duration::from_millis(2), Duration::from_millis(1));
-        world
-    }
-}
-
-/// Limits that are small enough to be reached in every run.
-fn small_config(rng: &mut Rng) -> Config {
-    Config {
-        batch_bytes: rng.between(1, 400) as usize,
-        inflight_messages: rng.between(1, 8) as usize,
-        inflight_bytes: rng.between(1, 1_000) as usize,
-        uncommitted_entries: rng.between(5, 60),
-        resend_after: Duration::from_millis(rng.between(20, 80)),
-        commit_notice_after: Duration::from_millis(rng.below(3)),
-        commit_mark_after: Duration::from_millis(rng.between(5, 100)),
-        compact_log_entries: rng.between(5, 80),
-        keep_log_bytes: rng.below(1_000) as usize,
-        snapshot_chunk_bytes: rng.between(16, 200) as usize,
-        snapshot_chunks: rng.between(1, 4) as usize,
-        ..Config::default()
-    }
+/// Runs a cluster for each seed: first under faults, then without. Returns the sum of their marks.
+pub(crate) fn run(seeds: Range<u64>, faults: impl Fn(u64) -> Faults) -> Marks {
+    seeds.fold(Marks::default(), |marks, seed| {
+        println!("seed {seed}");
+        let mut cluster = Cluster { marks, ..Cluster::new(seed, faults(seed)) };
+        (0..4_000).for_each(|_| assert!(cluster.run_next(Instant::FAR)));
+        cluster.settle();
+        cluster.marks
+    })
 }
 
 /// Counts events, so that a test can check that its faults happened.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Marks {
-    pub(crate) events: u64,
     pub(crate) leaders: u64,
+    /// The client requests while two nodes considered themselves leader.
+    pub(crate) competing_masters: u64,
+    pub(crate) stand_ins: u64,
     pub(crate) crashes: u64,
+    pub(crate) asked: u64,
     pub(crate) acked: u64,
+    pub(crate) unknown: u64,
     pub(crate) reads: u64,
+    pub(crate) changes: u64,
     pub(crate) installs: u64,
     pub(crate) compactions: u64,
     pub(crate) truncations: u64,
-    pub(crate) refusals: u64,
-    pub(crate) asked: u64,
     pub(crate) messages: u64,
 }
 
-impl Marks {
-    pub(crate) const fn plus(self, other: Self) -> Self {
-        Self {
-            events: self.events + other.events,
-            leaders: self.leaders + other.leaders,
-            crashes: self.crashes + other.crashes,
-            acked: self.acked + other.acked,
-            reads: self.reads + other.reads,
-            installs: self.installs + other.installs,
-            compactions: self.compactions + other.compactions,
-            truncations: self.truncations + other.truncations,
-            refusals: self.refusals + other.refusals,
-            asked: self.asked + other.asked,
-            messages: self.messages + other.messages,
-        }
-    }
+/// The journal of a node, and what the checks remember about its process.
+#[derive(Default, Clone)]
+struct Node {
+    journal: Vec<Record>,
+    /// Entries up to here were compared with the other logs.
+    checked: LogId,
+    committed: LogIndex,
+    /// The last entry of the snapshot that a leader has sent most recently.
+    offered: LogId,
+    /// The last term in which it led.
+    led: Term,
 }
 
-#[derive(Debug)]
 pub(crate) struct Cluster {
-    world: World,
-    rng: Rng,
-    now: Instant,
-    sequence: u64,
-    events: BTreeMap<(Instant, u64), Event>,
-    pub(crate) nodes: Vec<Node>,
-    cut: BTreeSet<(usize, usize)>,
-    calm: bool,
+    pub(crate) net: Net<Self>,
+    pub(crate) marks: Marks,
+    faults: Faults,
+    /// The first members, followed by two guests that join and leave.
+    nodes: Vec<Node>,
+    is_calm: bool,
+    has_clients: bool,
     next_id: u64,
-    /// R3: the first entry that was committed at each index.
-    chosen: BTreeMap<LogIndex, Entry>,
+    /// R3: the first entry that was committed at each index. An entry that was compacted at once is
+    /// missing until another node commits it.
+    chosen: BTreeMap<LogIndex, LogId>,
     /// R1: the entry of each id, with the id before it.
     seen: BTreeMap<LogId, (LogId, Entry)>,
+    /// X16: the node to which each voter has promised each term.
+    promised: BTreeMap<(Term, usize), usize>,
     acked: BTreeMap<u64, LogId>,
-    acked_to: LogIndex,
-    pub(crate) marks: Marks,
+    /// The number of commands that each open read must see.
+    reads: BTreeMap<ReadId, usize>,
 }
 
 impl Cluster {
-    /// A new cluster in the world of `seed`.
-    pub(crate) fn bootstrapped(seed: u64, world: World) -> Self {
-        let total = world.voters + world.learners;
-        let ids: Vec<NodeId> =
-            (0..total).map(|at| NodeId::new(&format!("n{at}")).unwrap()).collect();
-        let mut configuration = Configuration::of_voters(ids.clone());
-        for id in &ids[world.voters..] {
-            configuration.members.get_mut(id).unwrap().kind = MemberKind::Learner;
-        }
-        let now = Instant::from_millis(1_000);
-        let nodes = ids.iter().map(|id| Node::new(id.clone(), &world.config, now)).collect();
+    fn new(seed: u64, faults: Faults) -> Self {
+        let links = Links {
+            loss: faults.loss,
+            duplicates: faults.copies,
+            delay: Duration::from_micros(50)..=faults.delay_max,
+            duplicate_delay: faults.delay_max * 20,
+        };
         let mut cluster = Self {
-            rng: Rng::stream(seed, "cluster"),
-            now,
-            sequence: 0,
-            events: BTreeMap::new(),
-            nodes,
-            cut: BTreeSet::new(),
-            calm: false,
+            net: Net::new(Rng::stream(seed, "masters")),
+            marks: Marks::default(),
+            nodes: vec![Node::default(); faults.voters + 2],
+            faults,
+            is_calm: false,
+            has_clients: true,
             next_id: 0,
             chosen: BTreeMap::new(),
             seen: BTreeMap::new(),
+            promised: BTreeMap::new(),
             acked: BTreeMap::new(),
-            acked_to: LogIndex::ZERO,
-            marks: Marks::default(),
-            world,
+            reads: BTreeMap::new(),
         };
-        // A voter that loses its first record would bootstrap again. A learner gets the first entry
-        // by an append.
-        for at in 0..cluster.world.voters {
-            let mut out = Outbox::new();
-            let (now, configuration) = (Instant::ZERO, configuration.clone());
-            assert!(cluster.nodes[at].replicator.bootstrap(now, configuration, &mut out));
-            cluster.perform(at, &mut out);
-            cluster.sync(at);
+        (cluster.net.links, cluster.net.timer_slack) = (links, Duration::from_micros(300));
+        cluster.all().for_each(|node| cluster.start(node));
+        let members = Configuration::of_voters((0..cluster.faults.voters).map(node_id));
+        for node in 0..cluster.faults.voters {
+            cluster.step(node, |it, now, out| assert!(it.bootstrap(now, members.clone(), out)));
         }
-        cluster.at(Duration::ZERO, Event::Client);
-        cluster.at(Duration::ZERO, Event::Chaos);
+        // A first member that loses its first record would have to bootstrap again.
+        cluster.run(1_000);
+        cluster.client();
+        cluster.net.after(micros(0, 0), Self::fault);
         cluster
     }
 
-    fn at(&mut self, after: Duration, event: Event) {
-        self.sequence += 1;
-        self.events.insert((self.now + after, self.sequence), event);
+    /// Three first members without faults. No master is named yet.
+    pub(crate) fn calm(seed: u64) -> Self {
+        Self { is_calm: true, ..Self::new(seed, Faults::calm(seed)) }
     }
 
-    pub(crate) fn run(&mut self, steps: u64) {
-        for _ in 0..steps {
-            self.step();
+    /// As [`calm`](Self::calm), two seconds after `n0` was named in epoch 7.
+    pub(crate) fn led_by_n0(seed: u64) -> Self {
+        let mut cluster = Self::calm(seed);
+        cluster.tell(cluster.all(), 7, 0);
+        cluster.run(2_000);
+        assert_eq!(cluster.leaders(), [0], "seed {seed}");
+        cluster
+    }
+
+    /// Tells `nodes` that `owner` is the master of `epoch`.
+    pub(crate) fn tell(
+        &mut self,
+        nodes: impl IntoIterator<Item = usize>,
+        epoch: u64,
+        owner: usize,
+    ) {
+        for node in nodes {
+            self.input(node, Input::Named(MasterNomination::new(epoch, node_id(owner))));
         }
     }
 
-    /// Ends all faults, requires progress, and compares all nodes.
+    /// The nodes that consider themselves leader.
+    pub(crate) fn leaders(&self) -> Vec<usize> {
+        self.net.machines().filter(|(_, it)| it.is_leading()).map(|(node, _)| node).collect()
+    }
+
+    /// Ends all faults and names one voter everywhere. That voter must lead, and all members must
+    /// have all writes.
     pub(crate) fn settle(&mut self) {
-        self.calm = true;
-        self.cut.clear();
-        for at in 0..self.nodes.len() {
-            if !self.nodes[at].up {
-                self.restart(at);
-            }
+        (self.is_calm, self.net.links.loss, self.net.links.duplicates) = (true, 0, 0);
+        if !self.faults.always_reorders {
+            self.net.links.delay = self.faults.delay_max..=self.faults.delay_max;
         }
+        self.net.cut.clear();
+        self.all().for_each(|node| self.start(node));
+        let (owner, epoch) = (self.net.rng.index(self.faults.voters), self.net.rng.below(3));
+        self.tell(self.all(), epoch, owner);
         let before = self.chosen.len();
-        let end = self.now + Duration::from_secs(1);
-        while self.now < end {
-            self.step();
+        self.run(20_000);
+        assert_eq!(
+            self.leaders(),
+            [owner],
+            "X19: only the named master may lead{}",
+            self.picture()
+        );
+        assert!(self.chosen.len() > before, "X19: no progress under the named master");
+        self.has_clients = false;
+        self.run(60_000);
+        let is_idle = !self.run_next(Instant::FAR);
+        assert!(is_idle, "a healthy and idle cluster still sends messages{}", self.picture());
+        let master = self.machine(owner);
+        for member in master.log().configuration().ids().map(|id| self.machine(node_index(id))) {
+            assert_eq!(member.applied(), master.applied(), "a member lags in an idle cluster");
+            assert_eq!(member.state().commands, master.state().commands, "the states differ");
         }
-        // Stops the clients, so that all messages arrive.
-        self.events.retain(|_, event| !matches!(event, Event::Client | Event::Chaos));
-        let end = self.now + Duration::from_secs(60);
-        while self.events.keys().next().is_some_and(|(due, _)| *due < end) {
-            self.step();
+        let commands: BTreeSet<u64> = master.state().commands.iter().copied().collect();
+        assert_eq!(commands.len(), master.state().commands.len(), "R6: a command applied twice");
+        for (command, at) in &self.acked {
+            assert!(commands.contains(command), "R4: the write at {at} was lost");
         }
-        assert!(self.events.is_empty(), "a healthy and idle cluster still sends messages");
-        assert!(self.chosen.len() > before, "no progress after healing");
-        let commit = self.nodes.iter().map(|node| node.applied).max().unwrap();
-        for node in &self.nodes {
-            assert_eq!(node.applied, commit, "{} lags in an idle cluster", node.id);
-            assert_eq!(node.commands, self.nodes[0].commands, "states differ at {commit}");
-        }
-        let commands: BTreeSet<u64> = self.nodes[0].commands.iter().copied().collect();
-        assert_eq!(commands.len(), self.nodes[0].commands.len(), "R6: a command applied twice");
-        for (command, id) in &self.acked {
-            assert!(commands.contains(command), "R4: the write at {id} was lost");
-        }
+        self.nodes.iter().for_each(|node| drop(replay(&node.journal)));
     }
 
-    fn step(&mut self) {
-        let Some(((now, _), event)) = self.events.pop_first() else { return };
-        self.now = now;
-        self.marks.events += 1;
-        match event {
-            Event::Deliver { from, to, message } => self.deliver(from, to, message),
-            Event::Written { node, boot, token } if self.lives(node, boot) => {
-                self.written(node, token);
-            }
-            Event::Wake { node, boot } if self.lives(node, boot) => {
-                if self.nodes[node].wake_at.is_some_and(|(at, _)| at == now) {
-                    self.nodes[node].wake_at = None;
-                    self.wake(node);
-                }
-            }
-            Event::Snapshot { node, boot } if self.lives(node, boot) => {
-                let it = &self.nodes[node];
-                let state = encode(&it.commands);
-                if let Some(snapshot) = it.replicator.log().snapshot_of(it.applied, state) {
-                    self.marks.compactions += 1;
-                    self.input(node, Input::Snapshotted(snapshot));
-                }
-            }
-            Event::Written { .. } | Event::Wake { .. } | Event::Snapshot { .. } => {}
-            Event::Client => self.client(),
-            Event::Chaos => self.chaos(),
-        }
+    /// The state of each node, for a failed test.
+    fn picture(&self) -> String {
+        let lines = self.net.machines().map(|(_, node)| {
+            let (log, peers) = (node.log(), Vec::from_iter(node.replicator().progress()));
+            format!(
+                "\n{:?}",
+                (node.mastership(), log.commit(), log.tip(), log.configuration(), peers)
+            )
+        });
+        lines.collect()
     }
 
-    fn lives(&self, node: usize, boot: u64) -> bool {
-        self.nodes[node].up && self.nodes[node].boot == boot
+    /// Crashes a node: its memory and some of the unsynced records are lost.
+    pub(crate) fn crash(&mut self, node: usize) {
+        self.marks.crashes += 1;
+        let mut unsynced = self.kill(node);
+        unsynced.truncate(self.net.rng.index(unsynced.len() + 1));
+        self.nodes[node].journal.extend(unsynced.into_iter().map(|(_, record)| record));
     }
 
-    fn deliver(&mut self, from: NodeId, to: usize, message: Message) {
-        let sender = self.nodes.iter().position(|node| node.id == from).unwrap();
-        if !self.nodes[to].up || self.cut.contains(&(sender, to)) {
+    fn start(&mut self, node: usize) {
+        if self.net.machine(node).is_some() {
             return;
         }
-        self.advance_term(to, message.term());
-        self.input(to, Input::Received { from, message });
+        let Faults { config, delay_max, fsync_max, .. } = self.faults.clone();
+        let setup = ReplicatedSetup {
+            config,
+            pace: (delay_max * 3 + fsync_max * 2).max(Duration::from_millis(20)),
+            seed: self.net.rng.next_u64(),
+            ..ReplicatedSetup::new(node_id(node))
+        };
+        let (it, now) = (&mut self.nodes[node], self.net.now);
+        let recovered = replay(&it.journal);
+        self.net.start(node, Replicated::new(setup, &recovered, Ledger::default(), now).unwrap());
+        // A commit index that was not on disk is learnt again.
+        (it.checked, it.committed, it.led) = (LogId::ZERO, recovered.commit, Term::ZERO);
+        self.check(node);
     }
 
-    fn advance_term(&mut self, at: usize, term: Term) -> bool {
-        let news = self.nodes[at].advance_term(term);
-        if news && self.nodes[at].replicator.is_leading() {
-            self.input(at, Input::StepDown);
-        }
-        news
+    const fn all(&self) -> Range<usize> {
+        0..self.nodes.len()
     }
 
-    fn input(&mut self, at: usize, input: Input) {
-        let mut out = Outbox::new();
-        let node = &mut self.nodes[at];
-        let before = (node.replicator.log().commit(), node.tip());
-        node.replicator.step(self.now, input, &node.current_term, &mut out);
-        let log = node.replicator.log();
-        assert!(log.commit() >= before.0, "R5: the commit of {} fell", node.id);
-        assert!(log.tip().index >= log.commit(), "R5: {} truncated below its commit", node.id);
-        self.marks.truncations += u64::from(!log.holds(before.1));
-        self.check_log(at);
-        let early = out.len();
-        let deadline = self.nodes[at].replicator.deadline();
-        if deadline.is_none_or(|due| due > self.now) {
-            let node = &mut self.nodes[at];
-            node.replicator.wake(self.now, &node.current_term, &mut out);
-            assert_eq!(out.len(), early, "rule 3: early wakes");
-            assert_eq!(node.replicator.deadline(), deadline, "rule 3: early wakes");
-        }
-        self.perform(at, &mut out);
-        self.arm(at);
+    fn machine(&self, node: usize) -> &Replicated<Ledger> {
+        self.net.machine(node).expect("the node runs")
     }
 
-    fn wake(&mut self, at: usize) {
-        let mut out = Outbox::new();
-        let node = &mut self.nodes[at];
-        node.replicator.wake(self.now, &node.current_term, &mut out);
-        assert!(node.replicator.deadline().is_none_or(|due| due > self.now), "rule 4: deadlines");
-        self.perform(at, &mut out);
-        self.arm(at);
-    }
-
-    fn arm(&mut self, at: usize) {
-        let Some(due) = self.nodes[at].replicator.deadline() else { return };
-        if self.nodes[at].wake_at.is_some_and(|(_, armed)| armed <= due) {
+    /// Sends requests to every node that considers itself leader, even to two at once.
+    fn client(&mut self) {
+        if !self.has_clients {
             return;
         }
-        // Sometimes more inputs come before the wake and share its flush.
-        let patience = Duration::from_micros(self.rng.below(300));
-        let after = due.since(self.now) + patience;
-        self.nodes[at].wake_at = Some((self.now + after, due));
-        self.at(after, Event::Wake { node: at, boot: self.nodes[at].boot });
-    }
-
-    fn perform(&mut self, at: usize, out: &mut Outbox<Output>) {
-        for output in out.drain().collect::<Vec<_>>() {
-            self.carry_out(at, output);
+        // The named master must be able to catch up with these small limits.
+        let busy = micros(100, self.faults.pause_max_micros);
+        self.net.after(if self.is_calm { micros(20_000, 100_000) } else { busy }, Self::client);
+        let leaders = self.leaders();
+        self.marks.competing_masters += u64::from(leaders.len() > 1);
+        for leader in leaders.repeat(if self.is_calm { 1 } else { 1 + self.net.rng.index(4) }) {
+            self.marks.asked += 1;
+            self.next_id += 1;
+            if self.net.rng.chance(200_000) {
+                self.reads.insert(ReadId(self.next_id), self.acked.len());
+                self.input(leader, Input::Read { id: ReadId(self.next_id) });
+            } else {
+                let (id, command) = (ProposalId(self.next_id), encode(&[self.next_id]));
+                self.input(leader, Input::Propose { id, command });
+            }
         }
     }
 
-    fn carry_out(&mut self, at: usize, output: Output) {
-        match output {
-            Output::Persist(record) => self.persist(at, record),
-            Output::Send { to, message, overtakes: true, .. } => self.send(at, &to, message),
-            Output::Send { to, message, overtakes: false, .. } => {
-                let mut ready = Vec::new();
-                self.nodes[at].barrier.push((to, message), |held| ready.push(held));
-                ready.into_iter().for_each(|(to, message)| self.send(at, &to, message));
+    fn fault(&mut self) {
+        if self.is_calm {
+            return;
+        }
+        self.net.after(micros(1_000, 40_000), Self::fault);
+        if self.net.rng.chance(self.faults.election) {
+            self.name_two_masters();
+        }
+        if self.net.rng.chance(200_000) {
+            self.change_members();
+        }
+        let node = self.net.rng.index(self.nodes.len());
+        if self.net.rng.chance(self.faults.crash) && self.net.machine(node).is_some() {
+            self.crash(node);
+        } else {
+            self.start(node);
+        }
+        if self.net.rng.chance(self.faults.partition) {
+            if let Some(leader) = self.net.rng.pick(&self.leaders()).copied() {
+                // The isolated node still considers itself leader.
+                self.all().for_each(|other| self.net.disconnect(leader, other));
             }
-            Output::Proposed { id, at: place } => {
-                self.nodes[at].open.writes.insert(place.index, (place, id.0));
-            }
-            Output::Refused { .. } => self.marks.refusals += 1,
-            Output::ChangeRefused { .. } | Output::Removed => {
-                panic!("no test here changes the members")
-            }
-            Output::ReadAt { id, index } => {
-                let least = self.nodes[at].open.reads.remove(&id).unwrap();
-                assert!(
-                    index >= least,
-                    "a read at {index} misses the write acknowledged at {least}"
+            self.net.cut.insert((node, self.net.rng.index(self.nodes.len())));
+        } else if self.net.rng.chance(60_000) {
+            self.net.cut.clear();
+            for peer in self.all().map(node_id) {
+                let is_lost = self.net.rng.chance(300_000);
+                self.input(
+                    node,
+                    if is_lost { Input::PeerLost(peer) } else { Input::PeerConnected(peer) },
                 );
+            }
+        }
+    }
+
+    /// Names two masters with the same epoch. Each node hears of one of them, or of none.
+    fn name_two_masters(&mut self) {
+        let epoch = self.net.now.as_nanos() / 50_000_000;
+        let owners = [0; 2].map(|_| self.net.rng.index(self.nodes.len()));
+        for node in self.all() {
+            let owner = if owners.contains(&node) { node } else { owners[self.net.rng.index(2)] };
+            if self.net.rng.chance(700_000) {
+                self.tell([node], epoch, owner);
+            }
+        }
+    }
+
+    /// Lets a guest join or leave, by a request to a node that considers itself leader.
+    fn change_members(&mut self) {
+        let Some(leader) = self.net.rng.pick(&self.leaders()).copied() else { return };
+        let guest = node_id(self.faults.voters + self.net.rng.index(2));
+        let change = match self.machine(leader).log().configuration().kind(&guest) {
+            None => Change::Add { id: guest, member: learner() },
+            Some(MemberKind::Learner) => Change::Promote { ids: [guest].into() },
+            Some(_) => Change::Remove { id: guest, may_return: true },
+        };
+        self.next_id += 1;
+        self.input(leader, Input::Change { id: ProposalId(self.next_id), change });
+    }
+
+    fn send(&mut self, from: usize, to: usize, message: ReplicatedMessage) {
+        use ReplicatedMessage::{Log, Mastership};
+        self.marks.messages += 1;
+        match &message {
+            Mastership(MastershipMessage::StandIn { .. }) => self.marks.stand_ins += 1,
+            Mastership(MastershipMessage::Promise { term, granted: true, .. }) => {
+                self.check_promise(from, *term, to);
+            }
+            Log(Message::Appended { matched, .. }) => self.check_ack(from, *matched),
+            Log(Message::SnapshotChunk { head, .. }) => self.nodes[to].offered = head.last,
+            Mastership(_) | Log(_) => {}
+        }
+        let input = Input::Received { from: node_id(from), disk: DiskId::NONE, message };
+        self.net.send(from, to, move |cluster| cluster.input(to, input));
+    }
+
+    /// X16: a term is promised to one node only, and the promise is on disk.
+    fn check_promise(&mut self, voter: usize, term: Term, to: usize) {
+        let first = *self.promised.entry((term, voter)).or_insert(to);
+        assert_eq!(first, to, "X16: n{voter} promised {term:?} twice");
+        let ballot = Record::Ballot(Ballot { term, vote: Some(node_id(to)) });
+        let is_durable = self.nodes[voter].journal.contains(&ballot);
+        assert!(is_durable, "X16: n{voter} sent a promise of {term:?} that is not on disk");
+    }
+
+    /// R4: a follower acknowledges an index only after it has reached the disk.
+    fn check_ack(&self, node: usize, matched: LogIndex) {
+        let mut stored = self.nodes[node].journal.iter().rev().filter_map(last_entry);
+        let is_durable = matched == LogIndex::ZERO || stored.any(|last| last.index >= matched);
+        assert!(is_durable, "R4: n{node} acknowledged {matched}, which is not on disk");
+    }
+
+    /// R2, X17 and X18, when a node begins to lead.
+    fn check_master(&mut self, node: usize) {
+        let master = self.machine(node);
+        let (log, term) = (master.log(), master.mastership().current_term().current());
+        if !master.is_leading() || self.nodes[node].led == term {
+            return;
+        }
+        for (_, chosen) in self.chosen.range(log.first_index()..) {
+            assert!(log.holds(*chosen), "R2, X17: the master of {term:?} lacks {chosen}");
+        }
+        let has_promised = |voter: &NodeId| {
+            *voter == node_id(node) || self.promised.get(&(term, node_index(voter))) == Some(&node)
+        };
+        // Counts without the code under test.
+        let Configuration { members, outgoing, .. } = log.configuration();
+        let is_elected = std::iter::once(members).chain(outgoing).all(|half| {
+            let voters = || half.iter().filter(|(_, member)| member.kind.votes());
+            voters().filter(|(id, _)| has_promised(id)).count() * 2 > voters().count()
+        });
+        assert!(is_elected, "X18: n{node} leads {term:?} without a quorum of its members");
+        self.nodes[node].led = term;
+        self.marks.leaders += 1;
+    }
+
+    /// R3 for a snapshot, and R1 for the entries that follow it.
+    fn check_snapshot(&mut self, node: usize, last: LogId) {
+        choose(&mut self.chosen, last);
+        let is_installed = self.nodes[node].offered == last;
+        self.marks.installs += u64::from(is_installed);
+        self.marks.compactions += u64::from(!is_installed);
+        self.nodes[node].checked = LogId::ZERO;
+        self.check_log(node);
+    }
+
+    /// R1 for every new entry of a log, R3 for every new commit, and R5.
+    fn check_log(&mut self, node: usize) {
+        let log = self.net.machine(node).unwrap().log();
+        let Node { checked, committed, .. } = &mut self.nodes[node];
+        let base = log.first_index().previous();
+        let base = LogId { term: log.term_at(base).unwrap(), index: base };
+        if checked.index < base.index || !log.holds(*checked) {
+            self.marks.truncations += u64::from(checked.index >= base.index);
+            *checked = base;
+        }
+        for entry in log.entries(checked.index.next()..=log.tip().index) {
+            let known = self.seen.entry(entry.id).or_insert_with(|| (*checked, entry.clone()));
+            assert_eq!((&known.0, &known.1), (&*checked, entry), "R1: in the log of n{node}");
+            *checked = entry.id;
+        }
+        assert!(log.commit() >= *committed, "R5: the commit of n{node} fell");
+        assert!(log.tip().index >= log.commit(), "R5: n{node} truncated below its commit");
+        for entry in log.entries(committed.next()..=log.commit()) {
+            choose(&mut self.chosen, entry.id);
+        }
+        *committed = log.commit();
+    }
+}
+
+impl World for Cluster {
+    type Machine = Replicated<Ledger>;
+    type Record = (Token, Record);
+
+    fn net(&mut self) -> &mut Net<Self> {
+        &mut self.net
+    }
+
+    fn carry_out(&mut self, node: usize, output: Output) {
+        match output {
+            Output::Persist { token, record } => {
+                if let Record::Snapshot(snapshot) = &record {
+                    self.check_snapshot(node, snapshot.last);
+                }
+                let fsync = Duration::from_micros(20)..=self.faults.fsync_max;
+                self.net.write(node, fsync, (token, record));
+            }
+            Output::Send { to, message, .. } => self.send(node, node_index(&to), message),
+            Output::Applied { id, at, answer } => {
+                choose(&mut self.chosen, at);
+                if answer.is_empty() {
+                    self.marks.changes += 1;
+                } else {
+                    self.acked.insert(id.0, at);
+                    self.marks.acked += 1;
+                }
+            }
+            Output::Unknown { .. } => self.marks.unknown += 1,
+            Output::Readable { id } => {
+                let least = self.reads.remove(&id).expect("a read is answered once");
+                let sees = self.machine(node).state().commands.len();
+                assert!(sees >= least, "a read sees {sees} writes, {least} were acknowledged");
                 self.marks.reads += 1;
             }
             Output::ReadRefused { id } => {
-                self.nodes[at].open.reads.remove(&id).unwrap();
+                self.reads.remove(&id).expect("a read is answered once");
             }
-            Output::Committed(index) => self.committed(at, index),
-            Output::Install(snapshot) => self.installed(at, &snapshot),
-            Output::Deposed => self.nodes[at].open.writes.clear(),
-            Output::SnapshotWanted { .. } => {
-                let after = Duration::from_micros(self.rng.below(20_000));
-                self.at(after, Event::Snapshot { node: at, boot: self.nodes[at].boot });
-            }
-            Output::LeaderHeard { .. } | Output::PeerHeard { .. } | Output::CaughtUp { .. } => {}
-            Output::Diverged { .. } | Output::StatesDiffer { .. } => {
-                panic!("no test here compares states")
-            }
-            Output::Distrusted { peer, why } => panic!("{} distrusts {peer}: {why}", at),
+            Output::Proposed { .. } | Output::Refused { .. } | Output::ChangeRefused { .. } => {}
+            Output::Distrusted { peer, why } => panic!("n{node} distrusts {peer}: {why}"),
+            Output::Diverged { at } => panic!("n{node} has another state at {at}"),
+            Output::Failed(error) => panic!("{error}"),
         }
     }
 
-    fn persist(&mut self, at: usize, record: Record) {
-        let fsync = self.rng.duration(Duration::from_micros(20), self.world.fsync_max);
-        let node = &mut self.nodes[at];
-        node.token = Token(node.token.0 + 1);
-        node.barrier.depend_on(node.token);
-        node.writing.push_back((node.token, record));
-        let (token, boot) = (node.token, node.boot);
-        self.at(fsync, Event::Written { node: at, boot, token });
+    fn durable(&mut self, node: usize, records: Vec<(Token, Record)>) {
+        let (last, _) = records[records.len() - 1];
+        self.nodes[node].journal.extend(records.into_iter().map(|(_, record)| record));
+        self.input(node, Input::Persisted(last));
     }
 
-    fn written(&mut self, at: usize, token: Token) {
-        let tips = self.nodes[at].written(token);
-        let mut ready = Vec::new();
-        self.nodes[at].barrier.release(token, |held| ready.push(held));
-        ready.into_iter().for_each(|(to, message)| self.send(at, &to, message));
-        for tip in tips {
-            self.input(at, Input::Persisted { tip });
-        }
+    fn check(&mut self, node: usize) {
+        self.check_log(node);
+        self.check_master(node);
     }
+}
 
-    fn sync(&mut self, at: usize) {
-        let token = self.nodes[at].token;
-        self.written(at, token);
-    }
+/// R3: one entry at each index.
+fn choose(chosen: &mut BTreeMap<LogIndex, LogId>, id: LogId) {
+    assert_eq!(*chosen.entry(id.index).or_insert(id), id, "R3: another entry was committed");
+}
 
-    fn send(&mut self, from: usize, to: &NodeId, message: Message) {
-        let (world, calm) = (&self.world, self.calm);
-        let Some(to) = self.nodes.iter().position(|node| node.id == *to) else { return };
-        self.marks.messages += 1;
-        if !calm && self.rng.chance(world.loss) {
-            return;
-        }
-        let copies = if !calm && self.rng.chance(world.copies) { 2 } else { 1 };
-        for copy in 0..copies {
-            // A duplicate may be very late.
-            let most = self.world.delay_max * if copy == 0 { 1 } else { 20 };
-            let least = if calm { most } else { Duration::from_micros(50) };
-            let delay = self.rng.duration(least, most);
-            let from = self.nodes[from].id.clone();
-            self.at(delay, Event::Deliver { from, to, message: message.clone() });
-        }
-    }
+const fn micros(least: u64, most: u64) -> RangeInclusive<Duration> {
+    Duration::from_micros(least)..=Duration::from_micros(most)
+}
 
-    fn committed(&mut self, at: usize, index: LogIndex) {
-        self.apply_to(at, index);
-        let node = &mut self.nodes[at];
-        while let Some(first) = node.open.writes.first_entry().filter(|it| *it.key() <= index) {
-            let (place, command) = first.remove();
-            if self.chosen.get(&place.index).is_some_and(|entry| entry.id == place) {
-                self.acked.insert(command, place);
-                self.acked_to = self.acked_to.max(place.index);
-                self.marks.acked += 1;
-            }
-        }
-    }
-
-    fn apply_to(&mut self, at: usize, index: LogIndex) {
-        let node = &mut self.nodes[at];
-        while node.applied < index {
-            let entry = node.replicator.log().entry(node.applied.next()).expect("R3: kept").clone();
-            let chosen = self.chosen.entry(entry.id.index).or_insert_with(|| entry.clone());
-            assert_eq!(*chosen, entry, "R3: {} committed another entry", node.id);
-            node.apply(&entry);
-        }
-    }
-
-    fn installed(&mut self, at: usize, snapshot: &Snapshot) {
-        self.marks.installs += 1;
-        let node = &mut self.nodes[at];
-        assert!(snapshot.last.index > node.applied, "R6: a snapshot of applied entries");
-        let chosen = self.chosen.get(&snapshot.last.index).map(|entry| entry.id);
-        assert_eq!(chosen, Some(snapshot.last), "R3: a snapshot of an uncommitted entry");
-        node.applied = snapshot.last.index;
-        node.commands = decode(&snapshot.state);
-        node.checked = LogId::ZERO;
-        self.check_log(at);
-    }
-
-    fn client(&mut self) {
-        let pause = Duration::from_micros(self.rng.between(100, self.world.pause_max_micros));
-        self.at(pause, Event::Client);
-        let leaders: Vec<usize> = (0..self.nodes.len())
-            .filter(|at| self.nodes[*at].up && self.nodes[*at].replicator.is_leading())
-            .collect();
-        let Some(at) = self.rng.pick(&leaders).copied() else { return };
-        for _ in 0..self.rng.between(1, 4) {
-            self.next_id += 1;
-            self.marks.asked += 1;
-            if self.rng.chance(200_000) {
-                let id = ReadId(self.next_id);
-                self.nodes[at].open.reads.insert(id, self.acked_to);
-                self.input(at, Input::Read { id });
-            } else {
-                let command = encode(&[self.next_id]);
-                self.input(at, Input::Propose { id: ProposalId(self.next_id), command });
-            }
-        }
-    }
-
-    fn chaos(&mut self) {
-        let pause = Duration::from_millis(self.rng.between(1, 40));
-        self.at(pause, Event::Chaos);
-        let at = self.rng.index(self.nodes.len());
-        if self.calm {
-            let leads = |node: &Node| node.replicator.is_leading();
-            let newest = self.nodes.iter().map(|node| node.current_term.current()).max();
-            let led = self
-                .nodes
-                .iter()
-                .any(|node| leads(node) && Some(node.current_term.current()) == newest);
-            if !led {
-                self.elect(at, true);
-            }
-            return;
-        }
-        if self.rng.chance(self.world.election) && self.nodes[at].up {
-            self.elect(at, false);
-        }
-        if self.rng.chance(self.world.crash) && self.nodes[at].up {
-            self.marks.crashes += 1;
-            let kept = self.rng.index(self.nodes[at].writing.len() + 1);
-            self.nodes[at].crash(kept);
-        } else if !self.nodes[at].up {
-            self.restart(at);
-        }
-        if self.rng.chance(self.world.partition) {
-            let other = self.rng.index(self.nodes.len());
-            self.cut.insert((at, other));
-            if self.rng.chance(500_000) {
-                self.cut.insert((other, at));
-            }
-        } else if self.rng.chance(300_000) {
-            self.cut.clear();
-            self.connected(at);
-        }
-    }
-
-    fn connected(&mut self, at: usize) {
-        let ids: Vec<NodeId> = self.nodes.iter().map(|node| node.id.clone()).collect();
-        if self.nodes[at].up {
-            for id in ids {
-                let lost = self.rng.chance(300_000);
-                let event = if lost { Input::PeerLost(id) } else { Input::PeerConnected(id) };
-                self.input(at, event);
-            }
-        }
-    }
-
-    fn restart(&mut self, at: usize) {
-        self.nodes[at].restart(&self.world.config, self.now);
-        let commit = self.nodes[at].replicator.log().commit();
-        self.apply_to(at, commit);
-        self.arm(at);
-    }
-
-    /// A whole election at one moment. Nodes that are not asked keep the older leader.
-    fn elect(&mut self, candidate: usize, all: bool) {
-        let term = self.nodes[candidate].current_term.current().next();
-        let mut votes = VoteCount::new(term, self.nodes[candidate].id.clone());
-        let mut order: Vec<usize> = (0..self.nodes.len()).collect();
-        self.rng.shuffle(&mut order);
-        order.retain(|at| *at != candidate);
-        order.insert(0, candidate);
-        for at in order {
-            let reachable = !self.cut.contains(&(candidate, at)) && self.nodes[at].up;
-            let asked = at == candidate || (reachable && (all || self.rng.chance(700_000)));
-            if !asked || !self.advance_term(at, term) {
-                continue;
-            }
-            let (mine, theirs) = (self.nodes[at].tip(), self.nodes[candidate].tip());
-            if mine <= theirs {
-                // The vote depends on all earlier records.
-                self.sync(at);
-                let (voter, candidate) = (at, self.nodes[candidate].id.clone());
-                let voter = self.nodes[voter].id.clone();
-                votes.grant(VoteCertificate { voter, term, candidate, tip: mine });
-            }
-        }
-        let Ok(proof) = votes.finish(self.nodes[candidate].replicator.log()) else { return };
-        let log = self.nodes[candidate].replicator.log();
-        for (index, entry) in self.chosen.range(log.first_index()..) {
-            assert!(log.holds(entry.id), "R2: the leader of {term:?} lacks {index}");
-        }
-        self.marks.leaders += 1;
-        self.input(candidate, Input::Lead(proof));
-    }
-
-    /// R1, for every new entry of a log: each id has one entry and one predecessor.
-    fn check_log(&mut self, at: usize) {
-        let node = &mut self.nodes[at];
-        let log = node.replicator.log();
-        let base = log.first_index().previous();
-        let base = LogId { term: log.term_at(base).unwrap(), index: base };
-        let checked = node.checked.index >= base.index && log.holds(node.checked);
-        let mut before = if checked { node.checked } else { base };
-        for entry in log.entries(before.index.next()..=log.tip().index) {
-            let known = self.seen.entry(entry.id).or_insert_with(|| (before, entry.clone()));
-            assert_eq!((&known.0, &known.1), (&before, entry), "R1: in the log of {}", node.id);
-            before = entry.id;
-        }
-        node.checked = before;
-    }
+const fn learner() -> Member {
+    let priority = Member::PRIORITY_DEFAULT;
+    Member { kind: MemberKind::Learner, priority, address: String::new(), disk: DiskId::NONE }
 }

@@ -1,28 +1,17 @@
 //! The invariants of the log in random simulated clusters.
 //!
-//! The cluster asserts all invariants at every event. Each test here runs the worlds that challenge
+//! The cluster asserts all invariants at every event. Each test here runs the faults that challenge
 //! its invariant most, and checks that they did.
 
-use std::ops::Range;
 use std::time::Duration;
 
 use quorate_core::{LogIndex, LogView as _, Rng};
 use quorate_replication::Config;
+use quorate_testnet::World as _;
 
-use crate::cluster::{Cluster, Marks, World};
+use crate::cluster::{Cluster, Marks, run};
+use crate::faults::Faults;
 use crate::harness::{Harness, append, appended};
-
-fn run(seeds: Range<u64>, world: impl Fn(u64) -> World) -> Marks {
-    seeds.map(|seed| run_one(seed, world(seed))).fold(Marks::default(), Marks::plus)
-}
-
-fn run_one(seed: u64, world: World) -> Marks {
-    eprintln!("seed {seed} in {world:?}");
-    let mut cluster = Cluster::bootstrapped(seed, world);
-    cluster.run(3_000);
-    cluster.settle();
-    cluster.marks
-}
 
 /// Two leaders with the default drift, while chrony corrects their clocks by up to 8.3 %, and any delay
 /// of messages. The first leader's lease must end before the second leader commits.
@@ -61,64 +50,66 @@ fn e2_a_lease_ends_before_a_later_leader_commits() {
 
 #[test]
 fn r1_logs_that_share_an_entry_share_all_before_it() {
-    let marks = run(0..40, World::long_partitions);
+    let marks = run(0..40, Faults::long_partitions);
     assert!(marks.truncations > 100 && marks.installs > 20, "{marks:?}");
 }
 
 #[test]
 fn r2_a_leader_holds_every_committed_entry() {
-    let marks = run(100..140, World::frequent_elections);
+    let marks = run(100..200, Faults::frequent_elections);
     assert!(marks.leaders > 1_000, "{marks:?}");
 }
 
 #[test]
 fn r3_no_two_nodes_commit_different_entries_at_one_index() {
-    let marks = run(200..260, World::mixed);
+    let marks = run(200..260, Faults::mixed);
     assert!(marks.leaders > 300 && marks.truncations > 100, "{marks:?}");
 }
 
 #[test]
 fn r4_no_acknowledged_write_is_lost() {
-    let marks = run(300..360, World::random);
+    let marks = run(300..360, Faults::random);
     assert!(marks.acked > 10_000 && marks.crashes > 100, "{marks:?}");
 }
 
 #[test]
 fn r5_the_commit_index_never_falls_and_committed_entries_stay() {
-    let marks = run(400..440, |seed| World { crash: 200_000, ..World::mixed(seed) });
+    let marks = run(400..440, |seed| Faults { crash: 200_000, ..Faults::mixed(seed) });
     assert!(marks.crashes > 500 && marks.truncations > 50, "{marks:?}");
 }
 
 #[test]
 fn r6_each_entry_is_applied_once_and_in_order() {
-    let marks = run(500..560, World::mixed);
+    let marks = run(500..560, Faults::mixed);
     assert!(marks.installs > 20 && marks.compactions > 1_000, "{marks:?}");
 }
 
 /// `check_rolled_back` checks every record of every journal.
 #[test]
 fn r11_truncated_commands_are_written_as_rolled_back_first() {
-    let marks = run(900..940, |seed| World { crash: 100_000, ..World::long_partitions(seed) });
+    let marks = run(900..940, |seed| Faults { crash: 100_000, ..Faults::long_partitions(seed) });
     assert!(marks.truncations > 50 && marks.installs > 10 && marks.crashes > 100, "{marks:?}");
 }
 
 #[test]
 fn reads_see_every_write_acknowledged_before_them() {
-    let marks = run(600..640, |seed| World { partition: 300_000, ..World::mixed(seed) });
+    let marks = run(600..640, |seed| Faults { partition: 300_000, ..Faults::mixed(seed) });
     assert!(marks.reads > 1_000, "{marks:?}");
 }
 
 #[test]
 fn equal_seeds_give_equal_runs() {
-    for seed in 700..710 {
-        assert_eq!(run_one(seed, World::mixed(seed)), run_one(seed, World::mixed(seed)));
-    }
+    assert_eq!(run(700..710, Faults::mixed), run(700..710, Faults::mixed));
 }
 
 #[test]
 fn a_calm_cluster_needs_few_messages_for_a_write() {
-    let world = |seed| World { voters: 3, learners: 0, ..World::calm(seed) };
-    let marks = run(800..805, world);
-    // At most two appends and two answers per write, and the same again for the commit notice.
-    assert!(marks.acked > 500 && marks.messages <= marks.asked * 9, "{marks:?}");
+    for seed in 800..805 {
+        let mut cluster = Cluster::led_by_n0(seed);
+        cluster.marks = Marks::default();
+        cluster.run(10_000);
+        let Marks { acked, asked, messages, .. } = cluster.marks;
+        // At most two appends and two answers per write, and the same again for the commit notice.
+        assert!(acked > 100 && messages <= asked * 9, "{:?}", cluster.marks);
+    }
 }

@@ -3,18 +3,19 @@
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 mod cluster;
+mod faults;
 mod format;
 mod harness;
 mod invariants;
+mod journal;
 mod lag;
 mod lease;
+mod ledger;
 mod levels;
 mod limits;
 mod membership;
 mod mutants;
 mod named_master;
-mod named_master_cluster;
-mod node;
 mod papers;
 #[cfg(feature = "tokio")]
 mod running;

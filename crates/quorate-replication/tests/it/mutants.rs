@@ -1,11 +1,11 @@
-//! The random worlds find every seeded bug.
-
-use std::panic::catch_unwind;
+//! The simulated cluster finds every seeded bug.
 
 use quorate_core::{choose_mutant, mutant_reached};
+use quorate_testnet::catch_violation;
 
-use crate::cluster::{Cluster, World};
-use crate::named_master;
+use crate::cluster::run;
+use crate::faults::Faults;
+use crate::named_master::of_three;
 
 const MUTANTS: [&str; 12] = [
     "append-ignores-prev",
@@ -22,38 +22,30 @@ const MUTANTS: [&str; 12] = [
     "truncate-below-commit",
 ];
 
-#[test]
-fn every_seeded_bug_is_found() {
-    let found = |name: &&str| {
-        (0..2_000).any(|seed| {
-            choose_mutant(Some(name));
-            let run = catch_unwind(|| {
-                let mut cluster = Cluster::bootstrapped(seed, World::mixed(seed));
-                cluster.run(3_000);
-                cluster.settle();
-            });
-            choose_mutant(None);
-            run.is_err()
-        })
+fn assert_found(names: &[&str], faults: fn(u64) -> Faults) {
+    let is_missed = |name: &&&str| {
+        choose_mutant(Some(name));
+        let run = |seed: u64| catch_violation(|| run(seed..seed + 1, faults));
+        let found = (0..2_000).find(|seed| run(*seed).is_err());
+        println!("{name}: seed {found:?}, reached {} times", mutant_reached());
+        choose_mutant(None);
+        // The bug must be the cause of the violation.
+        found.is_none_or(|seed| run(seed).is_err())
     };
-    let missed: Vec<&str> = MUTANTS.into_iter().filter(|name| !found(name)).collect();
+    let missed: Vec<_> = names.iter().filter(is_missed).collect();
     assert!(missed.is_empty(), "not found: {missed:?}");
 }
 
 #[test]
+fn every_seeded_bug_is_found() {
+    assert_found(&MUTANTS, Faults::mixed);
+}
+
+#[test]
 fn every_seeded_bug_is_found_under_named_masters() {
-    for name in [
-        "foreign-adopts-own-log",
-        "foreign-promise-not-durable",
-        "foreign-promises-twice",
-        // Breaks X18: the two quorums need not share a voter.
-        "vote-by-old-half",
-    ] {
-        choose_mutant(Some(name));
-        let found = (0..2_000).find(|seed| catch_unwind(|| named_master::run_one(*seed)).is_err());
-        let reached = mutant_reached();
-        choose_mutant(None);
-        println!("{name}: seed {found:?}, reached {reached} times");
-        assert!(found.is_some() && reached > 0, "{name} was not found, reached {reached} times");
-    }
+    let promises =
+        ["foreign-adopts-own-log", "foreign-promise-not-durable", "foreign-promises-twice"];
+    assert_found(&promises, of_three);
+    // Breaks X18: the two quorums need not share a voter.
+    assert_found(&["vote-by-old-half"], of_three);
 }

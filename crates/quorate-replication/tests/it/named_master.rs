@@ -1,9 +1,8 @@
 //! Named masters: one or two at once, with short logs, and crashed ones.
 //!
-//! The cluster in `named_master_cluster.rs` asserts R1 to R6 and X16 to X18 at every event, and X19
+//! The cluster in `cluster.rs` asserts R1 to R6 and X16 to X18 at every event, and X19
 //! at its end. Each test here also checks that its faults happened.
 
-use std::ops::Range;
 use std::time::Duration;
 
 use quorate_core::{
@@ -14,34 +13,28 @@ use quorate_replication::{
     MastershipMessage, Message, Replicated, ReplicatedInput, ReplicatedMessage, ReplicatedSetup,
     Stance,
 };
+use quorate_testnet::World as _;
 
-use crate::cluster::World;
-use crate::named_master_cluster::{Ledger, Marks, Masters};
+use crate::cluster::{Cluster, Marks, run};
+use crate::faults::Faults;
+use crate::ledger::Ledger;
 
-fn run(seeds: Range<u64>) -> Marks {
-    seeds.map(run_one).fold(Marks::default(), Marks::plus)
-}
-
-pub(crate) fn run_one(seed: u64) -> Marks {
-    eprintln!("seed {seed}");
-    let mut world = World::random(seed);
-    // New members get snapshots, and tiny chunks would take too long.
-    world.config.snapshot_chunk_bytes *= 50;
-    let mut masters = Masters::bootstrapped(seed, world);
-    masters.run(4_000);
-    masters.settle();
-    masters.marks
+/// Random faults in a cluster of three first members.
+pub(crate) fn of_three(seed: u64) -> Faults {
+    let mut faults = Faults { voters: 3, always_reorders: true, ..Faults::random(seed) };
+    faults.config.snapshot_chunk_bytes *= 50;
+    faults
 }
 
 #[test]
 fn x16_a_voter_promises_a_term_to_one_node_durably() {
-    let marks = run(0..60);
-    assert!(marks.crashes > 100 && marks.masters > 300, "{marks:?}");
+    let marks = run(0..60, of_three);
+    assert!(marks.crashes > 100 && marks.leaders > 300, "{marks:?}");
 }
 
 #[test]
 fn x17_two_masters_at_once_lose_no_acknowledged_write() {
-    let marks = run(100..160);
+    let marks = run(100..160, of_three);
     assert!(
         marks.competing_masters > 50 && marks.stand_ins > 50 && marks.acked > 5_000,
         "{marks:?}"
@@ -50,82 +43,66 @@ fn x17_two_masters_at_once_lose_no_acknowledged_write() {
 
 #[test]
 fn x18_a_master_has_a_quorum_of_the_members_in_its_log() {
-    let marks = run(200..260);
-    assert!(marks.changes > 50 && marks.masters > 300, "{marks:?}");
+    let marks = run(200..260, of_three);
+    assert!(marks.changes > 50 && marks.leaders > 300, "{marks:?}");
 }
 
 /// Without faults a change of masters loses no write, whichever node was named before.
 #[test]
 fn x19_a_master_named_by_all_leads_soon_and_no_outcome_is_unknown() {
     for seed in 0..20 {
-        let mut masters = Masters::bootstrapped(seed, World::calm(seed));
-        masters.heal();
-        masters.tell(0..5, 7, 0);
-        masters.pass(Duration::from_secs(2));
-        assert_eq!(masters.leaders(), [0], "seed {seed}");
+        let mut cluster = Cluster::led_by_n0(seed);
         for (epoch, owner) in [(8, 1), (9, 2), (3, 1)] {
-            masters.tell(0..5, epoch, owner);
-            masters.pass(Duration::from_secs(2));
-            assert_eq!(masters.leaders(), [owner], "seed {seed}");
+            cluster.tell(0..5, epoch, owner);
+            cluster.run(2_000);
+            assert_eq!(cluster.leaders(), [owner], "seed {seed}");
         }
-        assert_eq!(masters.marks.unknown, 0, "seed {seed}: {:?}", masters.marks);
-        masters.settle();
+        assert_eq!(cluster.marks.unknown, 0, "seed {seed}: {:?}", cluster.marks);
+        cluster.settle();
     }
 }
 
 #[test]
 fn of_two_masters_with_equal_epochs_one_leads_permanently() {
     for seed in 0..20 {
-        let mut masters = Masters::bootstrapped(seed, World::calm(seed));
-        masters.heal();
-        masters.tell([0, 3], 5, 0);
-        masters.tell([1, 2, 4], 5, 1);
-        masters.pass(Duration::from_secs(3));
-        assert_eq!(masters.leaders(), [1], "seed {seed}");
-        let before = masters.marks;
-        masters.pass(Duration::from_secs(10));
-        assert_eq!(masters.marks.masters, before.masters, "seed {seed}: the masters alternate");
-        assert!(masters.marks.acked > before.acked, "seed {seed}");
+        let mut cluster = Cluster::calm(seed);
+        cluster.tell([0, 3], 5, 0);
+        cluster.tell([1, 2, 4], 5, 1);
+        cluster.run(3_000);
+        assert_eq!(cluster.leaders(), [1], "seed {seed}");
+        let before = cluster.marks;
+        cluster.run(10_000);
+        assert_eq!(cluster.marks.leaders, before.leaders, "seed {seed}: the masters alternate");
+        assert!(cluster.marks.acked > before.acked, "seed {seed}");
     }
 }
 
 #[test]
 fn two_named_masters_that_cannot_connect_alternate_slowly() {
     for seed in 0..20 {
-        let mut masters = Masters::bootstrapped(seed, World::calm(seed));
-        masters.heal();
-        masters.part(0, 1);
-        masters.tell([0], 5, 0);
-        masters.tell([1], 5, 1);
-        masters.pass(Duration::from_secs(20));
-        let Marks { masters: turns, acked, .. } = masters.marks;
+        let mut cluster = Cluster::calm(seed);
+        cluster.net.disconnect(0, 1);
+        cluster.tell([0], 5, 0);
+        cluster.tell([1], 5, 1);
+        cluster.run(20_000);
+        let Marks { leaders: turns, acked, .. } = cluster.marks;
         // With the lowest pace of 20 ms each master leads for about 16 paces.
-        assert!((2..100).contains(&turns) && acked > 100, "seed {seed}: {:?}", masters.marks);
-        masters.settle();
+        assert!((2..100).contains(&turns) && acked > 100, "seed {seed}: {:?}", cluster.marks);
+        cluster.settle();
     }
 }
 
 #[test]
 fn a_dead_master_is_replaced_when_another_is_named() {
     for seed in 0..20 {
-        let mut masters = Masters::bootstrapped(seed, World::calm(seed));
-        masters.heal();
-        masters.tell(0..5, 1, 0);
-        masters.pass(Duration::from_secs(2));
-        masters.crash(0);
-        masters.pass(Duration::from_secs(2));
-        assert_eq!(masters.leaders(), [], "seed {seed}: no other node was named");
-        masters.tell(0..5, 2, 1);
-        masters.pass(Duration::from_secs(2));
-        assert_eq!(masters.leaders(), [1], "seed {seed}");
-        masters.settle();
-    }
-}
-
-#[test]
-fn equal_seeds_give_equal_runs_under_named_masters() {
-    for seed in 300..305 {
-        assert_eq!(run_one(seed), run_one(seed));
+        let mut cluster = Cluster::led_by_n0(seed);
+        cluster.crash(0);
+        cluster.run(2_000);
+        assert_eq!(cluster.leaders(), [], "seed {seed}: no other node was named");
+        cluster.tell(0..5, 8, 1);
+        cluster.run(2_000);
+        assert_eq!(cluster.leaders(), [1], "seed {seed}");
+        cluster.settle();
     }
 }
 

@@ -17,8 +17,7 @@ use quorate_replication::{
     Replicated, Running, StartError,
 };
 
-use crate::named_master_cluster::Ledger;
-use crate::node::encode;
+use crate::ledger::{Ledger, encode};
 
 /// The deadline of every call. Only a failing test waits this long.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -67,7 +66,7 @@ async fn add(node: &Node, command: u64) -> Result<(), ProposeError> {
 }
 
 async fn commands(node: &Node) -> Result<Vec<u64>, ReadError> {
-    patiently(node.read(|ledger| ledger.commands().to_vec(), PATIENCE)).await
+    patiently(node.read(|ledger| ledger.commands.to_vec(), PATIENCE)).await
 }
 
 async fn stop(nodes: Vec<Node>) {
