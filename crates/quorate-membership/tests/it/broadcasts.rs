@@ -13,12 +13,12 @@ pub(crate) fn reported_once(seed: u64) -> Result<(), String> {
     let mut net = Net::joined(seed, links, Config::lan(), 8);
     let said = 20_u8;
     for number in 0..said {
-        let by = format!("n{:02}", net.rng.index(8));
-        net.input(&by, Input::Broadcast { payload: vec![number] });
-        let pause = net.rng.below(200);
-        net.run(pause)?;
+        let by = format!("n{:02}", net.sim.rng.index(8));
+        net.tell(&by, Input::Broadcast { payload: vec![number] });
+        let pause = net.sim.rng.below(200);
+        net.run_for(pause)?;
     }
-    net.run(20_000)?;
+    net.run_for(20_000)?;
     let mut heard: BTreeMap<_, u32> = BTreeMap::new();
     for (_, by, event) in &net.events {
         if let Event::Broadcast { payload, .. } = event {
@@ -50,13 +50,13 @@ fn updates_and_broadcasts_do_not_starve_each_other() {
             let by = format!("n{index:02}");
             let tags = net.node(&by).own().tags.clone();
             if index % 3 == 0 {
-                net.input(&by, Input::Broadcast { payload: vec![round; 20] });
+                net.tell(&by, Input::Broadcast { payload: vec![round; 20] });
             }
-            net.input(&by, Input::SetTags(Tags { priority: round, ..tags }));
+            net.tell(&by, Input::SetTags(Tags { priority: round, ..tags }));
         }
-        net.run(300).unwrap();
+        net.run_for(300).unwrap();
     }
-    net.run(5_000).unwrap();
+    net.run_for(5_000).unwrap();
     assert!(net.is_converged(), "{}", net.show());
     let heard = net.events.iter().filter(|(_, _, event)| matches!(event, Event::Broadcast { .. }));
     let (heard, expected) = (heard.count(), 30 * 10 * 29);
@@ -66,8 +66,8 @@ fn updates_and_broadcasts_do_not_starve_each_other() {
 #[test]
 fn a_too_long_broadcast_is_dropped() {
     let mut net = Net::joined(1, LinkQuality::GOOD, Config::lan(), 3);
-    net.input("n00", Input::Broadcast { payload: vec![0; Broadcast::BYTES_MAX + 1] });
-    net.run(1_000).unwrap();
+    net.tell("n00", Input::Broadcast { payload: vec![0; Broadcast::BYTES_MAX + 1] });
+    net.run_for(1_000).unwrap();
     assert_eq!(net.node("n00").counters().broadcasts_dropped, 1);
     assert!(!net.events.iter().any(|(_, _, event)| matches!(event, Event::Broadcast { .. })));
     assert!(net.node("n01").member(&id("n00")).is_some());
@@ -85,15 +85,15 @@ fn long_broadcasts_do_not_starve() {
             let by = format!("n{index:02}");
             if index == 0 && round % 10 == 0 {
                 let payload = vec![round; Broadcast::BYTES_MAX];
-                net.input(&by, Input::Broadcast { payload });
+                net.tell(&by, Input::Broadcast { payload });
             }
-            net.input(&by, Input::SetTags(Tags { priority: round, ..tags.clone() }));
+            net.tell(&by, Input::SetTags(Tags { priority: round, ..tags.clone() }));
         }
-        net.run(100).unwrap();
+        net.run_for(100).unwrap();
     }
     let heard = net.events.iter().filter(|(_, _, event)| matches!(event, Event::Broadcast { .. }));
     assert_eq!(heard.count(), 9 * 10);
-    net.run(5_000).unwrap();
+    net.run_for(5_000).unwrap();
     assert!(net.is_converged(), "{}", net.show());
 }
 
@@ -101,9 +101,9 @@ fn long_broadcasts_do_not_starve() {
 fn a_broadcast_before_a_leave_arrives() {
     for seed in 0..20 {
         let mut net = Net::joined(seed, LinkQuality::GOOD, Config::lan(), 8);
-        net.input("n03", Input::Broadcast { payload: b"good bye".to_vec() });
-        net.input("n03", Input::Leave);
-        net.run(3_000).unwrap();
+        net.tell("n03", Input::Broadcast { payload: b"good bye".to_vec() });
+        net.tell("n03", Input::Leave);
+        net.run_for(3_000).unwrap();
         let heard = |(_, _, event): &&(_, _, Event)| matches!(event, Event::Broadcast { .. });
         assert_eq!(net.events.iter().filter(heard).count(), 7, "{seed}");
     }

@@ -16,7 +16,7 @@ use crate::script::{Script, announce, gossip, update_of};
 pub(crate) fn duplicate_id(seed: u64) -> Result<(), String> {
     let mut net = Net::joined(seed, LinkQuality::GOOD, Config::lan(), 3);
     net.add_duplicate("copy", "n02", address_of(50));
-    net.run(3_000)?;
+    net.run_for(3_000)?;
     let rejected = |event: &Event| matches!(event, Event::Refused { .. });
     if !net.events.iter().any(|(_, by, event)| *by == id("copy") && rejected(event)) {
         return Err(format!("the copy was not rejected: {:?}", net.events));
@@ -40,7 +40,7 @@ fn a_crashed_node_restarted_at_another_address_is_accepted_at_once() {
         net.crash("n03");
         net.relocate("n03");
         net.start("n03");
-        let there = net.nodes[&id("n03")].address.to_string();
+        let there = net.address("n03").to_string();
         let back = |net: &Net| {
             net.running().iter().filter(|by| **by != id("n03")).all(|by| {
                 let known = net.node(by.as_str()).member(&id("n03"));
@@ -61,14 +61,14 @@ fn a_restarted_node_is_accepted_after_its_old_address_was_silent_for_half_a_seco
         net.crash("n03");
         net.relocate("n03");
         net.start("n03");
-        let there = net.nodes[&id("n03")].address.to_string();
+        let there = net.address("n03").to_string();
         let known = |net: &Net, address: &str| {
             net.running().iter().filter(|by| **by != id("n03")).all(|by| {
                 let member = net.node(by.as_str()).member(&id("n03"));
                 member.is_some_and(|member| member.info.address == address)
             })
         };
-        net.run(450).unwrap();
+        net.run_for(450).unwrap();
         assert!(known(&net, &address_of(3).to_string()), "{seed}");
         let took = net.run_until(5_000, |net| known(net, &there)).unwrap();
         assert!(took.is_some_and(|took| took < Duration::from_millis(500)), "{seed}: {took:?}");
@@ -81,10 +81,10 @@ fn a_node_joins_again_after_a_leave_in_the_same_process() {
         let mut net = Net::joined(seed, LinkQuality::GOOD, Config::lan(), 4);
         // The network would stop a node after the acknowledgement of its leave. This node keeps
         // running.
-        net.input("n02", Input::Leave);
-        net.run(30).unwrap();
-        net.input("n02", Input::Join);
-        net.run(5_000).unwrap();
+        net.tell("n02", Input::Leave);
+        net.run_for(30).unwrap();
+        net.tell("n02", Input::Join);
+        net.run_for(5_000).unwrap();
         assert!(net.is_converged(), "{seed}: {}", net.show());
     }
 }
@@ -164,9 +164,9 @@ fn m4_a_newcomer_of_another_cluster_is_rejected_after_the_id_check() {
 fn a_copy_that_knows_only_the_original_is_rejected_by_the_original() {
     for seed in 0..20 {
         let mut net = Net::cluster(seed, LinkQuality::GOOD, Config::lan(), 1);
-        net.run(3_000).unwrap();
+        net.run_for(3_000).unwrap();
         net.add_duplicate("copy", "n00", address_of(50));
-        net.run(3_000).unwrap();
+        net.run_for(3_000).unwrap();
         let refused = |(_, by, event): &(_, _, Event)| {
             *by == id("copy")
                 && matches!(event, Event::Refused { holder, .. }

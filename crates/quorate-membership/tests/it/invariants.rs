@@ -19,13 +19,13 @@ pub(crate) fn random_faults(seed: u64) -> Result<EventCounts, String> {
     let said = |what| format!("seed {seed}: {what}");
     for _ in 0..20 {
         fault(&mut net, &mut rng, count);
-        net.run(rng.between(100, 3_000)).map_err(said)?;
+        net.run_for(rng.between(100, 3_000)).map_err(said)?;
     }
     net.heal();
     net.links = LinkQuality::GOOD;
     for index in 0..count {
         let name = format!("n{index:02}");
-        if net.nodes[&id(&name)].machine.is_none() || rng.chance(100_000) {
+        if !net.running().contains(&id(&name)) || rng.chance(100_000) {
             net.start(&name);
         }
     }
@@ -63,7 +63,7 @@ pub(crate) struct EventCounts {
 fn fault(net: &mut Net, rng: &mut Rng, count: usize) {
     let index = rng.index(count);
     let name = format!("n{index:02}");
-    let runs = net.nodes[&id(&name)].machine.is_some();
+    let runs = net.running().contains(&id(&name));
     match rng.index(10) {
         0 | 1 if runs => net.crash(&name),
         0..=2 => net.start(&name),
@@ -73,18 +73,16 @@ fn fault(net: &mut Net, rng: &mut Rng, count: usize) {
         }
         4 | 5 => net.heal(),
         6 if runs => net.pause(&name, rng.between(100, 8_000)),
-        7 if runs && rng.chance(500_000) => net.input(&name, Input::Leave),
+        7 if runs && rng.chance(500_000) => net.tell(&name, Input::Leave),
         9 if runs => {
             let zone = format!("z{}", rng.index(100));
-            net.input(&name, Input::SetTags(Tags { zone, ..Tags::default() }));
+            net.tell(&name, Input::SetTags(Tags { zone, ..Tags::default() }));
         }
         8 => {
-            let receiver = net.nodes[&id(&name)].address;
-            let others: Vec<_> = net.nodes.values().map(|node| node.address).collect();
             let cut = rng.next_u64();
-            let heard = |index: &usize| cut >> index & 1 == 1;
-            let lost = others.into_iter().enumerate().filter(|(index, _)| heard(index));
-            net.one_way.extend(lost.map(|(_, from)| (from, receiver)));
+            for from in (0..count).filter(|from| cut >> from & 1 == 1) {
+                net.one_way.insert((net.address(&format!("n{from:02}")), net.address(&name)));
+            }
         }
         // One seed keeps its address. Otherwise the nodes could not find each other.
         _ if !runs && index > 0 && rng.chance(300_000) => {
@@ -135,7 +133,7 @@ pub(crate) fn two_cluster_names(seed: u64) -> Result<(), String> {
         };
         net.add_with(&format!("n{index:02}"), address_of(index), config, Tags::default());
     }
-    net.run(20_000)?;
+    net.run_for(20_000)?;
     check_separated(&net)?;
     let warned = |(_, _, event): &&_| matches!(event, Event::ForeignName { .. });
     let warnings = net.events.iter().filter(warned).count();
@@ -165,12 +163,12 @@ fn m4_two_clusters_with_the_same_name_never_mix() {
             let config = Config { address, seeds: seeds.to_vec(), ..net.template.clone() };
             net.add_with(&format!("n{index:02}"), address_of(index), config, tags);
         }
-        net.run(20_000).unwrap();
+        net.run_for(20_000).unwrap();
         check_separated(&net).unwrap();
         assert_eq!(net.node("n08").members().count(), 9, "seed {seed}");
         let cluster = ClusterId(1);
-        net.input("n08", Input::SetTags(Tags { cluster, ..Tags::default() }));
-        net.run(5_000).unwrap();
+        net.tell("n08", Input::SetTags(Tags { cluster, ..Tags::default() }));
+        net.run_for(5_000).unwrap();
         assert_eq!(net.node("n08").members().count(), 5, "seed {seed}: it has joined one cluster");
         assert!(net.events.iter().any(|(_, _, e)| matches!(e, Event::ForeignCluster { .. })));
     }
@@ -181,9 +179,9 @@ fn m4_nodes_that_met_before_the_bootstrap_separate_into_their_clusters() {
     let mut net = Net::joined(1, LinkQuality::GOOD, Config::lan(), 8);
     for index in 0..8 {
         let cluster = ClusterId(1 + index / 4);
-        net.input(&format!("n{index:02}"), Input::SetTags(Tags { cluster, ..Tags::default() }));
+        net.tell(&format!("n{index:02}"), Input::SetTags(Tags { cluster, ..Tags::default() }));
     }
-    net.run(10_000).unwrap();
+    net.run_for(10_000).unwrap();
     check_separated(&net).unwrap();
 }
 
@@ -214,7 +212,7 @@ pub(crate) fn long_tags(seed: u64) -> Result<(), String> {
         let api_address = format!("{}:8080", long("a").repeat(3));
         let cluster = ClusterId(u128::MAX);
         let tags = Tags { api_address, zone: long("z"), cluster, extra, ..Tags::default() };
-        net.input(&name(index), Input::SetTags(tags));
+        net.tell(&name(index), Input::SetTags(tags));
     }
     let took = net.run_until(20_000, Net::is_converged)?;
     took.map(|_| ()).ok_or_else(|| format!("seed {seed}: {}", net.show()))
@@ -232,8 +230,8 @@ fn m6_every_live_node_detects_a_crash_within_three_seconds() {
         let (mut soft, mut hard) = (Vec::new(), Vec::new());
         for seed in 0..30 {
             let mut net = Net::joined(seed, LinkQuality::GOOD, Config::lan(), count);
-            let moment = net.rng.below(1_000);
-            net.run(moment).unwrap();
+            let moment = net.sim.rng.below(1_000);
+            net.run_for(moment).unwrap();
             net.crash("n01");
             soft.push(known_after(&mut net, |state| state != State::Alive));
             hard.push(soft[soft.len() - 1] + known_after(&mut net, |state| state == State::Dead));
@@ -267,7 +265,7 @@ fn m6_a_paused_node_detects_that_all_others_crashed() {
             net.pause("n00", 1_500);
             let names: Vec<_> = (1..count).map(|index| format!("n{index:02}")).collect();
             names.iter().for_each(|name| net.crash(name));
-            net.run(1_500).expect("no invariant is broken");
+            net.run_for(1_500).expect("no invariant is broken");
             let known =
                 |net: &Net| names.iter().all(|name| net.state("n00", name) != Some(State::Alive));
             let took = net.run_until(60_000, known).expect("no invariant is broken");
@@ -282,8 +280,8 @@ fn m6_a_paused_node_detects_that_all_others_crashed() {
 /// The time until the survivors know that the first `gone` nodes have crashed.
 fn crash(seed: u64, count: usize, gone: usize) -> Duration {
     let mut net = Net::joined(seed, LinkQuality::GOOD, Config::lan(), count);
-    let moment = net.rng.below(1_000);
-    net.run(moment).expect("no invariant is broken");
+    let moment = net.sim.rng.below(1_000);
+    net.run_for(moment).expect("no invariant is broken");
     let names: Vec<_> = (0..gone).map(|index| format!("n{index:02}")).collect();
     names.iter().for_each(|name| net.crash(name));
     let known = |net: &Net| {
@@ -310,10 +308,10 @@ fn m7_no_false_death_with_ten_percent_loss_and_short_pauses() {
         let mut net = Net::joined(seed, LinkQuality::LOSSY, Config::lan(), count);
         net.no_false_deaths = true;
         for _ in 0..120 {
-            let name = format!("n{:02}", net.rng.index(count));
-            let millis = net.rng.between(10, 500);
+            let name = format!("n{:02}", net.sim.rng.index(count));
+            let millis = net.sim.rng.between(10, 500);
             net.pause(&name, millis);
-            net.run(1_000).map_err(|what| format!("seed {seed}: {what}")).unwrap();
+            net.run_for(1_000).map_err(|what| format!("seed {seed}: {what}")).unwrap();
         }
     }
 }
@@ -323,7 +321,7 @@ pub(crate) fn isolated_node(seed: u64) -> Result<(), String> {
     let count = 3 + seed as usize % 6;
     let mut net = Net::joined(seed, LinkQuality::GOOD, Config::lan(), count);
     net.split(|index| u32::from(index == 0));
-    net.run(60_000)?;
+    net.run_for(60_000)?;
     let gave_up =
         |(_, by, event): &&(_, _, _)| *by == id("n00") && matches!(event, Event::Dead { .. });
     if let Some(event) = net.events.iter().find(gave_up) {
@@ -354,7 +352,7 @@ fn m8_views_converge_after_a_partition() {
         let count = [3, 4, 10, 20][seed as usize % 4];
         let mut net = Net::joined(seed, LinkQuality::GOOD, Config::lan(), count);
         net.split(|index| (index % 2) as u32);
-        net.run(60_000).unwrap();
+        net.run_for(60_000).unwrap();
         assert!(!net.is_converged());
         net.events.clear();
         net.no_false_deaths = true; // Neither half accepts the other's death reports.
@@ -375,7 +373,7 @@ fn m9_partitions_with_a_common_seed_merge() {
             let own = address_of(1 + (index - 1) / 3 * 3).to_string();
             net.add(&format!("n{index:02}"), address_of(index), &[own, shared.clone()]);
         }
-        net.run(90_000).unwrap();
+        net.run_for(90_000).unwrap();
         assert_eq!(net.node("n01").members().count(), 3, "seed {seed}");
         net.names.insert(shared.clone(), vec![address_of(0)]);
         net.add("n00", address_of(0), &[address_of(0).to_string()]);
@@ -391,7 +389,7 @@ pub(crate) fn without_seeds(seed: u64) -> Result<(), String> {
     net.crash("n00");
     net.crash("n01");
     net.split(|index| u32::from(index < 4));
-    net.run(10 * 60_000)?;
+    net.run_for(10 * 60_000)?;
     net.heal();
     let survivors = |net: &Net| {
         let sees = |observer: &_| {
@@ -415,7 +413,7 @@ fn m9_partitions_without_a_seed_merge() {
 pub(crate) fn leave_under_loss(seed: u64) -> Result<(), String> {
     let count = [2, 3, 8, 30][seed as usize % 4];
     let mut net = Net::joined(seed, LinkQuality::LOSSY, Config::lan(), count);
-    net.input("n01", Input::Leave);
+    net.tell("n01", Input::Leave);
     let gone = |net: &Net| net.running().len() < count;
     let took = net.run_until(4_000, gone)?;
     assert!(took.is_some(), "the leave finishes");
@@ -426,7 +424,7 @@ pub(crate) fn leave_under_loss(seed: u64) -> Result<(), String> {
             return Err(format!("seed {seed}: {observer} sees n01 as {state:?} after its leave"));
         }
     }
-    net.run(10_000)?;
+    net.run_for(10_000)?;
     let dead = |(_, _, event): &&_| matches!(event, Event::Dead { .. });
     assert!(!net.events.iter().any(|event| dead(&event)), "seed {seed}: it left");
     // The node may return at any time.
@@ -470,10 +468,10 @@ fn slow(millis: u64, loss: u32, count: usize) -> (Net, u64) {
     let mut net =
         Net::joined(1, LinkQuality { loss, delay_micros, replays: 0 }, Config::lan(), count);
     net.no_false_deaths = true;
-    net.run(60_000).expect("no invariant is broken");
+    net.run_for(60_000).expect("no invariant is broken");
     net.events.clear();
     let before = net.bytes;
-    net.run(300_000).expect("no invariant is broken");
+    net.run_for(300_000).expect("no invariant is broken");
     let rate = (net.bytes - before) / 300 / count as u64;
     (net, rate)
 }
@@ -503,7 +501,7 @@ fn a_pause_does_not_delay_the_detection_of_a_crash() {
     for seed in 0..20 {
         let mut net = Net::joined(seed, LinkQuality::GOOD, Config::lan(), 5);
         net.pause("n01", 350);
-        net.run(2_000).unwrap();
+        net.run_for(2_000).unwrap();
         net.crash("n01");
         let took = known_after(&mut net, |state| state != State::Alive);
         assert!(took <= Duration::from_secs(2), "seed {seed}: {took:?}");

@@ -10,7 +10,7 @@ pub(crate) fn loss_only(seed: u64) -> Result<(), String> {
     let config = Config { streams: false, ..Config::lan() };
     let mut net = Net::joined(seed, links, config, 10);
     net.no_false_deaths = true;
-    net.run(60_000)?;
+    net.run_for(60_000)?;
     let sum = |count: fn(&quorate_membership::Counters) -> u64| -> u64 {
         net.running().iter().map(|by| count(net.node(by.as_str()).counters())).sum()
     };
@@ -35,7 +35,7 @@ fn tcp_replaces_udp_where_datagrams_are_dropped() {
         net.one_way.insert((address_of(index), address_of(2)));
     }
     net.no_false_deaths = true;
-    net.run(60_000).unwrap();
+    net.run_for(60_000).unwrap();
     for by in ["n00", "n01", "n03"] {
         let member = net.node(by).member(&id("n02")).expect("it is a member");
         assert_eq!(member.state, State::Alive, "{by}: {member:?}");
@@ -48,7 +48,7 @@ fn tcp_replaces_udp_where_datagrams_are_dropped() {
     }
     // When datagrams arrive again, the nodes return to UDP.
     net.heal();
-    net.run(20_000).unwrap();
+    net.run_for(20_000).unwrap();
     assert!(!["n00", "n01", "n03"].iter().any(|by| by_stream(&net, by)), "{}", net.show());
     let silent = net.events.iter().filter(|(_, _, e)| matches!(e, Event::Unreachable { .. }));
     assert!(silent.count() <= 6, "{:?}", net.events);
@@ -67,7 +67,7 @@ fn a_node_reachable_only_over_tcp_joins() {
     };
     let took = net.run_until(30_000, seen).unwrap();
     assert!(took.is_some(), "{}", net.show());
-    net.run(30_000).unwrap();
+    net.run_for(30_000).unwrap();
     assert!(net.is_converged(), "{}", net.show());
 }
 
@@ -79,7 +79,7 @@ fn a_node_whose_sent_packets_are_lost_declares_no_deaths() {
         for index in 1..count {
             net.one_way.insert((address_of(0), address_of(index)));
         }
-        net.run(60_000).unwrap();
+        net.run_for(60_000).unwrap();
         let dead = |(_, by, event): &&(_, _, Event)| {
             *by == id("n00") && matches!(event, Event::Dead { .. })
         };

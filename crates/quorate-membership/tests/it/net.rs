@@ -5,10 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use quorate_core::{BootEpoch, Instant, Machine, NodeId, Outbox, Rng};
+use quorate_core::{BootEpoch, Instant, NodeId, Rng};
 use quorate_membership::{
     Channel, Config, Event, Incarnation, Input, Membership, Output, Packet, State, Tags,
 };
+use quorate_testnet::{World, catch_violation};
 use quorate_wire::Limit;
 
 pub(crate) fn id(name: &str) -> NodeId {
@@ -31,67 +32,51 @@ impl LinkQuality {
     pub(crate) const LOSSY: Self = Self { loss: 100_000, delay_micros: (500, 20_000), replays: 0 };
 }
 
-pub(crate) struct Node {
-    pub(crate) machine: Option<Membership>,
-    pub(crate) address: SocketAddr,
+struct Node {
+    name: NodeId,
+    address: SocketAddr,
     /// The id under which the node runs; differs from its name for a duplicate.
     id: NodeId,
     config: Config,
-    pub(crate) tags: Tags,
+    tags: Tags,
     boot: u64,
-    paused_until: Option<Instant>,
-    inbox: Vec<Input>,
     /// The states in the node's view after the last step, and when each incarnation became
     /// suspected.
     seen: BTreeMap<NodeId, (State, Incarnation)>,
     suspected: BTreeMap<(NodeId, Incarnation), Instant>,
 }
 
-enum Act {
-    Deliver { from: SocketAddr, to: SocketAddr, over: Channel, packet: Packet },
-    Refused { at: SocketAddr, address: SocketAddr },
-    Resolved { node: NodeId, boot: u64, name: String },
-}
-
 pub(crate) struct Net {
-    pub(crate) now: Instant,
-    pub(crate) rng: Rng,
+    pub(crate) sim: quorate_testnet::Net<Self>,
     pub(crate) links: LinkQuality,
     pub(crate) template: Config,
-    pub(crate) nodes: BTreeMap<NodeId, Node>,
+    nodes: Vec<Node>,
     pub(crate) names: BTreeMap<String, Vec<SocketAddr>>,
     pub(crate) events: Vec<(Instant, NodeId, Event)>,
     /// Whether it is a violation to declare a running node dead.
     pub(crate) no_false_deaths: bool,
     pub(crate) bytes: u64,
-    queue: BTreeMap<(Instant, u64), Act>,
-    sequence: u64,
     moves: usize,
     /// Pairs of sender and receiver between which datagrams are lost.
     pub(crate) one_way: BTreeSet<(SocketAddr, SocketAddr)>,
     /// Nodes of different groups cannot communicate. A node without a group is in group 0.
     groups: BTreeMap<SocketAddr, u32>,
-    violation: Option<String>,
 }
 
 impl Net {
     pub(crate) fn new(seed: u64, links: LinkQuality, template: Config) -> Self {
         Self {
-            now: Instant::ZERO,
-            rng: Rng::stream(seed, "net"),
+            sim: quorate_testnet::Net::new(Rng::stream(seed, "net")),
             links,
             template: Config { cluster_name: "test".to_owned(), ..template },
-            nodes: BTreeMap::new(),
+            nodes: Vec::new(),
             names: BTreeMap::new(),
             events: Vec::new(),
             no_false_deaths: false,
             bytes: 0,
-            queue: BTreeMap::new(),
-            sequence: 0,
             moves: 0,
             one_way: BTreeSet::new(),
             groups: BTreeMap::new(),
-            violation: None,
         }
     }
 
@@ -108,7 +93,7 @@ impl Net {
     /// As [`Self::cluster`], but returns after all nodes have joined.
     pub(crate) fn joined(seed: u64, links: LinkQuality, config: Config, count: usize) -> Self {
         let mut net = Self::cluster(seed, LinkQuality::GOOD, config, count);
-        net.run(6_000).expect("no invariant is broken");
+        net.run_for(6_000).expect("no invariant is broken");
         assert!(net.is_converged(), "seed {seed}: {count} nodes did not find each other");
         net.links = links;
         net.events.clear();
@@ -123,66 +108,60 @@ impl Net {
     }
 
     pub(crate) fn add_with(&mut self, name: &str, address: SocketAddr, config: Config, tags: Tags) {
-        let node = Node {
-            machine: None,
+        let (id, seen, suspected) = (id(name), BTreeMap::new(), BTreeMap::new());
+        self.nodes.push(Node {
+            name: id.clone(),
             address,
-            id: id(name),
+            id,
             config,
             tags,
             boot: 0,
-            paused_until: None,
-            inbox: Vec::new(),
-            seen: BTreeMap::new(),
-            suspected: BTreeMap::new(),
-        };
-        self.nodes.insert(id(name), node);
+            seen,
+            suspected,
+        });
         self.start(name);
     }
 
     /// Adds and starts a second process with the id of a node that was never restarted.
     pub(crate) fn add_duplicate(&mut self, name: &str, of: &str, address: SocketAddr) {
-        let config = Config { address: address.to_string(), ..self.nodes[&id(of)].config.clone() };
+        let config =
+            Config { address: address.to_string(), ..self.nodes[self.index(of)].config.clone() };
         self.add_with(name, address, config, Tags::default());
-        self.nodes.get_mut(&id(name)).expect("it was just added").id = id(of);
-        self.nodes.get_mut(&id(name)).expect("it was just added").boot = 0;
+        let node = self.nodes.last_mut().expect("it was just added");
+        (node.id, node.boot) = (id(of), 0);
         self.start(name);
     }
 
     /// Starts a node, or restarts it with a higher boot epoch.
     pub(crate) fn start(&mut self, name: &str) {
-        let (now, rng) = (self.now, self.rng.fork());
-        let instance = self.rng.next_u64();
-        let node = self.nodes.get_mut(&id(name)).expect("the node exists");
+        let (index, now, rng) = (self.index(name), self.sim.now, self.sim.rng.fork());
+        let (node, instance) = (&mut self.nodes[index], self.sim.rng.next_u64());
         node.boot += 1;
-        let (boot, config, tags) = (BootEpoch(node.boot), node.config.clone(), node.tags.clone());
-        node.machine =
-            Some(Membership::new(node.id.clone(), boot, instance, config, tags, rng, now));
         (node.seen, node.suspected) = (BTreeMap::new(), BTreeMap::new());
-        node.inbox.clear();
-        node.paused_until = None;
+        let (boot, config, tags) = (BootEpoch(node.boot), node.config.clone(), node.tags.clone());
+        self.sim
+            .start(index, Membership::new(node.id.clone(), boot, instance, config, tags, rng, now));
     }
 
     pub(crate) fn crash(&mut self, name: &str) {
-        self.nodes.get_mut(&id(name)).expect("the node exists").machine = None;
+        self.kill(self.index(name));
     }
 
     /// Moves a crashed node to an unused address.
     pub(crate) fn relocate(&mut self, name: &str) {
         self.moves += 1;
-        let address = address_of(1_000 + self.moves);
-        let node = self.nodes.get_mut(&id(name)).expect("the node exists");
-        node.address = address;
-        node.config.address = address.to_string();
+        let (index, address) = (self.index(name), address_of(1_000 + self.moves));
+        (self.nodes[index].address, self.nodes[index].config.address) =
+            (address, address.to_string());
     }
 
     pub(crate) fn pause(&mut self, name: &str, millis: u64) {
-        let until = self.now + Duration::from_millis(millis);
-        self.nodes.get_mut(&id(name)).expect("the node exists").paused_until = Some(until);
+        self.sim.pause(self.index(name), Duration::from_millis(millis));
     }
 
     /// Partitions the network into groups.
     pub(crate) fn split(&mut self, group_of: impl Fn(usize) -> u32) {
-        let addresses = self.nodes.values().map(|node| node.address).enumerate();
+        let addresses = self.nodes.iter().map(|node| node.address).enumerate();
         self.groups = addresses.map(|(index, address)| (address, group_of(index))).collect();
     }
 
@@ -192,11 +171,15 @@ impl Net {
     }
 
     pub(crate) fn node(&self, name: &str) -> &Membership {
-        self.nodes[&id(name)].machine.as_ref().expect("it runs")
+        self.sim.machine(self.index(name)).expect("it runs")
     }
 
-    pub(crate) fn input(&mut self, name: &str, input: Input) {
-        self.step(&id(name), Some(input));
+    pub(crate) fn address(&self, name: &str) -> SocketAddr {
+        self.nodes[self.index(name)].address
+    }
+
+    pub(crate) fn tell(&mut self, name: &str, input: Input) {
+        self.input(self.index(name), input);
     }
 
     /// The state of `of` in the view of `observer`.
@@ -205,14 +188,13 @@ impl Net {
     }
 
     pub(crate) fn running(&self) -> BTreeSet<NodeId> {
-        let running = self.nodes.iter().filter(|(_, node)| node.machine.is_some());
-        running.map(|(id, _)| id.clone()).collect()
+        self.sim.machines().map(|(index, _)| self.nodes[index].name.clone()).collect()
     }
 
     /// Whether every running node sees exactly the running nodes as alive.
     pub(crate) fn is_converged(&self) -> bool {
         let running = self.running();
-        let machines = || self.nodes.values().filter_map(|node| node.machine.as_ref());
+        let machines = || self.sim.machines().map(|(_, machine)| machine);
         let hash = machines().next().map(Membership::view_hash);
         machines().all(|machine| {
             let alive = machine.members().filter(|(_, member)| member.state == State::Alive);
@@ -224,15 +206,12 @@ impl Net {
 
     /// All views as text, for failure messages.
     pub(crate) fn show(&self) -> String {
-        let nodes = self.nodes.iter().filter_map(|(id, node)| {
-            let members = node.machine.as_ref()?.members();
-            let members: Vec<_> = members
-                .map(|(id, member)| {
-                    let Incarnation { boot, counter } = member.info.incarnation;
-                    format!("{id} {:?} {boot}.{counter}", member.state)
-                })
-                .collect();
-            Some(format!("\n{id}: {}", members.join(", ")))
+        let nodes = self.sim.machines().map(|(index, machine)| {
+            let members = machine.members().map(|(id, member)| {
+                let Incarnation { boot, counter } = member.info.incarnation;
+                format!("{id} {:?} {boot}.{counter}", member.state)
+            });
+            format!("\n{}: {}", self.nodes[index].name, Vec::from_iter(members).join(", "))
         });
         nodes.collect()
     }
@@ -243,189 +222,124 @@ impl Net {
         millis: u64,
         done: impl Fn(&Self) -> bool,
     ) -> Result<Option<Duration>, String> {
-        let start = self.now;
+        let start = self.sim.now;
         for _ in 0..millis / 10 {
             if done(self) {
-                return Ok(Some(self.now.since(start)));
+                return Ok(Some(self.sim.now.since(start)));
             }
-            self.run(10)?;
+            self.run_for(10)?;
         }
-        Ok(done(self).then(|| self.now.since(start)))
+        Ok(done(self).then(|| self.sim.now.since(start)))
     }
 
-    pub(crate) fn run(&mut self, millis: u64) -> Result<(), String> {
-        let end = self.now + Duration::from_millis(millis);
-        loop {
-            let deadlines = self.nodes.iter().filter_map(|(id, node)| {
-                let due = node.machine.as_ref()?.deadline();
-                let due = match node.paused_until {
-                    Some(until) => Some(until),
-                    None => due,
-                };
-                Some((due?, id))
-            });
-            let wake = deadlines.min().map(|(at, id)| (at.max(self.now), id.clone()));
-            let act = self.queue.first_key_value().map(|((at, _), _)| *at);
-            match (wake, act) {
-                (Some((at, id)), act) if at <= end && act.is_none_or(|act| at <= act) => {
-                    self.now = at;
-                    self.step(&id, None);
-                }
-                (_, Some(at)) if at <= end => {
-                    self.now = at;
-                    let (_, act) = self.queue.pop_first().expect("it was just seen");
-                    self.act(act);
-                }
-                _ => break,
-            }
-            if let Some(what) = self.violation.take() {
-                return Err(format!("at {}: {what}", self.now));
-            }
-        }
-        self.now = end;
-        Ok(())
+    /// Runs for `millis`, or until an invariant is violated.
+    pub(crate) fn run_for(&mut self, millis: u64) -> Result<(), String> {
+        catch_violation(|| self.run(millis)).map_err(|what| format!("at {}: {what}", self.sim.now))
     }
 
-    fn act(&mut self, act: Act) {
-        match act {
-            Act::Refused { at, address } => {
-                let at = self.nodes.iter().find(|(_, node)| node.address == at);
-                if let Some(id) = at.map(|(id, _)| id.clone()) {
-                    self.step(&id, Some(Input::Refused { address }));
-                }
-            }
-            Act::Deliver { from, to, over, packet } => {
-                let at = self.nodes.iter().find(|(_, node)| node.address == to);
-                if let Some(id) = at.map(|(id, _)| id.clone()) {
-                    self.step(&id, Some(Input::Received { from, over, packet }));
-                }
-            }
-            Act::Resolved { node, boot, name } => {
-                if self.nodes[&node].boot == boot {
-                    let addresses = self.names.get(&name).cloned().unwrap_or_default();
-                    self.step(&node, Some(Input::Resolved { name, addresses }));
-                }
-            }
-        }
+    fn index(&self, name: &str) -> usize {
+        self.nodes.iter().position(|node| node.name.as_str() == name).expect("the node exists")
     }
 
-    fn step(&mut self, id: &NodeId, input: Option<Input>) {
-        let now = self.now;
-        let node = self.nodes.get_mut(id).expect("nodes stay");
-        let Some(machine) = &mut node.machine else { return };
-        node.inbox.extend(input);
-        if node.paused_until.is_some_and(|until| now < until) {
-            return;
-        }
-        node.paused_until = None;
-        let mut out = Outbox::new();
-        machine.wake(now, &mut out);
-        for input in node.inbox.drain(..) {
-            machine.handle(now, input, &mut out);
-        }
-        if machine.deadline().is_some_and(|due| due <= now) {
-            machine.wake(now, &mut out);
-        }
-        let outputs: Vec<_> = out.drain().collect();
-        if let Err(what) = node.check(now) {
-            self.violation = Some(format!("{id} {what}"));
-        }
-        for output in outputs {
-            self.perform(id, output);
-        }
-    }
-
-    fn perform(&mut self, id: &NodeId, output: Output) {
-        let (from, boot) = (self.nodes[id].address, self.nodes[id].boot);
-        match output {
-            Output::Send { to, over, packet } => self.send(from, to, over, packet),
-            Output::Resolve { name } => {
-                let at = self.now + Duration::from_millis(5);
-                self.schedule(at, Act::Resolved { node: id.clone(), boot, name });
-            }
-            Output::Event(event) => {
-                if let Event::Dead { id: dead } = &event
-                    && self.no_false_deaths
-                    && self.nodes.get(dead).is_some_and(|node| node.machine.is_some())
-                {
-                    self.violation =
-                        Some(format!("M7: {id} considers the running node {dead} dead"));
-                }
-                if event == Event::LeaveSpread
-                    && let Some(node) = self.nodes.get_mut(id)
-                {
-                    node.machine = None;
-                }
-                self.events.push((self.now, id.clone(), event));
-            }
-        }
+    /// The running node at `address`.
+    fn listener(&self, address: SocketAddr) -> Option<usize> {
+        self.sim.machines().map(|(index, _)| index).find(|it| self.nodes[*it].address == address)
     }
 
     fn send(&mut self, from: SocketAddr, to: SocketAddr, over: Channel, packet: Packet) {
         let bytes = Limit::Datagram.encode(&packet).map_or(usize::MAX, |bytes| bytes.len());
-        if bytes > Packet::BYTES_MAX || bytes != packet.bytes() {
-            let counted = packet.bytes();
-            self.violation = Some(format!("M5: {bytes} bytes, counted as {counted}: {packet:?}"));
-            return;
-        }
+        let counted = packet.bytes();
+        let fits = bytes <= Packet::BYTES_MAX && bytes == counted;
+        assert!(fits, "M5: {bytes} bytes, counted as {counted}: {packet:?}");
         self.bytes += bytes as u64;
-        if self.rng.chance(self.links.replays) {
-            let at = self.now + Duration::from_millis(self.rng.below(120_000));
-            let anybody = self.rng.index(self.nodes.len());
-            let to = self.nodes.values().nth(anybody).map_or(to, |node| node.address);
-            self.schedule(at, Act::Deliver { from, to, over, packet: packet.clone() });
+        let (rng, received) = (&mut self.sim.rng, Input::Received { from, over, packet });
+        if rng.chance(self.links.replays) {
+            let delay = Duration::from_millis(rng.below(120_000));
+            let anybody = self.nodes[rng.index(self.nodes.len())].address;
+            self.deliver(delay, anybody, received.clone());
         }
         let group = |address| self.groups.get(address).copied().unwrap_or(0);
         let lost = over == Channel::Datagram
-            && (self.one_way.contains(&(from, to)) || self.rng.chance(self.links.loss));
+            && (self.one_way.contains(&(from, to)) || self.sim.rng.chance(self.links.loss));
         if group(&from) != group(&to) || lost {
             return;
         }
         let (low, high) = self.links.delay_micros;
-        let at = self.now + Duration::from_micros(self.rng.between(low, high));
-        let listens = |node: &Node| node.address == to && node.machine.is_some();
-        if over == Channel::Stream && !self.nodes.values().any(listens) {
-            self.schedule(at, Act::Refused { at: from, address: to });
+        let delay = Duration::from_micros(self.sim.rng.between(low, high));
+        if over == Channel::Stream && self.listener(to).is_none() {
+            self.deliver(delay, from, Input::Refused { address: to });
         } else {
-            self.schedule(at, Act::Deliver { from, to, over, packet });
+            self.deliver(delay, to, received);
         }
     }
 
-    fn schedule(&mut self, at: Instant, act: Act) {
-        self.sequence += 1;
-        self.queue.insert((at, self.sequence), act);
+    /// Passes `input` to the node that runs at `address` after `delay`.
+    fn deliver(&mut self, delay: Duration, address: SocketAddr, input: Input) {
+        self.sim.at(self.sim.now + delay, move |net| {
+            if let Some(index) = net.listener(address) {
+                net.input(index, input);
+            }
+        });
     }
 }
 
-impl Node {
-    /// Checks the invariants of the view against the last step.
-    fn check(&mut self, now: Instant) -> Result<(), String> {
-        let Some(machine) = &self.machine else { return Ok(()) };
-        let mut seen = BTreeMap::new();
-        for (id, member) in machine.members() {
-            let (state, incarnation) = (member.state, member.info.incarnation);
-            if state == State::Suspect {
-                self.suspected.entry((id.clone(), incarnation)).or_insert(now);
-            }
-            if let Some((was, before)) = self.seen.get(id) {
-                if incarnation < *before {
-                    return Err(format!("M1: {id} goes from {before:?} back to {incarnation:?}"));
-                }
-                if !was.is_live() && state.is_live() && incarnation <= *before {
-                    return Err(format!("M3: {id} returns from {was:?} as {incarnation:?}"));
-                }
-                if was.is_live() && state == State::Dead {
-                    let since = self.suspected.get(&(id.clone(), incarnation));
-                    let held = since.map(|since| now.since(*since));
-                    if held.is_none_or(|held| held < self.config.pause_tolerance) {
-                        return Err(format!("M2: {id} dead after {held:?} of suspicion"));
+impl World for Net {
+    type Machine = Membership;
+    type Record = ();
+
+    fn net(&mut self) -> &mut quorate_testnet::Net<Self> {
+        &mut self.sim
+    }
+
+    fn carry_out(&mut self, index: usize, output: Output) {
+        let Node { name: by, address, boot, .. } = &self.nodes[index];
+        let (by, boot) = (by.clone(), *boot);
+        match output {
+            Output::Send { to, over, packet } => self.send(*address, to, over, packet),
+            Output::Resolve { name } => {
+                self.sim.at(self.sim.now + Duration::from_millis(5), move |net| {
+                    if net.nodes[index].boot == boot {
+                        let addresses = net.names.get(&name).cloned().unwrap_or_default();
+                        net.input(index, Input::Resolved { name, addresses });
                     }
-                }
+                })
             }
-            seen.insert(id.clone(), (state, incarnation));
+            Output::Event(Event::Dead { id })
+                if self.no_false_deaths && self.running().contains(&id) =>
+            {
+                panic!("M7: {by} considers the running node {id} dead")
+            }
+            Output::Event(event) => {
+                if event == Event::LeaveSpread {
+                    self.kill(index);
+                }
+                self.events.push((self.sim.now, by, event));
+            }
         }
-        self.seen = seen;
-        Ok(())
+    }
+
+    /// Checks the view of a node against its view after the last step.
+    fn check(&mut self, index: usize) {
+        let Node { name, config, seen, suspected, .. } = &mut self.nodes[index];
+        let before = std::mem::take(seen);
+        for (id, member) in self.sim.machine(index).expect("it has taken a step").members() {
+            let (state, new) = (member.state, member.info.incarnation);
+            seen.insert(id.clone(), (state, new));
+            if state == State::Suspect {
+                suspected.entry((id.clone(), new)).or_insert(self.sim.now);
+            }
+            let Some((was, old)) = before.get(id) else { continue };
+            assert!(new >= *old, "M1: on {name}, {id} goes from {old:?} back to {new:?}");
+            if !was.is_live() && state.is_live() {
+                assert!(new > *old, "M3: on {name}, {id} returns from {was:?} as {new:?}");
+            }
+            if was.is_live() && state == State::Dead {
+                let held =
+                    suspected.get(&(id.clone(), new)).map(|since| self.sim.now.since(*since));
+                let is_due = held >= Some(config.pause_tolerance);
+                assert!(is_due, "M2: on {name}, {id} is dead after {held:?} of suspicion");
+            }
+        }
     }
 }
 
