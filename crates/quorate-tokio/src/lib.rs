@@ -76,6 +76,8 @@ mod boxed;
 mod clock;
 mod deprecated;
 mod drive;
+#[doc(hidden)]
+pub mod driver;
 mod ended;
 mod keyring;
 mod peer_events;

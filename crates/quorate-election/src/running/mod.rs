@@ -2,10 +2,11 @@
 
 use std::fmt;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::{Clock as _, DiskId, Instant, Lane, NodeId, Outbox, Rng, Term, Token};
+use quorate_tokio::driver::{EndGuard, Listeners, MainLoop, StopHandle};
 use quorate_tokio::{
     BootClock, BoxedFuture, Ended, MemoryPermit, PeerEvent, PeerEvents, Perform, Pulse, Transport,
     TransportConfig, WithPermit, drive, entropy,
@@ -40,9 +41,10 @@ pub struct Leader {
 /// A paused or partitioned leader learns only later that another node leads. Resources that the
 /// leader controls must therefore refuse any [`Leader::term`] below the highest that they have
 /// seen.
+#[derive(Clone)]
 pub struct Election {
     shared: Arc<Shared>,
-    stop: Arc<watch::Sender<bool>>,
+    stop: StopHandle,
 }
 
 struct Shared {
@@ -50,15 +52,16 @@ struct Shared {
     local: SocketAddr,
     inputs: mpsc::Sender<WithPermit<ElectorInput>>,
     leader: watch::Sender<Option<Leader>>,
-    /// `None` once the election has ended, so that listeners see the end.
-    events: Mutex<Option<broadcast::Sender<Event>>>,
+    events: Listeners<Event>,
     ended: Ended<End>,
 }
 
 impl Shared {
-    fn events(&self) -> MutexGuard<'_, Option<broadcast::Sender<Event>>> {
-        // No code panics while it holds this lock.
-        self.events.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Reports the end to all handles.
+    fn finish(&self, end: End) {
+        self.leader.send_replace(None);
+        self.events.close();
+        self.ended.set(end);
     }
 }
 
@@ -128,8 +131,8 @@ impl Election {
         let (rng, now) = (Rng::stream(seed, "election"), BootClock.now());
         let machine = Elector::new(me.clone(), config, voters, ballot.clone(), rng, now);
 
-        let (inputs, received) = mpsc::channel(INPUTS_MAX);
-        let (failed, failure) = mpsc::channel(1);
+        let (main, inputs, stop) = MainLoop::new(INPUTS_MAX);
+        let failed = main.failed.clone();
         let (ballots, written) = watch::channel((Token::default(), ballot));
         let ballot_writer =
             ballot_file::keep(data_dir, saved, written, inputs.clone(), failed.clone());
@@ -139,21 +142,21 @@ impl Election {
             local: transport.local_addr(),
             inputs: inputs.clone(),
             leader: watch::Sender::new(None),
-            events: Mutex::new(Some(broadcast::channel(EVENTS_MAX).0)),
+            events: Listeners::new(EVENTS_MAX),
             ended: Ended::new(),
         });
         let listening = tokio::spawn(listen(PeerEvents::new(heard), inputs, failed)).abort_handle();
         let performer = Performer { shared: shared.clone(), transport, ballots };
-        let (stop, stopped) = watch::channel(false);
-        let ending = EndGuard(shared.clone());
+        let ended = shared.clone();
+        let ending = EndGuard::new(End::Panicked, End::RuntimeEnded, move |end| ended.finish(end));
         tokio::spawn(async move {
-            let end = run(machine, performer, received, failure, stopped, transfer_max).await;
+            let end = run(machine, performer, main, transfer_max).await;
             listening.abort();
             // This frees the data directory. An error is a panic, which the runtime has reported.
             let _ = ballot_writer.await;
             ending.set(end);
         });
-        Ok(Self { shared, stop: Arc::new(stop) })
+        Ok(Self { shared, stop })
     }
 
     /// The name of this node.
@@ -207,8 +210,7 @@ impl Election {
     /// number of missed events.
     #[must_use]
     pub fn events(&self) -> broadcast::Receiver<Event> {
-        let open = self.shared.events().as_ref().map(broadcast::Sender::subscribe);
-        open.unwrap_or_else(|| broadcast::channel(1).1)
+        self.shared.events.subscribe()
     }
 
     /// Transfers leadership from this node to another voter. Returns whether the target was seen to
@@ -240,7 +242,7 @@ impl Election {
     ///
     /// If the future is dropped, the election still stops.
     pub async fn stop(self) -> End {
-        self.stop.send_replace(true);
+        self.stop.stop();
         self.ended().await
     }
 
@@ -254,32 +256,9 @@ impl Election {
     }
 }
 
-impl Clone for Election {
-    fn clone(&self) -> Self {
-        Self { shared: Arc::clone(&self.shared), stop: Arc::clone(&self.stop) }
-    }
-}
-
 impl fmt::Debug for Election {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Election").field("id", &self.shared.me).finish_non_exhaustive()
-    }
-}
-
-/// Reports the end to all handles, also after a panic or the end of the runtime.
-struct EndGuard(Arc<Shared>);
-
-impl EndGuard {
-    fn set(&self, end: End) {
-        self.0.leader.send_replace(None);
-        self.0.events().take();
-        self.0.ended.set(end);
-    }
-}
-
-impl Drop for EndGuard {
-    fn drop(&mut self) {
-        self.set(if std::thread::panicking() { End::Panicked } else { End::RuntimeEnded });
     }
 }
 
@@ -321,17 +300,10 @@ impl From<WithPermit<Self>> for ElectorInput {
 async fn run(
     mut machine: Elector,
     mut performer: Performer,
-    mut inputs: mpsc::Receiver<WithPermit<ElectorInput>>,
-    mut failure: mpsc::Receiver<End>,
-    mut stopped: watch::Receiver<bool>,
+    mut main: MainLoop<WithPermit<ElectorInput>, End>,
     transfer_max: Duration,
 ) -> End {
-    let pulse = Pulse::new();
-    // An error means that the last handle was dropped.
-    let stop = async { drop(stopped.wait_for(|stop| *stop).await) };
-    let ended =
-        quorate_tokio::run(&mut machine, &mut inputs, &mut performer, &pulse, stop, &mut failure);
-    let end = ended.await.err().unwrap_or(End::Asked);
+    let end = main.run(&mut machine, &mut performer).await.err().unwrap_or(End::Asked);
     if end == End::Asked && machine.leads() {
         let (now, mut out) = (BootClock.now(), Outbox::new());
         let is_transferring = machine.transfer_before_stop(now, &mut out);
@@ -345,10 +317,10 @@ async fn run(
             let wait = if is_transferring { transfer_max } else { Duration::ZERO };
             let _ = timeout(wait, leader.wait_for(|leader| !leads(leader))).await;
         };
-        let _ =
-            drive(&mut machine, &BootClock, &mut inputs, &mut performer, &pulse, transferred).await;
+        let (inputs, pulse) = (&mut main.inputs, Pulse::new());
+        let _ = drive(&mut machine, &BootClock, inputs, &mut performer, &pulse, transferred).await;
     }
-    drop(inputs);
+    drop(main.inputs);
     performer.shared.leader.send_replace(None);
     performer.transport.close(Transport::CLOSE_MAX).await;
     end
@@ -371,10 +343,7 @@ impl Perform<Elector> for Performer {
             }
             Effect::Notify(event) => {
                 tracing::info!(?event);
-                if let Some(events) = &*self.shared.events() {
-                    // An error means that there are no listeners.
-                    let _ = events.send(event);
-                }
+                self.shared.events.send(event);
             }
         }
         Ok(())

@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
 use quorate_core::NodeId;
+use quorate_tokio::driver::{Listeners, StopHandle};
 use quorate_tokio::{Ended, Keyring, Transport, TransportStats};
-use tokio::sync::{broadcast, mpsc, watch};
+use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
 use super::{End, Events, LeaveError, Members, RequestError};
@@ -21,16 +22,11 @@ use crate::{Broadcast, Counters, Event, Input, Membership, Tags};
 /// runtime with time enabled.
 #[derive(Debug, Clone)]
 pub struct Running {
-    shared: Arc<Shared>,
-    /// Stops the task when `true` is sent or when the last sender is dropped.
-    stop: Arc<watch::Sender<bool>>,
+    pub(super) shared: Arc<Shared>,
+    pub(super) stop: StopHandle,
 }
 
 impl Running {
-    pub(super) fn new(shared: Arc<Shared>, stop: watch::Sender<bool>) -> Self {
-        Self { shared, stop: Arc::new(stop) }
-    }
-
     /// This node's id.
     #[must_use]
     pub fn id(&self) -> &NodeId {
@@ -58,9 +54,7 @@ impl Running {
     /// Subscribes to the events from now on. Each subscriber has its own queue of 1,024 events.
     #[must_use]
     pub fn events(&self) -> Events {
-        let open = self.shared.events.lock().as_ref().map(broadcast::Sender::subscribe);
-        // After the end: a stream that ends at once.
-        Events(open.unwrap_or_else(|| broadcast::channel(1).1))
+        Events(self.shared.events.subscribe())
     }
 
     /// Replaces this node's tags.
@@ -113,7 +107,7 @@ impl Running {
         let limit = self.shared.leave_timeout + LEAVE_SLACK;
         let acknowledged = requested.is_ok()
             && timeout(limit, left.wait_for(|left| *left)).await.is_ok_and(|waited| waited.is_ok());
-        self.stop.send_replace(true);
+        self.stop.stop();
         let end = self.ended().await;
         match (requested, acknowledged, end) {
             (Ok(()), true, _) => Ok(()),
@@ -199,31 +193,12 @@ pub(super) struct Shared {
     pub(super) members: RwLock<Arc<Members>>,
     pub(super) gauges: Mutex<Gauges>,
     pub(super) undecodable: AtomicU64,
-    /// `None` after the end, so that the event streams end.
-    pub(super) events: Mutex<Option<broadcast::Sender<Event>>>,
+    pub(super) events: Listeners<Event>,
     /// `None` after the end.
     pub(super) transport: Mutex<Option<Arc<Transport>>>,
     /// Whether all contacted members acknowledged the leave.
     pub(super) left: watch::Sender<bool>,
     pub(super) ended: Ended<End>,
-}
-
-/// Reports the end when it is dropped, also after a panic or the shutdown of the runtime. Otherwise
-/// the handles would wait for ever.
-pub(super) struct EndGuard(pub(super) Arc<Shared>);
-
-impl EndGuard {
-    pub(super) fn set(&self, end: End) {
-        self.0.transport.lock().take();
-        self.0.events.lock().take();
-        self.0.ended.set(end);
-    }
-}
-
-impl Drop for EndGuard {
-    fn drop(&mut self) {
-        self.set(if std::thread::panicking() { End::Panicked } else { End::RuntimeEnded });
-    }
 }
 
 /// Current metrics of the state machine.
@@ -247,15 +222,10 @@ impl Gauges {
 }
 
 impl Shared {
-    #[expect(
-        clippy::too_many_arguments,
-        reason = "called once, and each value comes from another source"
-    )]
     pub(super) fn new(
         machine: &Membership,
         transport: Transport,
         inputs: mpsc::Sender<Input>,
-        events: broadcast::Sender<Event>,
         keyring: Option<Keyring>,
         address: String,
         leave_timeout: Duration,
@@ -272,13 +242,23 @@ impl Shared {
             members: RwLock::new(Arc::new(Members::of(machine))),
             gauges: Mutex::new(Gauges::of(machine)),
             undecodable: AtomicU64::new(0),
-            events: Mutex::new(Some(events)),
+            events: Listeners::new(EVENTS_MAX),
             transport: Mutex::new(Some(Arc::new(transport))),
             left: watch::Sender::new(false),
             ended: Ended::new(),
         })
     }
+
+    /// Reports the end to all handles.
+    pub(super) fn finish(&self, end: End) {
+        self.transport.lock().take();
+        self.events.close();
+        self.ended.set(end);
+    }
 }
+
+/// The number of events that a subscriber may lag behind.
+const EVENTS_MAX: usize = 1_024;
 
 /// The additional time for a leave, beyond `leave_timeout` in the state machine.
 const LEAVE_SLACK: Duration = Duration::from_secs(1);

@@ -3,8 +3,9 @@
 use std::net::SocketAddr;
 
 use quorate_core::{Clock as _, Machine as _, Outbox, Rng};
+use quorate_tokio::driver::{EndGuard, MainLoop};
 use quorate_tokio::{BootClock, BoxedFuture, Resolver, Transport, TransportConfig};
-use tokio::sync::{broadcast, mpsc, watch};
+use tokio::sync::mpsc;
 
 use crate::{Config, Input, Membership};
 
@@ -23,7 +24,7 @@ pub use options::Options;
 pub use quorate_tokio::{Key, Keyring, Plain, TransportStats};
 pub use snapshot::{MemberSnapshot, Members};
 
-use handle::{EndGuard, Shared};
+use handle::Shared;
 use perform::{PeerSaver, Performer, listen, run};
 use saved_state::SavedState;
 
@@ -117,24 +118,16 @@ fn spawn(
         let known = Input::Known { id: id.clone(), address: address.clone() };
         machine.handle(now, known, &mut first);
     }
-    let (inputs, received) = mpsc::channel(INPUTS_MAX);
-    let (events, _) = broadcast::channel(EVENTS_MAX);
-    let (stop, stopped) = watch::channel(false);
-    let shared = Shared::new(
-        &machine,
-        transport,
-        inputs.clone(),
-        events,
-        options.keyring,
-        address,
-        leave_timeout,
-        damaged,
-    );
+    let (main, inputs, stop) = MainLoop::new(INPUTS_MAX);
+    let keyring = options.keyring;
+    let shared = Shared::new(&machine, transport, inputs, keyring, address, leave_timeout, damaged);
     let peer_saver = directory.map(|directory| PeerSaver::start(directory, peers));
     tokio::spawn(listen(heard, shared.clone()));
     let performer = Performer::new(shared.clone(), resolver, options.datagrams, peer_saver);
-    tokio::spawn(run(EndGuard(shared.clone()), machine, performer, first, received, stopped));
-    Running::new(shared, stop)
+    let ended = shared.clone();
+    let ending = EndGuard::new(End::Panicked, End::RuntimeEnded, move |end| ended.finish(end));
+    tokio::spawn(run(ending, machine, performer, first, main));
+    Running { shared, stop }
 }
 
 #[cfg(feature = "srv")]
@@ -153,6 +146,3 @@ fn resolver(_: &Options, own: SocketAddr) -> Resolver {
 
 /// The capacity of the state machine's input queue. Senders wait while it is full.
 const INPUTS_MAX: usize = 1_024;
-
-/// The number of events that a subscriber may lag behind.
-const EVENTS_MAX: usize = 1_024;

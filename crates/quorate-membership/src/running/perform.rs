@@ -7,14 +7,15 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use quorate_core::{Clock as _, Instant, NodeId, Outbox};
+use quorate_tokio::driver::{EndGuard, MainLoop};
 use quorate_tokio::{
-    BootClock, PACKET_BYTES_MAX, Perform, Pulse, Resolver, StateDir, Transport, TransportEvent,
-    decode_packet, drive, encode_packet,
+    BootClock, PACKET_BYTES_MAX, Perform, Resolver, StateDir, Transport, TransportEvent,
+    decode_packet, encode_packet,
 };
-use tokio::sync::{broadcast, mpsc, watch};
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
-use super::handle::{EndGuard, Gauges, Shared};
+use super::handle::{Gauges, Shared};
 use super::saved_state::{Peers, save_peers};
 use super::{End, Members};
 use crate::{Channel, Event, Incarnation, Input, Membership, Output, Packet};
@@ -60,29 +61,21 @@ fn read(shared: &Shared, from: SocketAddr, over: Channel, bytes: &[u8]) -> Optio
 
 /// Runs the state machine until it is stopped or must end.
 pub(super) async fn run(
-    ending: EndGuard,
+    ending: EndGuard<End>,
     mut machine: Membership,
     mut performer: Performer,
     mut first: Outbox<Output>,
-    mut inputs: mpsc::Receiver<Input>,
-    mut stop: watch::Receiver<bool>,
+    mut main: MainLoop<Input, End>,
 ) {
     let shared = performer.shared.clone();
     let now = BootClock.now();
     let first = first.drain().try_for_each(|output| performer.perform(now, output));
     let end = match first {
         Err(end) => end,
-        Ok(()) => {
-            // An error means that the last handle was dropped.
-            let signal = async { drop(stop.wait_for(|stop| *stop).await) };
-            let pulse = Pulse::new();
-            let driven =
-                drive(&mut machine, &BootClock, &mut inputs, &mut performer, &pulse, signal);
-            driven.await.err().unwrap_or(End::Asked)
-        }
+        Ok(()) => main.run(&mut machine, &mut performer).await.err().unwrap_or(End::Asked),
     };
     // Close the input queue, so that requests fail and the receiving task ends.
-    drop(inputs);
+    drop(main.inputs);
     performer.publish(BootClock.now(), &machine);
     let Performer { transport, peer_saver, .. } = performer;
     if let Some(peer_saver) = peer_saver {
@@ -99,7 +92,6 @@ pub(super) struct Performer {
     transport: Arc<Transport>,
     resolver: Resolver,
     datagrams: bool,
-    events: Option<broadcast::Sender<Event>>,
     peer_saver: Option<PeerSaver>,
     /// The events of this turn. They are sent after the snapshot of the members is updated.
     pending: Vec<Event>,
@@ -118,12 +110,10 @@ impl Performer {
     ) -> Self {
         let transport = shared.transport.lock().clone();
         let members = Members::clone(&shared.members.read());
-        let events = shared.events.lock().clone();
         Self {
             transport: transport.expect("the transport is open until the end"),
             resolver,
             datagrams,
-            events,
             peer_saver,
             pending: Vec::new(),
             members,
@@ -184,10 +174,7 @@ impl Performer {
             if event == Event::LeaveSpread && machine.is_leave_known() {
                 self.shared.left.send_replace(true);
             }
-            if let Some(events) = &self.events {
-                // An error means that there are no subscribers.
-                let _ = events.send(event);
-            }
+            self.shared.events.send(event);
         }
     }
 }

@@ -3,14 +3,14 @@
 use std::path::Path;
 
 use bytes::Bytes;
-use quorate_core::Token;
 use quorate_core::{
-    BootEpoch, Clock as _, ClusterId, ClusterTime, Configuration, DiskId, Entry, Identity,
-    LeaseTiming, LogId, LogIndex, NodeId, Payload, Record, Recovered, Snapshot, Term,
+    Clock as _, ClusterTime, Configuration, Entry, Identity, LogId, LogIndex, NodeId, Payload,
+    Record, Recovered, Snapshot, Term, Token,
 };
+use quorate_tokio::driver::next_identity;
 use quorate_tokio::{
     BootClock, DecodeError, FileDisk, Journal, JournalError, JournalOptions, StorageEnded,
-    StorageThread, boot_by_clock, decode, encode, encode_into, entropy,
+    StorageThread, decode, encode, encode_into, entropy,
 };
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
@@ -93,17 +93,7 @@ fn open_journal(data_dir: &Path, me: &NodeId) -> Result<(Journal, Recovered), St
 
 /// The identity for this start; `known` is that of the last one.
 fn identity(me: &NodeId, known: Option<&Identity>) -> Result<Identity, StartError> {
-    if let Some(known) = known.filter(|known| known.node != *me) {
-        return Err(StartError::OtherMaster { ours: me.clone(), theirs: known.node.clone() });
-    }
-    Ok(Identity {
-        node: me.clone(),
-        cluster: ClusterId::NONE,
-        boot: known.map_or(BootEpoch::ZERO, |known| known.boot.next()).max(boot_by_clock()),
-        // Zero stands for an unknown disk.
-        disk: known.map_or_else(|| DiskId(entropy().max(1)), |known| known.disk),
-        lease: LeaseTiming::NONE,
-    })
+    next_identity(me, known).map_err(|theirs| StartError::OtherMaster { ours: me.clone(), theirs })
 }
 
 fn unreadable(why: DecodeError) -> StartError {

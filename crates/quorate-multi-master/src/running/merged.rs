@@ -8,8 +8,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::RwLock;
 use quorate_core::{NodeId, since_1970};
+use quorate_tokio::driver::StopHandle;
 use quorate_tokio::{Ended, WithPermit};
-use tokio::sync::{broadcast, mpsc, watch};
+use tokio::sync::{broadcast, mpsc, oneshot, watch};
 use tokio::time::timeout;
 
 use super::End;
@@ -24,8 +25,7 @@ use crate::{
 #[derive(Clone)]
 pub struct Merged {
     pub(super) shared: Arc<Shared>,
-    /// Ends the task, also when dropped.
-    stop: Arc<watch::Sender<bool>>,
+    stop: StopHandle,
     level: ConsistencyLevel,
     within: Duration,
 }
@@ -58,9 +58,8 @@ impl Shared {
 }
 
 impl Merged {
-    pub(super) fn new(shared: Arc<Shared>, stop: watch::Sender<bool>) -> Self {
-        let (level, within) = (ConsistencyLevel::Eventual, WITHIN);
-        Self { shared, stop: Arc::new(stop), level, within }
+    pub(super) const fn new(shared: Arc<Shared>, stop: StopHandle) -> Self {
+        Self { shared, stop, level: ConsistencyLevel::Eventual, within: WITHIN }
     }
 
     /// The name of this master.
@@ -137,9 +136,8 @@ impl Merged {
     /// As [`set`](Self::set).
     pub async fn write(&self, write: Write) -> Result<(), WriteError> {
         let id = RequestId(self.shared.requests.fetch_add(1, Ordering::Relaxed));
-        let Some(answer) = self.shared.outlet.expect(id) else { return Err(WriteError::Ended) };
-        // Removes the entry even if the caller drops the future.
-        let _guard = Waiting { shared: &self.shared, id };
+        let (reply, answer) = oneshot::channel();
+        let _waiting = self.shared.outlet.replies.insert(id, reply).ok_or(WriteError::Ended)?;
         let (level, within) = (self.level, self.within);
         let input = Input::Write { id, write, level, wall: wall(), within };
         let asked = async {
@@ -201,7 +199,7 @@ impl Merged {
     /// 1,024 conflicts is told how many it missed.
     #[must_use]
     pub fn conflicts(&self) -> broadcast::Receiver<Conflict> {
-        self.shared.outlet.conflicts()
+        self.shared.outlet.conflicts.subscribe()
     }
 
     /// Whether this master takes writes at level `eventual`. With an empty data directory it must first reach
@@ -238,7 +236,7 @@ impl Merged {
     ///
     /// If the future is dropped, the master still stops.
     pub async fn stop(self) -> End {
-        self.stop.send_replace(true);
+        self.stop.stop();
         self.ended().await
     }
 
@@ -255,17 +253,6 @@ impl Merged {
 impl fmt::Debug for Merged {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Merged").field("id", &self.shared.me).finish_non_exhaustive()
-    }
-}
-
-struct Waiting<'a> {
-    shared: &'a Shared,
-    id: RequestId,
-}
-
-impl Drop for Waiting<'_> {
-    fn drop(&mut self) {
-        self.shared.outlet.forget(self.id);
     }
 }
 

@@ -9,9 +9,10 @@ use std::sync::{Arc, Weak};
 use bytes::Bytes;
 use parking_lot::RwLock;
 use quorate_core::{Durability, Instant, Lane, Machine, NodeId, Outbox};
+use quorate_tokio::driver::{EndGuard, MainLoop};
 use quorate_tokio::{
-    Ended, MemoryPermit, PeerEvent, PeerEvents, Perform, Pulse, StorageThread, Transport,
-    TransportConfig, WithPermit, decode, encode, entropy,
+    Ended, MemoryPermit, PeerEvent, PeerEvents, Perform, StorageThread, Transport, TransportConfig,
+    WithPermit, decode, encode, entropy,
 };
 use tokio::sync::{mpsc, watch};
 
@@ -104,8 +105,8 @@ fn run(
     transport: Option<Arc<Transport>>,
 ) -> Result<(Merged, Link), StartError> {
     let Opened { journal, identity, master, tail } = opened;
-    let (inputs, received) = mpsc::channel(INPUTS_MAX);
-    let (failed, failure) = mpsc::channel(1);
+    let (main, inputs, stop) = MainLoop::new(INPUTS_MAX);
+    let failed = main.failed.clone();
     let shared = Arc::new(Shared {
         me: identity.node,
         master: RwLock::new(master),
@@ -125,10 +126,13 @@ fn run(
     .map_err(|error| StartError::Disk(error.to_string()))?;
     let performer =
         Performer { shared: Arc::clone(&shared), recorder: Recorder::new(storage, tail) };
-    let (stop, stopped) = watch::channel(false);
-    let ending = EndGuard(Arc::clone(&shared));
+    let ended = Arc::clone(&shared);
+    let ending = EndGuard::new(End::Panicked, End::RuntimeEnded, move |end| {
+        ended.outlet.close();
+        ended.ended.set(end);
+    });
     tokio::spawn(async move {
-        let end = serve(performer, received, failure, stopped).await;
+        let end = serve(performer, main).await;
         if let Some(transport) = transport {
             transport.close(Transport::CLOSE_MAX).await;
         }
@@ -139,19 +143,9 @@ fn run(
 }
 
 /// Runs the machine until it is stopped or fails, and frees the data directory.
-async fn serve(
-    mut performer: Performer,
-    mut inputs: mpsc::Receiver<WithPermit<Input>>,
-    mut failure: mpsc::Receiver<End>,
-    mut stopped: watch::Receiver<bool>,
-) -> End {
-    let (mut machine, pulse) = (Shown(Arc::clone(&performer.shared)), Pulse::new());
-    // An error means that the last handle was dropped.
-    let stop = async { drop(stopped.wait_for(|stop| *stop).await) };
-    let ended =
-        quorate_tokio::run(&mut machine, &mut inputs, &mut performer, &pulse, stop, &mut failure)
-            .await;
-    drop(inputs);
+async fn serve(mut performer: Performer, mut main: MainLoop<WithPermit<Input>, End>) -> End {
+    let ended = main.run(&mut Shown(Arc::clone(&performer.shared)), &mut performer).await;
+    drop(main.inputs);
     let store = performer.shared.master.read().store().clone();
     // The storage thread confirms the last writes before it ends. An error is a panic.
     let _ = tokio::task::spawn_blocking(move || performer.recorder.stop(store)).await;
@@ -323,22 +317,6 @@ async fn listen(mut events: PeerEvents<Message>, link: Link) {
 impl From<WithPermit<Self>> for Input {
     fn from(held: WithPermit<Self>) -> Self {
         held.release()
-    }
-}
-
-/// Reports the end to all handles, also after a panic or the end of the runtime.
-struct EndGuard(Arc<Shared>);
-
-impl EndGuard {
-    fn set(&self, end: End) {
-        self.0.outlet.close();
-        self.0.ended.set(end);
-    }
-}
-
-impl Drop for EndGuard {
-    fn drop(&mut self) {
-        self.set(if std::thread::panicking() { End::Panicked } else { End::RuntimeEnded });
     }
 }
 

@@ -1,11 +1,10 @@
 //! [`Outlet`]: holds messages and answers back until the changes before them are durable.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 use parking_lot::Mutex;
 use quorate_core::{NodeId, PersistBarrier, Token};
-use tokio::sync::{broadcast, oneshot};
+use quorate_tokio::driver::{Listeners, Requests};
+use tokio::sync::oneshot;
 
 use crate::{Conflict, RequestId, WriteError};
 
@@ -26,9 +25,8 @@ pub(super) enum Effect {
 pub(super) struct Outlet {
     barrier: Mutex<PersistBarrier<Effect>>,
     send: SendMessage,
-    /// `None` after the end, when no answer can come.
-    replies: Mutex<Option<BTreeMap<RequestId, oneshot::Sender<Outcome>>>>,
-    conflicts: Mutex<Option<broadcast::Sender<Conflict>>>,
+    pub(super) replies: Requests<RequestId, oneshot::Sender<Outcome>>,
+    pub(super) conflicts: Listeners<Conflict>,
 }
 
 impl Outlet {
@@ -36,8 +34,8 @@ impl Outlet {
         Self {
             barrier: Mutex::new(PersistBarrier::new(Token(0))),
             send,
-            replies: Mutex::new(Some(BTreeMap::new())),
-            conflicts: Mutex::new(Some(broadcast::channel(CONFLICTS_MAX).0)),
+            replies: Requests::default(),
+            conflicts: Listeners::new(CONFLICTS_MAX),
         }
     }
 
@@ -64,41 +62,19 @@ impl Outlet {
         match effect {
             Effect::Send(to, bytes) => (self.send)(&to, bytes),
             Effect::Answer(id, outcome) => {
-                let waiting = self.replies.lock().as_mut().and_then(|replies| replies.remove(&id));
-                if let Some(waiting) = waiting {
+                if let Some(waiting) = self.replies.remove(id) {
                     // An error means that the caller no longer waits.
                     let _ = waiting.send(outcome);
                 }
             }
-            Effect::Conflict(conflict) => {
-                if let Some(conflicts) = &*self.conflicts.lock() {
-                    // An error means that there are no listeners.
-                    let _ = conflicts.send(conflict);
-                }
-            }
+            Effect::Conflict(conflict) => self.conflicts.send(conflict),
         }
-    }
-
-    /// The receiver of an answer; `None` after the end.
-    pub(super) fn expect(&self, id: RequestId) -> Option<oneshot::Receiver<Outcome>> {
-        let (reply, answer) = oneshot::channel();
-        self.replies.lock().as_mut()?.insert(id, reply);
-        Some(answer)
-    }
-
-    pub(super) fn forget(&self, id: RequestId) {
-        drop(self.replies.lock().as_mut().and_then(|replies| replies.remove(&id)));
-    }
-
-    pub(super) fn conflicts(&self) -> broadcast::Receiver<Conflict> {
-        let open = self.conflicts.lock().as_ref().map(broadcast::Sender::subscribe);
-        open.unwrap_or_else(|| broadcast::channel(1).1)
     }
 
     /// Drops all waiting requests and listeners.
     pub(super) fn close(&self) {
-        drop(self.replies.lock().take());
-        drop(self.conflicts.lock().take());
+        self.replies.close();
+        self.conflicts.close();
     }
 }
 

@@ -1,6 +1,6 @@
 //! The handle of a running replicated state: propose, read, change members, stop.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -11,6 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use quorate_core::{Change, DiskId, Instant, LogId, NodeId};
+use quorate_tokio::driver::{Requests, StopHandle};
 use quorate_tokio::{Ended, WithPermit};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::timeout;
@@ -23,8 +24,7 @@ use crate::{Leadership, Mastership, ProposalId, ReadId, Replicated, ReplicatedIn
 /// runs the state.
 pub struct Running<S, L: Leadership = Mastership> {
     pub(super) shared: Arc<Shared<S, L>>,
-    /// Ends the task, also when dropped.
-    stop: Arc<watch::Sender<bool>>,
+    pub(super) stop: StopHandle,
 }
 
 /// The channels that wait for the answer to a proposal.
@@ -55,12 +55,9 @@ pub(super) struct Shared<S, L: Leadership> {
     next: AtomicU64,
     /// The peers to which this node is connected.
     pub(super) connected: Mutex<BTreeSet<NodeId>>,
-    /// `None` after the end, when no answer can come.
-    pub(super) replies: Mutex<Option<BTreeMap<ProposalId, Reply>>>,
-    /// `None` after the end.
-    pub(super) pending_reads: Mutex<Option<BTreeMap<ReadId, PendingRead<S>>>>,
-    /// `None` after the end.
-    pub(super) watches: Mutex<Option<BTreeMap<u64, Watch<S, L>>>>,
+    pub(super) replies: Requests<ProposalId, Reply>,
+    pub(super) pending_reads: Requests<ReadId, PendingRead<S>>,
+    pub(super) watches: Requests<u64, Watch<S, L>>,
     pub(super) leader: watch::Sender<Option<NodeId>>,
     pub(super) ended: Ended<End>,
 }
@@ -81,9 +78,9 @@ impl<S, L: Leadership> Shared<S, L> {
             local,
             next: AtomicU64::new(1),
             connected: Mutex::default(),
-            replies: Mutex::new(Some(BTreeMap::new())),
-            pending_reads: Mutex::new(Some(BTreeMap::new())),
-            watches: Mutex::new(Some(BTreeMap::new())),
+            replies: Requests::default(),
+            pending_reads: Requests::default(),
+            watches: Requests::default(),
             leader: watch::Sender::new(None),
             ended: Ended::new(),
         }
@@ -92,34 +89,13 @@ impl<S, L: Leadership> Shared<S, L> {
     /// Drops all open requests and forgets the leader, since another node may lead soon.
     pub(super) fn retire(&self) {
         self.leader.send_replace(None);
-        drop(self.replies.lock().take());
-        drop(self.pending_reads.lock().take());
-        drop(self.watches.lock().take());
-    }
-}
-
-/// Reports the end to all handles, also after a panic or when the runtime ends. Must be dropped
-/// after the last turn, which may still publish results.
-pub(super) struct EndGuard<S, L: Leadership>(pub(super) Arc<Shared<S, L>>);
-
-impl<S, L: Leadership> EndGuard<S, L> {
-    pub(super) fn set(&self, end: End) {
-        self.0.retire();
-        self.0.ended.set(end);
-    }
-}
-
-impl<S, L: Leadership> Drop for EndGuard<S, L> {
-    fn drop(&mut self) {
-        self.set(if std::thread::panicking() { End::Panicked } else { End::RuntimeEnded });
+        self.replies.close();
+        self.pending_reads.close();
+        self.watches.close();
     }
 }
 
 impl<S: 'static, L: Leadership> Running<S, L> {
-    pub(super) fn new(shared: Arc<Shared<S, L>>, stop: watch::Sender<bool>) -> Self {
-        Self { shared, stop: Arc::new(stop) }
-    }
-
     /// This node's name.
     #[must_use]
     pub fn id(&self) -> &NodeId {
@@ -205,14 +181,8 @@ impl<S: 'static, L: Leadership> Running<S, L> {
     ) -> Result<(LogId, Bytes), ProposeError> {
         let id = ProposalId(self.shared.next.fetch_add(1, Ordering::Relaxed));
         let (reply, answer) = oneshot::channel();
-        match self.shared.replies.lock().as_mut() {
-            Some(replies) => drop(replies.insert(id, Reply { log_id, answer: reply })),
-            None => return Err(ProposeError::Ended),
-        }
-        // Removes the entry even if the caller drops the future.
-        let _guard = OnDrop(|| {
-            drop(self.shared.replies.lock().as_mut().and_then(|replies| replies.remove(&id)));
-        });
+        let reply = Reply { log_id, answer: reply };
+        let _waiting = self.shared.replies.insert(id, reply).ok_or(ProposeError::Ended)?;
         let input = input(id);
         let asked = async {
             // An error means that the node has ended, and the answer tells so.
@@ -248,26 +218,12 @@ impl<S: 'static, L: Leadership> Running<S, L> {
         let look: PendingRead<S> = Box::new(move |state| {
             drop(reply.send(catch_unwind(AssertUnwindSafe(|| look(state)))));
         });
-        match self.shared.pending_reads.lock().as_mut() {
-            Some(pending_reads) => drop(pending_reads.insert(id, look)),
-            None => return Err(ReadError::Ended),
-        }
-        let _guard = OnDrop(|| {
-            drop(
-                self.shared
-                    .pending_reads
-                    .lock()
-                    .as_mut()
-                    .and_then(|pending_reads| pending_reads.remove(&id)),
-            );
-        });
+        let _waiting = self.shared.pending_reads.insert(id, look).ok_or(ReadError::Ended)?;
         let asked = async {
             let _ = self.shared.inputs.send(ReplicatedInput::Read { id }.into()).await;
             // The look was dropped: the read was refused, or the node has ended.
-            let seen = answer.await.map_err(|_| match *self.shared.pending_reads.lock() {
-                Some(_) => ReadError::Refused,
-                None => ReadError::Ended,
-            })?;
+            let refused = || self.shared.pending_reads.with(|_| ReadError::Refused);
+            let seen = answer.await.map_err(|_| refused().unwrap_or(ReadError::Ended))?;
             // Only the caller of this `look` sees the panic.
             Ok(seen.unwrap_or_else(|panic| resume_unwind(panic)))
         };
@@ -307,10 +263,7 @@ impl<S: 'static, L: Leadership> Running<S, L> {
             }
             is_over
         });
-        self.shared.watches.lock().as_mut()?.insert(id, watch);
-        let _guard = OnDrop(|| {
-            drop(self.shared.watches.lock().as_mut().and_then(|watches| watches.remove(&id)));
-        });
+        let _waiting = self.shared.watches.insert(id, watch)?;
         // An error means that the node has ended, and the answer tells so.
         let _ = self.shared.inputs.send(ReplicatedInput::Look.into()).await;
         answer.await.ok()
@@ -323,7 +276,7 @@ impl<S: 'static, L: Leadership> Running<S, L> {
     ///
     /// Dropping the future does not cancel the stop.
     pub async fn stop(self) -> End {
-        self.stop.send_replace(true);
+        self.stop.stop();
         self.ended().await
     }
 
@@ -339,20 +292,12 @@ impl<S: 'static, L: Leadership> Running<S, L> {
 
 impl<S, L: Leadership> Clone for Running<S, L> {
     fn clone(&self) -> Self {
-        Self { shared: Arc::clone(&self.shared), stop: Arc::clone(&self.stop) }
+        Self { shared: Arc::clone(&self.shared), stop: self.stop.clone() }
     }
 }
 
 impl<S, L: Leadership> fmt::Debug for Running<S, L> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Running").field("id", &self.shared.me).finish_non_exhaustive()
-    }
-}
-
-struct OnDrop<F: FnMut()>(F);
-
-impl<F: FnMut()> Drop for OnDrop<F> {
-    fn drop(&mut self) {
-        (self.0)();
     }
 }

@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use quorate_core::{
-    Ballot, BootEpoch, Clock as _, ClusterId, DiskId, Durability, Identity, Instant, LeaseTiming,
-    MasterSource, NodeId, Outbox, RawStateMachine, Record, Recovered, Rng,
+    Ballot, Clock as _, Durability, Identity, Instant, MasterSource, NodeId, Outbox,
+    RawStateMachine, Record, Recovered, Rng,
 };
+use quorate_tokio::driver::{EndGuard, MainLoop, next_identity};
 use quorate_tokio::{
     BootClock, FileDisk, Journal, JournalOptions, MemoryPermit, PeerEvent, PeerEvents,
-    Perform as _, Pulse, StorageThread, Transport, TransportConfig, WithPermit, boot_by_clock,
-    entropy,
+    Perform as _, StorageThread, Transport, TransportConfig, WithPermit, entropy,
 };
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 
 use crate::{
     Leadership, Mastership, Replicated, ReplicatedInput, ReplicatedMessage, ReplicatedOutput,
@@ -28,7 +28,7 @@ pub use handle::Running;
 pub use levels::Written;
 pub use options::Options;
 
-use handle::{EndGuard, HeldInput, Shared};
+use handle::{HeldInput, Shared};
 use perform::Performer;
 
 impl<S: RawStateMachine + 'static> Replicated<S> {
@@ -112,8 +112,8 @@ impl<S: RawStateMachine + 'static, L: Leadership> Running<S, L> {
         let mut first = Outbox::new();
         machine.bootstrap(now, first_members, &mut first);
 
-        let (inputs, received) = mpsc::channel(INPUTS_MAX);
-        let (failed, failure) = mpsc::channel(1);
+        let (main, inputs, stop) = MainLoop::new(INPUTS_MAX);
+        let failed = main.failed.clone();
         let (persisted, disk_failed) = (inputs.clone(), failed.clone());
         let storage = StorageThread::start(journal, Durability::Fsync, move |done| match done {
             // The main loop never waits for this thread, so this thread may wait for the main loop.
@@ -124,22 +124,24 @@ impl<S: RawStateMachine + 'static, L: Leadership> Running<S, L> {
         let local = transport.local_addr();
         let (node, disk) = (identity.node, identity.disk);
         let shared = Arc::new(Shared::new(node, disk, inputs, failed, local));
-        let (stop, stopped) = watch::channel(false);
         let hearing =
             tokio::spawn(receive_events(PeerEvents::new(heard), shared.clone())).abort_handle();
         for (id, address) in options.members.into_iter().filter(|(id, _)| *id != shared.me) {
             transport.set_peer(id, address);
         }
         let performer = Performer::new(shared.clone(), transport, storage);
-        let ending = EndGuard(shared.clone());
-        let running = run(ending, machine, performer, first, received, failure, stopped);
-        let running = tokio::spawn(running);
+        let ended = shared.clone();
+        let ending = EndGuard::new(End::Panicked, End::RuntimeEnded, move |end| {
+            ended.retire();
+            ended.ended.set(end);
+        });
+        let running = tokio::spawn(run(ending, machine, performer, first, main));
         tokio::spawn(async move {
             // An error is a panic, for example in the state machine.
             let _ = running.await;
             hearing.abort();
         });
-        Ok(Self::new(shared, stop))
+        Ok(Self { shared, stop })
     }
 }
 
@@ -147,19 +149,8 @@ impl<S: RawStateMachine + 'static, L: Leadership> Running<S, L> {
 fn open(options: &Options) -> Result<(Journal, Recovered, Identity), StartError> {
     let disk = Box::new(FileDisk::open(&options.data_dir)?);
     let (mut journal, recovered) = Journal::open(disk, JournalOptions::default())?;
-    let known = recovered.identity.as_ref();
-    if let Some(known) = known.filter(|known| known.node != options.me) {
-        let (ours, theirs) = (options.me.clone(), known.node.clone());
-        return Err(StartError::OtherNode { ours, theirs });
-    }
-    let identity = Identity {
-        node: options.me.clone(),
-        cluster: ClusterId::NONE,
-        boot: known.map_or(BootEpoch::ZERO, |known| known.boot.next()).max(boot_by_clock()),
-        // Zero stands for an unknown disk.
-        disk: known.map_or_else(|| DiskId(entropy().max(1)), |known| known.disk),
-        lease: LeaseTiming::NONE,
-    };
+    let identity = next_identity(&options.me, recovered.identity.as_ref())
+        .map_err(|theirs| StartError::OtherNode { ours: options.me.clone(), theirs })?;
     let written = journal.write(&Record::Identity(identity.clone())).and_then(|()| journal.sync());
     written.map_err(|error| StartError::Disk(error.to_string()))?;
     Ok((journal, recovered, identity))
@@ -229,33 +220,26 @@ async fn receive_events<S, L: Leadership>(
     }
 }
 
-/// Runs the machine until it is stopped or fails.
+/// Runs the machine until it is stopped or fails. `ending` is the first argument so that it is
+/// dropped last, after a turn that may still publish results.
 async fn run<S: RawStateMachine, L: Leadership>(
-    ending: EndGuard<S, L>,
+    ending: EndGuard<End>,
     mut machine: Replicated<S, L>,
     mut performer: Performer<S, L>,
     mut first: Outbox<ReplicatedOutput<L::Message>>,
-    mut inputs: mpsc::Receiver<HeldInput<L>>,
-    mut failure: mpsc::Receiver<End>,
-    mut stopped: watch::Receiver<bool>,
+    mut main: MainLoop<HeldInput<L>, End>,
 ) {
     let begun = first.drain().try_for_each(|output| performer.perform(Instant::ZERO, output));
     let ended = match begun {
         Err(end) => Err(end),
-        Ok(()) => {
-            let pulse = Pulse::new();
-            // An error means that the last handle was dropped.
-            let stop = async { drop(stopped.wait_for(|stop| *stop).await) };
-            let (machine, perform) = (&mut machine, &mut performer);
-            quorate_tokio::run(machine, &mut inputs, perform, &pulse, stop, &mut failure).await
-        }
+        Ok(()) => main.run(&mut machine, &mut performer).await,
     };
     let end = ended.err().unwrap_or(End::Asked);
     // No further request can arrive, and the storage thread does not wait for this loop.
-    drop(inputs);
+    drop(main.inputs);
     performer.finish().await;
     // The disk may have failed with the last promises.
-    ending.set(match (end, failure.try_recv()) {
+    ending.set(match (end, main.failure.try_recv()) {
         (End::Asked, Ok(why @ End::Disk(_))) => why,
         (end, _) => end,
     });

@@ -31,8 +31,7 @@ impl<S: RawStateMachine, L: Leadership> Performer<S, L> {
     }
 
     fn reply(&self, id: ProposalId, answer: Result<(LogId, Bytes), ProposeError>) {
-        let waiting = self.shared.replies.lock().as_mut().and_then(|replies| replies.remove(&id));
-        if let Some(waiting) = waiting {
+        if let Some(waiting) = self.shared.replies.remove(id) {
             // An error means that the caller no longer waits.
             let _ = waiting.answer.send(answer);
         }
@@ -78,9 +77,9 @@ impl<S: RawStateMachine, L: Leadership> Perform<Replicated<S, L>> for Performer<
                 self.transport.send_message(&to, lane, &message);
             }
             ReplicatedOutput::Proposed { id, at } => {
-                let mut replies = self.shared.replies.lock();
-                let waiting = replies.as_mut().and_then(|replies| replies.get_mut(&id));
-                if let Some(log_id) = waiting.and_then(|waiting| waiting.log_id.take()) {
+                let waiting =
+                    self.shared.replies.with(|replies| replies.get_mut(&id)?.log_id.take());
+                if let Some(log_id) = waiting.flatten() {
                     let _ = log_id.send(at);
                 }
             }
@@ -91,23 +90,9 @@ impl<S: RawStateMachine, L: Leadership> Perform<Replicated<S, L>> for Performer<
                 self.reply(id, Err(unknown));
             }
             ReplicatedOutput::Readable { id } => {
-                let look = self
-                    .shared
-                    .pending_reads
-                    .lock()
-                    .as_mut()
-                    .and_then(|pending_reads| pending_reads.remove(&id));
-                self.ready_reads.extend(look);
+                self.ready_reads.extend(self.shared.pending_reads.remove(id));
             }
-            ReplicatedOutput::ReadRefused { id } => {
-                drop(
-                    self.shared
-                        .pending_reads
-                        .lock()
-                        .as_mut()
-                        .and_then(|pending_reads| pending_reads.remove(&id)),
-                );
-            }
+            ReplicatedOutput::ReadRefused { id } => drop(self.shared.pending_reads.remove(id)),
             ReplicatedOutput::Distrusted { peer, why } => {
                 tracing::error!(%peer, %why, "a peer violated the protocol");
             }
@@ -124,9 +109,7 @@ impl<S: RawStateMachine, L: Leadership> Perform<Replicated<S, L>> for Performer<
 
     fn turned(&mut self, now: Instant, machine: &Replicated<S, L>) -> Result<(), End> {
         self.connect_members(machine);
-        if let Some(watches) = self.shared.watches.lock().as_mut() {
-            watches.retain(|_, watch| !watch(machine, now));
-        }
+        self.shared.watches.with(|watches| watches.retain(|_, watch| !watch(machine, now)));
         for look in take(&mut self.ready_reads) {
             look(machine.state());
         }

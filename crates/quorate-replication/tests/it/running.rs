@@ -66,7 +66,7 @@ async fn add(node: &Node, command: u64) -> Result<(), ProposeError> {
 }
 
 async fn commands(node: &Node) -> Result<Vec<u64>, ReadError> {
-    patiently(node.read(|ledger| ledger.commands.to_vec(), PATIENCE)).await
+    patiently(node.read(|ledger| ledger.commands.clone(), PATIENCE)).await
 }
 
 async fn stop(nodes: Vec<Node>) {

@@ -1,0 +1,29 @@
+//! The parts that the tokio drivers of the protocol crates have in common. They are not part of the
+//! public API.
+
+mod main_loop;
+mod waiting;
+
+use quorate_core::{BootEpoch, ClusterId, DiskId, Identity, LeaseTiming, NodeId, entropy};
+
+pub use main_loop::{EndGuard, MainLoop, StopHandle};
+pub use waiting::{Listeners, Requests};
+
+/// The identity of the node `me` for this start. `known` is the identity in its journal.
+///
+/// # Errors
+///
+/// The name of the other node to which the journal belongs.
+pub fn next_identity(me: &NodeId, known: Option<&Identity>) -> Result<Identity, NodeId> {
+    if let Some(known) = known.filter(|known| known.node != *me) {
+        return Err(known.node.clone());
+    }
+    Ok(Identity {
+        node: me.clone(),
+        cluster: ClusterId::NONE,
+        boot: known.map_or(BootEpoch::ZERO, |known| known.boot.next()).max(crate::boot_by_clock()),
+        // Zero stands for an unknown disk.
+        disk: known.map_or_else(|| DiskId(entropy().max(1)), |known| known.disk),
+        lease: LeaseTiming::NONE,
+    })
+}
