@@ -1,19 +1,20 @@
 //! The simulation finds every seeded bug.
 
 use quorate_core::{choose_mutant, mutant_reached};
+use quorate_testnet::catch_violation;
 
 use crate::simulation::{
     run_with_broken_home, run_with_faults, run_with_leader_changes, run_with_stuck_program,
 };
 
-type Run = fn(u64) -> Result<(), String>;
+type Run = fn(u64);
 
 /// A seeded bug, the simulation that finds it, the seed to begin with, and the invariants that the bug can
 /// violate. Another first seed only makes the search longer.
 const BUGS: &[(&str, Run, u64, &str)] = &[
     ("acting-time-without-reserve", run_with_faults, 0, "P1 P2"),
-    ("lease-from-answer", run_with_faults, 186, "P1 P2"),
-    ("one-owner-per-life", run_with_faults, 1172, "P1 P2"),
+    ("lease-from-answer", run_with_faults, 1435, "P1 P2"),
+    ("one-owner-per-life", run_with_faults, 695, "P1 P2"),
     ("one-owner-per-node", run_with_faults, 0, "P1 P2"),
     ("release-before-the-end", run_with_faults, 0, "P1 P2"),
     ("standby-acts", run_with_faults, 0, "P3"),
@@ -32,7 +33,7 @@ fn every_seeded_bug_is_found() {
         let found = [*first]
             .into_iter()
             .chain(0..2_000)
-            .find_map(|seed| run(seed).err().map(|violation| (seed, violation)));
+            .find_map(|seed| Some((seed, catch_violation(|| run(seed)).err()?)));
         let reached = mutant_reached();
         choose_mutant(None);
         println!("{name}: {found:?}");

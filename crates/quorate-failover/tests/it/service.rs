@@ -3,11 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_core::{FencingToken, NodeId};
+use quorate_core::{FencingToken, Instant, NodeId};
 use quorate_failover::{Holder, Record, View};
-
-/// True time, since the start of the simulation.
-pub(crate) type Time = Duration;
 
 #[derive(Debug, Default)]
 pub(crate) struct Service {
@@ -18,7 +15,7 @@ pub(crate) struct Service {
     last: FencingToken,
     /// The time of the service, which passes at `pace`.
     clock: Duration,
-    clock_at: Time,
+    clock_at: Instant,
     pub(crate) pace: f64,
     pub(crate) is_manual: bool,
 }
@@ -43,8 +40,8 @@ impl Service {
     }
 
     /// Lets time pass, so that locks expire.
-    pub(crate) fn expire_due(&mut self, now: Time) {
-        self.clock += now.saturating_sub(self.clock_at).mul_f64(self.pace);
+    pub(crate) fn expire_due(&mut self, now: Instant) {
+        self.clock += now.since(self.clock_at).mul_f64(self.pace);
         self.clock_at = now;
         let before = self.locks.len();
         self.locks.retain(|_, held| held.until > self.clock);
@@ -109,12 +106,12 @@ impl Service {
     }
 
     /// Adds the locks, which an agent reads later.
-    pub(crate) fn add_locks(&self, view: &mut View, now: Time) {
+    pub(crate) fn add_locks(&self, view: &mut View, now: Instant) {
         let holder = self.locks.get(PRIMARY);
         view.holder = holder.map(|held| Holder { owner: held.owner.clone(), ticket: held.ticket });
         let candidates = view.record.candidates.keys();
         view.ready =
             candidates.filter(|node| self.locks.contains_key(&ready(node))).cloned().collect();
-        view.wall_ms = u64::try_from(now.as_millis()).unwrap() + 1_000_000_000;
+        view.wall_ms = now.as_nanos() / 1_000_000 + 1_000_000_000;
     }
 }

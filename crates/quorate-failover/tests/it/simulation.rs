@@ -3,8 +3,9 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use quorate_core::Rng;
+use quorate_core::{Instant, Rng};
 use quorate_failover::{ChangeKind, FailoverPolicy, FailoverRole, Input};
+use quorate_testnet::{World as _, catch_violation};
 
 use crate::world::{LATENCY, World};
 
@@ -13,8 +14,8 @@ const fn seconds(seconds: u64) -> Duration {
 }
 
 /// When the faults end, and when the simulation ends.
-const FAULTS: Duration = seconds(90);
-const END: Duration = seconds(240);
+const FAULTS: Instant = Instant::from_millis(90_000);
+const END: Instant = Instant::from_millis(240_000);
 
 /// The role returns home sooner than by default, so that a simulation sees it several times.
 fn policy(is_automatic: bool) -> FailoverPolicy {
@@ -27,7 +28,7 @@ fn policy(is_automatic: bool) -> FailoverPolicy {
 
 /// Runs three candidates and a standby through crashes, stops, cuts, outages, slow and lost answers, and
 /// orders.
-pub(crate) fn run_with_faults(seed: u64) -> Result<(), String> {
+pub(crate) fn run_with_faults(seed: u64) {
     let mut rng = Rng::stream(seed, "faults");
     let is_automatic = !rng.chance(200_000);
     let home = if rng.chance(800_000) { FailoverRole::Primary } else { FailoverRole::Secondary };
@@ -36,16 +37,13 @@ pub(crate) fn run_with_faults(seed: u64) -> Result<(), String> {
     if rng.chance(300_000) {
         world.nodes[0].latency = Duration::from_millis(700);
     }
-    while world.now < FAULTS {
-        world.run_until(world.now + rng.duration(Duration::from_millis(20), seconds(4)));
+    while world.net.now < FAULTS {
+        world.run_for(rng.duration(Duration::from_millis(20), seconds(4)));
         inject(&mut world, &mut rng);
     }
     heal(&mut world);
-    world.run_until(END);
-    if world.violation.is_none() {
-        world.violation = after_faults(&world);
-    }
-    world.violation.map_or(Ok(()), Err)
+    world.run_for(END.since(world.net.now));
+    check_after_faults(&world);
 }
 
 fn inject(world: &mut World, rng: &mut Rng) {
@@ -56,17 +54,17 @@ fn inject(world: &mut World, rng: &mut Rng) {
             world.start_in(node, time);
         }
         2 | 3 => world.stop(node, time),
-        4 | 5 => world.nodes[node].cut_until = world.now + time,
+        4 | 5 => world.nodes[node].cut_until = world.net.now + time,
         6 => {
-            world.outage_until = world.now + time / 2;
+            world.outage_until = world.net.now + time / 2;
             world.service.pace = 0.92 + rng.below(170) as f64 / 1_000.0;
         }
         7 => {
             world.nodes[node].latency = Duration::from_millis([3, 30, 300, 2_000][rng.index(4)]);
             world.losses = [0, 0, 50_000, 300_000][rng.index(4)];
         }
-        8 => world.tell(node, Input::Healthy(false)),
-        9 => world.tell(node, Input::Healthy(true)),
+        8 => world.input(node, Input::Healthy(false)),
+        9 => world.input(node, Input::Healthy(true)),
         10 => world.finishing = [Duration::from_millis(200), seconds(20)][rng.index(2)],
         11 => world.restart_in(node, time),
         12 => {
@@ -94,57 +92,51 @@ fn order(world: &mut World, to: usize, kind: ChangeKind) {
 }
 
 fn heal(world: &mut World) {
-    (world.losses, world.outage_until) = (0, world.now);
+    (world.losses, world.outage_until) = (0, world.net.now);
     world.finishing = Duration::from_millis(200);
     for node in 0..world.nodes.len() {
-        world.nodes[node].cut_until = world.now;
+        world.nodes[node].cut_until = world.net.now;
         world.nodes[node].latency = LATENCY;
         world.start_in(node, Duration::ZERO);
-        world.tell(node, Input::Healthy(true));
+        world.input(node, Input::Healthy(true));
     }
 }
 
 /// P5: some time after the faults a program acts, and the role rests.
-fn after_faults(world: &World) -> Option<String> {
+fn check_after_faults(world: &World) {
     let record = &world.service.record;
     let is_automatic = !record.paused && !world.service.is_manual;
     // Otherwise the last primary acts again, because all nodes run.
     let is_expected = is_automatic || !record.changes.is_empty();
-    if is_expected && world.acting().is_none() {
-        return Some("P5: no program acts after the faults have ended".to_owned());
-    }
-    if record.order.is_some() {
-        return Some("P5: an order stays without end".to_owned());
-    }
+    assert!(!is_expected || world.acting().is_some(), "P5: no program acts after the faults");
+    assert!(record.order.is_none(), "P5: an order never ends");
     let late = world.begins.iter().filter(|(at, ..)| *at > FAULTS + seconds(60)).count();
-    (late > 0).then(|| format!("P5: the role moved {late} times long after the faults"))
+    assert!(late == 0, "P5: the role moved {late} times long after the faults");
 }
 
 /// Leader changes of the lock service, as long as the settings allow, and nothing else.
-pub(crate) fn run_with_leader_changes(seed: u64) -> Result<(), String> {
+pub(crate) fn run_with_leader_changes(seed: u64) {
     let mut rng = Rng::stream(seed, "leaders");
     let policy = policy(true);
     let longest = policy.tolerated_silence() * 4 / 5;
     let mut world = World::new(seed, policy, &[FailoverRole::Primary, FailoverRole::Secondary]);
     world.outage_losses = 1_000_000;
-    world.run_until(seconds(5));
-    while world.now < seconds(60) {
-        world.outage_until = world.now + rng.duration(longest / 2, longest);
-        world.run_until(world.outage_until + rng.duration(seconds(1), seconds(2)));
+    world.run_for(seconds(5));
+    while world.net.now < Instant::from_millis(60_000) {
+        world.outage_until = world.net.now + rng.duration(longest / 2, longest);
+        world.run_for(
+            world.outage_until.since(world.net.now) + rng.duration(seconds(1), seconds(2)),
+        );
     }
-    match (world.violation, world.begins.len(), world.losts) {
-        (Some(violation), ..) => Err(violation),
-        (None, 1, 0) => Ok(()),
-        (None, begins, losts) => Err(format!("P6: {begins} primaries, {losts} programs stopped")),
-    }
+    assert_eq!((world.begins.len(), world.losts), (1, 0), "P6: primaries, and stopped programs");
 }
 
 /// The program at the home crashes soon after each start as primary, and returns, for two hours.
-pub(crate) fn run_with_broken_home(seed: u64) -> Result<(), String> {
+pub(crate) fn run_with_broken_home(seed: u64) {
     let policy = FailoverPolicy::default();
     let mut world = World::new(seed, policy, &[FailoverRole::Primary, FailoverRole::Secondary]);
-    while world.now < seconds(7_200) {
-        world.run_until(world.now + seconds(10));
+    while world.net.now < Instant::from_millis(7_200_000) {
+        world.run_for(seconds(10));
         if world.acting() == Some(0) {
             world.crash(0);
             world.start_in(0, seconds(5));
@@ -152,33 +144,25 @@ pub(crate) fn run_with_broken_home(seed: u64) -> Result<(), String> {
     }
     // In each hour three automatic moves, and the replacement of the home after the last return.
     let moves = world.begins.len();
-    (moves <= 10)
-        .then_some(())
-        .ok_or_else(|| format!("P5: the role moved {moves} times in two hours"))
+    assert!(moves <= 10, "P5: the role moved {moves} times in two hours");
 }
 
 /// A program that does not finish its work when another node shall be primary.
-pub(crate) fn run_with_stuck_program(seed: u64) -> Result<(), String> {
+pub(crate) fn run_with_stuck_program(seed: u64) {
     let policy = policy(true);
     let mut world = World::new(seed, policy, &[FailoverRole::Primary, FailoverRole::Secondary]);
     world.finishing = seconds(100_000);
-    world.run_until(seconds(5));
+    world.run_for(seconds(5));
     order(&mut world, 1, ChangeKind::Switchover);
-    world.run_until(seconds(18));
-    match (world.violation.take(), world.acting()) {
-        (Some(violation), _) => Err(violation),
-        (None, Some(1)) => Ok(()),
-        (None, acting) => Err(format!("P5: {acting:?} is primary instead of n1")),
-    }
+    world.run_for(seconds(13));
+    assert_eq!(world.acting(), Some(1), "P5: the primary");
 }
 
 /// Runs `seeds`, or as many as the environment variable `SEEDS` says.
-fn check(seeds: Range<u64>, run: fn(u64) -> Result<(), String>) {
+fn check(seeds: Range<u64>, run: fn(u64)) {
     let count = std::env::var("SEEDS").ok().and_then(|seeds| seeds.parse().ok());
     for seed in count.map_or(seeds, |count| 0..count) {
-        if let Err(violation) = run(seed) {
-            panic!("seed {seed}: {violation}");
-        }
+        assert_eq!(catch_violation(|| run(seed)), Ok(()), "seed {seed}");
     }
 }
 

@@ -3,24 +3,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use quorate_core::{FencingToken, Instant, Machine as _, NodeId, Outbox, Rng};
-use quorate_failover::{
-    Agent, AgentConfig, FailoverPolicy, FailoverRole, Input, Lock, Output, View,
-};
+use quorate_core::{FencingToken, Instant, Machine, Outbox, Rng};
+use quorate_failover::{Agent, AgentConfig, FailoverPolicy, FailoverRole, Input, Lock, Output};
+use quorate_testnet::{Net, World as _, node_id};
 
-use crate::service::{PRIMARY, Service, Time, ready};
+use crate::service::{PRIMARY, Service, ready};
 
 pub(crate) struct World {
-    pub(crate) now: Time,
-    events: BTreeMap<(Time, u64), Event>,
-    number: u64,
-    pub(crate) rng: Rng,
+    pub(crate) net: Net<Self>,
     pub(crate) service: Service,
+    last_call: u64,
     /// The calls that wait for a change after the number `changes`.
-    waiting: BTreeMap<u64, Event>,
+    waiting: BTreeMap<u64, Call>,
     changes: u64,
     /// The service answers nothing until then.
-    pub(crate) outage_until: Time,
+    pub(crate) outage_until: Instant,
     /// The calls per million that are lost in an outage. The others wait for its end.
     pub(crate) outage_losses: u32,
     pub(crate) nodes: Vec<Node>,
@@ -30,10 +27,9 @@ pub(crate) struct World {
     /// How long a program takes to finish its work.
     pub(crate) finishing: Duration,
     /// Each beginning of a primary.
-    pub(crate) begins: Vec<(Time, usize, FencingToken)>,
+    pub(crate) begins: Vec<(Instant, usize, FencingToken)>,
     /// How often a program was told to stop at once.
     pub(crate) losts: usize,
-    pub(crate) violation: Option<String>,
 }
 
 /// The usual latency.
@@ -41,17 +37,14 @@ pub(crate) const LATENCY: Duration = Duration::from_millis(3);
 
 pub(crate) struct Node {
     config: AgentConfig,
-    agent: Option<Agent>,
     life: u64,
-    /// The pace of its clock.
-    pace: f64,
+    clock: Clock,
     /// The calls without an answer.
     calls: BTreeSet<u64>,
-    wake_at: Time,
     /// The process is stopped until then, as by SIGSTOP.
-    pub(crate) stopped_until: Time,
+    stopped_until: Instant,
     /// Its calls are lost until then.
-    pub(crate) cut_until: Time,
+    pub(crate) cut_until: Instant,
     /// The longest way of a call or an answer.
     pub(crate) latency: Duration,
     app: Option<App>,
@@ -65,65 +58,76 @@ struct App {
     is_alone: bool,
 }
 
-enum Event {
-    Wake(usize),
-    Call {
-        node: usize,
-        call: u64,
-        output: Output,
-        since: Time,
-    },
-    Locks {
-        node: usize,
-        call: u64,
-        view: Box<View>,
-    },
-    Answer {
-        node: usize,
-        call: u64,
-        input: Input,
-    },
-    Start(usize),
-    /// The end of a process that was told to stop, and its next start.
-    Restart(usize),
-    Finish(usize, FencingToken),
-    /// A call that waits for a change has waited long enough.
-    Waited(u64),
-    Want(usize, u64),
+/// A call on its way to the service, or waiting there.
+struct Call {
+    node: usize,
+    number: u64,
+    output: Output,
+    since: Instant,
+}
+
+/// A clock that advances by this many nanoseconds in a microsecond of true time.
+#[derive(Clone, Copy)]
+struct Clock(u64);
+
+impl Clock {
+    const fn read(self, now: Instant) -> Instant {
+        Instant::from_nanos(now.as_nanos() * self.0 / 1_000)
+    }
+
+    /// The true time at which this clock shows `local`.
+    const fn shows(self, local: Instant) -> Instant {
+        Instant::from_nanos(local.as_nanos().saturating_mul(1_000).div_ceil(self.0))
+    }
+}
+
+/// An agent on its own clock.
+pub(crate) struct Process(Agent, Clock);
+
+impl Machine for Process {
+    type Input = Input;
+    type Output = Output;
+
+    fn handle(&mut self, now: Instant, input: Input, out: &mut Outbox<Output>) {
+        self.0.handle(self.1.read(now), input, out);
+    }
+
+    fn wake(&mut self, now: Instant, out: &mut Outbox<Output>) {
+        self.0.wake(self.1.read(now), out);
+    }
+
+    fn deadline(&self) -> Option<Instant> {
+        self.0.deadline().map(|due| self.1.shows(due))
+    }
 }
 
 impl World {
     pub(crate) fn new(seed: u64, policy: FailoverPolicy, roles: &[FailoverRole]) -> Self {
         let mut rng = Rng::seeded(seed);
-        let mut pace = || 0.92 + rng.below(170) as f64 / 1_000.0;
-        let service = Service::new(pace(), !policy.auto_failover_enabled);
+        let mut pace = || 920 + rng.below(170);
+        let service = Service::new(pace() as f64 / 1_000.0, !policy.auto_failover_enabled);
         let mut nodes = Vec::new();
         for (number, role) in roles.iter().enumerate() {
-            let node = NodeId::new(&format!("n{number}")).unwrap();
-            let (life, policy) = (String::new(), policy.clone());
+            let (node, life, policy) = (node_id(number), String::new(), policy.clone());
             let config = AgentConfig { node, life, role: *role, priority: 100, policy };
             nodes.push(Node {
                 config,
-                agent: None,
                 life: 0,
-                pace: pace(),
+                clock: Clock(pace()),
                 calls: BTreeSet::new(),
-                wake_at: Time::MAX,
-                stopped_until: Time::ZERO,
-                cut_until: Time::ZERO,
+                stopped_until: Instant::ZERO,
+                cut_until: Instant::ZERO,
                 latency: LATENCY,
                 app: None,
             });
         }
         let mut world = Self {
-            now: Time::ZERO,
-            events: BTreeMap::new(),
-            number: 0,
-            rng,
+            net: Net::new(rng),
+            last_call: 0,
             service,
             waiting: BTreeMap::new(),
             changes: 0,
-            outage_until: Time::ZERO,
+            outage_until: Instant::ZERO,
             outage_losses: 500_000,
             nodes,
             policy,
@@ -131,233 +135,104 @@ impl World {
             finishing: Duration::from_millis(200),
             begins: Vec::new(),
             losts: 0,
-            violation: None,
         };
         for node in 0..roles.len() {
-            world.start_in(node, Duration::from_millis(node as u64 * 7));
+            world.start(node);
+            world.run_for(Duration::from_millis(7));
         }
         world
     }
 
-    fn after(&mut self, delay: Duration, event: Event) {
-        self.number += 1;
-        self.events.insert((self.now + delay, self.number), event);
+    fn after(&mut self, delay: Duration, action: impl FnOnce(&mut Self) + 'static) {
+        self.net.at(self.net.now + delay, action);
     }
 
-    fn fail(&mut self, text: String) {
-        let text = format!("{:?}: {text}", self.now);
-        self.violation.get_or_insert(text);
-    }
-
-    /// Runs until `end`, or until an invariant is violated.
-    pub(crate) fn run_until(&mut self, end: Time) {
-        while self.violation.is_none()
-            && let Some(next) = self.events.first_entry().filter(|next| next.key().0 <= end)
-        {
-            let ((at, _), event) = next.remove_entry();
-            self.now = at;
-            self.service.expire_due(at);
+    /// Runs for `time`, and checks after every event that at most one program acts.
+    pub(crate) fn run_for(&mut self, time: Duration) {
+        let end = self.net.now + time;
+        while self.run_next(end) {
+            let acts = |node: &&Node| node.app.is_some() && node.stopped_until <= self.net.now;
+            assert!(self.nodes.iter().filter(acts).count() <= 1, "P1: two nodes are primary");
+            self.service.expire_due(self.net.now);
             if self.service.changes != self.changes {
                 self.changes = self.service.changes;
                 for call in std::mem::take(&mut self.waiting).into_values() {
-                    self.after(Duration::ZERO, call);
+                    self.after(Duration::ZERO, |world| world.call(call));
                 }
-            }
-            self.execute(event);
-        }
-        self.now = end;
-    }
-
-    fn execute(&mut self, event: Event) {
-        match event {
-            Event::Wake(node) | Event::Answer { node, .. } | Event::Want(node, _)
-                if self.nodes[node].stopped_until > self.now =>
-            {
-                let delay = self.nodes[node].stopped_until - self.now;
-                self.after(delay, event);
-            }
-            // An earlier event has woken the node, or its next deadline is later.
-            Event::Wake(node) if self.nodes[node].wake_at > self.now => {}
-            Event::Wake(node) => self.wake(node),
-            Event::Answer { node, call, input } => {
-                if self.nodes[node].calls.remove(&call) {
-                    self.tell(node, input);
-                }
-            }
-            Event::Want(node, life) => {
-                if self.nodes[node].life == life {
-                    self.tell(node, Input::Wanted(true));
-                }
-            }
-            Event::Waited(call) => {
-                if let Some(call) = self.waiting.remove(&call) {
-                    self.execute(call);
-                }
-            }
-            Event::Start(node) => self.start(node),
-            Event::Restart(node) => {
-                self.crash(node);
-                self.start(node);
-            }
-            Event::Finish(node, ticket) => self.finish(node, ticket),
-            Event::Call { node, call, output, since } => self.call(node, call, output, since),
-            Event::Locks { node, call, mut view } => {
-                self.service.add_locks(&mut view, self.now);
-                self.answer(node, call, Input::Seen(Some(view)));
             }
         }
+        self.net.now = end;
     }
 
     // Processes.
 
-    fn clock(&self, node: usize) -> Instant {
-        let nanos = self.now.mul_f64(self.nodes[node].pace).as_nanos();
-        Instant::from_nanos(u64::try_from(nanos).unwrap())
-    }
-
-    /// The true time until the clock of `node` shows `at`.
-    fn time_to(&self, node: usize, at: Instant) -> Duration {
-        at.since(self.clock(node)).div_f64(self.nodes[node].pace) + Duration::from_micros(1)
-    }
-
-    pub(crate) fn is_running(&self, node: usize) -> bool {
-        self.nodes[node].agent.is_some()
-    }
-
     pub(crate) fn start_in(&mut self, node: usize, delay: Duration) {
-        self.after(delay, Event::Start(node));
+        self.after(delay, move |world| world.start(node));
     }
 
     /// Tells the process to stop, and starts it again after `delay`.
     pub(crate) fn restart_in(&mut self, node: usize, delay: Duration) {
-        self.tell(node, Input::Stop);
-        self.after(delay, Event::Restart(node));
+        self.input(node, Input::Stop);
+        self.after(delay, move |world| world.crash(node));
+        self.start_in(node, delay);
     }
 
     fn start(&mut self, node: usize) {
-        if self.is_running(node) {
+        if self.net.machine(node).is_some() {
             return;
         }
-        let now = self.clock(node);
-        let running = &mut self.nodes[node];
-        running.life += 1;
-        running.wake_at = Time::MAX;
-        running.stopped_until = Time::ZERO;
-        let config = AgentConfig { life: running.life.to_string(), ..running.config.clone() };
-        running.agent = Some(Agent::new(config, now));
-        self.tell(node, Input::Wanted(true));
+        let it = &mut self.nodes[node];
+        (it.life, it.stopped_until) = (it.life + 1, Instant::ZERO);
+        let config = AgentConfig { life: it.life.to_string(), ..it.config.clone() };
+        self.net.start(node, Process(Agent::new(config, it.clock.read(self.net.now)), it.clock));
+        self.input(node, Input::Wanted(true));
     }
 
     /// Ends the process. Its program ends with it, or acts on beside it as long as it may.
     pub(crate) fn crash(&mut self, node: usize) {
-        self.nodes[node].agent = None;
-        self.nodes[node].calls.clear();
-        let is_alone = self.rng.chance(500_000);
-        let Some(app) = &mut self.nodes[node].app else { return };
-        if is_alone && !app.is_alone {
+        self.kill(node);
+        let Node { calls, app, clock, .. } = &mut self.nodes[node];
+        calls.clear();
+        let is_alone = self.net.rng.chance(500_000);
+        app.take_if(|_| !is_alone);
+        if let Some(app) = app.as_mut().filter(|app| !app.is_alone) {
             app.is_alone = true;
-            let (ticket, until) = (app.ticket, app.until);
-            let delay = self.time_to(node, until + self.policy.lease() / 3);
-            self.after(delay, Event::Finish(node, ticket));
-        } else if !is_alone {
-            self.nodes[node].app = None;
+            let end = clock.shows(app.until + self.policy.lease() / 3);
+            self.finish_in(node, end.since(self.net.now));
         }
     }
 
     /// Stops the process for `time`. Its timers run first afterwards.
     pub(crate) fn stop(&mut self, node: usize, time: Duration) {
-        if self.is_running(node) && self.nodes[node].stopped_until <= self.now {
-            self.nodes[node].stopped_until = self.now + time;
-            self.nodes[node].wake_at = self.now + time;
-            self.after(time, Event::Wake(node));
-        }
-    }
-
-    fn wake(&mut self, node: usize) {
-        self.nodes[node].wake_at = Time::MAX;
-        let now = self.clock(node);
-        let mut out = Outbox::new();
-        let Some(agent) = &mut self.nodes[node].agent else { return };
-        agent.wake(now, &mut out);
-        self.perform(node, out);
-        self.check_single(node);
-    }
-
-    /// Passes an input to the agent of `node`, if its process runs.
-    pub(crate) fn tell(&mut self, node: usize, input: Input) {
-        let now = self.clock(node);
-        let mut out = Outbox::new();
-        let Some(agent) = &mut self.nodes[node].agent else { return };
-        agent.handle(now, input, &mut out);
-        self.perform(node, out);
-    }
-
-    fn perform(&mut self, node: usize, mut out: Outbox<Output>) {
-        for output in out.drain() {
-            match output {
-                Output::Begin { ticket, until } => self.begin(node, ticket, until),
-                Output::Extended { until } => {
-                    if let Some(app) = &mut self.nodes[node].app {
-                        app.until = until;
-                    }
-                }
-                Output::End => {
-                    let delay = self.rng.duration(Duration::ZERO, self.finishing);
-                    self.finish_in(node, delay);
-                }
-                Output::Lost => {
-                    self.losts += 1;
-                    let third = self.policy.lease() / 3;
-                    // A process that was stopped for longer has ended already as far as P1 counts.
-                    let is_late = self.nodes[node]
-                        .app
-                        .as_ref()
-                        .is_some_and(|app| app.until + Duration::from_millis(1) < self.clock(node));
-                    let time = if is_late { Duration::ZERO } else { third };
-                    self.finish_in(node, time.div_f64(self.nodes[node].pace));
-                }
-                call => self.send(node, call),
-            }
-        }
-        let Some(at) = self.nodes[node].agent.as_ref().and_then(Agent::deadline) else { return };
-        let delay = self.time_to(node, at);
-        if self.now + delay < self.nodes[node].wake_at {
-            self.nodes[node].wake_at = self.now + delay;
-            self.after(delay, Event::Wake(node));
+        if self.net.machine(node).is_some() && self.nodes[node].stopped_until <= self.net.now {
+            self.nodes[node].stopped_until = self.net.now + time;
+            self.net.pause(node, time);
         }
     }
 
     // Programs.
 
     fn begin(&mut self, node: usize, ticket: FencingToken, until: Instant) {
-        if self.nodes[node].app.is_some() {
-            self.fail(format!("P1: a second program acts beside n{node}"));
-        }
-        if self.nodes[node].config.role == FailoverRole::Standby {
-            self.fail(format!("P3: the standby n{node} is primary"));
-        }
-        if self.begins.last().is_some_and(|(_, _, last)| *last >= ticket) {
-            self.fail(format!("P2: n{node} begins with the old epoch {ticket}"));
-        }
-        if !self.service.record.changes.iter().any(|change| change.epoch == ticket) {
-            self.fail(format!("P4: n{node} acts, and its epoch {ticket} is not in the record"));
-        }
-        self.begins.push((self.now, node, ticket));
-        self.nodes[node].app = Some(App { ticket, until, is_alone: false });
-        self.check_single(node);
+        let Node { app, config, .. } = &mut self.nodes[node];
+        assert!(app.is_none(), "P1: a second program acts beside n{node}");
+        assert!(config.role != FailoverRole::Standby, "P3: the standby n{node} is primary");
+        let is_new = self.begins.last().is_none_or(|(_, _, last)| *last < ticket);
+        assert!(is_new, "P2: n{node} begins with the old epoch {ticket}");
+        let is_recorded = self.service.record.changes.iter().any(|change| change.epoch == ticket);
+        assert!(is_recorded, "P4: n{node} acts, and its epoch {ticket} is not in the record");
+        self.begins.push((self.net.now, node, ticket));
+        *app = Some(App { ticket, until, is_alone: false });
     }
 
-    /// Checks that no other program acts beside that of `node`.
-    fn check_single(&mut self, node: usize) {
-        let now = self.now;
-        let acts = |node: &Node| node.app.is_some() && node.stopped_until <= now;
-        let others = self.nodes.iter().enumerate();
-        let other = others.filter(|(other, _)| *other != node).find(|(_, other)| acts(other));
-        if acts(&self.nodes[node])
-            && let Some((other, _)) = other
-        {
-            self.fail(format!("P1: n{node} and n{other} are primary"));
-        }
+    /// The program has a third of the lease to stop.
+    fn lose(&mut self, node: usize) {
+        self.losts += 1;
+        let Node { app, clock, .. } = &self.nodes[node];
+        let now = clock.read(self.net.now);
+        // A process that was stopped for longer has ended already as far as P1 counts.
+        let is_late = app.as_ref().is_some_and(|app| app.until + Duration::from_millis(1) < now);
+        let end = clock.shows(if is_late { now } else { now + self.policy.lease() / 3 });
+        self.finish_in(node, end.since(self.net.now));
     }
 
     pub(crate) fn acting(&self) -> Option<usize> {
@@ -369,85 +244,102 @@ impl World {
         if delay.is_zero() {
             self.finish(node, ticket);
         } else {
-            self.after(delay, Event::Finish(node, ticket));
+            self.after(delay, move |world| world.finish(node, ticket));
         }
     }
 
     fn finish(&mut self, node: usize, ticket: FencingToken) {
         let Some(app) = self.nodes[node].app.take_if(|app| app.ticket == ticket) else { return };
         if !app.is_alone {
-            self.tell(node, Input::Finished);
+            self.input(node, Input::Finished);
             let life = self.nodes[node].life;
-            self.after(Duration::from_millis(20), Event::Want(node, life));
+            self.after(Duration::from_millis(20), move |world| {
+                if world.nodes[node].life == life {
+                    world.input(node, Input::Wanted(true));
+                }
+            });
         }
     }
 
     // Calls.
 
-    fn way(&mut self, node: usize) -> Duration {
-        self.rng.duration(Duration::from_micros(50), self.nodes[node].latency)
+    /// Runs `action` after a one-way trip between `node` and the service.
+    fn travel(&mut self, node: usize, action: impl FnOnce(&mut Self) + 'static) {
+        self.net.after(Duration::from_micros(50)..=self.nodes[node].latency, action);
+    }
+
+    /// As [`travel`](Self::travel), unless the message is lost.
+    fn transmit(&mut self, node: usize, action: impl FnOnce(&mut Self) + 'static) {
+        if self.nodes[node].cut_until <= self.net.now && !self.net.rng.chance(self.losses) {
+            self.travel(node, action);
+        }
     }
 
     fn send(&mut self, node: usize, output: Output) {
-        self.number += 1;
-        let call = self.number;
-        let half = self.policy.lease() / 2;
-        let (wait, unanswered) = match &output {
-            Output::Look { wait, .. } => (*wait, Input::Seen(None)),
-            Output::TryLock { lock, sent, .. } => {
-                (Duration::ZERO, Input::Locked { lock: *lock, sent: *sent, reply: None })
+        self.last_call += 1;
+        let (number, mut timeout) = (self.last_call, self.policy.lease() / 2);
+        let unanswered = match output {
+            Output::Look { wait, .. } => {
+                timeout += wait;
+                Some(Input::Seen(None))
             }
+            Output::TryLock { lock, sent, .. } => Some(Input::Locked { lock, sent, reply: None }),
             Output::Extend { lock, ticket, sent } => {
-                let (lock, ticket, sent) = (*lock, *ticket, *sent);
-                (Duration::ZERO, Input::Extended { lock, ticket, sent, reply: None })
+                Some(Input::Extended { lock, ticket, sent, reply: None })
             }
-            Output::Write { record, .. } => {
-                (Duration::ZERO, Input::Written { epoch: record.epoch(), reply: None })
+            Output::Write { ref record, .. } => {
+                Some(Input::Written { epoch: record.epoch(), reply: None })
             }
-            _ => (Duration::ZERO, Input::Finished),
+            _ => None,
         };
-        if !matches!(output, Output::Release { .. }) {
-            self.nodes[node].calls.insert(call);
-            self.after(wait + half, Event::Answer { node, call, input: unanswered });
+        if let Some(input) = unanswered {
+            self.nodes[node].calls.insert(number);
+            self.after(timeout, move |world| world.complete(node, number, input));
         }
-        if self.nodes[node].cut_until <= self.now && !self.rng.chance(self.losses) {
-            let delay = self.way(node);
-            self.after(delay, Event::Call { node, call, output, since: self.now });
-        }
+        let call = Call { node, number, output, since: self.net.now };
+        self.transmit(node, |world| world.call(call));
     }
 
-    fn answer(&mut self, node: usize, call: u64, input: Input) {
-        if self.nodes[node].cut_until <= self.now && !self.rng.chance(self.losses) {
-            let delay = self.way(node);
-            self.after(delay, Event::Answer { node, call, input });
+    /// The answer or the timeout ends a call, whichever comes first.
+    fn complete(&mut self, node: usize, number: u64, input: Input) {
+        if self.nodes[node].calls.remove(&number) {
+            self.input(node, input);
         }
     }
 
     /// Executes a call that has reached the service.
-    fn call(&mut self, node: usize, call: u64, output: Output, since: Time) {
-        if self.outage_until > self.now && self.rng.chance(self.outage_losses) {
+    fn call(&mut self, call: Call) {
+        let Call { node, number, since, .. } = call;
+        let now = self.net.now;
+        if self.outage_until > now {
+            if !self.net.rng.chance(self.outage_losses) {
+                self.net.at(self.outage_until, |world| world.call(call));
+            }
             return;
         }
-        if self.outage_until > self.now {
-            let delay = self.outage_until - self.now;
-            return self.after(delay, Event::Call { node, call, output, since });
-        }
+        self.service.expire_due(now);
         let name = |lock| match lock {
             Lock::Primary => PRIMARY.to_owned(),
             Lock::Ready => ready(&self.nodes[node].config.node),
         };
         let ttl = self.policy.lease();
-        let input = match output {
-            Output::Look { seen, wait }
-                if seen == self.service.changes && self.now < since + wait =>
-            {
-                self.after(since + wait - self.now, Event::Waited(call));
-                self.waiting.insert(call, Event::Call { node, call, output, since });
-                return;
+        let input = match call.output {
+            Output::Look { seen, wait } if seen == self.service.changes && now < since + wait => {
+                self.waiting.insert(number, call);
+                return self.net.at(since + wait, move |world| {
+                    world.waiting.remove(&number).into_iter().for_each(|call| world.call(call));
+                });
             }
+            // The record and the locks are read at different times.
             Output::Look { .. } => {
-                let (view, delay) = (Box::new(self.service.records()), self.way(node));
-                return self.after(delay, Event::Locks { node, call, view });
+                let mut view = Box::new(self.service.records());
+                return self.travel(node, move |world| {
+                    world.service.expire_due(world.net.now);
+                    world.service.add_locks(&mut view, world.net.now);
+                    world.transmit(node, move |it| {
+                        it.complete(node, number, Input::Seen(Some(view)))
+                    });
+                });
             }
             Output::TryLock { lock, owner, sent } => {
                 let reply = Some(self.service.try_lock(&name(lock), &owner, ttl));
@@ -462,13 +354,34 @@ impl World {
             }
             Output::Write { version, record } => {
                 let epoch = record.epoch();
-                match self.service.write(version, *record) {
-                    Ok(is_written) => Input::Written { epoch, reply: Some(is_written) },
-                    Err(text) => return self.fail(text),
-                }
+                Input::Written { epoch, reply: Some(self.service.write(version, *record).unwrap()) }
             }
             Output::Begin { .. } | Output::Extended { .. } | Output::End | Output::Lost => return,
         };
-        self.answer(node, call, input);
+        self.transmit(node, move |world| world.complete(node, number, input));
+    }
+}
+
+impl quorate_testnet::World for World {
+    type Machine = Process;
+    type Record = ();
+
+    fn net(&mut self) -> &mut Net<Self> {
+        &mut self.net
+    }
+
+    fn carry_out(&mut self, node: usize, output: Output) {
+        match output {
+            Output::Begin { ticket, until } => self.begin(node, ticket, until),
+            Output::Extended { until } => {
+                self.nodes[node].app.iter_mut().for_each(|app| app.until = until)
+            }
+            Output::End => {
+                let delay = self.net.rng.duration(Duration::ZERO, self.finishing);
+                self.finish_in(node, delay);
+            }
+            Output::Lost => self.lose(node),
+            call => self.send(node, call),
+        }
     }
 }
