@@ -44,7 +44,7 @@ struct Node {
     ballot: Ballot,
     /// Each entry is represented by its term, which is enough to tell logs apart.
     entries: Vec<Term>,
-    /// The last term in which the node was elected, and when.
+    /// The last term in which its process was elected, and when.
     elected: (Term, Instant),
     /// When it last heard each peer in that term.
     heard: BTreeMap<usize, Instant>,
@@ -176,6 +176,7 @@ impl Cluster {
         assert!(voter.term() >= *sent, "E5: n{node} sent {sent:?} and restarted with {ballot:?}");
         let log = Log { tip: tip(entries), configuration: self.configuration.clone() };
         self.net.start(node, Process { voter, log });
+        self.nodes[node].elected.0 = Term::ZERO;
     }
 
     fn fault(&mut self) {
@@ -205,7 +206,11 @@ impl Cluster {
     fn append(&mut self) {
         self.net.after(up_to(40), Self::append);
         for leader in 0..self.nodes.len() {
-            let Some(term) = self.leading_term(leader) else { continue };
+            // The log may go on in its term after the voter has stepped down.
+            let (term, _) = self.nodes[leader].elected;
+            if term == Term::ZERO || self.voter(leader).map(Voter::term) != Some(term) {
+                continue;
+            }
             let entries = [&self.nodes[leader].entries[..], &[term]].concat();
             self.store(leader, entries.clone());
             let peers = 0..self.nodes.len();
@@ -300,14 +305,14 @@ impl World for Cluster {
                 self.net.write(node, up_to(if stalls { 900 } else { self.disk_millis }), ballot);
             }
             Output::Send { to, message, overtakes: true } => {
-                self.send(node, node_index(&to), message)
+                self.send(node, node_index(&to), message);
             }
             Output::Send { to, message, overtakes: false } => {
                 self.when_durable(node, move |it| it.send(node, node_index(&to), message));
             }
             Output::Elected(proof) => self.elected(node, proof.term()),
             Output::Event(event) => {
-                self.coverage.quorum_lost += u64::from(event == Event::QuorumLost)
+                self.coverage.quorum_lost += u64::from(event == Event::QuorumLost);
             }
         }
     }

@@ -154,7 +154,7 @@ impl World for Cluster {
                 self.net.write(node, takes..=takes, ballot);
             }
             Output::Send { to, message, overtakes: true } => {
-                self.send(node, node_index(&to), message)
+                self.send(node, node_index(&to), message);
             }
             Output::Send { to, message, overtakes: false } => {
                 self.when_durable(node, move |it| it.send(node, node_index(&to), message));

@@ -337,7 +337,7 @@ impl World {
                     world.service.expire_due(world.net.now);
                     world.service.add_locks(&mut view, world.net.now);
                     world.transmit(node, move |it| {
-                        it.complete(node, number, Input::Seen(Some(view)))
+                        it.complete(node, number, Input::Seen(Some(view)));
                     });
                 });
             }
@@ -374,7 +374,7 @@ impl quorate_testnet::World for World {
         match output {
             Output::Begin { ticket, until } => self.begin(node, ticket, until),
             Output::Extended { until } => {
-                self.nodes[node].app.iter_mut().for_each(|app| app.until = until)
+                self.nodes[node].app.iter_mut().for_each(|app| app.until = until);
             }
             Output::End => {
                 let delay = self.net.rng.duration(Duration::ZERO, self.finishing);

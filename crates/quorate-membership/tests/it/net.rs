@@ -302,7 +302,7 @@ impl World for Net {
                         let addresses = net.names.get(&name).cloned().unwrap_or_default();
                         net.input(index, Input::Resolved { name, addresses });
                     }
-                })
+                });
             }
             Output::Event(Event::Dead { id })
                 if self.no_false_deaths && self.running().contains(&id) =>

@@ -22,7 +22,7 @@ use crate::ledger::{Ledger, encode};
 /// Runs a cluster for each seed: first under faults, then without. Returns the sum of their marks.
 pub(crate) fn run(seeds: Range<u64>, faults: impl Fn(u64) -> Faults) -> Marks {
     seeds.fold(Marks::default(), |marks, seed| {
-        println!("seed {seed}");
+        eprintln!("seed {seed}");
         let mut cluster = Cluster { marks, ..Cluster::new(seed, faults(seed)) };
         (0..4_000).for_each(|_| assert!(cluster.run_next(Instant::FAR)));
         cluster.settle();

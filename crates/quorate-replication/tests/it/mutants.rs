@@ -27,7 +27,7 @@ fn assert_found(names: &[&str], faults: fn(u64) -> Faults) {
         choose_mutant(Some(name));
         let run = |seed: u64| catch_violation(|| run(seed..seed + 1, faults));
         let found = (0..2_000).find(|seed| run(*seed).is_err());
-        println!("{name}: seed {found:?}, reached {} times", mutant_reached());
+        eprintln!("{name}: seed {found:?}, reached {} times", mutant_reached());
         choose_mutant(None);
         // The bug must be the cause of the violation.
         found.is_none_or(|seed| run(seed).is_err())
