@@ -131,6 +131,45 @@ async fn locks_and_sessions_of_format_3_go_on_in_format_4() {
     assert_eq!(format(copy.path()), 4);
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn session_keys_and_locks_of_fda78c76_go_on() {
+    let copy = directory("fda78c76");
+    let node = start(copy.path()).await;
+    let state = node.state().within(PATIENCE);
+    let values = async || {
+        [
+            value(&state, "service/a").await,
+            value(&state, "service/b").await,
+            value(&state, "last").await,
+        ]
+    };
+    assert_eq!(values().await, ["early", "late", "write"].map(|text| Some(text.to_owned())));
+    let lock = state.clone().owner("job-7").lock("held", PATIENCE).await.expect("its owner has it");
+    assert_eq!(lock.token(), FencingToken(7));
+    let op = Op::CloseSession { session: SessionId(3) };
+    state.write(Command { tag: None, op }).await.expect("the session is open");
+    assert_eq!(values().await, [None, None, Some("write".to_owned())]);
+}
+
+#[cfg(feature = "cron")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_run_that_fda78c76_began_continues_after_its_finished_step() {
+    let copy = directory("fda78c76");
+    let node = start(copy.path()).await;
+    let (sender, mut runs) = tokio::sync::mpsc::channel(1);
+    tokio::spawn(node.job("payroll").cron("* * * * *", "UTC").run(move |run| {
+        let sender = sender.clone();
+        async move {
+            let file = run.step("export", || async { Ok::<u32, std::io::Error>(0) }).await?;
+            Ok(sender.send((file, run.key("pay"))).await?)
+        }
+    }));
+    let first = tokio::time::timeout(PATIENCE, runs.recv()).await.expect("the job runs");
+    assert_eq!(first, Some((42, "payroll/1798255800000/pay".to_owned())));
+    let last_sync = quorate::LockService::get(&node.state(), "\0quorate/job/sync/last").await;
+    assert_eq!(last_sync, Ok(Some((b"1798255769910".to_vec(), 3))));
+}
+
 #[test]
 fn the_state_of_an_earlier_release_keeps_its_digest() {
     let copy = directory("5ac82e6");
