@@ -1,11 +1,13 @@
-//! Runs each named scenario with 20 seeds.
+//! Runs each named scenario with 20 seeds, or as many as `SEEDS` says.
 
 use quorate_sim_cluster::{KvOperation, Profile, Scenario, scenarios};
 use quorate_sim_engine::{FaultKind, Plan};
 
 fn shows_what_it_must(name: &str) {
     let scenario = Scenario::named(name).expect("it is listed");
-    for seed in 0..20 {
+    // One run of these takes seconds; `cargo xtask campaign scenarios` gives them 20 seeds, too.
+    let seeds = if ["leader-crash", "geo"].contains(&name) { 4 } else { 20 };
+    for seed in 0..std::env::var("SEEDS").map_or(seeds, |seeds| seeds.parse().expect("a number")) {
         if let Err(error) = scenario.try_out(seed, scenario.nodes) {
             panic!("{name}, seed {seed}: {error}");
         }

@@ -103,7 +103,14 @@ where
         Box::pin(async { running.await.failure() })
     };
     let (outside, service) = (Box::new(outside), Box::new(service));
-    Simulation(Test { processes, outside, service, always: Vec::new(), finally: Vec::new() })
+    Simulation(Test {
+        processes,
+        outside,
+        service,
+        always: Vec::new(),
+        finally: Vec::new(),
+        minimise_runs: 1_000,
+    })
 }
 
 /// A simulation of a service, with its conditions: see [`service()`].
@@ -117,6 +124,7 @@ struct Test<S> {
     service: Start<S>,
     always: Vec<Condition<S>>,
     finally: Vec<Condition<S>>,
+    minimise_runs: u64,
 }
 
 /// Starts the service of a process.
@@ -136,6 +144,13 @@ impl<S: Debug + 'static> Simulation<S> {
     /// Adds a condition that must become true after the last fault.
     pub fn finally(mut self, text: &str, holds: impl Fn(&S) -> bool + Send + 'static) -> Self {
         self.0.finally.push((text.to_owned(), Box::new(holds)));
+        self
+    }
+
+    /// Limits the runs that are spent on minimising a failure; the default is 1,000. Minimising takes most of the
+    /// time, so a test that only expects to find a failure is much faster with 0.
+    pub const fn minimise_runs(mut self, runs: u64) -> Self {
+        self.0.minimise_runs = runs;
         self
     }
 

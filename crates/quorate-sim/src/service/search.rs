@@ -126,7 +126,8 @@ impl<'a, S: Debug + 'static> Runner<'a, S> {
                 Report::default()
             }
         };
-        let small = Minimiser::new(run).runs_max(RUNS_MAX).goal(GOAL).minimise(whole)?;
+        let small =
+            Minimiser::new(run).runs_max(self.test.minimise_runs).goal(GOAL).minimise(whole)?;
         let last = self.traced(&small.plan);
         let fails = last.violation.is_some_and(|it| it.invariant == small.violation.invariant);
         fails.then_some((small, last.trace))
@@ -183,8 +184,7 @@ fn unreduced(
     Found { whole, small, trace }
 }
 
-/// The most runs of the minimiser, and when it may stop early.
-const RUNS_MAX: u64 = 1_000;
+/// When the minimiser may stop early.
 const GOAL: Goal = Goal { faults: 2, operations: 0 };
 
 /// The trace without the engine's own messages, and with the answers under the names of their

@@ -228,7 +228,7 @@ impl<S: Debug + 'static> World for ServiceWorld<'_, S> {
     }
 
     fn core(&mut self, nodes: u8, rng: &mut Rng) -> SeatSet {
-        // A new cluster has no locks until all members have met.
+        // A cluster exists only once all its first members have met.
         if self.have_met { random_majority(nodes, rng) } else { SeatSet::first(nodes) }
     }
 

@@ -15,7 +15,7 @@ mod replicas;
 mod scene;
 mod verdict;
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use quorate_sim::service::Outside;
@@ -62,7 +62,7 @@ fn a_payment_without_a_record_is_made_again_after_a_restart() {
     // The process is stopped, and starts again.
     assert_eq!(faults(found), [FaultKind::Restart]);
     let text = hunt.to_string();
-    for part in ["one salary a month", "n0 starts, life 2", "tests/service/main.rs", "march"] {
+    for part in ["one salary a month", "n0 starts, life 2", "tests/it/main.rs", "march"] {
         assert!(text.contains(part), "`{part}` is missing: {text}");
     }
 }
@@ -292,8 +292,14 @@ fn a_panic_is_reported_with_its_message() {
 
 #[test]
 fn a_loop_that_never_waits_is_reported() {
-    let hunt = service(2, Bank::default, move |me| async move { while me.index() == 1 {} });
-    let found = hunt.seeds(7..9).found.expect("the second process never waits");
+    // The simulator cannot stop the loop, which would take a core from all later tests.
+    static IS_REPORTED: AtomicBool = AtomicBool::new(false);
+    let hunt = service(2, Bank::default, move |me| async move {
+        while me.index() == 1 && !IS_REPORTED.load(Ordering::Relaxed) {}
+    });
+    let found = hunt.seeds(7..9).found;
+    IS_REPORTED.store(true, Ordering::Relaxed);
+    let found = found.expect("the second process never waits");
     assert_eq!(found.whole.seed, 7);
     let text = found.small.violation.to_string();
     assert!(text.starts_with("endless loop: n1 runs without ever waiting"), "{text}");
@@ -319,4 +325,22 @@ fn a_service_that_starts_a_thread_is_reported() {
     });
     let found = hunt.seeds(0..1_000).found.expect("a thread starts");
     assert_eq!(broken(&found), "no threads");
+}
+
+#[test]
+fn a_failure_is_minimised_with_the_runs_that_the_test_allows() {
+    let runs = |limit| {
+        let pay = |me: quorate_sim::service::Me<Bank>| async move {
+            me.outside().call(|bank| bank.pay("march")).await
+        };
+        let hunt =
+            service(1, Bank::default, pay).always("one salary", |bank| bank.payments.len() <= 1);
+        hunt.minimise_runs(limit)
+            .seeds(0..1_000)
+            .found
+            .expect("some seed restarts the process")
+            .small
+            .runs
+    };
+    assert!(runs(0) <= 1 && runs(1_000) > 3, "{} and {}", runs(0), runs(1_000));
 }

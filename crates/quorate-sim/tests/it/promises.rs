@@ -88,6 +88,7 @@ where
         // After a crash a run may be repeated.
         .always("a job waits for its period", |work| work.early < 10)
         .finally("somebody works", |work| work.newest > 0)
+        .minimise_runs(minimise_runs())
         .seeds(0..seeds)
 }
 
@@ -129,7 +130,13 @@ fn mirrors(seeds: u64) -> Hunt<()> {
             let (a, b, c) = (all.next(), all.next(), all.next());
             a.is_some() && (a == b || a == c) || b.is_some() && b == c
         })
+        .minimise_runs(minimise_runs())
         .seeds(0..seeds)
+}
+
+/// A seeded bug only has to be found. A real one is worth a small plan.
+fn minimise_runs() -> u64 {
+    if quorate_core::chosen_mutant().is_some() { 0 } else { 1_000 }
 }
 
 /// The promise holds, and the seeded bugs break it.
