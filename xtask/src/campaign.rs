@@ -1,31 +1,38 @@
 //! `cargo xtask campaign`: checks that take too long for every change.
 
+use std::fs;
+use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::USAGE;
 use crate::bench::{BENCHES, MADSIM};
-use crate::cargo::{Build, PROJECT, cargo_command, root, say, succeeds, target};
+use crate::cargo::{Build, PROJECT, cargo_command, libraries, root, say, succeeds, target};
 use crate::suite::{self, Run};
-use crate::test::{cargo, logs, now, print_summary};
+use crate::test::{cargo, now, print_summary};
 
 const HELP: &str = "\
 The checks that take too long for `cargo xtask test`. PART runs only one of them.
 
 Usage: cargo xtask campaign [PART]
 
+  api          Compares the public API with that of the last release
   older        Upgrades a cluster from each earlier release under load, node by node
   seeds        Simulates 8,000 seeds and 800 long ones, half of them new at each call
   hashes       Compares the runs of two builds, with and without debug assertions
   bugs         Finds each seeded bug by simulation, without debug assertions
   exhaust      Model checks small clusters within large bounds
   members      Simulates gossip in a cluster of 1,000 nodes
+  scenarios    Runs each named scenario with 20 seeds, also the two slow ones
+  outside      Packages and documents all crates
+  demo         Builds and runs the demo with its own profile, as users do
   benches      Lints and tests the benchmarks";
 
 /// The name of a part, and the programs that it runs in order.
 type Part = (&'static str, fn() -> Vec<Run>);
 
 const PARTS: &[Part] = &[
+    ("api", api),
     ("older", older),
     ("seeds", seeds),
     ("hashes", Vec::new),
@@ -34,11 +41,17 @@ const PARTS: &[Part] = &[
     }),
     ("exhaust", || vec![tools("small worlds", &Build::CHECKED, &["sim", "exhaust"])]),
     ("members", || vec![tools("memberships", &Build::CHECKED, &["sim", "--members", "1000"])]),
+    ("scenarios", || {
+        let all = cargo("scenarios", &["test", "--test=it", "scenarios::"], PROJECT);
+        vec![all.with("SEEDS", "20")]
+    }),
+    ("outside", || vec![own("outside")]),
+    ("demo", || vec![own("demo")]),
     ("benches", benches),
 ];
 
-/// The earlier releases. Their data and messages must remain readable.
-const RELEASED: [&str; 2] = ["5ac82e6", "29345a6"];
+/// The earlier releases with their data formats, the newest last. Their data and messages must remain readable.
+const RELEASED: [(&str, &str); 3] = [("5ac82e6", "2"), ("29345a6", "3"), ("fda78c76", "4")];
 
 pub(crate) fn run(options: &[String]) -> ExitCode {
     let wanted = options.first().map_or("", String::as_str);
@@ -50,13 +63,14 @@ pub(crate) fn run(options: &[String]) -> ExitCode {
         return if asked { ExitCode::SUCCESS } else { ExitCode::from(USAGE) };
     }
     let begun = now();
+    suite::forget_skipped();
     let mut finished = Vec::new();
     for (name, runs) in parts {
         say(&format!("{name}:"));
         if *name == "hashes" {
             finished.push(suite::Finished { name: "hashes".to_owned(), good: hashes(), passed: 1 });
         }
-        finished.extend(suite::run(vec![runs()], &logs()));
+        finished.extend(suite::run(vec![runs()]));
     }
     print_summary(begun, &finished)
 }
@@ -109,9 +123,23 @@ fn older() -> Vec<Run> {
 
 /// Builds `quorated` of an earlier release from the repository's history, and tests an upgrade from
 /// it.
-fn upgrade_from(release: &str) -> Run {
+fn upgrade_from((release, format): (&str, &str)) -> Run {
     let folder = target().join("older");
-    let source = folder.join("source");
+    let source = check_out(release);
+    let mut build = cargo_command();
+    build.args(["build", "--quiet", "--release", "--package=quorate-node"]).current_dir(&source);
+    succeeds(build.env("CARGO_TARGET_DIR", &folder));
+    // The next build replaces the program. If it cannot be copied, it is missing and the test fails.
+    let quorated = folder.join(format!("quorated-{release}"));
+    let _ = fs::copy(folder.join("release/quorated"), &quorated);
+    let name = format!("an upgrade from {release} under load");
+    let test = cargo(&name, &["test", "--test=it", "older::"], PROJECT);
+    test.with("QUORATE_OLDER", &quorated.to_string_lossy()).with("QUORATE_OLDER_FORMAT", format)
+}
+
+/// Checks `release` out below `target`, and returns the directory.
+fn check_out(release: &str) -> PathBuf {
+    let source = target().join("older/source");
     if !source.is_dir() {
         let mut clone = Command::new("git");
         clone.args(["clone", "--quiet", "--no-checkout"]).arg(root()).arg(&source);
@@ -119,15 +147,37 @@ fn upgrade_from(release: &str) -> Run {
     }
     let mut checkout = Command::new("git");
     succeeds(checkout.arg("-C").arg(&source).args(["checkout", "--quiet", release]));
-    let mut build = cargo_command();
-    build.args(["build", "--quiet", "--release", "--package=quorate-node"]).current_dir(&source);
-    succeeds(build.env("CARGO_TARGET_DIR", &folder));
-    // The next build replaces the program. If it cannot be copied, it is missing and the test fails.
-    let quorated = folder.join(format!("quorated-{release}"));
-    let _ = std::fs::copy(folder.join("release/quorated"), &quorated);
-    let name = format!("an upgrade from {release} under load");
-    let test = cargo(&name, &["test", "--test=it", "older::"], PROJECT);
-    test.with("QUORATE_OLDER", &quorated.to_string_lossy())
+    source
+}
+
+fn api() -> Vec<Run> {
+    let [.., (release, _)] = RELEASED;
+    let [earlier, current] =
+        [(release, &*check_out(release)), ("current", root())].map(|(name, source)| {
+            // If rustdoc fails, the directory is missing and the comparison fails.
+            let json = target().join("api").join(name);
+            let _ = fs::remove_dir_all(&json);
+            if document(source) {
+                let _ = fs::rename(target().join("api/doc"), &json);
+            }
+            json.to_string_lossy().into_owned()
+        });
+    vec![tools(&format!("the API of {release}"), &Build::CHECKED, &["api", &earlier, &current])]
+}
+
+/// Writes rustdoc's JSON for all libraries in `source` to `target/api/doc`.
+fn document(source: &Path) -> bool {
+    let mut cargo = cargo_command();
+    cargo.args(["doc", "--quiet", "--no-deps", "--lib", "--all-features"]).args(libraries(source));
+    // The JSON output is unstable, but one toolchain writes both sides of the comparison.
+    let flags = "-Zunstable-options --output-format=json --document-hidden-items --cap-lints=allow";
+    cargo.env("RUSTC_BOOTSTRAP", "1").env("RUSTDOCFLAGS", flags);
+    succeeds(cargo.env("CARGO_TARGET_DIR", target().join("api")).current_dir(source))
+}
+
+/// Runs a task of this program.
+fn own(task: &str) -> Run {
+    Run::new(task, std::env::current_exe().unwrap_or_default(), &[task], root())
 }
 
 fn benches() -> Vec<Run> {

@@ -80,6 +80,16 @@ pub(crate) fn root() -> &'static Path {
     own.parent().unwrap_or(own)
 }
 
+/// A `--package` option for each library in the workspace at `source`.
+pub(crate) fn libraries(source: &Path) -> Vec<String> {
+    let crates = std::fs::read_dir(source.join("crates")).into_iter().flatten().flatten();
+    let crates = crates.filter(|folder| folder.path().join("src/lib.rs").is_file());
+    let mut options: Vec<String> =
+        crates.map(|folder| format!("--package={}", folder.file_name().display())).collect();
+    options.sort();
+    options
+}
+
 /// The build directory, found from the path of this program.
 pub(crate) fn target() -> PathBuf {
     let own = std::env::current_exe().unwrap_or_default();

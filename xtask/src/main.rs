@@ -3,6 +3,7 @@
 mod bench;
 mod campaign;
 mod cargo;
+mod check;
 mod demo;
 mod outside;
 mod suite;
@@ -18,11 +19,13 @@ Automation of the project.
 Usage: cargo xtask <TASK> [OPTIONS]
 
   demo       Starts a real cluster of three nodes and kills its leader under load
+  check      Runs format, lints and the fast tests of what changed
   test       Runs all checks that a change must pass
   campaign   Runs longer checks; CONTRIBUTING.md says when they are needed
   sim        Tests the node in simulated clusters with faults
   lin        Checks whether a recorded history (NDJSON) is linearizable
-  outside    Checks packages, documentation and examples outside of this workspace
+  outside    Checks packages, documentation and examples outside of this workspace;
+             with --programs only the examples
   tidy       Checks the architecture rules
   bench      Compares the performance with other systems
 
@@ -39,9 +42,11 @@ fn main() -> ExitCode {
     };
     match task.as_str() {
         "demo" => demo::run(options),
+        "check" => check::run(options),
         "test" => test::run(options),
         "campaign" => campaign::run(options),
         "sim" | "lin" | "tidy" => Build::CHECKED.run("xtask-tools", &arguments),
+        "outside" if options == ["--programs"] => ExitCode::from(u8::from(!outside::programs())),
         "outside" if outside::run() => ExitCode::SUCCESS,
         "outside" => ExitCode::FAILURE,
         "bench" => bench::run(options),

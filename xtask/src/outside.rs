@@ -5,39 +5,13 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
-use crate::cargo::{cargo, root, say, target};
+use crate::cargo::{cargo, libraries, root, say, target};
 
 const PACKAGE: &[&str] = &["package", "--quiet", "--no-verify", "--allow-dirty", "--workspace"];
 
 /// The documentation of all libraries without optional features. This finds links to items that
 /// exist only with a feature.
-const DOCUMENT: &[&str] = &[
-    "doc",
-    "--quiet",
-    "--no-deps",
-    "--no-default-features",
-    "-p=quorate",
-    "-p=quorate-api",
-    "-p=quorate-client",
-    "-p=quorate-core",
-    "-p=quorate-dist-state",
-    "-p=quorate-election",
-    "-p=quorate-etcd",
-    "-p=quorate-failover",
-    "-p=quorate-health",
-    "-p=quorate-lin",
-    "-p=quorate-lock",
-    "-p=quorate-membership",
-    "-p=quorate-multi-master",
-    "-p=quorate-postgres",
-    "-p=quorate-raft",
-    "-p=quorate-replication",
-    "-p=quorate-sim",
-    "-p=quorate-storage",
-    "-p=quorate-tls",
-    "-p=quorate-tokio",
-    "-p=quorate-wire",
-];
+const DOCUMENT: &[&str] = &["doc", "--quiet", "--no-deps", "--no-default-features"];
 
 /// The documentation of the libraries that have features. The example programs enable the features.
 const DOCUMENT_FEATURES: &[&str] = &[
@@ -65,26 +39,37 @@ const PAGES_WITH_FEATURES: &[&str] = &[
     "-p=page-of-quorate-raft",
 ];
 
-/// Whether all crates can be packaged and documented, and the programs in the README, on the page of
-/// each library and in `examples/` compile with the dependencies that they state.
+/// The facade with fewer features than any other check gives it.
+const FACADE: [&[&str]; 2] = [
+    &["check", "--quiet", "-p=quorate", "--no-default-features"],
+    &["check", "--quiet", "-p=quorate"],
+];
+
+/// Whether all crates can be packaged and documented, and [`programs`] compile.
 pub(crate) fn run() -> bool {
-    cargo(PACKAGE) && cargo(DOCUMENT) && programs()
+    let libraries = libraries(root());
+    let document: Vec<&str> =
+        DOCUMENT.iter().copied().chain(libraries.iter().map(String::as_str)).collect();
+    [PACKAGE, &document].into_iter().chain(FACADE).all(cargo)
+        && programs()
+        && in_copy(DOCUMENT_FEATURES)
 }
 
-/// Checks the example programs in a separate workspace. Its build stays in `target/outside` for the
-/// next run.
-fn programs() -> bool {
+/// Whether the programs in the README, on the page of each library and in `examples/` compile with the dependencies
+/// that they state. They are copied to a separate workspace in `target/outside`.
+pub(crate) fn programs() -> bool {
     let directory = target().join("outside");
     if let Err(error) = copy_programs(&directory) {
         say(&format!("cannot copy the example programs to {}: {error}", directory.display()));
         return false;
     }
-    let manifest = format!("--manifest-path={}", directory.join("Cargo.toml").display());
-    let target = format!("--target-dir={}", target().display());
-    let there = [&*manifest, &target];
-    let check = ["check", "--quiet", "--workspace"];
-    let calls: [&[&str]; 3] = [&check, PAGES_WITH_FEATURES, DOCUMENT_FEATURES];
-    calls.iter().all(|call| cargo(&[call, &there[..]].concat()))
+    in_copy(&["check", "--quiet", "--workspace"]) && in_copy(PAGES_WITH_FEATURES)
+}
+
+/// Calls cargo in the workspace of the copied programs.
+fn in_copy(call: &[&str]) -> bool {
+    let manifest = format!("--manifest-path={}", target().join("outside/Cargo.toml").display());
+    cargo(&[call, &[&manifest, &format!("--target-dir={}", target().display())]].concat())
 }
 
 fn copy_programs(directory: &Path) -> io::Result<()> {

@@ -1,13 +1,13 @@
 //! Runs test programs in parallel and reports the result and time of each.
 
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::{Mutex, PoisonError};
 
 use crate::cargo::{Build, remove_own_package, say};
-use crate::test::now;
+use crate::test::{logs, now};
 
 /// A program with its arguments.
 #[derive(Debug)]
@@ -28,17 +28,19 @@ pub(crate) struct Finished {
     pub(crate) passed: usize,
 }
 
-/// Builds all programs and tests, or those of one package. Returns the tests, or `None` if the build fails.
-pub(crate) fn build(build: &Build, package: Option<&str>) -> Option<Vec<Run>> {
-    tests_built_by(build.cargo("build", package))
+/// Builds all programs and tests, or those of one package. Calls `built` with each test program as soon as it
+/// exists. Returns whether the build succeeds.
+pub(crate) fn build(package: Option<&str>, built: impl FnMut(Run)) -> bool {
+    tests_built_by(Build::CHECKED.cargo("build", package), built)
 }
 
-/// Runs a `cargo build` for all targets, and returns the tests among them.
-fn tests_built_by(mut cargo: Command) -> Option<Vec<Run>> {
+fn tests_built_by(mut cargo: Command, built: impl FnMut(Run)) -> bool {
     cargo.args(["--all-targets", "--message-format=json-render-diagnostics"]);
-    let output = cargo.stderr(Stdio::inherit()).output().ok()?;
-    let messages = String::from_utf8_lossy(&output.stdout);
-    output.status.success().then(|| messages.lines().filter_map(test_program).collect())
+    let Ok(mut cargo) = cargo.stdout(Stdio::piped()).spawn() else { return false };
+    let messages =
+        cargo.stdout.take().into_iter().flat_map(|output| BufReader::new(output).lines());
+    messages.map_while(Result::ok).filter_map(|message| test_program(&message)).for_each(built);
+    cargo.wait().is_ok_and(|status| status.success())
 }
 
 /// The test program in a message of cargo, if there is one.
@@ -50,6 +52,11 @@ fn test_program(message: &str) -> Option<Run> {
     let package = folder.file_name()?.to_string_lossy();
     // The first `name` in the message is that of the target.
     let target = text_field(message, "name")?;
+    let target = if message.contains(r#""kind":["test"]"#) {
+        target.to_owned()
+    } else {
+        format!("{UNIT} of {target}")
+    };
     let name = format!("{package}/{target}");
     let run = Run::new(&name, program.into(), &[], folder);
     Some(run.with("CARGO_MANIFEST_DIR", &folder.to_string_lossy()))
@@ -62,20 +69,14 @@ fn text_field<'a>(json: &'a str, name: &str) -> Option<&'a str> {
 }
 
 /// Runs all `lanes` in parallel, and the programs of each lane in order.
-pub(crate) fn run(lanes: Vec<Vec<Run>>, logs: &Path) -> Vec<Finished> {
-    if let Err(error) = fs::create_dir_all(logs) {
-        say(&format!("{}: {error}", logs.display()));
-        return Vec::new();
-    }
-    // The file is missing if the previous run skipped no test.
-    let _ = fs::remove_file(logs.join(SKIPPED));
+pub(crate) fn run(lanes: Vec<Vec<Run>>) -> Vec<Finished> {
     let finished = Mutex::new(Vec::new());
     std::thread::scope(|scope| {
         for lane in lanes {
             let finished = &finished;
             scope.spawn(move || {
                 for run in lane {
-                    let one = run.run(logs);
+                    let one = run.run();
                     finished.lock().unwrap_or_else(PoisonError::into_inner).push(one);
                 }
             });
@@ -84,13 +85,21 @@ pub(crate) fn run(lanes: Vec<Vec<Run>>, logs: &Path) -> Vec<Finished> {
     finished.into_inner().unwrap_or_else(PoisonError::into_inner)
 }
 
+/// Empties the list of skipped tests.
+pub(crate) fn forget_skipped() {
+    // The file is missing if the previous run skipped no test.
+    let _ = fs::remove_file(logs().join(SKIPPED));
+}
+
 /// The tests that were skipped because this machine lacks something they need.
-pub(crate) fn skipped(logs: &Path) -> Vec<String> {
-    let text = fs::read_to_string(logs.join(SKIPPED)).unwrap_or_default();
+pub(crate) fn skipped() -> Vec<String> {
+    let text = fs::read_to_string(logs().join(SKIPPED)).unwrap_or_default();
     text.lines().map(str::to_owned).collect()
 }
 
 const SKIPPED: &str = "skipped";
+
+const UNIT: &str = "unit tests";
 
 impl Run {
     pub(crate) fn new(name: &str, program: PathBuf, arguments: &[&str], folder: &Path) -> Self {
@@ -105,9 +114,23 @@ impl Run {
         self
     }
 
-    /// Whether it runs the program with the file name `program`.
-    pub(crate) fn runs(&self, program: &str) -> bool {
-        self.program.ends_with(program)
+    /// Adds arguments.
+    pub(crate) fn and(mut self, arguments: &[&str]) -> Self {
+        self.arguments.extend(arguments.iter().map(|&argument| argument.to_owned()));
+        self
+    }
+
+    pub(crate) fn program(&self) -> &Path {
+        &self.program
+    }
+
+    /// The directory in which it runs: that of its package, for a test.
+    pub(crate) fn folder(&self) -> &Path {
+        &self.folder
+    }
+
+    pub(crate) fn is_unit_test(&self) -> bool {
+        self.name.contains(UNIT)
     }
 
     /// Whether this is a test of the package in the directory `package`.
@@ -115,10 +138,14 @@ impl Run {
         self.name.split_once('/').is_some_and(|(own, _)| own == package)
     }
 
-    fn run(self, logs: &Path) -> Finished {
-        let begun = now();
-        let log = logs.join(format!("{}.log", self.name.replace(['/', ' '], "-")));
-        let good = self.succeeds(&log, logs).unwrap_or_else(|error| {
+    /// The file with its output.
+    pub(crate) fn log(&self) -> PathBuf {
+        logs().join(format!("{}.log", self.name.replace(['/', ' '], "-")))
+    }
+
+    pub(crate) fn run(self) -> Finished {
+        let (begun, log) = (now(), self.log());
+        let good = self.succeeds(&log).unwrap_or_else(|error| {
             say(&format!("{}: {error}", self.program.display()));
             false
         });
@@ -129,18 +156,19 @@ impl Run {
         }
         let (word, passed) = (if good { "passed" } else { "FAILED" }, passed(&text, good));
         let took = (now() - begun).as_secs_f64();
-        say(&format!("  {:<34} {word} {passed:>5} {took:>7.1} s", self.name));
+        say(&format!("  {:<56} {word} {passed:>5} {took:>7.1} s", self.name));
         Finished { name: self.name, good, passed }
     }
 
-    fn succeeds(&self, log: &Path, logs: &Path) -> io::Result<bool> {
+    fn succeeds(&self, log: &Path) -> io::Result<bool> {
+        fs::create_dir_all(logs())?;
         let file = File::create(log)?;
         let mut command = Command::new(&self.program);
         remove_own_package(&mut command)
             .args(&self.arguments)
             .current_dir(&self.folder)
             .envs(self.environment.iter().map(|(name, value)| (name, value)))
-            .env("QUORATE_SKIPPED", logs.join(SKIPPED))
+            .env("QUORATE_SKIPPED", logs().join(SKIPPED))
             .stdin(Stdio::null())
             .stdout(file.try_clone()?)
             .stderr(file);
@@ -173,8 +201,8 @@ mod tests {
         fs::write(folder.join("it.rs"), "").unwrap();
         let mut cargo = Build::CHECKED.cargo("build", Some("--package=gated"));
         cargo.current_dir(&folder).env("CARGO_TARGET_DIR", folder.join("target"));
-        let names: Vec<String> =
-            tests_built_by(cargo).unwrap().into_iter().map(|run| run.name).collect();
+        let mut names = Vec::new();
+        assert!(tests_built_by(cargo, |run| names.push(run.name)));
         fs::remove_dir_all(folder.parent().unwrap()).unwrap();
         assert_eq!(names, ["gated/it"]);
     }

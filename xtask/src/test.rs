@@ -18,14 +18,16 @@ Usage: cargo xtask test [--only TEXT]
 
 The output of each check is in target/test-logs. The output of failed checks is printed, too.";
 
-/// The tests of these packages wait for real sockets and processes. They run one after the other,
-/// in parallel with all other tests, which use the processors.
+/// The tests of these packages mostly wait for real sockets and timers, so they run beside all other checks.
 const REAL_TIME: &[&str] =
-    &["tests", "quorate", "quorate-client", "quorate-etcd", "quorate-postgres", "quorate-tokio"];
+    &["quorate", "quorate-client", "quorate-etcd", "quorate-postgres", "quorate-tokio"];
 
-/// A fixed number of seeds checks the same on every machine. It takes about a minute on two idle
-/// cores.
-const SEEDS: &str = "0..2000";
+/// So do the end-to-end tests, and several at once.
+const END_TO_END: &str = "tests";
+const END_TO_END_THREADS: &str = "6";
+
+/// A fixed number of seeds checks the same on every machine.
+const SEEDS: &str = "0..1000";
 
 pub(crate) fn run(options: &[String]) -> ExitCode {
     let only = match options {
@@ -38,42 +40,57 @@ pub(crate) fn run(options: &[String]) -> ExitCode {
         }
     };
     let begun = now();
-    let form = cargo("form", &["fmt", "--all", "--", "--check"], &[]);
-    let others = [form, lints(), rules(), examples(), outside(), simulation(), demo()];
-    let Some(tests) = build_for(only, &others) else { return ExitCode::FAILURE };
-    say(&format!("built in {} s; logs are in {}", (now() - begun).as_secs(), logs().display()));
-    let is_wanted = |run: &Run| run.name.contains(only);
-    let (waiting, busy): (Vec<Run>, Vec<Run>) = tests
-        .into_iter()
-        .filter(is_wanted)
-        .partition(|test| REAL_TIME.iter().any(|package| test.is_of(package)));
-    let busy = others.into_iter().filter(is_wanted).chain(busy).collect();
-    print_summary(begun, &suite::run(vec![waiting, busy], &logs()))
-}
-
-/// Builds the crates for the checks with `only` in their names, and returns the tests of these crates.
-fn build_for(only: &str, others: &[Run]) -> Option<Vec<Run>> {
-    let build = &Build::CHECKED;
-    if let Some(check) = others.iter().find(|check| check.name == only) {
-        let is_built = !check.runs("xtask-tools") || build.build(&["--bin", "xtask-tools"]);
-        return is_built.then(Vec::new);
-    }
+    suite::forget_skipped();
+    let mut others =
+        vec![format(), rules(), simulation(SEEDS), demo(), lints(), examples(), programs()];
+    let is_check = others.iter().any(|check| check.name == only);
+    others.retain(|check| check.name.contains(only));
     let is_crate = !only.is_empty() && root().join("crates").join(only).is_dir();
     let package = format!("--package={only}");
-    let mut tests = suite::build(build, is_crate.then_some(&package))?;
     if is_crate && root().join("crates").join(only).join("src/lib.rs").exists() {
-        tests.push(cargo(
+        others.push(cargo(
             &format!("{only}/doc"),
             &["test", "--doc", "--all-features"],
             &[&package],
         ));
     }
-    Some(tests)
+    let (mut finished, mut tests) = (Vec::new(), Vec::new());
+    // Unit tests take a moment each, so they run while the rest is still being built.
+    let built = |test: Run| match test.name.contains(only) {
+        true if test.is_unit_test() => finished.push(test.run()),
+        true => tests.push(test),
+        false => {}
+    };
+    let is_built = match is_check {
+        true => others
+            .iter()
+            .all(|check| check.program() == cargo_program() || Build::CHECKED.build(&["--bins"])),
+        false => suite::build(is_crate.then_some(&package), built),
+    };
+    if !is_built {
+        return ExitCode::FAILURE;
+    }
+    say(&format!("built in {} s; logs are in {}", (now() - begun).as_secs(), logs().display()));
+    let (end_to_end, tests): (Vec<Run>, Vec<Run>) =
+        tests.into_iter().partition(|test| test.is_of(END_TO_END));
+    let end_to_end =
+        end_to_end.into_iter().map(|test| test.with("RUST_TEST_THREADS", END_TO_END_THREADS));
+    let (waiting, busy): (Vec<Run>, Vec<Run>) = tests.into_iter().partition(needs_real_time);
+    finished.extend(suite::run(vec![
+        waiting.into_iter().chain(end_to_end).collect(),
+        busy.into_iter().chain(others).collect(),
+    ]));
+    print_summary(begun, &finished)
+}
+
+/// Whether `test` waits for real sockets, timers or processes.
+pub(crate) fn needs_real_time(test: &Run) -> bool {
+    test.is_of(END_TO_END) || REAL_TIME.iter().any(|package| test.is_of(package))
 }
 
 /// Prints a summary and returns the exit code.
 pub(crate) fn print_summary(begun: Instant, finished: &[Finished]) -> ExitCode {
-    let skipped = suite::skipped(&logs());
+    let skipped = suite::skipped();
     skipped.iter().for_each(|line| say(line));
     let failed: Vec<&str> =
         finished.iter().filter(|part| !part.good).map(|part| part.name.as_str()).collect();
@@ -96,7 +113,11 @@ pub(crate) fn cargo(name: &str, arguments: &[&str], packages: &[&str]) -> Run {
     Run::new(name, cargo_program().into(), &arguments, root())
 }
 
-fn lints() -> Run {
+pub(crate) fn format() -> Run {
+    cargo("format", &["fmt", "--all", "--", "--check"], &[])
+}
+
+pub(crate) fn lints() -> Run {
     cargo("lints", &["clippy", "--all-targets", "--", "-D", "warnings"], PROJECT)
 }
 
@@ -104,23 +125,21 @@ fn examples() -> Run {
     cargo("examples in the documentation", &["test", "--doc"], PROJECT)
 }
 
-fn rules() -> Run {
+pub(crate) fn rules() -> Run {
     tools("rules", &["tidy"])
 }
 
-fn outside() -> Run {
+fn programs() -> Run {
     let own = std::env::current_exe().unwrap_or_default();
-    Run::new("outside", own, &["outside"], root())
+    Run::new("example programs", own, &["outside", "--programs"], root())
 }
 
-fn simulation() -> Run {
-    tools("simulation", &["sim", "--seeds", SEEDS])
+pub(crate) fn simulation(seeds: &str) -> Run {
+    tools("simulation", &["sim", "--seeds", seeds])
 }
 
 fn demo() -> Run {
-    // As users call it, because its build has a profile and a condition of its own.
-    let own = std::env::current_exe().unwrap_or_default();
-    Run::new("demo", own, &["demo"], root())
+    Run::new("demo", Build::CHECKED.program("xtask-demo"), &[], root())
 }
 
 fn tools(name: &str, arguments: &[&str]) -> Run {

@@ -1,5 +1,5 @@
-//! An upgrade under load from an earlier release. `QUORATE_OLDER` is the path of a `quorated` that
-//! does not read format 4.
+//! An upgrade under load from an earlier release. `QUORATE_OLDER` is the path of its `quorated`, and
+//! `QUORATE_OLDER_FORMAT` the newest format that it reads.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -27,10 +27,11 @@ fn stop(cluster: &mut Cluster, node: usize) {
 }
 
 #[test]
-fn a_cluster_is_upgraded_under_load_and_an_older_release_refuses_its_data_afterwards() {
+fn a_cluster_is_upgraded_under_load_and_goes_back_only_to_a_release_that_reads_its_data() {
     let Some(older) = std::env::var_os("QUORATE_OLDER").map(PathBuf::from) else {
         return skip("older", "QUORATE_OLDER names no quorated of an earlier release");
     };
+    let reads_format_4 = std::env::var("QUORATE_OLDER_FORMAT").is_ok_and(|format| format == "4");
     let mut cluster = Cluster::prepare(ClusterOptions::default()).expect("ports and directories");
     cluster.install(Some(older.clone()));
     cluster.start_node(0).expect("the process starts");
@@ -50,7 +51,10 @@ fn a_cluster_is_upgraded_under_load_and_an_older_release_refuses_its_data_afterw
     };
     for node in 0..2 {
         goes_on();
-        assert!(format(&cluster, 2) < Some(4), "node {node} does not read format 4");
+        assert!(
+            reads_format_4 || format(&cluster, 2) < Some(4),
+            "node {node} does not read format 4"
+        );
         stop(&mut cluster, node);
         cluster.start_node(node).expect("the node restarts");
         ready(&cluster);
@@ -66,6 +70,11 @@ fn a_cluster_is_upgraded_under_load_and_an_older_release_refuses_its_data_afterw
     let before = journal(cluster.data_dir(0));
     cluster.install(Some(older));
     cluster.start_node(0).expect("the process starts");
+    if reads_format_4 {
+        ready(&cluster);
+        cluster.client(0).put_with_retry("after", "the rollback");
+        return;
+    }
     let ended = cluster.daemon(0).and_then(|daemon| daemon.wait_exit(PATIENCE));
     let log = cluster.log(0);
     assert_eq!(ended.and_then(|status| status.code()), Some(65), "{log}");

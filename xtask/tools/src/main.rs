@@ -1,5 +1,6 @@
 //! `cargo xtask sim`, `lin` and `tidy`.
 
+mod api;
 mod lin;
 mod sim;
 mod terminal;
@@ -26,6 +27,9 @@ enum Task {
     Lin(lin::Lin),
     /// Checks the architecture rules.
     Tidy,
+    /// Compares two public APIs, for `cargo xtask campaign api`.
+    #[command(hide = true)]
+    Api(api::Api),
 }
 
 fn main() -> ExitCode {
@@ -36,6 +40,7 @@ fn main() -> ExitCode {
     match cli.task {
         Task::Sim(sim) => sim.run(),
         Task::Lin(lin) => lin.run(),
+        Task::Api(api) => api.run(),
         Task::Tidy => tidy::run(),
     }
 }

@@ -1,0 +1,124 @@
+//! Compares the public API with that of an earlier release, from rustdoc's JSON of both.
+//!
+//! `cargo-semver-checks` looks at one crate at a time, so it takes an item that has moved to another crate for removed.
+//! This comparison follows re-exports through the workspace, and includes hidden items.
+
+mod facts;
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use self::facts::Crates;
+use crate::terminal::say;
+
+/// The differences that were reviewed and break no program, each with its reason.
+const COMPATIBLE: &str = include_str!("compatible.txt");
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Api {
+    /// The directory with the JSON files of the earlier release.
+    earlier: PathBuf,
+    /// The directory with today's JSON files.
+    current: PathBuf,
+}
+
+impl Api {
+    pub(crate) fn run(&self) -> ExitCode {
+        let read = |directory| Crates::read(directory).map(|crates| crates.facts());
+        let (earlier, current) = match (read(&self.earlier), read(&self.current)) {
+            (Ok(earlier), Ok(current)) => (earlier, current),
+            (Err(error), _) | (_, Err(error)) => {
+                say(&error);
+                return ExitCode::FAILURE;
+            }
+        };
+        let broken = broken(&earlier, &current, COMPATIBLE);
+        broken.iter().for_each(|fact| say(&format!("no longer true: {fact}")));
+        say(&format!("{} facts about the earlier API, {} broken", earlier.len(), broken.len()));
+        if broken.is_empty() {
+            return ExitCode::SUCCESS;
+        }
+        say(
+            "If a change breaks no program, add it to xtask/tools/src/api/compatible.txt with the reason.",
+        );
+        ExitCode::FAILURE
+    }
+}
+
+fn broken<'a>(
+    earlier: &'a BTreeSet<String>,
+    current: &'a BTreeSet<String>,
+    compatible: &str,
+) -> Vec<&'a String> {
+    let reviewed: Vec<&str> =
+        compatible.lines().filter(|line| !line.is_empty() && !line.starts_with('#')).collect();
+    earlier
+        .difference(current)
+        .filter(|fact| !reviewed.iter().any(|line| fact.contains(line)))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::process::Command;
+
+    use super::*;
+
+    /// The facts about the crate `front`, which may use the crate `back`.
+    fn facts(back: &str, front: &str) -> BTreeSet<String> {
+        let directory = tempfile::tempdir().unwrap();
+        let run = |program: &str, arguments: &str| {
+            let mut command = Command::new(program);
+            command.args(arguments.split(' ')).args(["--edition=2024", "--crate-type=lib"]);
+            assert!(
+                command
+                    .env("RUSTC_BOOTSTRAP", "1")
+                    .current_dir(&directory)
+                    .status()
+                    .unwrap()
+                    .success()
+            );
+        };
+        fs::write(directory.path().join("back.rs"), back).unwrap();
+        fs::write(directory.path().join("front.rs"), front).unwrap();
+        run("rustc", "back.rs --emit=metadata");
+        let json = "-Zunstable-options --output-format=json --document-hidden-items -o .";
+        run("rustdoc", &format!("back.rs {json}"));
+        run("rustdoc", &format!("front.rs --extern back=libback.rmeta {json}"));
+        Crates::read(directory.path()).unwrap().facts()
+    }
+
+    const RELEASED: &str = "
+        #[derive(Clone)] pub struct Options { pub port: u16 }
+        pub struct Node(u8);
+        impl Node { pub fn start(options: Options) -> Option<Node> { None } }
+        pub enum Role { Leader }
+        pub trait Disk { fn sync(&self); }";
+
+    #[test]
+    fn items_may_move_to_another_crate_and_be_hidden() {
+        let moved = format!("mod private {{ {RELEASED} }} pub use private::*;");
+        let moved = facts(&moved, "#[doc(hidden)] pub use back::*; pub fn new() {}");
+        assert_eq!(broken(&facts("", RELEASED), &moved, ""), [""; 0]);
+    }
+
+    #[test]
+    fn each_kind_of_break_is_found() {
+        let released = facts("", RELEASED);
+        for (old, new, found) in [
+            ("pub fn start", "fn start", "front::Node::start"),
+            ("Option<Node>", "Option<u8>", "front::Node::start"),
+            ("#[derive(Clone)]", "", "Clone"),
+            ("Node(u8)", "Node(std::rc::Rc<u8>)", "Send"),
+            ("port: u16", "port: u16, pub host: u8", "front::Options has exactly"),
+            ("{ Leader }", "{ Leader, Follower }", "front::Role has exactly"),
+            ("fn sync(&self);", "fn sync(&self); fn len(&self);", "front::Disk requires"),
+        ] {
+            let current = facts("", &RELEASED.replace(old, new));
+            let broken = broken(&released, &current, "");
+            assert!(broken.iter().any(|fact| fact.contains(found)), "{new}: {broken:?}");
+        }
+    }
+}
