@@ -42,7 +42,7 @@ const PARTS: &[Part] = &[
     ("exhaust", || vec![tools("small worlds", &Build::CHECKED, &["sim", "exhaust"])]),
     ("members", || vec![tools("memberships", &Build::CHECKED, &["sim", "--members", "1000"])]),
     ("scenarios", || {
-        let all = cargo("scenarios", &["test", "--test=it", "scenarios::"], PROJECT);
+        let all = cargo("scenarios", &["test", "--test=it"], PROJECT).filtered(&["scenarios::"]);
         vec![all.with("SEEDS", "20")]
     }),
     ("outside", || vec![own("outside")]),
@@ -125,39 +125,40 @@ fn older() -> Vec<Run> {
 /// it.
 fn upgrade_from((release, format): (&str, &str)) -> Run {
     let folder = target().join("older");
-    let source = check_out(release);
-    let mut build = cargo_command();
-    build.args(["build", "--quiet", "--release", "--package=quorate-node"]).current_dir(&source);
-    succeeds(build.env("CARGO_TARGET_DIR", &folder));
-    // The next build replaces the program. If it cannot be copied, it is missing and the test fails.
+    // If a step fails, the program is missing and the test fails.
     let quorated = folder.join(format!("quorated-{release}"));
-    let _ = fs::copy(folder.join("release/quorated"), &quorated);
+    let _ = fs::remove_file(&quorated);
+    let mut build = cargo_command();
+    build
+        .args(["build", "--quiet", "--release", "--package=quorate-node"])
+        .env("CARGO_TARGET_DIR", &folder);
+    if check_out(release).is_some_and(|source| succeeds(build.current_dir(source))) {
+        let _ = fs::copy(folder.join("release/quorated"), &quorated);
+    }
     let name = format!("an upgrade from {release} under load");
-    let test = cargo(&name, &["test", "--test=it", "older::"], PROJECT);
+    let test = cargo(&name, &["test", "--test=it"], PROJECT).filtered(&["older::"]);
     test.with("QUORATE_OLDER", &quorated.to_string_lossy()).with("QUORATE_OLDER_FORMAT", format)
 }
 
 /// Checks `release` out below `target`, and returns the directory.
-fn check_out(release: &str) -> PathBuf {
+fn check_out(release: &str) -> Option<PathBuf> {
     let source = target().join("older/source");
-    if !source.is_dir() {
-        let mut clone = Command::new("git");
-        clone.args(["clone", "--quiet", "--no-checkout"]).arg(root()).arg(&source);
-        succeeds(&mut clone);
-    }
-    let mut checkout = Command::new("git");
-    succeeds(checkout.arg("-C").arg(&source).args(["checkout", "--quiet", release]));
-    source
+    // The directory is missing at the first call.
+    let _ = fs::remove_dir_all(&source);
+    let (mut clone, mut checkout) = (Command::new("git"), Command::new("git"));
+    clone.args(["clone", "--quiet", "--no-checkout"]).arg(root()).arg(&source);
+    checkout.arg("-C").arg(&source).args(["checkout", "--quiet", release]);
+    (succeeds(&mut clone) && succeeds(&mut checkout)).then_some(source)
 }
 
 fn api() -> Vec<Run> {
     let [.., (release, _)] = RELEASED;
-    let [earlier, current] =
-        [(release, &*check_out(release)), ("current", root())].map(|(name, source)| {
-            // If rustdoc fails, the directory is missing and the comparison fails.
+    let [earlier, current] = [(release, check_out(release)), ("current", Some(root().to_owned()))]
+        .map(|(name, source)| {
+            // If a step fails, the directory is missing and the comparison fails.
             let json = target().join("api").join(name);
             let _ = fs::remove_dir_all(&json);
-            if document(source) {
+            if source.is_some_and(|source| document(&source)) {
                 let _ = fs::rename(target().join("api/doc"), &json);
             }
             json.to_string_lossy().into_owned()
@@ -185,6 +186,7 @@ fn benches() -> Vec<Run> {
         "quorate-bench",
         "quorate-bench-embedded",
         "quorate-bench-membership",
+        "quorate-bench-report",
         "quorate-bench-sim",
     ];
     let both = |package: &str, environment: &[(&str, String)]| {
@@ -202,5 +204,6 @@ fn benches() -> Vec<Run> {
     ];
     let mut runs: Vec<Run> = packages.iter().flat_map(|package| both(package, &shared)).collect();
     runs.extend(both("quorate-bench-sim", &madsim));
+    runs.push(cargo("format of the benchmarks", &["fmt", "--all", "--", "--check"], &[BENCHES]));
     runs
 }

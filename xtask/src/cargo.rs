@@ -26,7 +26,6 @@ impl Build {
     pub(crate) const UNCHECKED: Self = Self {
         folder: "unchecked/debug",
         environment: &[
-            ("CARGO_PROFILE_DEV_OPT_LEVEL", "1"),
             ("CARGO_PROFILE_DEV_DEBUG_ASSERTIONS", "false"),
             ("CARGO_PROFILE_DEV_OVERFLOW_CHECKS", "false"),
         ],

@@ -15,8 +15,8 @@ Runs the quick checks: format, rules, lints, and the fast tests of what changed.
 
 Usage: cargo xtask check
 
-A test runs if it has not passed since its code, a dependency or its data changed. Tests that wait for real sockets
-and processes, long simulations and the examples in the documentation are left to `cargo xtask test`.";
+A test runs if it has not passed since its code, a dependency or its data changed. Tests of running nodes and
+real servers, long simulations and the examples in the documentation are left to `cargo xtask test`.";
 
 const SEEDS: &str = "0..200";
 
@@ -63,7 +63,7 @@ pub(crate) fn run(options: &[String]) -> ExitCode {
 
 fn fast_part(test: Run) -> Option<Run> {
     if let Some((_, arguments)) = FAST_PARTS.iter().find(|(name, _)| *name == test.name) {
-        return Some(test.and(arguments));
+        return Some(test.filtered(arguments));
     }
     (test.is_unit_test() || test.name == INTERFACE || !needs_real_time(&test)).then_some(test)
 }

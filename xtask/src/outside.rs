@@ -39,10 +39,10 @@ const PAGES_WITH_FEATURES: &[&str] = &[
     "-p=page-of-quorate-raft",
 ];
 
-/// The facade with fewer features than any other check gives it.
-const FACADE: [&[&str]; 2] = [
-    &["check", "--quiet", "-p=quorate", "--no-default-features"],
-    &["check", "--quiet", "-p=quorate"],
+/// The features that must compile one at a time.
+const FEATURES: [(&str, &[&str]); 2] = [
+    ("quorate", &["", "tokio", "health", "multi-master", "cron", "srv"]),
+    ("quorate-sim", &["", "service", "crowd", "cluster"]),
 ];
 
 /// Whether all crates can be packaged and documented, and [`programs`] compile.
@@ -50,7 +50,22 @@ pub(crate) fn run() -> bool {
     let libraries = libraries(root());
     let document: Vec<&str> =
         DOCUMENT.iter().copied().chain(libraries.iter().map(String::as_str)).collect();
-    [PACKAGE, &document].into_iter().chain(FACADE).all(cargo)
+    let alone = |(package, features): (&str, &[&str])| {
+        features.iter().all(|feature| {
+            cargo(&[
+                "check",
+                "--quiet",
+                "--no-default-features",
+                "-p",
+                package,
+                "--features",
+                feature,
+            ])
+        })
+    };
+    cargo(PACKAGE)
+        && cargo(&document)
+        && FEATURES.into_iter().all(alone)
         && programs()
         && in_copy(DOCUMENT_FEATURES)
 }

@@ -17,6 +17,7 @@ pub(crate) struct Run {
     arguments: Vec<String>,
     folder: PathBuf,
     environment: Vec<(String, String)>,
+    is_filtered: bool,
 }
 
 /// The result of a program.
@@ -105,7 +106,7 @@ impl Run {
     pub(crate) fn new(name: &str, program: PathBuf, arguments: &[&str], folder: &Path) -> Self {
         let arguments = arguments.iter().map(|&argument| argument.to_owned()).collect();
         let (name, folder) = (name.to_owned(), folder.to_owned());
-        Self { name, program, arguments, folder, environment: Vec::new() }
+        Self { name, program, arguments, folder, environment: Vec::new(), is_filtered: false }
     }
 
     /// Adds an environment variable.
@@ -114,8 +115,9 @@ impl Run {
         self
     }
 
-    /// Adds arguments.
-    pub(crate) fn and(mut self, arguments: &[&str]) -> Self {
+    /// Adds arguments that select tests. The run fails if they select none.
+    pub(crate) fn filtered(mut self, arguments: &[&str]) -> Self {
+        self.is_filtered = true;
         self.arguments.extend(arguments.iter().map(|&argument| argument.to_owned()));
         self
     }
@@ -151,6 +153,8 @@ impl Run {
         });
         let text = fs::read(&log).unwrap_or_default();
         let text = String::from_utf8_lossy(&text);
+        // After a rename, a filter could match nothing.
+        let good = good && (!self.is_filtered || passed(&text, good) > 0);
         if !good {
             say(&format!("\n{text}"));
         }

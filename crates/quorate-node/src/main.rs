@@ -35,7 +35,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 // Cargo unifies the features of all packages in a build, including those that only the simulator needs.
 const _: () = assert!(
     cfg!(any(debug_assertions, test)) || !quorate_core::HAS_FAULT_SWITCHES,
-    "a release build of quorated must not contain the simulator's fault switches: build it without `--workspace`, \
+    "a release build of quorated must not contain the simulator's fault switches: build it without `--workspace` and `--all-targets`, \
      for example with `cargo build --release --package quorate-node`"
 );
 

@@ -74,6 +74,8 @@ pub(crate) struct Cluster {
     /// R3: the first entry that was committed at each index. An entry that was compacted at once is
     /// missing until another node commits it.
     chosen: BTreeMap<LogIndex, LogId>,
+    /// The longest list of commands that any node has applied.
+    history: Vec<u64>,
     /// R1: the entry of each id, with the id before it.
     seen: BTreeMap<LogId, (LogId, Entry)>,
     /// X16: the node to which each voter has promised each term.
@@ -100,6 +102,7 @@ impl Cluster {
             has_clients: true,
             next_id: 0,
             chosen: BTreeMap::new(),
+            history: Vec::new(),
             seen: BTreeMap::new(),
             promised: BTreeMap::new(),
             acked: BTreeMap::new(),
@@ -374,15 +377,19 @@ impl Cluster {
 
     /// R3 for a snapshot, and R1 for the entries that follow it.
     fn check_snapshot(&mut self, node: usize, last: LogId) {
-        choose(&mut self.chosen, last);
         let is_installed = self.nodes[node].offered == last;
+        assert!(
+            !is_installed || self.chosen.contains_key(&last.index),
+            "R3: a snapshot of an uncommitted entry"
+        );
+        choose(&mut self.chosen, last);
         self.marks.installs += u64::from(is_installed);
         self.marks.compactions += u64::from(!is_installed);
         self.nodes[node].checked = LogId::ZERO;
         self.check_log(node);
     }
 
-    /// R1 for every new entry of a log, R3 for every new commit, and R5.
+    /// R1 for every new entry of a log, R3 for every new commit, R5 and R6.
     fn check_log(&mut self, node: usize) {
         let log = self.net.machine(node).unwrap().log();
         let Node { checked, committed, .. } = &mut self.nodes[node];
@@ -403,6 +410,9 @@ impl Cluster {
             choose(&mut self.chosen, entry.id);
         }
         *committed = log.commit();
+        let applied = &self.net.machine(node).unwrap().state().commands;
+        self.history.extend(applied.iter().skip(self.history.len()));
+        assert!(self.history.starts_with(applied), "R6: n{node} applied other commands");
     }
 }
 

@@ -22,7 +22,9 @@ impl RawStateMachine for Ledger {
     }
 
     fn restore(&mut self, snapshot: &[u8]) -> Result<(), RestoreError> {
-        self.commands = decode(snapshot);
+        let commands = decode(snapshot);
+        assert!(commands.starts_with(&self.commands), "R6: a snapshot takes applied commands back");
+        self.commands = commands;
         Ok(())
     }
 

@@ -1,4 +1,4 @@
-//! Runs each named scenario with 20 seeds, or as many as `SEEDS` says.
+//! Runs each named scenario with several seeds; `SEEDS` sets their number.
 
 use quorate_sim_cluster::{KvOperation, Profile, Scenario, scenarios};
 use quorate_sim_engine::{FaultKind, Plan};

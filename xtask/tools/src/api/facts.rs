@@ -56,9 +56,12 @@ impl Crates {
             ])),
             "struct_field" => item.render(inner),
             "type_alias" | "constant" | "assoc_const" => item.render(&inner["type"]),
-            _ => String::new(),
+            _ => item.render(&inner["generics"]),
         };
         facts.insert(format!("{path} is a {kind} {details}"));
+        if inner["header"]["is_const"] == true {
+            facts.insert(format!("{path} is const"));
+        }
         if kind == "module" {
             return self.describe_contents(path, item, facts);
         }
@@ -90,7 +93,9 @@ impl Crates {
         }
         for block in item.all(&inner["impls"]).map(|block| block.kind().1) {
             if block["trait"].is_null() {
+                let header = item.render(&serde_json::json!([block["generics"], block["for"]]));
                 for method in item.all(&block["items"]) {
+                    facts.insert(format!("{path}::{} exists for {header}", method.name()));
                     self.describe(&format!("{path}::{}", method.name()), method, facts);
                 }
             } else if block["blanket_impl"].is_null() && block["is_negative"] == false {

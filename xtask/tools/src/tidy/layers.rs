@@ -12,6 +12,9 @@ pub(super) fn violations(folder: &Path) -> Vec<String> {
     let mut files = Vec::new();
     rust_files(folder, &mut files);
     let mut broken = Vec::new();
+    if layers.is_empty() {
+        broken.push(format!("{}/mod.rs lists no modules", folder.display()));
+    }
     for file in files.iter().filter(|file| **file != folder.join("mod.rs")) {
         let is_in = |layer: &&str| file.with_extension("").starts_with(folder.join(layer));
         let source = fs::read_to_string(file).unwrap_or_default();
@@ -41,8 +44,15 @@ fn imports(source: &str, layer: &str, list: &str) -> bool {
     let code = code.join("\n");
     let exported = names_after(list, &format!("pub use {layer}::"));
     let from_root = [names_after(&code, "use crate::"), names_after(&code, "use crate::runtime::")];
-    code.contains(&format!("runtime::{layer}"))
+    [format!("::{layer}::"), format!("{{{layer}::"), format!("runtime::{layer};")]
+        .iter()
+        .any(|path| code.contains(path))
+        || exported.iter().any(|name| has_path(&code, &format!("crate::{name}")))
         || from_root.concat().iter().any(|name| exported.contains(name))
+}
+
+fn has_path(code: &str, path: &str) -> bool {
+    code.split(path).skip(1).any(|rest| !rest.starts_with(char::is_alphanumeric))
 }
 
 /// The names in the statements that begin with `prefix`, without those in longer paths.
@@ -69,6 +79,8 @@ mod tests {
             "use crate::runtime::handles::Node;",
             "use crate::{Config,\n Node};",
             "use crate::runtime::Node;",
+            "use super::super::handles::Node;",
+            "fn f(_: crate::Node) {}",
         ] {
             assert!(imports(source, "handles", LIST), "{source}");
         }

@@ -287,7 +287,8 @@ fn drivers(folder: &Path, broken: &mut Vec<String>) {
     let gated = declared
         .iter()
         .any(|module| library.contains(&format!("#[cfg(feature = \"tokio\")]\n{module}")));
-    if folder.join(DRIVER).is_dir() && !gated {
+    let driver = folder.join(DRIVER);
+    if (driver.is_dir() || driver.with_extension("rs").is_file()) && !gated {
         broken.push(format!("{}: {DRIVER} is not behind feature `tokio`", name_of(folder)));
     }
 }

@@ -31,7 +31,7 @@ use crate::runtime::inner::MergedData;
 use crate::runtime::inner::{
     Calls, Inner, Keyring, Network, NodeHealth, OwnCalls, Published, Stop, Symptoms, Waits,
 };
-use crate::{Config, Effect, NamedStateMachine, NodeInput, NodeMachine, NodeSetup};
+use crate::{Config, ConfigError, Effect, NamedStateMachine, NodeInput, NodeMachine, NodeSetup};
 
 /// How many inputs the loop queues before their senders must wait.
 const INPUTS_MAX: usize = 4_096;
@@ -49,6 +49,7 @@ impl NodeBuilder {
         }
         // The public fields may have changed since `build`.
         config.check()?;
+        check_features(&config)?;
         if let Some(own) = &own {
             own.check_start().map_err(StartError::StateMachine)?;
         }
@@ -239,6 +240,19 @@ impl NodeBuilder {
         tokio::spawn(log::follow(node.clone()));
         Ok(node)
     }
+}
+
+/// Another crate may have enabled a feature of `quorate-config` that this crate lacks.
+fn check_features(config: &Config) -> Result<(), ConfigError> {
+    let is_merged = config.replication.mode == crate::ReplicationMode::MultiMaster;
+    let (key, feature) = if is_merged && !cfg!(feature = "multi-master") {
+        ("replication.mode", "multi-master")
+    } else if !config.health.checks.is_empty() && !cfg!(feature = "health") {
+        ("health.checks", "health")
+    } else {
+        return Ok(());
+    };
+    Err(ConfigError::NotInThisVersion { key: key.to_owned(), part: format!("feature `{feature}`") })
 }
 
 /// Runs `work`, which blocks on the disk, outside of the runtime's threads: there may be only one,

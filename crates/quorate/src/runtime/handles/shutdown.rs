@@ -95,7 +95,7 @@ impl<S> Node<S> {
     }
 
     /// Prepares a stop while the node still serves requests. Calls that wait for a lock fail with
-    /// [`Stopping`](crate::Failure::Stopping), [`Lock::ends`](super::Lock::ends) returns, and a primary gives
+    /// [`Stopping`](crate::Failure::Stopping), [`Lock::ends`](crate::Lock::ends) returns, and a primary gives
     /// up its role. Returns when all locks of this process are released, after 1 s at the latest, and when
     /// the program of the primary has finished. [`stop`](Self::stop) does this first.
     ///

@@ -24,8 +24,8 @@ pub(crate) struct MergedData {
     merged: Merged,
     link: Arc<Link>,
     peers: watch::Sender<Peers>,
-    /// The node. Its transport sends the messages.
-    node: Arc<OnceLock<Weak<Network>>>,
+    /// Sends the messages, once the node has bound its port.
+    network: Arc<OnceLock<Weak<Network>>>,
 }
 
 /// The data nodes of the cluster, and the connected nodes.
@@ -41,14 +41,14 @@ impl MergedData {
         &self.merged
     }
 
-    /// Opens the journal; `None` if the mode is another one or the node stores no data.
+    /// Opens the journal below `data_dir`.
     pub(crate) async fn start(
         data_dir: &Path,
         me: &NodeId,
     ) -> Result<Self, quorate_multi_master::StartError> {
         let data_dir = data_dir.join("merged");
-        let node = Arc::new(OnceLock::<Weak<Network>>::new());
-        let sender = Arc::clone(&node);
+        let network = Arc::new(OnceLock::<Weak<Network>>::new());
+        let sender = Arc::clone(&network);
         let send = move |to: &NodeId, message: Bytes| {
             if let Some(network) = sender.get().and_then(Weak::upgrade) {
                 let mut marked = BytesMut::with_capacity(message.len() + 1);
@@ -62,13 +62,13 @@ impl MergedData {
         let (peers, changes) = watch::channel(Peers::default());
         let link = Arc::new(link);
         tokio::spawn(follow(changes, Arc::clone(&link)));
-        Ok(Self { merged, link, peers, node })
+        Ok(Self { merged, link, peers, network })
     }
 
     /// Sends over the transport of `node` from now on.
-    pub(crate) fn attach(&self, node: &Arc<Network>) {
+    pub(crate) fn attach(&self, network: &Arc<Network>) {
         // It is set once.
-        let _ = self.node.set(Arc::downgrade(node));
+        let _ = self.network.set(Arc::downgrade(network));
     }
 
     /// Takes the messages of other masters, and notes the connections. Returns all other events.

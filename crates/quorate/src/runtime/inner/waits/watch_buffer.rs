@@ -29,7 +29,7 @@ struct Recent {
 }
 
 impl Changes {
-    /// Adds the changes of one command. See [`Effect::Changed`](crate::NodeEffect::Changed).
+    /// Adds the changes of one command. See [`Effect::Changed`](crate::Effect::Changed).
     pub(crate) fn add(&self, changes: Vec<KeyChange>) {
         let mut recent = self.0.write();
         let next = recent.newest.next();
