@@ -28,8 +28,8 @@ pub(super) struct FailoverMetrics {
     counted: AtomicU64,
 }
 
-impl FailoverMetrics {
-    pub(super) fn new() -> Self {
+impl Default for FailoverMetrics {
+    fn default() -> Self {
         #[expect(clippy::disallowed_methods, reason = "compared with the times of the history")]
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         Self {
@@ -40,7 +40,9 @@ impl FailoverMetrics {
             counted: AtomicU64::new(0),
         }
     }
+}
 
+impl FailoverMetrics {
     pub(super) fn register(&self, r: &mut Registry) {
         r.register("quorate_failover_events", "moves of the primary's role", self.events.clone());
         r.register(

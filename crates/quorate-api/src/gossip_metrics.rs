@@ -6,10 +6,10 @@ use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::registry::{Registry, Unit};
 use quorate::NodeStatus;
 
 use super::labels::{Peer, gossip_state};
+use super::metric_set::metric_set;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct State {
@@ -33,92 +33,38 @@ struct Agreement {
 
 type Float = Gauge<f64, std::sync::atomic::AtomicU64>;
 
-/// The metrics of one node's membership.
-#[derive(Debug, Default)]
-pub(super) struct GossipMetrics {
-    changes: Family<State, Counter>,
-    nodes: Family<State, Gauge>,
-    health: Gauge,
-    rtt: Family<Peer, Float>,
-    silence: Family<Peer, Float>,
-    packets_sent: Counter,
-    packets_received: Counter,
-    bytes_sent: Family<Class, Counter>,
-    views: Family<Agreement, Counter>,
-    loss: Family<Peer, Float>,
-    suspected: Family<Peer, Float>,
-    events: Family<What, Counter>,
-    refused: Family<What, Counter>,
+metric_set! {
+    pub(super) struct GossipMetrics {
+        /// changes of members to a state, as seen by this node
+        changes: Family<State, Counter> = "quorate_membership_changes",
+        /// known nodes by gossip state, including this node
+        nodes: Family<State, Gauge> = "quorate_membership_nodes",
+        /// factor by which this node extends its timeouts: 1 is healthy, 8 is the worst
+        health: Gauge = "quorate_membership_health_multiplier",
+        /// smoothed round-trip time to a member
+        rtt: Family<Peer, Float> = "quorate_membership_rtt" in Seconds,
+        /// time since the last packet from a member
+        silence: Family<Peer, Float> = "quorate_membership_silence" in Seconds,
+        /// gossip packets sent
+        packets_sent: Counter = "quorate_membership_packets_sent",
+        /// gossip packets received, including invalid ones
+        packets_received: Counter = "quorate_membership_packets_received",
+        /// bytes of gossip packets sent, without frames and headers, by purpose
+        bytes_sent: Family<Class, Counter> = "quorate_membership_sent_bytes",
+        /// packets received, by whether their sender knows the same members as this node
+        views: Family<Agreement, Counter> = "quorate_membership_views",
+        /// share of recent pings to a member without an answer
+        loss: Family<Peer, Float> = "quorate_membership_loss_ratio",
+        /// time since a member became suspected; absent if it is not suspected
+        suspected: Family<Peer, Float> = "quorate_membership_suspected" in Seconds,
+        /// gossip events by kind
+        events: Family<What, Counter> = "quorate_membership_events",
+        /// packets and claims of other nodes that were refused, by reason
+        refused: Family<What, Counter> = "quorate_membership_refused",
+    }
 }
 
 impl GossipMetrics {
-    pub(super) fn register(&self, r: &mut Registry) {
-        r.register(
-            "quorate_membership_changes",
-            "changes of members to a state, as seen by this node",
-            self.changes.clone(),
-        );
-        r.register(
-            "quorate_membership_nodes",
-            "known nodes by gossip state, including this node",
-            self.nodes.clone(),
-        );
-        r.register(
-            "quorate_membership_health_multiplier",
-            "factor by which this node extends its timeouts: 1 is healthy, 8 is the worst",
-            self.health.clone(),
-        );
-        r.register_with_unit(
-            "quorate_membership_rtt",
-            "smoothed round-trip time to a member",
-            Unit::Seconds,
-            self.rtt.clone(),
-        );
-        r.register_with_unit(
-            "quorate_membership_silence",
-            "time since the last packet from a member",
-            Unit::Seconds,
-            self.silence.clone(),
-        );
-        r.register(
-            "quorate_membership_packets_sent",
-            "gossip packets sent",
-            self.packets_sent.clone(),
-        );
-        r.register(
-            "quorate_membership_packets_received",
-            "gossip packets received, including invalid ones",
-            self.packets_received.clone(),
-        );
-        r.register(
-            "quorate_membership_sent_bytes",
-            "bytes of gossip packets sent, without frames and headers, by purpose",
-            self.bytes_sent.clone(),
-        );
-        r.register(
-            "quorate_membership_views",
-            "packets received, by whether their sender knows the same members as this node",
-            self.views.clone(),
-        );
-        r.register(
-            "quorate_membership_loss_ratio",
-            "share of recent pings to a member without an answer",
-            self.loss.clone(),
-        );
-        r.register_with_unit(
-            "quorate_membership_suspected",
-            "time since a member became suspected; absent if it is not suspected",
-            Unit::Seconds,
-            self.suspected.clone(),
-        );
-        r.register("quorate_membership_events", "gossip events by kind", self.events.clone());
-        r.register(
-            "quorate_membership_refused",
-            "packets and claims of other nodes that were refused, by reason",
-            self.refused.clone(),
-        );
-    }
-
     /// Updates all metrics.
     pub(super) fn observe(&self, status: &NodeStatus, now: quorate_core::Instant) {
         let gossip = &status.gossip;

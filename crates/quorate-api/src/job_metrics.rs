@@ -3,42 +3,28 @@
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::registry::Registry;
 
 use super::job_records::Record;
 use super::labels::escaped;
+use super::metric_set::metric_set;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct Job {
     job: String,
 }
 
-#[derive(Debug, Default)]
-pub(super) struct JobMetrics {
-    failed_attempts: Family<Job, Gauge>,
-    last_success: Family<Job, Gauge>,
-    next_run: Family<Job, Gauge>,
+metric_set! {
+    pub(super) struct JobMetrics {
+        /// failed attempts of the current run of a job
+        failed_attempts: Family<Job, Gauge> = "quorate_job_failed_attempts",
+        /// when a run of a job last succeeded, in seconds since 1970
+        last_success: Family<Job, Gauge> = "quorate_job_last_success_timestamp_seconds",
+        /// when the next run of a job is due, in seconds since 1970
+        next_run: Family<Job, Gauge> = "quorate_job_next_run_timestamp_seconds",
+    }
 }
 
 impl JobMetrics {
-    pub(super) fn register(&self, r: &mut Registry) {
-        r.register(
-            "quorate_job_failed_attempts",
-            "failed attempts of the current run of a job",
-            self.failed_attempts.clone(),
-        );
-        r.register(
-            "quorate_job_last_success_timestamp_seconds",
-            "when a run of a job last succeeded, in seconds since 1970",
-            self.last_success.clone(),
-        );
-        r.register(
-            "quorate_job_next_run_timestamp_seconds",
-            "when the next run of a job is due, in seconds since 1970",
-            self.next_run.clone(),
-        );
-    }
-
     /// Updates the gauges.
     pub(super) fn observe(&self, jobs: &[(String, Record)]) {
         self.failed_attempts.clear();

@@ -81,6 +81,7 @@ mod members;
 mod merged;
 mod merged_metrics;
 mod meta;
+mod metric_set;
 mod metrics;
 mod params;
 mod probes;

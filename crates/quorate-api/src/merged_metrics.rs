@@ -3,35 +3,22 @@
 use std::sync::atomic::AtomicU64;
 
 use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::registry::Registry;
 use quorate::Node;
 
-#[derive(Debug, Default)]
-pub(super) struct MergedMetrics {
-    lag: Gauge,
-    unreachable: Gauge,
-    clock_ahead: Gauge<f64, AtomicU64>,
+use super::metric_set::metric_set;
+
+metric_set! {
+    pub(super) struct MergedMetrics {
+        /// writes of merged data that the slowest reachable master lacks
+        lag: Gauge = "quorate_merged_lag_writes",
+        /// masters of merged data that this node cannot reach
+        unreachable: Gauge = "quorate_merged_unreachable_masters",
+        /// how far the latest merged write is ahead of the clock of this node
+        clock_ahead: Gauge<f64, AtomicU64> = "quorate_merged_clock_ahead_seconds",
+    }
 }
 
 impl MergedMetrics {
-    pub(super) fn register(&self, r: &mut Registry) {
-        r.register(
-            "quorate_merged_lag_writes",
-            "writes of merged data that the slowest reachable master lacks",
-            self.lag.clone(),
-        );
-        r.register(
-            "quorate_merged_unreachable_masters",
-            "masters of merged data that this node cannot reach",
-            self.unreachable.clone(),
-        );
-        r.register(
-            "quorate_merged_clock_ahead_seconds",
-            "how far the latest merged write is ahead of the clock of this node",
-            self.clock_ahead.clone(),
-        );
-    }
-
     /// Updates the gauges.
     pub(super) fn observe(&self, node: &Node) {
         let Some(data) = node.merged() else { return };

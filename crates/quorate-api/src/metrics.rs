@@ -26,6 +26,7 @@ use super::job_records::records;
 use super::labels::{Peer, escaped};
 use super::lock_metrics::LockMetrics;
 use super::merged_metrics::MergedMetrics;
+use super::metric_set::metric_set;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct Status {
@@ -48,33 +49,62 @@ struct Component {
     component: String,
 }
 
+metric_set! {
+    struct NodeMetrics {
+        /// HTTP answers by status
+        answers: Family<Status, Counter> = "quorate_http_answers",
+        /// operations on the shared state by kind and outcome
+        operations: Family<Operation, Counter> = "quorate_state_operations",
+        /// current term
+        term: Gauge = "quorate_term",
+        /// 1 on the leader
+        is_leader: Gauge = "quorate_is_leader",
+        /// 1 if a leader is known
+        has_leader: Gauge = "quorate_has_leader",
+        /// last entry known to be committed
+        commit: Gauge = "quorate_commit_index",
+        /// last entry applied
+        applied: Gauge = "quorate_applied_index",
+        /// revision of the shared state
+        revision: Gauge = "quorate_revision",
+        /// open requests at this node
+        open: Gauge = "quorate_requests_open",
+        /// members of the configuration
+        members: Gauge = "quorate_members",
+        /// voters, during a change those of both configurations
+        voters: Gauge = "quorate_voters",
+        /// 1 while a change of the voters is in progress
+        changing: Gauge = "quorate_membership_changing",
+        /// 1 while this node waits for the data of the other nodes
+        repairing: Gauge = "quorate_repairing",
+        /// state differences between this node and a peer, found since the start
+        states_differ: Gauge = "quorate_states_differ",
+        /// 1 while only one node stores new writes, because a witness replaces the other
+        single_copy: Gauge = "quorate_single_copy",
+        /// leaders seen, one per term
+        leader_changes: Counter = "quorate_leader_changes",
+        /// protocol violations by peers
+        distrusted: Counter = "quorate_distrusted",
+        /// writes that were rolled back from the log of this node and saved for the operator
+        rolled_back_writes: Counter = "quorate_rejected_writes",
+        /// committed entries that a replica has not applied; only on the leader
+        lag_entries: Family<Peer, Gauge> = "quorate_replication_lag_entries",
+        /// size of those entries
+        lag_bytes: Family<Peer, Gauge> = "quorate_replication_lag_bytes",
+        /// age of the oldest of those entries; 0 if there is none
+        lag_seconds: Family<Peer, Gauge<f64, AtomicU64>> = "quorate_replication_lag_seconds",
+        /// frames refused since the start, by reason
+        rejected: Family<Reason, Gauge> = "quorate_rejected_frames",
+        /// failed health checks by component
+        health_check_failures: Family<Component, Counter> = "quorate_health_check_failures",
+    }
+}
+
 /// The metrics of one node.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Metrics {
     registry: Mutex<Registry>,
-    answers: Family<Status, Counter>,
-    operations: Family<Operation, Counter>,
-    term: Gauge,
-    is_leader: Gauge,
-    has_leader: Gauge,
-    commit: Gauge,
-    applied: Gauge,
-    revision: Gauge,
-    open: Gauge,
-    members: Gauge,
-    voters: Gauge,
-    changing: Gauge,
-    repairing: Gauge,
-    states_differ: Gauge,
-    single_copy: Gauge,
-    leader_changes: Counter,
-    distrusted: Counter,
-    rolled_back_writes: Counter,
-    lag_entries: Family<Peer, Gauge>,
-    lag_bytes: Family<Peer, Gauge>,
-    lag_seconds: Family<Peer, Gauge<f64, AtomicU64>>,
-    rejected: Family<Reason, Gauge>,
-    health_check_failures: Family<Component, Counter>,
+    own: NodeMetrics,
     gossip: GossipMetrics,
     locks: LockMetrics,
     jobs: JobMetrics,
@@ -91,41 +121,7 @@ impl Metrics {
     }
 
     pub(super) fn new(node: &Node) -> Self {
-        let metrics = Self {
-            // Without common labels: some metrics have a label `node` for a peer, and Prometheus
-            // refuses the whole page if a series has a label twice.
-            registry: Mutex::default(),
-            answers: Family::default(),
-            operations: Family::default(),
-            term: Gauge::default(),
-            is_leader: Gauge::default(),
-            has_leader: Gauge::default(),
-            commit: Gauge::default(),
-            applied: Gauge::default(),
-            revision: Gauge::default(),
-            open: Gauge::default(),
-            members: Gauge::default(),
-            voters: Gauge::default(),
-            changing: Gauge::default(),
-            repairing: Gauge::default(),
-            states_differ: Gauge::default(),
-            single_copy: Gauge::default(),
-            leader_changes: Counter::default(),
-            distrusted: Counter::default(),
-            rolled_back_writes: Counter::default(),
-            lag_entries: Family::default(),
-            lag_bytes: Family::default(),
-            lag_seconds: Family::default(),
-            rejected: Family::default(),
-            health_check_failures: Family::default(),
-            gossip: GossipMetrics::default(),
-            locks: LockMetrics::default(),
-            jobs: JobMetrics::default(),
-            certificates: CertificateMetrics::default(),
-            failover: FailoverMetrics::new(),
-            merged: MergedMetrics::default(),
-            counted_term: AtomicU64::new(0),
-        };
+        let metrics = Self::default();
         metrics.register(node);
         metrics
     }
@@ -133,84 +129,12 @@ impl Metrics {
     fn register(&self, node: &Node) {
         let mut registry = self.registry.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         let r = &mut *registry;
+        // Without common labels: some metrics have a label `node` for a peer, and Prometheus
+        // refuses the whole page if a series has a label twice.
         let cluster = escaped(&node.config().cluster.name);
         let itself = Info::new(vec![("node", node.id().to_string()), ("cluster", cluster)]);
         r.register("quorate_node", "id and cluster name of this node", itself);
-        r.register("quorate_http_answers", "HTTP answers by status", self.answers.clone());
-        r.register(
-            "quorate_state_operations",
-            "operations on the shared state by kind and outcome",
-            self.operations.clone(),
-        );
-        r.register("quorate_term", "current term", self.term.clone());
-        r.register("quorate_is_leader", "1 on the leader", self.is_leader.clone());
-        r.register("quorate_has_leader", "1 if a leader is known", self.has_leader.clone());
-        r.register("quorate_commit_index", "last entry known to be committed", self.commit.clone());
-        r.register("quorate_applied_index", "last entry applied", self.applied.clone());
-        r.register("quorate_revision", "revision of the shared state", self.revision.clone());
-        r.register("quorate_requests_open", "open requests at this node", self.open.clone());
-        r.register("quorate_members", "members of the configuration", self.members.clone());
-        r.register(
-            "quorate_voters",
-            "voters, during a change those of both configurations",
-            self.voters.clone(),
-        );
-        r.register(
-            "quorate_membership_changing",
-            "1 while a change of the voters is in progress",
-            self.changing.clone(),
-        );
-        r.register(
-            "quorate_repairing",
-            "1 while this node waits for the data of the other nodes",
-            self.repairing.clone(),
-        );
-        r.register(
-            "quorate_states_differ",
-            "state differences between this node and a peer, found since the start",
-            self.states_differ.clone(),
-        );
-        r.register(
-            "quorate_single_copy",
-            "1 while only one node stores new writes, because a witness replaces the other",
-            self.single_copy.clone(),
-        );
-        r.register(
-            "quorate_leader_changes",
-            "leaders seen, one per term",
-            self.leader_changes.clone(),
-        );
-        r.register("quorate_distrusted", "protocol violations by peers", self.distrusted.clone());
-        r.register(
-            "quorate_rejected_writes",
-            "writes that were rolled back from the log of this node and saved for the operator",
-            self.rolled_back_writes.clone(),
-        );
-        r.register(
-            "quorate_replication_lag_entries",
-            "committed entries that a replica has not applied; only on the leader",
-            self.lag_entries.clone(),
-        );
-        r.register(
-            "quorate_replication_lag_bytes",
-            "size of those entries",
-            self.lag_bytes.clone(),
-        );
-        r.register(
-            "quorate_replication_lag_seconds",
-            "age of the oldest of those entries; 0 if there is none",
-            self.lag_seconds.clone(),
-        );
-        r.register(
-            "quorate_rejected_frames",
-            "frames refused since the start, by reason",
-            self.rejected.clone(),
-        );
-        r.register(
-            "quorate_health_check_failures",
-            "failed health checks by component",
-            self.health_check_failures.clone(),
-        );
+        self.own.register(r);
         self.gossip.register(r);
         self.locks.register(r);
         self.jobs.register(r);
@@ -220,7 +144,7 @@ impl Metrics {
     }
 
     pub(super) fn answered(&self, status: u16) {
-        self.answers.get_or_create(&Status { status }).inc();
+        self.own.answers.get_or_create(&Status { status }).inc();
     }
 
     /// Counts the leaders that the node reports, until the node has stopped. Comparing two scrapes
@@ -232,9 +156,9 @@ impl Metrics {
                     NodeEvent::BecameLeader { term }
                     | NodeEvent::BecameFollower { term, leader: Some(_) },
                 ) => self.count_leader(term.0),
-                Ok(NodeEvent::Distrusted { .. }) => drop(self.distrusted.inc()),
+                Ok(NodeEvent::Distrusted { .. }) => drop(self.own.distrusted.inc()),
                 Ok(NodeEvent::Rejected { writes, .. }) => {
-                    self.rolled_back_writes.inc_by(writes.try_into().unwrap_or(u64::MAX));
+                    self.own.rolled_back_writes.inc_by(writes.try_into().unwrap_or(u64::MAX));
                 }
                 Ok(_) | Err(RecvError::Lagged(_)) => {}
                 Err(RecvError::Closed) => return,
@@ -244,7 +168,7 @@ impl Metrics {
 
     fn count_leader(&self, term: u64) {
         if self.counted_term.fetch_max(term, Ordering::Relaxed) < term {
-            self.leader_changes.inc();
+            self.own.leader_changes.inc();
         }
     }
 
@@ -254,42 +178,42 @@ impl Metrics {
         let gauge = |gauge: &Gauge, value: u64| {
             gauge.set(value.try_into().unwrap_or(i64::MAX));
         };
-        gauge(&self.term, status.term.0);
-        gauge(&self.is_leader, u64::from(status.leader.as_ref() == Some(&status.node)));
-        gauge(&self.has_leader, u64::from(status.leader.is_some()));
-        gauge(&self.commit, status.commit.0);
-        gauge(&self.applied, status.applied.index.0);
-        gauge(&self.revision, status.revision.0);
-        gauge(&self.open, status.open as u64);
-        gauge(&self.members, status.configuration.ids().count() as u64);
-        gauge(&self.voters, status.configuration.voters().count() as u64);
-        gauge(&self.changing, u64::from(status.configuration.is_joint()));
-        gauge(&self.repairing, u64::from(status.is_repairing));
-        gauge(&self.states_differ, status.states_differ);
-        gauge(&self.single_copy, u64::from(status.has_single_copy));
+        gauge(&self.own.term, status.term.0);
+        gauge(&self.own.is_leader, u64::from(status.leader.as_ref() == Some(&status.node)));
+        gauge(&self.own.has_leader, u64::from(status.leader.is_some()));
+        gauge(&self.own.commit, status.commit.0);
+        gauge(&self.own.applied, status.applied.index.0);
+        gauge(&self.own.revision, status.revision.0);
+        gauge(&self.own.open, status.open as u64);
+        gauge(&self.own.members, status.configuration.ids().count() as u64);
+        gauge(&self.own.voters, status.configuration.voters().count() as u64);
+        gauge(&self.own.changing, u64::from(status.configuration.is_joint()));
+        gauge(&self.own.repairing, u64::from(status.is_repairing));
+        gauge(&self.own.states_differ, status.states_differ);
+        gauge(&self.own.single_copy, u64::from(status.has_single_copy));
         // A leader may have been elected before the events were subscribed.
         if status.leader.is_some() {
             self.count_leader(status.term.0);
         }
-        self.lag_entries.clear();
-        self.lag_bytes.clear();
-        self.lag_seconds.clear();
+        self.own.lag_entries.clear();
+        self.own.lag_bytes.clear();
+        self.own.lag_seconds.clear();
         for Replica { id, applied, .. } in replicas {
             let peer = Peer { node: id.to_string() };
-            gauge(&self.lag_entries.get_or_create(&peer), applied.lag.entries);
-            gauge(&self.lag_bytes.get_or_create(&peer), applied.lag.bytes);
-            self.lag_seconds.get_or_create(&peer).set(applied.lag.age.as_secs_f64());
+            gauge(&self.own.lag_entries.get_or_create(&peer), applied.lag.entries);
+            gauge(&self.own.lag_bytes.get_or_create(&peer), applied.lag.bytes);
+            self.own.lag_seconds.get_or_create(&peer).set(applied.lag.age.as_secs_f64());
         }
-        self.health_check_failures.clear();
+        self.own.health_check_failures.clear();
         for (component, health) in node.health().checked() {
             let component = Component { component: escaped(&component) };
-            self.health_check_failures.get_or_create(&component).inc_by(health.failures);
+            self.own.health_check_failures.get_or_create(&component).inc_by(health.failures);
         }
         let OperationStats { reads, writes, .. } = node.operation_stats();
         for (kind, counts) in [("read", reads), ("write", writes)] {
             let OperationKindStats { ok, failed, unknown, .. } = counts;
             for (outcome, count) in [("ok", ok), ("failed", failed), ("unknown", unknown)] {
-                let counter = self.operations.get_or_create(&Operation { kind, outcome });
+                let counter = self.own.operations.get_or_create(&Operation { kind, outcome });
                 counter.inner().store(count, Ordering::Relaxed);
             }
         }
@@ -298,12 +222,10 @@ impl Metrics {
         self.certificates.observe(node);
         self.merged.observe(node);
         for (reason, count) in node.transport_stats().rejected_frames {
-            gauge(&self.rejected.get_or_create(&Reason { reason }), count);
+            gauge(&self.own.rejected.get_or_create(&Reason { reason }), count);
         }
     }
-}
 
-impl Metrics {
     /// All metrics of `node`, in the format `OpenMetrics`.
     pub(super) async fn page(&self, node: &Node) -> String {
         let replicas = replicas(node).await;
