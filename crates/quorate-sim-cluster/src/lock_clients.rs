@@ -449,21 +449,7 @@ impl LockClient {
 impl KvOperation {
     /// An operation that acquires a lock, and releases it at once.
     const fn lock(client: u8, key: u8, wait_ms: u32) -> Self {
-        Self {
-            client,
-            act: Act::Lock,
-            key,
-            wait_ms,
-            retries: 0,
-            stall_ms: 0,
-            tagged: false,
-            dies: false,
-            strong: false,
-            eventual: false,
-            burst: false,
-            pair: false,
-            by_revision: false,
-        }
+        Self::plain(client, Act::Lock, key, wait_ms)
     }
 }
 

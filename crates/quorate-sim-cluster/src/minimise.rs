@@ -18,19 +18,7 @@ pub fn minimise(
 
 /// Simpler operations to try in place of `operation`.
 fn simpler(operation: &KvOperation) -> Vec<KvOperation> {
-    let plain = KvOperation {
-        wait_ms: 1_000,
-        retries: 0,
-        stall_ms: 0,
-        tagged: false,
-        dies: false,
-        strong: false,
-        eventual: false,
-        burst: false,
-        pair: false,
-        by_revision: false,
-        ..operation.clone()
-    };
+    let plain = KvOperation::plain(operation.client, operation.act, operation.key, 1_000);
     let first = KvOperation { client: 0, key: 0, ..plain.clone() };
     let set = KvOperation { act: Act::Set, ..first.clone() };
     let set = if operation.act == Act::Get { first.clone() } else { set };

@@ -84,6 +84,25 @@ pub enum Act {
 }
 
 impl KvOperation {
+    /// An operation that is tried once, without a session, at the default level.
+    pub(crate) const fn plain(client: u8, act: Act, key: u8, wait_ms: u32) -> Self {
+        Self {
+            client,
+            act,
+            key,
+            wait_ms,
+            retries: 0,
+            stall_ms: 0,
+            tagged: false,
+            dies: false,
+            strong: false,
+            eventual: false,
+            burst: false,
+            pair: false,
+            by_revision: false,
+        }
+    }
+
     /// The key that the operation reads or writes; `None` for a lock.
     pub(crate) fn key(&self) -> Option<u8> {
         (self.act != Act::Lock).then_some(self.key)
@@ -252,21 +271,8 @@ impl Draw {
         for reader in 0..READERS {
             let mut at = cut + self.rng.below(READ_GAP);
             while at < cut + READ_TIME {
-                let operation = KvOperation {
-                    client: self.clients + reader,
-                    act: Act::Get,
-                    key: self.rng.below(self.keys.into()) as u8,
-                    wait_ms: 50,
-                    retries: 0,
-                    stall_ms: 0,
-                    tagged: false,
-                    dies: false,
-                    strong: false,
-                    eventual: false,
-                    burst: false,
-                    pair: false,
-                    by_revision: false,
-                };
+                let key = self.rng.below(self.keys.into()) as u8;
+                let operation = KvOperation::plain(self.clients + reader, Act::Get, key, 50);
                 operations.push(PlannedOperation { at, operation });
                 at += READ_GAP;
             }
@@ -295,21 +301,8 @@ impl Draw {
             }
         }
         for at in transfers {
-            let operation = KvOperation {
-                client: 0,
-                act: Act::TransferLeadership,
-                key: rng.below(self.keys.into()) as u8,
-                wait_ms: 1_000,
-                retries: 0,
-                stall_ms: 0,
-                tagged: false,
-                dies: false,
-                strong: false,
-                eventual: false,
-                burst: false,
-                pair: false,
-                by_revision: false,
-            };
+            let key = rng.below(self.keys.into()) as u8;
+            let operation = KvOperation::plain(0, Act::TransferLeadership, key, 1_000);
             operations.push(PlannedOperation { at, operation });
         }
     }

@@ -129,22 +129,10 @@ impl Script {
         // The calm phase ends all retries, so the last operations begin 6 s before it.
         while at < self.plan.calm_at.saturating_sub(6 * SECOND) {
             let client = self.rng.below(CLIENTS) as u8;
-            let operation = KvOperation {
-                client,
-                act: ACTS[self.rng.index(ACTS.len())],
-                key: self.rng.below(8) as u8,
-                wait_ms: 1_000,
-                // A refused try costs no time: 100 retries last for the two seconds of an election.
-                retries: 100,
-                stall_ms: 0,
-                tagged: true,
-                dies: false,
-                strong: false,
-                eventual: false,
-                burst: false,
-                pair: false,
-                by_revision: false,
-            };
+            let act = ACTS[self.rng.index(ACTS.len())];
+            let plain = KvOperation::plain(client, act, self.rng.below(8) as u8, 1_000);
+            // A refused try costs no time: 100 retries last for the two seconds of an election.
+            let operation = KvOperation { retries: 100, tagged: true, ..plain };
             self.plan.operations.push(PlannedOperation { at, operation });
             at += 1 + self.rng.below(2 * GAP);
         }

@@ -161,10 +161,10 @@ impl Scenario {
     }
 }
 
-fn crashed<G: Gossiper>(
-    sim: &mut MembershipSim<G>,
-    victims: &[u32],
-) -> Result<Figures, InvariantViolation> {
+/// The results of a scenario, or the first violation of an invariant.
+type Outcome = Result<Figures, InvariantViolation>;
+
+fn crashed<G: Gossiper>(sim: &mut MembershipSim<G>, victims: &[u32]) -> Outcome {
     for victim in victims {
         sim.watch(*victim);
         sim.crash(*victim);
@@ -179,7 +179,7 @@ fn crashed<G: Gossiper>(
     Ok(figures)
 }
 
-fn joined<G: Gossiper>(sim: &mut MembershipSim<G>) -> Result<Figures, InvariantViolation> {
+fn joined<G: Gossiper>(sim: &mut MembershipSim<G>) -> Outcome {
     let joiner = sim.add(1, 0);
     let others = sim.nodes() - 1;
     sim.watch(joiner);
@@ -199,10 +199,7 @@ fn joined<G: Gossiper>(sim: &mut MembershipSim<G>) -> Result<Figures, InvariantV
     Ok(Figures { pairs: u64::from(others), settled, complete, ..figures })
 }
 
-fn left<G: Gossiper>(
-    sim: &mut MembershipSim<G>,
-    leaver: u32,
-) -> Result<Figures, InvariantViolation> {
+fn left<G: Gossiper>(sim: &mut MembershipSim<G>, leaver: u32) -> Outcome {
     sim.watch(leaver);
     let at = sim.now();
     sim.leave(leaver);
@@ -220,10 +217,7 @@ fn left<G: Gossiper>(
     Ok(Figures { pairs: u64::from(sim.nodes() - 1), settled, ..figures })
 }
 
-fn moved<G: Gossiper>(
-    sim: &mut MembershipSim<G>,
-    node: u32,
-) -> Result<Figures, InvariantViolation> {
+fn moved<G: Gossiper>(sim: &mut MembershipSim<G>, node: u32) -> Outcome {
     sim.crash(node);
     sim.run_for(Duration::from_secs(1))?;
     sim.relocate(node);
@@ -240,10 +234,7 @@ fn moved<G: Gossiper>(
     Ok(Figures { settled, ..Figures::default() })
 }
 
-fn cold_start<G: Gossiper>(
-    sim: &mut MembershipSim<G>,
-    nodes: u32,
-) -> Result<Figures, InvariantViolation> {
+fn cold_start<G: Gossiper>(sim: &mut MembershipSim<G>, nodes: u32) -> Outcome {
     sim.add(nodes, 0);
     for node in 0..nodes {
         sim.start(node, &[0]);
@@ -251,10 +242,7 @@ fn cold_start<G: Gossiper>(
     settle(sim, BOOT_MAX)
 }
 
-fn split<G: Gossiper>(
-    sim: &mut MembershipSim<G>,
-    time: Duration,
-) -> Result<Figures, InvariantViolation> {
+fn split<G: Gossiper>(sim: &mut MembershipSim<G>, time: Duration) -> Outcome {
     // Even and odd nodes are separated, so both sides have seed nodes.
     sim.split(|node| (node % 2) as u8);
     sim.run_for(time)?;
@@ -262,11 +250,7 @@ fn split<G: Gossiper>(
     settle(sim, HEAL_MAX)
 }
 
-fn cut_off<G: Gossiper>(
-    sim: &mut MembershipSim<G>,
-    alone: u32,
-    time: Duration,
-) -> Result<Figures, InvariantViolation> {
+fn cut_off<G: Gossiper>(sim: &mut MembershipSim<G>, alone: u32, time: Duration) -> Outcome {
     sim.split(|node| u8::from(node == alone));
     sim.run_for(time)?;
     let gives_up = |node: &u32| sim.belief(alone, *node) == Belief::Dead;
@@ -285,7 +269,7 @@ fn stalls<G: Gossiper>(
     nodes: &[u32],
     how: Stall,
     time: Duration,
-) -> Result<Figures, InvariantViolation> {
+) -> Outcome {
     let end = sim.now() + STALLS_TIME;
     while sim.now() < end {
         for node in nodes {
@@ -297,10 +281,7 @@ fn stalls<G: Gossiper>(
     Ok(Figures::default())
 }
 
-fn islands<G: Gossiper>(
-    sim: &mut MembershipSim<G>,
-    nodes: u32,
-) -> Result<Figures, InvariantViolation> {
+fn islands<G: Gossiper>(sim: &mut MembershipSim<G>, nodes: u32) -> Outcome {
     sim.add(nodes, 0);
     sim.split(|node| if node == 0 { 2 } else { (node % 2) as u8 });
     for node in 0..nodes {
@@ -312,11 +293,7 @@ fn islands<G: Gossiper>(
     settle(sim, HEAL_MAX)
 }
 
-fn storm<G: Gossiper>(
-    sim: &mut MembershipSim<G>,
-    time: Duration,
-    rng: &mut Rng,
-) -> Result<Figures, InvariantViolation> {
+fn storm<G: Gossiper>(sim: &mut MembershipSim<G>, time: Duration, rng: &mut Rng) -> Outcome {
     let calm = sim.links;
     sim.set_links(Links {
         loss: 100_000,
@@ -367,10 +344,7 @@ fn any_is_alone<G: Gossiper>(sim: &MembershipSim<G>) -> bool {
     (0..sim.nodes()).filter(|node| sim.runs(*node)).any(|node| is_alone(&node))
 }
 
-fn two_clusters<G: Gossiper>(
-    sim: &mut MembershipSim<G>,
-    nodes: u32,
-) -> Result<Figures, InvariantViolation> {
+fn two_clusters<G: Gossiper>(sim: &mut MembershipSim<G>, nodes: u32) -> Outcome {
     sim.add(nodes / 2, 0);
     sim.add(nodes - nodes / 2, 1);
     for node in 0..nodes {
@@ -380,10 +354,7 @@ fn two_clusters<G: Gossiper>(
 }
 
 /// Waits until all beliefs are right and stay right for [`STABLE_FOR`].
-fn settle<G: Gossiper>(
-    sim: &mut MembershipSim<G>,
-    within: Duration,
-) -> Result<Figures, InvariantViolation> {
+fn settle<G: Gossiper>(sim: &mut MembershipSim<G>, within: Duration) -> Outcome {
     let start = sim.now();
     let mut settled = None;
     while settled.is_none() && sim.now().since(start) < within {
