@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 
-use crate::{Client, Daemon, Network, binary, free_port, wait_until};
+use crate::{Client, Daemon, Network, PATIENCE, binary, free_port, wait_until};
 
 /// The options of a cluster.
 #[derive(Debug, Clone)]
@@ -54,6 +54,18 @@ impl ClusterOptions {
     #[must_use]
     pub fn with_long_timeouts() -> Self {
         Self { preset: "wan".into(), ..Self::default() }
+    }
+
+    /// The default options, with this number of nodes.
+    #[must_use]
+    pub fn of(nodes: usize) -> Self {
+        Self { nodes, ..Self::default() }
+    }
+
+    /// The same options with these additional flags for every node.
+    #[must_use]
+    pub fn with_flags(self, flags: &[&str]) -> Self {
+        Self { flags: flags.iter().map(ToString::to_string).collect(), ..self }
     }
 }
 
@@ -102,22 +114,13 @@ impl Cluster {
     pub fn prepare(options: ClusterOptions) -> io::Result<Self> {
         let directory = tempfile::Builder::new().prefix("quorate-").tempdir()?;
         let network = options.network.map(Network::new).transpose()?;
-        let slot = |n: usize| {
-            let id = format!("n{}", n + 1);
-            let (cluster, advertised) = port(network.as_ref(), &id)?;
-            Ok(NodeSlot {
-                cluster,
-                advertised,
-                api: format!("127.0.0.1:{}", free_port()),
-                directory: directory.path().join(&id),
-                id,
-                daemon: None,
-            })
-        };
-        let slots: Vec<NodeSlot> = (0..options.nodes).map(slot).collect::<io::Result<_>>()?;
-        let seeds: Vec<&str> = slots.iter().map(|slot| slot.advertised.as_str()).collect();
-        let seeds = seeds.join(",");
-        let cluster = Self { options, slots, seeds, network, directory };
+        let mut cluster =
+            Self { options, slots: Vec::new(), seeds: String::new(), network, directory };
+        for _ in 0..cluster.options.nodes {
+            cluster.add_node()?;
+        }
+        let seeds: Vec<&str> = cluster.slots.iter().map(|slot| slot.advertised.as_str()).collect();
+        cluster.seeds = seeds.join(",");
         if let Some(text) = &cluster.options.file {
             std::fs::write(cluster.config_file(), text)?;
         }
@@ -320,6 +323,28 @@ impl Cluster {
             let ready = agreed && clients.iter().all(|client| client.probe("/readyz"));
             ready.then(|| self.slots.iter().position(|slot| slot.id == *first)).flatten()
         })
+    }
+
+    /// Like [`Self::wait_ready`], for tests.
+    ///
+    /// # Panics
+    ///
+    /// With the logs, if the nodes are not ready within [`PATIENCE`].
+    #[track_caller]
+    pub fn ready(&self) -> usize {
+        let Some(leader) = self.wait_ready(PATIENCE) else { panic!("not ready\n{}", self.logs()) };
+        leader
+    }
+
+    /// Polls `condition` until it returns a value.
+    ///
+    /// # Panics
+    ///
+    /// With the logs, if there is no value within [`PATIENCE`].
+    #[track_caller]
+    pub fn until<T>(&self, condition: impl FnMut() -> Option<T>) -> T {
+        let Some(value) = wait_until(PATIENCE, condition) else { panic!("{}", self.logs()) };
+        value
     }
 
     /// The last 40 lines of every log, for the message of a failed test.

@@ -7,6 +7,8 @@ use quorate_tests::{
 };
 use serde_json::{Value, json};
 
+use crate::common::finish;
+
 const KEY: &str = "ha/pair-7/arbiter";
 
 /// The two data nodes, their arbiter, and the cluster that stores the state of the arbiter.
@@ -20,14 +22,13 @@ struct ArbiterTest {
 impl ArbiterTest {
     fn start(others: usize) -> Self {
         let options = |name: &str, nodes| ClusterOptions {
-            nodes,
             name: name.to_owned(),
-            ..ClusterOptions::default()
+            ..ClusterOptions::of(nodes)
         };
         let other = Cluster::start(options("shared", others)).expect("processes start");
         let pair = Cluster::start(options("pair-7", 2)).expect("processes start");
         for cluster in [&other, &pair] {
-            cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+            cluster.ready();
         }
         let mut two = Self { other, pair, arbiter: None };
         two.start_arbiter();
@@ -135,9 +136,7 @@ fn a_restarted_arbiter_keeps_its_vote_and_either_data_node_may_fail() {
     for key in ["before-0", "without-0", "later-0", "before-1", "without-1", "later-1"] {
         assert!(client.get_with_retry(key).is_some(), "{key}");
     }
-    let report = load.finish(&client);
-    assert!(report.verdict.is_linearizable(), "{}", report.verdict);
-    assert!(report.entered > 0 && report.missing.is_empty(), "lost: {:?}", report.missing);
+    finish(load, &client);
 }
 
 #[test]

@@ -2,18 +2,14 @@
 
 use std::fs;
 use std::io::Write as _;
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 
-use quorate_tests::{Client, Cluster, ClusterOptions, PATIENCE, binary, wait_until};
+use quorate_tests::{Client, PATIENCE, binary, wait_until};
 use serde_json::json;
 
-fn ctl(arguments: &[&str]) -> (Option<i32>, String) {
-    let output = Command::new(binary().with_file_name("quoratectl")).args(arguments).output();
-    let Output { status, stdout, stderr } = output.expect("quoratectl is built");
-    (status.code(), String::from_utf8_lossy(&[stdout, stderr].concat()).into_owned())
-}
+use crate::common::{ctl, three_nodes};
 
 /// Sets two keys to the same number, in one transaction. Returns whether that is confirmed.
 fn write(client: &Client, number: u64) -> bool {
@@ -24,8 +20,7 @@ fn write(client: &Client, number: u64) -> bool {
 
 #[test]
 fn a_backup_under_load_restores_a_state_that_existed() {
-    let mut cluster = Cluster::start(ClusterOptions::default()).expect("processes start");
-    let leader = cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    let (mut cluster, leader) = three_nodes(&[]);
     let directory = tempfile::tempdir().expect("a directory");
     let file = directory.path().join("quorate.backup").display().to_string();
     let (confirmed, is_over) = (AtomicU64::new(0), AtomicBool::new(false));
@@ -47,7 +42,7 @@ fn a_backup_under_load_restores_a_state_that_existed() {
         // A follower makes the backup, too.
         let (code, text) = ctl(&["backup", &file, "--api", cluster.api_address((leader + 1) % 3)]);
         is_over.store(true, Ordering::Relaxed);
-        assert!(is_writing && code == Some(0), "{text}\n{}", cluster.logs());
+        assert!(is_writing && code == 0, "{text}\n{}", cluster.logs());
         before
     });
     let after = confirmed.load(Ordering::SeqCst);
@@ -81,14 +76,14 @@ fn a_backup_under_load_restores_a_state_that_existed() {
     let data = cluster.data_dir(0).display().to_string();
     let to = ["--node-id", "n1", "--data-dir", &data];
     let (code, text) = ctl(&[&["restore", &file], &to[..]].concat());
-    assert!(code == Some(64) && text.contains("new directory"), "{text}");
+    assert!(code == 64 && text.contains("new directory"), "{text}");
     for node in 0..3 {
         fs::remove_dir_all(cluster.data_dir(node)).expect("the directory exists");
     }
     let (code, text) = ctl(&[&["restore", &copy], &to[..]].concat());
-    assert!(code == Some(64) && text.contains("checksum"), "{text}");
+    assert!(code == 64 && text.contains("checksum"), "{text}");
     let (code, text) = ctl(&[&["restore", &file], &to[..]].concat());
-    assert_eq!(code, Some(0), "{text}");
+    assert_eq!(code, 0, "{text}");
 
     cluster.start_node(0).expect("the node starts");
     for node in [1, 2] {

@@ -5,7 +5,9 @@ use std::net::TcpListener;
 use std::time::Duration;
 
 use quorate_core::since_1970;
-use quorate_tests::{Cluster, ClusterOptions, Daemon, PATIENCE, binary, wait_until};
+use quorate_tests::{ClusterOptions, Daemon, PATIENCE, binary, wait_until};
+
+use crate::common::prepared;
 
 const YEAR_2025: Duration = Duration::from_secs(1_735_689_600);
 
@@ -15,7 +17,7 @@ const YEAR_2025: Duration = Duration::from_secs(1_735_689_600);
 fn probes_answer_before_the_node_has_started() {
     let silent = TcpListener::bind("127.0.0.1:0").expect("a port is free");
     let seed = silent.local_addr().expect("it is bound").to_string();
-    let cluster = Cluster::prepare(ClusterOptions::default()).expect("ports are free");
+    let cluster = prepared(ClusterOptions::default());
     let mut flags = cluster.flags(0);
     for flag in ["--data-dir", "--node-id"] {
         let at = flags.iter().position(|it| it == flag).expect("every node has it");
@@ -40,7 +42,7 @@ fn probes_answer_before_the_node_has_started() {
 
 #[test]
 fn of_two_processes_with_one_id_the_later_one_stops() {
-    let mut cluster = Cluster::prepare(ClusterOptions::default()).expect("ports are free");
+    let mut cluster = prepared(ClusterOptions::default());
     cluster.start_node(0).expect("the process starts");
     // The epochs of two starts differ in the next quarter of a second since 2025.
     let is_earlier = || {
@@ -48,7 +50,7 @@ fn of_two_processes_with_one_id_the_later_one_stops() {
         let quarters = since_1970().saturating_sub(YEAR_2025).as_millis() / 250;
         (u128::from(status["boot_epoch"].as_u64()?) < quarters).then_some(())
     };
-    wait_until(PATIENCE, is_earlier).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    cluster.until(is_earlier);
     // A wrong setting on the second machine. The third one hears of both before there is a cluster.
     let id = ["--node-id", "n1"].map(str::to_owned);
     cluster.start_node_with(1, &id).expect("the process starts");
@@ -58,5 +60,5 @@ fn of_two_processes_with_one_id_the_later_one_stops() {
     assert!(cluster.daemon(0).is_some_and(|earlier| earlier.is_running()), "{}", cluster.logs());
     fs::remove_dir_all(cluster.data_dir(1)).expect("it belongs to the second `n1`");
     cluster.start_node(1).expect("the process starts");
-    cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    cluster.ready();
 }

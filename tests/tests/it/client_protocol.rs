@@ -6,13 +6,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorate_client::{Client, Expected, Op, Reply, WriteError};
-use quorate_tests::{Cluster, ClusterOptions, PATIENCE, wait_until};
+use quorate_tests::{Cluster, PATIENCE, wait_until};
 
-fn three_nodes() -> (Cluster, usize) {
-    let cluster = Cluster::start(ClusterOptions::default()).expect("processes start");
-    let leader = cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
-    (cluster, leader)
-}
+use crate::common::{exit_of, sigterm, three_nodes};
 
 async fn client(cluster: &Cluster) -> Client {
     client_of(cluster, 0..cluster.len()).await
@@ -98,7 +94,7 @@ async fn keys(client: &Client) -> BTreeSet<String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_write_is_lost_or_misreported_when_the_leader_is_killed() {
-    let (mut cluster, leader) = three_nodes();
+    let (mut cluster, leader) = three_nodes(&[]);
     let ledger = Arc::new(Ledger::default());
     let mut writers = Vec::new();
     for _ in 0..4 {
@@ -126,7 +122,7 @@ async fn no_write_is_lost_or_misreported_when_the_leader_is_killed() {
 
 #[tokio::test]
 async fn a_client_leaves_a_leader_that_hangs() {
-    let (mut cluster, leader) = three_nodes();
+    let (mut cluster, leader) = three_nodes(&[]);
     let client = loop {
         let client = client(&cluster).await;
         let is_written = client.set("k", "before").await.is_ok();
@@ -146,7 +142,7 @@ async fn a_client_leaves_a_leader_that_hangs() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_client_keeps_its_place_in_the_queue_of_a_lock_when_its_node_stops() {
-    let (mut cluster, leader) = three_nodes();
+    let (mut cluster, leader) = three_nodes(&[]);
     let status = |path: &str, field: &str| {
         cluster.client(leader).call("GET", path, None).and_then(|(_, body)| body[field].as_u64())
     };
@@ -168,9 +164,8 @@ async fn a_client_keeps_its_place_in_the_queue_of_a_lock_when_its_node_stops() {
     until("/v1/locks/l", "waiters", 1);
     let mut second = tokio::spawn(lock(client_of(&cluster, [other]).await));
     until("/v1/locks/l", "waiters", 2);
-    let daemon = cluster.daemon(stopping).expect("the process runs");
-    daemon.signal("TERM").expect("it is there");
-    assert!(daemon.wait_exit(PATIENCE).is_some(), "{}", cluster.logs());
+    sigterm(&mut cluster, stopping);
+    exit_of(&mut cluster, stopping);
     held.release().await.expect("released");
     let next = tokio::select! {
         next = &mut first => next,

@@ -6,6 +6,8 @@ use std::time::Duration;
 use quorate_tests::{Client, Cluster, ClusterOptions, PATIENCE, now, run_to_end, say, wait_until};
 use serde_json::{Value, json};
 
+use crate::common::{prepared, terminate};
+
 /// The first block of a kind in the section `heading` of the page; `""` is the part above all sections.
 fn block(heading: &str) -> String {
     let page = format!("{}/../docs/CONFIGURATIONS.md", env!("CARGO_MANIFEST_DIR"));
@@ -167,9 +169,7 @@ fn simple_failover_moves_the_role_only_from_a_node_that_stops() {
     let info = get(&cluster.client(primary), "/v1/cluster").expect("it answers");
     assert!(info["advice"].to_string().contains(advice), "{info}");
     wait(&cluster, "advice in the log", || cluster.log(primary).contains(advice).then_some(()));
-    let daemon = cluster.daemon(primary).expect("it runs");
-    daemon.signal("TERM").expect("it runs");
-    assert!(daemon.wait_exit(PATIENCE).is_some_and(|status| status.success()));
+    terminate(&mut cluster, primary);
     cluster.kill(primary);
     let other = wait_primary(&cluster, 0);
     cluster.client(other).put_with_retry("before", "the crash");
@@ -204,7 +204,7 @@ fn distributed_survives_two_of_five_nodes() {
 fn two_regions_take_writes_while_they_are_cut_apart() {
     let file = Some(file("Two regions"));
     let options = ClusterOptions { nodes: 2, file, network: Some(3), ..ClusterOptions::default() };
-    let mut cluster = Cluster::prepare(options).expect("free ports");
+    let mut cluster = prepared(options);
     // By name, although the nodes advertise addresses.
     let seeds = [1, 0].map(|it| cluster.cluster_address(it).replace("127.0.0.1", "localhost"));
     for (node, seed) in seeds.into_iter().enumerate() {

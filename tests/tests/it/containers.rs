@@ -13,6 +13,8 @@ use quorate_tests::{
 };
 use serde_json::Value;
 
+use crate::common::prepared;
+
 fn deploy(file: &str) -> String {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy").join(file);
     fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
@@ -192,8 +194,7 @@ fn the_manifest_with_tls_works_with_the_certificates_of_the_documentation() {
         (output.status.success(), format!("{output:?}"))
     };
     for node in 0..3 {
-        wait_until(PATIENCE, || quoratectl(node, &["probe", "readyz"]).0.then_some(()))
-            .unwrap_or_else(|| panic!("{}", cluster.logs()));
+        cluster.until(|| quoratectl(node, &["probe", "readyz"]).0.then_some(()));
     }
     assert!(quoratectl(0, &["kv", "put", "greeting", "hello"]).0);
     wait_until(PATIENCE, || quoratectl(2, &["status"]).0.then_some(()))
@@ -233,7 +234,7 @@ fn pods_whose_names_appear_late_form_one_cluster() {
             return skip("pods_whose_names_appear_late_form_one_cluster", why.trim());
         }
         let options = ClusterOptions { binary: Some(program), ..ClusterOptions::default() };
-        let mut cluster = Cluster::prepare(options).expect("free ports");
+        let mut cluster = prepared(options);
         let pod = |node: usize| {
             let (_, port) = cluster.cluster_address(node).rsplit_once(':').expect("a port");
             format!("quorate-{node}.quorate:{port}")
@@ -245,8 +246,7 @@ fn pods_whose_names_appear_late_form_one_cluster() {
             let flags = ["--advertise", &pods[node], "--seeds", &pods.join(",")];
             cluster.start_node_with(node, &flags.map(str::to_owned)).expect("the node starts");
             let client = cluster.client(node);
-            wait_until(PATIENCE, || client.probe("/livez").then_some(()))
-                .unwrap_or_else(|| panic!("{}", cluster.logs()));
+            cluster.until(|| client.probe("/livez").then_some(()));
             writeln!(hosts, "127.0.0.1 quorate-{node}.quorate").expect("the file is writable");
         }
         cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{order:?}\n{}", cluster.logs()));

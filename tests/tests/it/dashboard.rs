@@ -1,6 +1,6 @@
 //! The dashboard in a real browser, while the leader is killed and an operator moves the primary.
 
-use quorate_tests::{Browser, Cluster, ClusterOptions, PATIENCE, skip};
+use quorate_tests::{Browser, Cluster, ClusterOptions, skip};
 
 /// Chooses an action, confirms it with `word`, and sends it with `token`.
 fn order(browser: &mut Browser, action: &str, word: &str, token: &str) {
@@ -28,14 +28,17 @@ fn an_open_page_shows_a_killed_leader_and_moves_the_primary() {
     let directory = tempfile::tempdir().expect("a directory");
     let file = directory.path().join("quorate.toml");
     std::fs::write(&file, "[api]\ntoken = 'a-secret-of-the-test'\n").expect("a file");
-    let flags = ["--enable", "failover", "--config", &file.display().to_string()];
-    let flags = flags.map(str::to_owned).to_vec();
-    let mut cluster =
-        Cluster::start(ClusterOptions { flags, ..ClusterOptions::default() }).expect("it starts");
+
+    let mut cluster = Cluster::start(ClusterOptions::default().with_flags(&[
+        "--enable",
+        "failover",
+        "--config",
+        &file.display().to_string(),
+    ]))
+    .expect("it starts");
     // The API of these nodes wants a token, so their probes tell whether they are ready.
     let leads = |node: &usize| cluster.client(*node).probe("/leader");
-    let leader = quorate_tests::wait_until(PATIENCE, || (0..3).find(leads));
-    let leader = leader.unwrap_or_else(|| panic!("{}", cluster.logs()));
+    let leader = cluster.until(|| (0..3).find(leads));
     let [seen, other] = [1, 2].map(|step| (leader + step) % 3);
 
     let url = format!("http://{}/", cluster.api_address(seen));

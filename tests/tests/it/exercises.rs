@@ -5,8 +5,10 @@ use std::fs;
 use std::io::Write as _;
 use std::process::{Command, Stdio};
 
-use quorate_tests::{Cluster, ClusterOptions, PATIENCE, binary, say, spawn, wait_until};
+use quorate_tests::{Cluster, PATIENCE, binary, say, spawn, wait_until};
 use serde_json::json;
+
+use crate::common::{exit_of, sigterm, three_nodes};
 
 /// A section of the page.
 struct Exercise {
@@ -86,18 +88,10 @@ fn run(cluster: &Cluster, arguments: &[String]) -> String {
     words(&text.replace(&directory, usual))
 }
 
-fn start(flags: &[&str]) -> Cluster {
-    let flags = flags.iter().map(ToString::to_string).collect();
-    let cluster = Cluster::start(ClusterOptions { flags, ..ClusterOptions::default() });
-    let cluster = cluster.expect("processes start");
-    cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
-    cluster
-}
-
 #[test]
 fn a_dead_node() {
     let mut exercise = Exercise::new("A node dies");
-    let mut cluster = start(&[]);
+    let (mut cluster, _) = three_nodes(&[]);
     cluster.kill(2);
     exercise.next(&cluster);
     cluster.start_node(2).expect("it starts");
@@ -108,7 +102,7 @@ fn a_dead_node() {
 #[test]
 fn a_lost_quorum() {
     let mut exercise = Exercise::new("The quorum is lost");
-    let mut cluster = start(&["--stabilisation", "300ms"]);
+    let (mut cluster, _) = three_nodes(&["--stabilisation", "300ms"]);
     for lost in [1, 2] {
         cluster.kill(lost);
         fs::remove_dir_all(cluster.data_dir(lost)).expect("it is there");
@@ -128,19 +122,17 @@ fn a_lost_quorum() {
 #[test]
 fn a_planned_switchover() {
     let mut exercise = Exercise::new("A planned switchover");
-    let mut cluster = start(&["--enable", "failover"]);
-    let first = wait_until(PATIENCE, || {
+    let (mut cluster, _) = three_nodes(&["--enable", "failover"]);
+    cluster.until(|| {
         let order = json!({"to": "n1"});
         cluster.client(0).call("POST", "/v1/failover/switchover", Some(&order));
         cluster.client(0).probe("/primary").then_some(())
     });
-    first.unwrap_or_else(|| panic!("{}", cluster.logs()));
     for _ in 0..3 {
         exercise.next(&cluster);
     }
-    let stopped = cluster.daemon(0).expect("it runs");
-    stopped.signal("TERM").expect("it runs");
-    stopped.wait_exit(PATIENCE).expect("it stops");
+    sigterm(&mut cluster, 0);
+    exit_of(&mut cluster, 0);
     cluster.start_node(0).expect("it starts");
     exercise.next(&cluster);
     exercise.end();

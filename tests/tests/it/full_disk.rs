@@ -8,6 +8,8 @@ use quorate_tests::{
     wait_until,
 };
 
+use crate::common::{exit_of, prepared};
+
 /// The size of the disk in KiB: room for four journal segments of 256 KiB.
 const DISK_KIB: u32 = 1_200;
 
@@ -20,8 +22,7 @@ fn small_disk(test: &str) -> Option<SmallDisk> {
 
 /// A cluster with the data directory of the first node on `disk`.
 fn cluster_on(disk: &SmallDisk, nodes: usize) -> Cluster {
-    let options = ClusterOptions { nodes, ..ClusterOptions::default() };
-    let mut cluster = Cluster::prepare(options).expect("free ports and directories");
+    let mut cluster = prepared(ClusterOptions::of(nodes));
     start_on(&mut cluster, disk);
     for node in 1..nodes {
         cluster.start_node(node).expect("the process starts");
@@ -80,15 +81,11 @@ fn a_node_with_a_full_disk_stops_and_loses_no_acknowledged_write() {
     let name = "a_node_with_a_full_disk_stops_and_loses_no_acknowledged_write";
     let Some(mut disk) = small_disk(name) else { return };
     let mut cluster = cluster_on(&disk, 1);
-    cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    cluster.ready();
     let client = cluster.client(0);
     let (acknowledged, refused) = write_until_refused(&client, 0);
     assert!(acknowledged > 100, "{acknowledged} writes, then {refused:?}");
-    let status = cluster
-        .daemon(0)
-        .expect("the node was started")
-        .wait_exit(PATIENCE)
-        .expect("the process exits");
+    let status = exit_of(&mut cluster, 0);
     assert_eq!(status.code(), Some(70), "{}", cluster.logs());
     let message = "the disk is full: free space and start again; nothing acknowledged is lost";
     assert!(cluster.log(0).contains(message), "{}", cluster.logs());
@@ -112,7 +109,7 @@ fn a_node_with_a_full_disk_stops_and_loses_no_acknowledged_write() {
     cluster.kill(0);
     disk.grow(8 * DISK_KIB).expect("the disk is enlarged");
     start_on(&mut cluster, &disk);
-    cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    cluster.ready();
     check(&client, acknowledged, &refused);
     for n in acknowledged..2 * acknowledged {
         client.put(&key(n), &value(n)).ok().unwrap_or_else(|| panic!("{}", cluster.logs()));
@@ -125,7 +122,7 @@ fn a_cluster_works_while_one_disk_is_full_and_that_node_catches_up_later() {
     let name = "a_cluster_works_while_one_disk_is_full_and_that_node_catches_up_later";
     let Some(mut disk) = small_disk(name) else { return };
     let mut cluster = cluster_on(&disk, 3);
-    cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    cluster.ready();
     let others = [cluster.client(1), cluster.client(2)];
     let warns = || {
         let (_, info) = others[0].call("GET", "/v1/cluster", None)?;
@@ -143,13 +140,12 @@ fn a_cluster_works_while_one_disk_is_full_and_that_node_catches_up_later() {
         assert!(written < 100_000, "the disk is never full");
     }
     for n in written..written + 100 {
-        let done = wait_until(PATIENCE, || others[0].put(&key(n), &value(n)).ok());
-        assert!(done.is_some(), "{}", cluster.logs());
+        cluster.until(|| others[0].put(&key(n), &value(n)).ok());
     }
     cluster.kill(0);
     disk.grow(8 * DISK_KIB).expect("the disk is enlarged");
     start_on(&mut cluster, &disk);
-    cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    cluster.ready();
     check(&cluster.client(0), written + 100, &Outcome::Ok(0));
 }
 

@@ -8,12 +8,7 @@ use quorate_tests::{
 };
 use serde_json::{Value, json};
 
-fn single_node() -> Cluster {
-    let options = ClusterOptions { nodes: 1, ..ClusterOptions::default() };
-    let cluster = Cluster::start(options).expect("a process starts");
-    cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
-    cluster
-}
+use crate::common::{single_node, three_nodes};
 
 fn wire(cluster: &Cluster) -> RawHttp {
     RawHttp::connect(cluster.api_address(0)).expect("the node listens")
@@ -488,11 +483,10 @@ fn a_client_that_forbids_forwarding_is_redirected_to_the_leader() {
         let never = "quorate-forward: never\r\n";
         let there = cluster.api_address(leader);
         // Gossip may deliver the API address of the leader some time after its node id.
-        let known = wait_until(PATIENCE, || {
+        cluster.until(|| {
             let info = follower.call("GET", "/v1/cluster", "", b"").ok()?.json();
             (info["meta"]["leader_api"] == there).then_some(())
         });
-        assert!(known.is_some(), "{}", cluster.logs());
         for (method, body) in [("GET", ""), ("PUT", r#"{"value":"v"}"#), ("DELETE", "")] {
             let target = "/v1/kv/a%2Fb?key_encoding=utf8";
             let reply = follower.call(method, target, never, body.as_bytes()).expect("an answer");
@@ -521,8 +515,7 @@ fn a_client_that_forbids_forwarding_is_redirected_to_the_leader() {
 
 #[test]
 fn leader_changes_between_two_scrapes_are_counted() {
-    let cluster = Cluster::start(ClusterOptions::default()).expect("processes start");
-    let leader = cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    let (cluster, leader) = three_nodes(&[]);
     let client = cluster.client(leader);
     let counted = || -> Option<u64> {
         let (_, page) = client.call("GET", "/metrics", None)?;
@@ -533,11 +526,10 @@ fn leader_changes_between_two_scrapes_are_counted() {
     // Two transfers between two scrapes.
     for to in [(leader + 1) % 3, leader] {
         let body = json!({ "to": cluster.id(to) });
-        let moved = wait_until(PATIENCE, || {
+        cluster.until(|| {
             let (status, _) = client.call("POST", "/v1/leader/transfer", Some(&body))?;
             (status == 200).then_some(())
         });
-        assert!(moved.is_some(), "{}", cluster.logs());
     }
     let both = wait_until(PATIENCE, || counted().filter(|count| *count >= before + 2));
     assert!(both.is_some(), "{:?} after {before}", counted());
@@ -612,8 +604,7 @@ fn the_dashboard_is_one_page_that_loads_nothing_from_elsewhere() {
 
 #[test]
 fn changes_of_keys_are_streamed_and_can_be_resumed_at_another_node() {
-    let cluster = Cluster::start(ClusterOptions::default()).expect("processes start");
-    let node = cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    let (cluster, node) = three_nodes(&[]);
     let client = cluster.client(node);
     let set = |key: &str, value: &str| {
         let body = json!({ "value": value });
@@ -642,8 +633,7 @@ fn changes_of_keys_are_streamed_and_can_be_resumed_at_another_node() {
 
 #[test]
 fn a_watch_at_a_node_that_is_cut_off_ends_so_that_the_client_asks_another_one() {
-    let mut cluster = Cluster::start(ClusterOptions::default()).expect("processes start");
-    let node = cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    let (mut cluster, node) = three_nodes(&[]);
     let mut wire = RawHttp::connect(cluster.api_address(node)).expect("the node listens");
     wire.ask("GET", "/v1/watch", "", b"").expect("it is sent");
     assert_eq!(wire.receive_head().expect("the stream begins").status, 200);
@@ -655,8 +645,7 @@ fn a_watch_at_a_node_that_is_cut_off_ends_so_that_the_client_asks_another_one() 
 
 #[test]
 fn events_are_streamed_and_can_be_resumed_after_any_event() {
-    let cluster = Cluster::start(ClusterOptions::default()).expect("processes start");
-    let node = cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    let (cluster, node) = three_nodes(&[]);
     let (connect, client) = (
         || RawHttp::connect(cluster.api_address(node)).expect("the node listens"),
         cluster.client(node),
@@ -665,11 +654,10 @@ fn events_are_streamed_and_can_be_resumed_after_any_event() {
     let begin_to_lead = || {
         for to in [(node + 1) % 3, node] {
             let body = json!({ "to": cluster.id(to) });
-            let moved = wait_until(PATIENCE, || {
+            cluster.until(|| {
                 let (status, _) = client.call("POST", "/v1/leader/transfer", Some(&body))?;
                 (status == 200).then_some(())
             });
-            assert!(moved.is_some(), "{}", cluster.logs());
         }
     };
     let leads = |event: &Value| event["type"] == "became_leader" && event["term"].is_u64();

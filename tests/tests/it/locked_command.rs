@@ -8,15 +8,13 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use quorate_health::descendants;
-use quorate_tests::{
-    Cluster, ClusterOptions, Daemon, PATIENCE, Witness, binary, skip, spawn, wait_until, watch,
-};
+use quorate_tests::{Cluster, Daemon, PATIENCE, Witness, binary, skip, spawn, wait_until, watch};
+
+use crate::common::{single_node, three_nodes};
 
 /// A cluster of one node, and the address of its API.
 fn one_node() -> (Cluster, String) {
-    let cluster = Cluster::start(ClusterOptions { nodes: 1, ..ClusterOptions::default() });
-    let cluster = cluster.expect("the process starts");
-    cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    let cluster = single_node();
     let api = cluster.api_address(0).to_owned();
     (cluster, api)
 }
@@ -50,8 +48,7 @@ fn start(arguments: &[&str], log: &Path) -> Daemon {
 
 #[test]
 fn a_locked_command_outlives_its_node_and_is_stopped_with_its_lock_held() {
-    let mut cluster = Cluster::start(ClusterOptions::default()).expect("processes start");
-    let leader = cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    let (mut cluster, leader) = three_nodes(&[]);
     let (asked, other) = ((leader + 1) % 3, (leader + 2) % 3);
     let directory = tempfile::tempdir().expect("a directory");
     let file = |name: &str| directory.path().join(name).display().to_string();

@@ -8,6 +8,8 @@ use std::time::Duration;
 use quorate_tests::{Client, Cluster, ClusterOptions, PATIENCE, wait_until};
 use serde_json::{Value, json};
 
+use crate::common::{sigterm, three_nodes};
+
 /// How many nodes are killed. Set `QUORATE_KILLS` to kill more.
 fn kills() -> usize {
     std::env::var("QUORATE_KILLS").ok().and_then(|text| text.parse().ok()).unwrap_or(6)
@@ -58,8 +60,7 @@ impl Job {
 
 #[test]
 fn a_job_counts_under_its_lock_through_kills_of_all_nodes() {
-    let mut cluster = Cluster::start(ClusterOptions::default()).expect("processes start");
-    cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    let (mut cluster, _) = three_nodes(&[]);
     let stop = AtomicBool::new(false);
     let jobs: Vec<Job> = (0..3)
         .map(|first| {
@@ -76,8 +77,7 @@ fn a_job_counts_under_its_lock_through_kills_of_all_nodes() {
         };
         let running: Vec<_> = jobs.into_iter().map(|job| scope.spawn(move || run(job))).collect();
         for kill in 0..kills() {
-            let leader =
-                cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+            let leader = cluster.ready();
             let count = || cluster.client(leader).get("count").ok().flatten();
             let before = count().map(|item| item.version);
             wait_until(PATIENCE, || count().filter(|item| Some(item.version) > before))
@@ -92,7 +92,7 @@ fn a_job_counts_under_its_lock_through_kills_of_all_nodes() {
         stop.store(true, Ordering::Relaxed);
         running.into_iter().map(|job| job.join().expect("the job did not panic")).collect()
     });
-    let leader = cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    let leader = cluster.ready();
     let reader = cluster.client(leader);
     let count: u64 = reader
         .get_with_retry("count")
@@ -113,8 +113,7 @@ fn a_job_counts_under_its_lock_through_kills_of_all_nodes() {
 
 #[test]
 fn an_owner_that_asks_again_gets_its_lock_for_the_time_that_it_asks_for() {
-    let cluster = Cluster::start(ClusterOptions::default()).expect("processes start");
-    cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    let (cluster, _) = three_nodes(&[]);
     let hour = 60 * 60 * 1_000;
     let acquire = |node: usize, hours: u64| {
         let body = json!({"owner": "job-7", "ttl_ms": hours * hour});
@@ -126,9 +125,8 @@ fn an_owner_that_asks_again_gets_its_lock_for_the_time_that_it_asks_for() {
         let (_, status) = cluster.client(0).call("GET", "/v1/status", None)?;
         (status["format"] == 4).then_some(())
     };
-    assert!(wait_until(PATIENCE, has_format_4).is_some(), "{}", cluster.logs());
-    let first = wait_until(PATIENCE, || acquire(0, 1));
-    let (first, _) = first.unwrap_or_else(|| panic!("{}", cluster.logs()));
+    cluster.until(has_format_4);
+    let (first, _) = cluster.until(|| acquire(0, 1));
     for call in 0..30 {
         let again = acquire(call, 2);
         assert!(
@@ -140,15 +138,13 @@ fn an_owner_that_asks_again_gets_its_lock_for_the_time_that_it_asks_for() {
 
 #[test]
 fn a_stopping_node_tells_the_callers_that_wait_for_a_lock() {
-    let mut cluster = Cluster::start(ClusterOptions::default()).expect("processes start");
-    cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    let (mut cluster, _) = three_nodes(&[]);
     let acquire = |client: &Client| {
         let body = json!({"ttl_ms": 60 * 60 * 1_000, "timeout_ms": 60_000});
         client.call("POST", "/v1/locks/l/acquire", Some(&body))
     };
     let other = cluster.client(0);
-    let held = wait_until(PATIENCE, || acquire(&other).filter(|(status, _)| *status == 200));
-    assert!(held.is_some(), "{}", cluster.logs());
+    cluster.until(|| acquire(&other).filter(|(status, _)| *status == 200));
     let waiting = cluster.client(1).within(PATIENCE * 2);
     let waiter = thread::spawn(move || acquire(&waiting));
     let until_waiting = |count: u64| {
@@ -156,7 +152,7 @@ fn a_stopping_node_tells_the_callers_that_wait_for_a_lock() {
         wait_until(PATIENCE, || waiters().filter(|waiters| *waiters == count)).is_some()
     };
     assert!(until_waiting(1), "{}", cluster.logs());
-    cluster.daemon(1).expect("it runs").signal("TERM").expect("a signal");
+    sigterm(&mut cluster, 1);
     let answer = waiter.join().expect("no panic");
     let answer = answer.map(|(status, body)| (status, body["code"].clone()));
     assert_eq!(answer, Some((503, json!("stopping"))), "{}", cluster.logs());
@@ -169,18 +165,17 @@ fn a_rolled_back_write_under_a_lost_lock_stays_listed() {
     let options = ClusterOptions { network: Some(2), ..ClusterOptions::default() };
     let mut cluster = Cluster::start(options).expect("processes start");
     let ttl_ms = 60 * 60 * 1_000;
-    let lock = wait_until(PATIENCE, || {
+    let lock = cluster.until(|| {
         let client = cluster.client(cluster.wait_ready(PATIENCE)?);
         client.call("POST", "/v1/locks/l/acquire", Some(&json!({"ttl_ms": ttl_ms})))?.1["lock_id"]
             .as_u64()
     });
-    let lock = lock.unwrap_or_else(|| panic!("{}", cluster.logs()));
     let write = json!({
         "conditions": [{"lock": "l", "fencing_token": lock}],
         "then": [{"set": {"key": "under", "value": "v"}}],
     });
     // An isolated leader takes the write until it steps down.
-    let isolated = wait_until(PATIENCE, || {
+    let leader = cluster.until(|| {
         let leader = cluster.wait_ready(PATIENCE)?;
         let others: Vec<&str> = (0..3).filter(|n| *n != leader).map(|n| cluster.id(n)).collect();
         cluster.network().split(&[&[cluster.id(leader)], &others]);
@@ -193,24 +188,21 @@ fn a_rolled_back_write_under_a_lost_lock_stays_listed() {
             }
         }
     });
-    let leader = isolated.unwrap_or_else(|| panic!("{}", cluster.logs()));
     cluster.kill(leader);
     let other = cluster.client((leader + 1) % 3);
-    let released = wait_until(PATIENCE, || {
+    cluster.until(|| {
         let (_, answer) =
             other.call("POST", "/v1/locks/l/release", Some(&json!({"fencing_token": lock})))?;
         answer["released"].as_bool()
     });
-    assert!(released.is_some(), "{}", cluster.logs());
     cluster.network().heal();
     cluster.start_node(leader).expect("the node restarts");
     let back = cluster.client(leader);
-    let batch = wait_until(PATIENCE, || {
+    let batch = cluster.until(|| {
         let (_, body) = back.call("GET", "/v1/replication", None)?;
         let id = body["rejected_tails"].as_array()?.last()?["id"].as_str()?.to_owned();
         Some(format!("/v1/replication/rejected/{id}"))
     });
-    let batch = batch.unwrap_or_else(|| panic!("{}", cluster.logs()));
     let listed = |key: &str| {
         let (_, found) = back.call("GET", &batch, None).expect("an answer");
         found["writes"].as_array().is_some_and(|writes| writes.iter().any(|it| it["key"] == key))
@@ -227,8 +219,7 @@ fn a_rolled_back_write_under_a_lost_lock_stays_listed() {
 
 #[test]
 fn a_misspelt_transaction_changes_nothing_and_names_the_fields() {
-    let options = ClusterOptions { nodes: 1, ..ClusterOptions::default() };
-    let cluster = Cluster::start(options).expect("it starts");
+    let cluster = Cluster::start(ClusterOptions::of(1)).expect("it starts");
     let client = cluster.client(0);
     client.put_with_retry("k", "v");
     let set = json!([{"set": {"key": "k", "value": "new"}}]);

@@ -4,6 +4,7 @@ mod arbiter;
 mod backup;
 mod bad_days;
 mod client_protocol;
+mod common;
 mod configurations;
 mod containers;
 mod dashboard;

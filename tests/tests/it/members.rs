@@ -10,6 +10,8 @@ use quorate_tests::{
 };
 use serde_json::json;
 
+use crate::common::{copy, finish, member, ready_cluster, terminate, three_nodes};
+
 /// The kind of each member, from the node of `client`.
 fn kinds(client: &Client) -> Option<BTreeMap<String, String>> {
     let (_, body) = client.call("GET", "/v1/members", None)?;
@@ -31,18 +33,17 @@ fn wait_for(cluster: &Cluster, node: usize, wanted: &[(&str, &str)]) {
     assert!(reached.is_some(), "{:?}, not {wanted:?}\n{}", kinds(&client), cluster.logs());
 }
 
-fn three_nodes(flags: &[&str]) -> (Cluster, usize) {
-    let flags = flags.iter().map(ToString::to_string).collect();
-    let options = ClusterOptions { flags, ..ClusterOptions::default() };
-    let cluster = Cluster::start(options).expect("processes start");
-    let leader = cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
-    (cluster, leader)
+/// Writes `key`, and repeats the write during an election.
+#[track_caller]
+fn put(cluster: &Cluster, client: &Client, key: &str) {
+    cluster.until(|| client.put(key, "v").ok());
 }
 
-/// Writes `key`, and repeats the write during an election.
-fn put(cluster: &Cluster, client: &Client, key: &str) {
-    let written = wait_until(PATIENCE, || client.put(key, "v").ok());
-    assert!(written.is_some(), "{}", cluster.logs());
+/// Starts another node, and returns its number.
+fn add(cluster: &mut Cluster, flags: &[String]) -> usize {
+    let node = cluster.add_node().expect("a port is free");
+    cluster.start_node_with(node, flags).expect("the process starts");
+    node
 }
 
 #[test]
@@ -50,8 +51,7 @@ fn new_nodes_become_voters_and_a_learner_replaces_a_dead_voter() {
     let (mut cluster, leader) = three_nodes(&["--stabilisation", "300ms", "--replace-after", "2s"]);
     cluster.client(leader).put_with_retry("k", "kept");
     for _ in 0..2 {
-        let node = cluster.add_node().expect("a port is free");
-        cluster.start_node(node).expect("the process starts");
+        add(&mut cluster, &[]);
     }
     let voters = ["n1", "n2", "n3", "n4", "n5"].map(|id| (id, "voter"));
     wait_for(&cluster, leader, &voters);
@@ -59,20 +59,18 @@ fn new_nodes_become_voters_and_a_learner_replaces_a_dead_voter() {
     let item = cluster.client(4).get_with_retry("k").expect("it is there");
     assert_eq!(item.value, "kept");
     // Five voters are the maximum, so the next node stays a learner.
-    let standby = cluster.add_node().expect("a port is free");
-    cluster.start_node(standby).expect("the process starts");
+    let standby = add(&mut cluster, &[]);
     wait_for(&cluster, leader, &[("n6", "learner")]);
     let dead = (leader + 1) % 3;
     cluster.kill(dead);
-    let leader = cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    let leader = cluster.ready();
     wait_for(&cluster, leader, &[("n6", "voter")]);
     let client = cluster.client(leader);
     // There are six voters until the change is complete.
-    let five = wait_until(PATIENCE, || {
+    cluster.until(|| {
         let (_, info) = client.call("GET", "/v1/cluster", None)?;
         (info["quorum"]["voters"] == 5 && info["is_healthy"] == true).then_some(())
     });
-    assert!(five.is_some(), "{}", cluster.logs());
     put(&cluster, &client, "k2");
     let item = cluster.client(standby).get_with_retry("k2").expect("it is there");
     assert_eq!(item.value, "v");
@@ -89,10 +87,8 @@ fn a_witness_waits_at_the_leader(cluster: &Cluster, witness: usize) {
     std::thread::scope(|scope| {
         let waits = scope.spawn(|| acquire(witness, 50_000));
         let client = cluster.client(1);
-        let is_waiting = wait_until(PATIENCE, || {
-            (client.call("GET", "/v1/locks/w", None)?.1["waiters"] == 1).then_some(())
-        });
-        assert!(is_waiting.is_some(), "{}", cluster.logs());
+        cluster
+            .until(|| (client.call("GET", "/v1/locks/w", None)?.1["waiters"] == 1).then_some(()));
         client.call("POST", "/v1/locks/w/release", Some(&json!({"lock_id": held})));
         let (status, answer) = waits.join().expect("no panic").expect("the witness answers");
         assert!(status == 200 && answer["lock_id"].as_u64() > Some(held), "{answer}");
@@ -108,11 +104,8 @@ fn a_witness_waits_at_the_leader(cluster: &Cluster, witness: usize) {
 /// Each data node is killed and restarted in turn.
 #[test]
 fn two_data_nodes_and_a_witness_survive_a_kill_of_either_data_node() {
-    let options = ClusterOptions { nodes: 2, ..ClusterOptions::default() };
-    let mut cluster = Cluster::start(options).expect("processes start");
-    cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
-    let witness = cluster.add_node().expect("a port is free");
-    cluster.start_node_with(witness, &["--witness".to_owned()]).expect("the process starts");
+    let (mut cluster, _) = ready_cluster(ClusterOptions::of(2));
+    let witness = add(&mut cluster, &["--witness".to_owned()]);
     for node in [0, 1] {
         wait_for(&cluster, node, &[("n1", "voter"), ("n2", "voter"), ("n3", "witness")]);
     }
@@ -142,7 +135,7 @@ fn two_data_nodes_and_a_witness_survive_a_kill_of_either_data_node() {
         });
         assert_eq!(written.unwrap_or_else(|| panic!("{}", cluster.logs()))["copies"], 1);
         cluster.start_node(killed).expect("the node restarts");
-        cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+        cluster.ready();
     }
     for key in ["without-0", "without-1", "k"] {
         let item = cluster.client(witness).get_with_retry(key);
@@ -152,13 +145,11 @@ fn two_data_nodes_and_a_witness_survive_a_kill_of_either_data_node() {
 
 #[test]
 fn an_operator_can_add_promote_and_remove_members() {
-    let flags = ["--autopilot", "false"].map(str::to_owned).to_vec();
-    let options = ClusterOptions { flags, ..ClusterOptions::with_long_timeouts() };
+    let options = ClusterOptions::with_long_timeouts().with_flags(&["--autopilot", "false"]);
     let cluster = with_stable_leader(&options, |cluster, leader| {
         // A leader accepts membership changes after its first commit.
         cluster.client(leader).put_with_retry("k", "kept");
-        let node = cluster.add_node().expect("a port is free");
-        cluster.start_node(node).expect("the process starts");
+        let node = add(cluster, &[]);
         let (address, port) = cluster.cluster_address(node).rsplit_once(':').expect("a port");
         let port: u16 = port.parse().expect("a number");
         let body =
@@ -169,36 +160,30 @@ fn an_operator_can_add_promote_and_remove_members() {
             client.call(method, target, Some(body)).expect("an answer")
         };
         // The new node is not a member yet.
-        let kind = wait_until(PATIENCE, || {
-            let (_, all) = client.call("GET", "/v1/members", None)?;
-            let new = all["members"].as_array()?.iter().find(|it| it["node_id"] == "n4")?;
-            Some(new["kind"].clone())
-        });
+        let kind = wait_until(PATIENCE, || Some(member(&client, "n4")?["kind"].clone()));
         assert_eq!(kind, Some(serde_json::Value::Null), "{}", cluster.logs());
         let (status, problem) = call("POST", "/v1/members", &body("voter"));
         assert_eq!((status, problem["code"].as_str()), (400, Some("bad_request")), "{problem}");
         assert!(problem["detail"].as_str().is_some_and(|it| it.contains("learner")), "{problem}");
         let (status, problem) = call("POST", "/v1/members/n4/promote", &json!({}));
         assert_eq!((status, problem["code"].as_str()), (404, Some("key_not_found")), "{problem}");
-        let added = wait_until(PATIENCE, || {
+        let added = cluster.until(|| {
             let (status, answer) = call("POST", "/v1/members", &body("learner"));
             // Until the new node is connected, its disk is unknown.
             assert!(status == 200 || answer["guard"] == "connected", "{answer}");
             (status == 200).then_some(answer)
         });
-        let added = added.unwrap_or_else(|| panic!("{}", cluster.logs()));
         assert_eq!(added["members"].as_array().map(Vec::len), Some(4), "{added}");
-        let promoted = wait_until(PATIENCE, || {
+        cluster.until(|| {
             let (status, problem) = call("POST", "/v1/members/n4/promote", &json!({}));
             // The promotion is refused until the learner has caught up.
             assert!(status == 200 || problem["guard"] == "caught_up", "{problem}");
             (status == 200).then_some(())
         });
-        assert!(promoted.is_some(), "{}", cluster.logs());
         wait_for(cluster, node, &[("n4", "voter")]);
     });
     // The leader can remove itself.
-    let leader = cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    let leader = cluster.ready();
     let gone = cluster.id(leader).to_owned();
     let client = cluster.client((leader + 1) % 3).within(Duration::from_secs(20));
     client.retry_until_done("DELETE", &format!("/v1/members/{gone}"));
@@ -217,21 +202,18 @@ fn an_operator_can_add_promote_and_remove_members() {
 #[test]
 fn an_observer_has_the_data_and_never_votes() {
     let (mut cluster, leader) = three_nodes(&["--stabilisation", "300ms"]);
-    let observer = cluster.add_node().expect("a port is free");
-    cluster.start_node_with(observer, &["--observer".to_owned()]).expect("the process starts");
+    let observer = add(&mut cluster, &["--observer".to_owned()]);
     wait_for(&cluster, leader, &[("n4", "observer")]);
     for _ in 0..2 {
-        let node = cluster.add_node().expect("a port is free");
-        cluster.start_node(node).expect("the process starts");
+        add(&mut cluster, &[]);
     }
     let kinds = ["n1", "n2", "n3", "n5", "n6"].map(|id| (id, "voter"));
     wait_for(&cluster, observer, &[&kinds[..], &[("n4", "observer")]].concat());
     cluster.client(leader).put_with_retry("k", "kept");
-    let local = wait_until(PATIENCE, || {
+    cluster.until(|| {
         let found = cluster.client(observer).call("GET", "/v1/kv/k?consistency=local", None)?;
         (found.0 == 200).then_some(())
     });
-    assert!(local.is_some(), "{}", cluster.logs());
 }
 
 /// Two nodes are restarted in turn while clients write, with and without `--lone-voter`. In both
@@ -239,48 +221,41 @@ fn an_observer_has_the_data_and_never_votes() {
 #[test]
 fn two_nodes_are_restarted_one_after_the_other_under_load() {
     for lone_voter in ["true", "false"] {
-        let flags = ["--stabilisation", "300ms", "--lone-voter", lone_voter];
-        let flags = flags.map(str::to_owned).to_vec();
-        let options = ClusterOptions { nodes: 2, flags, ..ClusterOptions::default() };
-        let mut cluster = Cluster::start(options).expect("processes start");
-        let leader = cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+        let options = ClusterOptions::of(2).with_flags(&[
+            "--stabilisation",
+            "300ms",
+            "--lone-voter",
+            lone_voter,
+        ]);
+        let (mut cluster, leader) = ready_cluster(options);
         let standby = if lone_voter == "true" { "replica" } else { "voter" };
         let ids = [0, 1].map(|node| cluster.id(node).to_owned());
         // With `--lone-voter` the autopilot leaves the vote to the leader, which may have changed.
-        let chosen = wait_until(PATIENCE, || {
+        let mut voter = cluster.until(|| {
             let kinds = kinds(&cluster.client(0))?;
             let is = |n: usize, kind: &str| kinds.get(&ids[n]).is_some_and(|it| it == kind);
             [leader, 1 - leader].into_iter().find(|n| is(*n, "voter") && is(1 - *n, standby))
         });
-        let mut voter = chosen.unwrap_or_else(|| panic!("{}", cluster.logs()));
         let clients = [0, 1].map(|node| cluster.client(node).within(Duration::from_secs(2)));
         let load = Load::start(&clients, 4, 7);
         for _ in 0..2 {
             let (stops, stays) = (voter, 1 - voter);
             wait_for(&cluster, stops, &[(&ids[stops], "voter"), (&ids[stays], standby)]);
-            let daemon = cluster.daemon(stops).expect("the process runs");
-            daemon.signal("TERM").expect("the signal is sent");
-            let status = daemon.wait_exit(PATIENCE).expect("the process exits");
-            assert_eq!(status.code(), Some(0), "{}", cluster.logs());
+            terminate(&mut cluster, stops);
             let stopped = now();
             let goes_on = wait_until(PATIENCE, || load.first_write_after(stopped));
             assert!(goes_on.is_some(), "{lone_voter}: no quorum\n{}", cluster.logs());
             cluster.start_node(stops).expect("the process starts");
-            let ready = cluster.wait_ready(PATIENCE);
-            assert!(ready.is_some(), "{}", cluster.logs());
+            cluster.ready();
             voter = stays;
         }
-        let report = load.finish(&cluster.client(voter));
-        assert!(report.verdict.is_linearizable(), "{}", report.verdict);
-        assert!(report.entered > 0 && report.missing.is_empty(), "lost: {:?}", report.missing);
+        finish(load, &cluster.client(voter));
     }
 }
 
 /// The disk of a member in the configuration, from the node of `client`.
 fn disk(client: &Client, id: &str) -> Option<String> {
-    let (_, body) = client.call("GET", "/v1/members", None)?;
-    let member = body["members"].as_array()?.iter().find(|member| member["node_id"] == id)?;
-    Some(member["disk"].as_str()?.to_owned())
+    Some(member(client, id)?["disk"].as_str()?.to_owned())
 }
 
 /// Whether `id` is a voter and no change of the voters is in progress.
@@ -290,27 +265,33 @@ fn is_complete(client: &Client, id: &str) -> Option<()> {
     problem["detail"].as_str()?.contains("only a learner").then_some(())
 }
 
+const VOTERS: [(&str, &str); 3] = [("n1", "voter"), ("n2", "voter"), ("n3", "voter")];
+
+/// Waits until `node` is a voter again, with another disk than `before`.
+#[track_caller]
+fn wait_votes_with_new_disk(cluster: &Cluster, leader: usize, node: usize, before: &str) {
+    let (client, id) = (cluster.client(leader), cluster.id(node));
+    cluster.until(|| disk(&client, id).filter(|disk| disk != before));
+    wait_for(cluster, leader, &VOTERS);
+    wait_for(cluster, node, &VOTERS);
+    // The joint configuration already lists the node as a voter, but still needs a quorum of the
+    // old voters. So the change must be committed before an old voter is killed.
+    cluster.until(|| is_complete(&client, id));
+}
+
 #[test]
 fn a_node_that_lost_its_disk_rejoins_and_votes_with_the_new_disk() {
     let (mut cluster, leader) = three_nodes(&["--stabilisation", "300ms"]);
     let client = cluster.client(leader);
     client.put_with_retry("k", "kept");
-    let voters = ["n1", "n2", "n3"].map(|id| (id, "voter"));
-    wait_for(&cluster, leader, &voters);
+    wait_for(&cluster, leader, &VOTERS);
     let (wiped, other) = ((leader + 1) % 3, (leader + 2) % 3);
     let id = cluster.id(wiped).to_owned();
     let before = disk(&client, &id).expect("the configuration names the disks");
     cluster.kill(wiped);
     fs::remove_dir_all(cluster.data_dir(wiped)).expect("the directory can be removed");
     cluster.start_node(wiped).expect("the process starts");
-    let moved = wait_until(PATIENCE, || disk(&client, &id).filter(|disk| *disk != before));
-    assert!(moved.is_some(), "{}", cluster.logs());
-    wait_for(&cluster, leader, &voters);
-    wait_for(&cluster, wiped, &voters);
-    // The joint configuration already lists the node as a voter, but still needs a quorum of the
-    // old voters. So the change must be committed before an old voter is killed.
-    let complete = wait_until(PATIENCE, || is_complete(&client, &id));
-    assert!(complete.is_some(), "{}", cluster.logs());
+    wait_votes_with_new_disk(&cluster, leader, wiped, &before);
     put(&cluster, &client, "k1");
     // Now the quorum needs its vote and its data.
     cluster.kill(other);
@@ -335,8 +316,7 @@ fn with_memory_durability_a_killed_process_keeps_its_vote_and_a_reboot_costs_it(
     let (mut cluster, leader) =
         three_nodes(&["--stabilisation", "300ms", "--durability", "memory"]);
     let client = cluster.client(leader);
-    let voters = ["n1", "n2", "n3"].map(|id| (id, "voter"));
-    wait_for(&cluster, leader, &voters);
+    wait_for(&cluster, leader, &VOTERS);
     let dead = (leader + 1) % 3;
     let id = cluster.id(dead).to_owned();
     let before = disk(&client, &id).expect("the configuration names the disks");
@@ -350,32 +330,15 @@ fn with_memory_durability_a_killed_process_keeps_its_vote_and_a_reboot_costs_it(
     // The same file change as after a reboot of the machine.
     fs::write(cluster.data_dir(dead).join("power/run"), "another one").expect("it is there");
     cluster.start_node(dead).expect("the process starts");
-    let moved = wait_until(PATIENCE, || disk(&client, &id).filter(|disk| *disk != before));
-    assert!(moved.is_some(), "{}", cluster.logs());
-    wait_for(&cluster, leader, &voters);
-}
-
-/// Copies a directory with all its contents.
-fn copy(from: &Path, to: &Path) {
-    fs::create_dir_all(to).expect("the disk has space");
-    for entry in fs::read_dir(from).expect("it is there") {
-        let file = entry.expect("an entry").path();
-        let name = file.file_name().expect("a file has a name");
-        let target = to.join(name);
-        if file.is_dir() {
-            copy(&file, &target);
-        } else {
-            fs::copy(&file, target).expect("the disk has space");
-        }
-    }
+    cluster.until(|| disk(&client, &id).filter(|disk| *disk != before));
+    wait_for(&cluster, leader, &VOTERS);
 }
 
 #[test]
 fn a_node_restored_from_an_old_copy_returns_as_a_learner_and_votes_later() {
     let (mut cluster, leader) = three_nodes(&["--stabilisation", "300ms"]);
     let client = cluster.client(leader);
-    let voters = ["n1", "n2", "n3"].map(|id| (id, "voter"));
-    wait_for(&cluster, leader, &voters);
+    wait_for(&cluster, leader, &VOTERS);
     let (back, other) = ((leader + 1) % 3, (leader + 2) % 3);
     let id = cluster.id(back).to_owned();
     let before = disk(&client, &id).expect("the configuration names the disks");
@@ -383,7 +346,7 @@ fn a_node_restored_from_an_old_copy_returns_as_a_learner_and_votes_later() {
     cluster.kill(back);
     let directory = cluster.data_dir(back).to_owned();
     let older = directory.with_extension("older");
-    copy(&directory, &older);
+    copy(&directory, &older).expect("the disk has space");
     cluster.start_node(back).expect("the process starts");
     put(&cluster, &client, "k2");
     // The node has acknowledged entries that the copy lacks.
@@ -392,12 +355,7 @@ fn a_node_restored_from_an_old_copy_returns_as_a_learner_and_votes_later() {
     fs::remove_dir_all(&directory).expect("the directory can be removed");
     fs::rename(&older, &directory).expect("the place is free");
     cluster.start_node(back).expect("the process starts");
-    let moved = wait_until(PATIENCE, || disk(&client, &id).filter(|disk| *disk != before));
-    assert!(moved.is_some(), "{}", cluster.logs());
-    wait_for(&cluster, leader, &voters);
-    wait_for(&cluster, back, &voters);
-    let complete = wait_until(PATIENCE, || is_complete(&client, &id));
-    assert!(complete.is_some(), "{}", cluster.logs());
+    wait_votes_with_new_disk(&cluster, leader, back, &before);
     put(&cluster, &client, "k3");
     // Now the quorum needs its vote.
     cluster.kill(other);
@@ -410,8 +368,7 @@ fn a_node_restored_from_an_old_copy_returns_as_a_learner_and_votes_later() {
 fn a_node_with_a_damaged_journal_sets_it_aside_and_copies_the_data_again() {
     let (mut cluster, leader) = three_nodes(&["--stabilisation", "300ms"]);
     let client = cluster.client(leader);
-    let voters = ["n1", "n2", "n3"].map(|id| (id, "voter"));
-    wait_for(&cluster, leader, &voters);
+    wait_for(&cluster, leader, &VOTERS);
     let (damaged, other) = ((leader + 1) % 3, (leader + 2) % 3);
     let id = cluster.id(damaged).to_owned();
     let before = disk(&client, &id).expect("the configuration names the disks");
@@ -442,12 +399,7 @@ fn a_node_with_a_damaged_journal_sets_it_aside_and_copies_the_data_again() {
     }
     assert_eq!(harmed, 1, "one segment contains the record");
     cluster.start_node(damaged).expect("the process starts");
-    let moved = wait_until(PATIENCE, || disk(&client, &id).filter(|disk| *disk != before));
-    assert!(moved.is_some(), "{}", cluster.logs());
-    wait_for(&cluster, leader, &voters);
-    wait_for(&cluster, damaged, &voters);
-    let complete = wait_until(PATIENCE, || is_complete(&client, &id));
-    assert!(complete.is_some(), "{}", cluster.logs());
+    wait_votes_with_new_disk(&cluster, leader, damaged, &before);
     assert!(
         files(&directory).iter().any(|name| name.starts_with("aside-")),
         "the damaged files are kept"

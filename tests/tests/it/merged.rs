@@ -3,7 +3,7 @@
 use std::thread;
 use std::time::Duration;
 
-use quorate_tests::{Client, Cluster, ClusterOptions, PATIENCE, now, wait_until};
+use quorate_tests::{Client, Cluster, ClusterOptions, now};
 use serde_json::{Value, json};
 
 const WRITERS: usize = 8;
@@ -24,10 +24,10 @@ fn five_masters() -> Cluster {
             let reached = masters.iter().filter(|master| master["reachable"] == true).count();
             (reached == 4).then_some(())
         };
-        wait_until(PATIENCE, reaches_all).unwrap_or_else(|| panic!("{}", cluster.logs()));
+        cluster.until(reaches_all);
     }
     // The last nodes may join the shared state later than the merged data.
-    cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    cluster.ready();
     cluster
 }
 
@@ -60,14 +60,13 @@ fn five_masters_are_equal_soon_after_a_partition() {
     cluster.network().split(&[&["n1", "n2", "n3"], &["n4", "n5"]]);
     let (east, west) = (cluster.client(0), cluster.client(4));
     // The smaller side notices that it has no majority.
-    let refused = wait_until(PATIENCE, || {
+    cluster.until(|| {
         let (status, answer) = add(&west.clone().within(Duration::from_millis(200)), "quorum")?;
         (status == 503 && answer["code"] == "no_quorum").then_some(())
     });
-    assert!(refused.is_some(), "{}", cluster.logs());
     // Without a leader, the node still serves merged data, so load balancers send clients there.
     let has_no_leader = || west.leader().is_none().then_some(());
-    assert!(wait_until(PATIENCE, has_no_leader).is_some(), "{}", cluster.logs());
+    cluster.until(has_no_leader);
     for probe in ["/readyz", "/merged"] {
         assert_eq!(west.call("GET", probe, None).map(|(status, _)| status), Some(200), "{probe}");
     }
@@ -83,7 +82,7 @@ fn five_masters_are_equal_soon_after_a_partition() {
     for node in 0..5 {
         let client = cluster.client(node);
         let is_equal = || (visits(&client)? == all).then_some(());
-        wait_until(PATIENCE, is_equal).unwrap_or_else(|| panic!("{}", cluster.logs()));
+        cluster.until(is_equal);
     }
     println!("{all} writes: equal {:?} after healing", now() - healed);
 }
@@ -118,9 +117,8 @@ fn a_removed_node_refuses_writes_and_says_why() {
     let cluster = five_masters();
     let (member, removed) = (cluster.client(0), cluster.client(4));
     member.retry_until_done("DELETE", "/v1/members/n5");
-    let refused = wait_until(PATIENCE, || {
+    cluster.until(|| {
         let (status, answer) = add(&removed, "eventual")?;
         (status == 503 && answer["detail"].as_str()?.contains("removed")).then_some(())
     });
-    assert!(refused.is_some(), "{}", cluster.logs());
 }

@@ -2,25 +2,16 @@
 //! bootstrap.
 
 use std::fs;
-use std::process::{Command, Output, Stdio};
 
 use quorate_core::{
     BootEpoch, BootstrapBallot, BootstrapPromise, BootstrapProposal, ClusterId, Configuration,
     DiskId, Identity, LeaseTiming, Member, MemberKind, NodeId, Record,
 };
 use quorate_storage::{FileDisk, Journal, Options};
-use quorate_tests::{Cluster, ClusterOptions, PATIENCE, binary, spawn, wait_until};
+use quorate_tests::{Cluster, ClusterOptions};
 use serde_json::Value;
 
-/// Runs `quoratectl`, and returns its exit code and all its output.
-fn ctl(arguments: &[&str]) -> (i32, String) {
-    let mut command = Command::new(binary().with_file_name("quoratectl"));
-    command.args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let child = spawn(&mut command).expect("run `cargo build --bin quoratectl` first");
-    let Output { status, stdout, stderr } = child.wait_with_output().expect("the process exits");
-    let message = [stdout, stderr].concat();
-    (status.code().expect("it was not killed"), String::from_utf8_lossy(&message).into_owned())
-}
+use crate::common::{ctl, prepared, three_nodes};
 
 fn directory(cluster: &Cluster, node: usize) -> String {
     cluster.data_dir(node).display().to_string()
@@ -32,14 +23,6 @@ fn inspect(cluster: &Cluster, node: usize) -> Value {
     serde_json::from_str(&message).expect("it is JSON")
 }
 
-fn three_nodes(flags: &[&str]) -> (Cluster, usize) {
-    let flags = flags.iter().map(ToString::to_string).collect();
-    let cluster = Cluster::start(ClusterOptions { flags, ..ClusterOptions::default() });
-    let cluster = cluster.expect("processes start");
-    let leader = cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
-    (cluster, leader)
-}
-
 #[test]
 fn a_recovered_node_keeps_all_committed_writes_and_others_can_join() {
     let (mut cluster, leader) = three_nodes(&["--stabilisation", "300ms"]);
@@ -48,11 +31,10 @@ fn a_recovered_node_keeps_all_committed_writes_and_others_can_join() {
     for n in 0..20 {
         // A strong write, so that the remaining node has it.
         let body = serde_json::json!({ "value": format!("v{n}"), "consistency": "strong" });
-        let answer = wait_until(PATIENCE, || {
+        let answer = cluster.until(|| {
             let (status, answer) = client.call("PUT", &format!("/v1/kv/k{n}"), Some(&body))?;
             (status == 200).then_some(answer)
         });
-        let answer = answer.unwrap_or_else(|| panic!("{}", cluster.logs()));
         revision = answer["mod_revision"].as_u64().expect("a revision");
     }
     let left = (leader + 1) % 3;
@@ -82,7 +64,7 @@ fn a_recovered_node_keeps_all_committed_writes_and_others_can_join() {
     }
 
     cluster.start_node(left).expect("the node restarts");
-    cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    cluster.ready();
     let client = cluster.client(left);
     for n in 0..20 {
         let item = client.get_with_retry(&format!("k{n}")).expect("it is there");
@@ -97,16 +79,15 @@ fn a_recovered_node_keeps_all_committed_writes_and_others_can_join() {
     }
     // Until the change is committed, a quorum needs the recovered node.
     let promote = format!("/v1/members/{}/promote", cluster.id(others[0]));
-    let voters = wait_until(PATIENCE, || {
+    cluster.until(|| {
         let (_, info) = client.call("GET", "/v1/cluster", None)?;
         let (_, problem) = client.call("POST", &promote, Some(&serde_json::json!({})))?;
         let complete = problem["detail"].as_str()?.contains("only a learner");
         (info["quorum"]["voters"] == 3 && complete).then_some(())
     });
-    assert!(voters.is_some(), "{}", cluster.logs());
     // Now the two new nodes have all data and are a quorum.
     cluster.kill(left);
-    let leader = cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    let leader = cluster.ready();
     let item = cluster.client(leader).get_with_retry("k0").expect("it is there");
     assert_eq!((item.value.as_str(), item.mod_revision), ("new", next));
 }
@@ -119,26 +100,20 @@ fn a_recovered_node_and_its_old_cluster_refuse_each_other() {
         cluster.kill(node);
     }
     // The recovery is a mistake here, because the other two nodes are a quorum.
-    let (code, message) = ctl(&[
-        "recover",
-        "--from-this-node",
-        "--data-dir",
-        &directory(&cluster, 0),
-        "--confirm",
-        "n1",
-    ]);
+    let data = directory(&cluster, 0);
+    let (code, message) =
+        ctl(&["recover", "--from-this-node", "--data-dir", &data, "--confirm", "n1"]);
     assert_eq!(code, 0, "{message}");
     for node in 0..3 {
         cluster.start_node(node).expect("the node restarts");
     }
     let clients: Vec<_> = (0..3).map(|node| cluster.client(node)).collect();
-    let apart = wait_until(PATIENCE, || {
+    cluster.until(|| {
         let alone = clients[0].leader()? == "n1" && clients[0].put("k", "new").ok().is_some();
         let others = clients[1].leader()? != "n1" && clients[1].put("k", "on").ok().is_some();
         let refused = (0..3).any(|node| cluster.log(node).contains("refused this node"));
         (alone && others && refused).then_some(())
     });
-    assert!(apart.is_some(), "{}", cluster.logs());
     for (client, wanted) in clients.iter().zip(["new", "on", "on"]) {
         let item = client.get_with_retry("k").expect("it is there");
         assert_eq!(item.value, wanted, "{}", cluster.logs());
@@ -167,7 +142,7 @@ fn accepted(cluster: &Cluster, node: usize, proposal: &BootstrapProposal) {
 
 #[test]
 fn a_bootstrap_that_waits_for_a_lost_node_can_be_aborted_and_repeated() {
-    let mut cluster = Cluster::prepare(ClusterOptions::default()).expect("ports are free");
+    let mut cluster = prepared(ClusterOptions::default());
     let members = (0..3).map(|node| {
         let address = cluster.cluster_address(node).to_owned();
         let disk = DiskId(node as u64 + 1);
@@ -184,13 +159,12 @@ fn a_bootstrap_that_waits_for_a_lost_node_can_be_aborted_and_repeated() {
     for node in there {
         cluster.start_node(node).expect("the process starts");
     }
-    let hangs = wait_until(PATIENCE, || {
+    cluster.until(|| {
         there.iter().find_map(|node| {
             let (_, info) = cluster.client(*node).call("GET", "/v1/cluster", None)?;
             info["advice"].to_string().contains("waiting for the answer of n3").then_some(())
         })
     });
-    assert!(hangs.is_some(), "{}", cluster.logs());
     for node in there {
         cluster.kill(node);
     }
@@ -204,7 +178,7 @@ fn a_bootstrap_that_waits_for_a_lost_node_can_be_aborted_and_repeated() {
     for node in there {
         cluster.start_node(node).expect("the node restarts");
     }
-    let leader = cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    let leader = cluster.ready();
     cluster.client(leader).put_with_retry("k", "v");
     let found = inspect(&cluster, leader);
     assert_ne!(found["cluster_id"], proposal.cluster.to_string());

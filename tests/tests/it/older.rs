@@ -7,6 +7,8 @@ use std::path::{Path, PathBuf};
 
 use quorate_tests::{Cluster, ClusterOptions, Load, PATIENCE, now, skip, wait_until};
 
+use crate::common::{exit_of, finish, prepared, sigterm};
+
 /// The files of a stopped node, with their contents.
 fn journal(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let files = fs::read_dir(directory).expect("it is there").flatten().map(|file| file.path());
@@ -20,9 +22,8 @@ fn format(cluster: &Cluster, node: usize) -> Option<u64> {
 
 /// Stops a node with SIGTERM, and waits for its end.
 fn stop(cluster: &mut Cluster, node: usize) {
-    let daemon = cluster.daemon(node).expect("the process runs");
-    daemon.signal("TERM").expect("the process runs");
-    assert!(daemon.wait_exit(PATIENCE).is_some(), "{}", cluster.logs());
+    sigterm(cluster, node);
+    exit_of(cluster, node);
     cluster.kill(node);
 }
 
@@ -32,16 +33,14 @@ fn a_cluster_is_upgraded_under_load_and_goes_back_only_to_a_release_that_reads_i
         return skip("older", "QUORATE_OLDER names no quorated of an earlier release");
     };
     let reads_format_4 = std::env::var("QUORATE_OLDER_FORMAT").is_ok_and(|format| format == "4");
-    let mut cluster = Cluster::prepare(ClusterOptions::default()).expect("ports and directories");
+    let mut cluster = prepared(ClusterOptions::default());
     cluster.install(Some(older.clone()));
     cluster.start_node(0).expect("the process starts");
     cluster.start_node(1).expect("the process starts");
     cluster.install(None);
     cluster.start_node(2).expect("the process starts");
-    let ready = |cluster: &Cluster| {
-        cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()))
-    };
-    ready(&cluster);
+
+    cluster.ready();
     let clients: Vec<_> = (0..3).map(|node| cluster.client(node)).collect();
     let load = Load::start(&clients, 4, 7);
     let goes_on = || {
@@ -57,21 +56,19 @@ fn a_cluster_is_upgraded_under_load_and_goes_back_only_to_a_release_that_reads_i
         );
         stop(&mut cluster, node);
         cluster.start_node(node).expect("the node restarts");
-        ready(&cluster);
+        cluster.ready();
     }
     let all = || (0..3).all(|node| format(&cluster, node) == Some(4)).then_some(());
-    assert!(wait_until(PATIENCE, all).is_some(), "{}", cluster.logs());
+    cluster.until(all);
     goes_on();
-    let report = load.finish(&cluster.client(2));
-    assert!(report.verdict.is_linearizable(), "{}", report.verdict);
-    assert!(report.entered > 0 && report.missing.is_empty(), "lost: {:?}", report.missing);
+    finish(load, &cluster.client(2));
 
     stop(&mut cluster, 0);
     let before = journal(cluster.data_dir(0));
     cluster.install(Some(older));
     cluster.start_node(0).expect("the process starts");
     if reads_format_4 {
-        ready(&cluster);
+        cluster.ready();
         cluster.client(0).put_with_retry("after", "the rollback");
         return;
     }
@@ -83,5 +80,5 @@ fn a_cluster_is_upgraded_under_load_and_goes_back_only_to_a_release_that_reads_i
     cluster.kill(0);
     cluster.install(None);
     cluster.start_node(0).expect("the node restarts");
-    ready(&cluster);
+    cluster.ready();
 }

@@ -14,11 +14,10 @@ use quorate_tests::{
 };
 use serde_json::json;
 
-fn single_node(options: ClusterOptions) -> Cluster {
-    let cluster =
-        Cluster::start(ClusterOptions { nodes: 1, ..options }).expect("the process starts");
-    cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
-    cluster
+use crate::common::{exit_of, prepared, ready_cluster, sigterm, single_node, terminate};
+
+fn one_node_with(options: ClusterOptions) -> Cluster {
+    ready_cluster(ClusterOptions { nodes: 1, ..options }).0
 }
 
 /// A cluster of one node with few file descriptors and small journal segments, and the directory of
@@ -29,7 +28,7 @@ fn with_small_limits() -> (Cluster, tempfile::TempDir) {
     std::fs::write(&config, "[storage]\nsegment_bytes = 65536\n").expect("a file");
     let flags = vec!["--config".into(), config.display().to_string()];
     let options = ClusterOptions { limit: Some("-n 128".into()), flags, ..Default::default() };
-    (single_node(options), directory)
+    (one_node_with(options), directory)
 }
 
 /// Up to `count` idle connections, fewer if the kernel accepts no more.
@@ -77,7 +76,7 @@ fn too_many_cluster_connections_leave_files_for_the_journal() {
 fn a_thousand_connections_are_served_at_once() {
     // 1,024 is the soft limit of most systems. The node raises it.
     let cluster =
-        single_node(ClusterOptions { limit: Some("-Sn 1024".into()), ..Default::default() });
+        one_node_with(ClusterOptions { limit: Some("-Sn 1024".into()), ..Default::default() });
     let mut wires = Vec::new();
     for n in 0..1_024 {
         match RawHttp::connect(cluster.api_address(0)) {
@@ -102,7 +101,7 @@ fn a_thousand_connections_are_served_at_once() {
 
 #[test]
 fn unfinished_bodies_cannot_exceed_their_memory_limit() {
-    let cluster = single_node(ClusterOptions::default());
+    let cluster = single_node();
     let connect = || RawHttp::connect(cluster.api_address(0)).expect("the node listens");
     let mut wire = connect();
     let mut status = || {
@@ -127,24 +126,18 @@ fn unfinished_bodies_cannot_exceed_their_memory_limit() {
 
 #[test]
 fn a_signal_during_startup_stops_the_node_cleanly() {
-    let mut cluster = Cluster::prepare(ClusterOptions { nodes: 1, ..Default::default() })
-        .expect("free ports and directories");
+    let mut cluster = prepared(ClusterOptions::of(1));
     for _ in 0..5 {
         let before = cluster.log(0).len();
         cluster.start_node(0).expect("the process starts");
-        let begun =
-            wait_until(PATIENCE, || cluster.log(0)[before..].contains("start").then_some(()));
-        assert!(begun.is_some(), "{}", cluster.logs());
-        let daemon = cluster.daemon(0).expect("the node was started");
-        daemon.signal("TERM").expect("the signal is sent");
-        let status = daemon.wait_exit(PATIENCE).expect("the process exits");
-        assert_eq!(status.code(), Some(0), "{}", cluster.logs());
+        cluster.until(|| cluster.log(0)[before..].contains("start").then_some(()));
+        terminate(&mut cluster, 0);
     }
 }
 
 #[test]
 fn open_requests_are_answered_before_the_node_stops() {
-    let mut cluster = single_node(ClusterOptions::default());
+    let mut cluster = single_node();
     let done = AtomicUsize::new(0);
     let last = std::thread::scope(|scope| {
         let writers: Vec<_> = (0..16)
@@ -161,22 +154,14 @@ fn open_requests_are_answered_before_the_node_stops() {
             })
             .collect();
         let busy = wait_until(PATIENCE, || (done.load(Ordering::Relaxed) > 200).then_some(()));
-        cluster
-            .daemon(0)
-            .expect("the node was started")
-            .signal("TERM")
-            .expect("the signal is sent");
+        sigterm(&mut cluster, 0);
         assert!(busy.is_some(), "{}", cluster.logs());
         writers
             .into_iter()
             .map(|writer| writer.join().expect("the process exits"))
             .collect::<Vec<_>>()
     });
-    let status = cluster
-        .daemon(0)
-        .expect("the node was started")
-        .wait_exit(PATIENCE)
-        .expect("the process exits");
+    let status = exit_of(&mut cluster, 0);
     assert_eq!(status.code(), Some(0), "{}", cluster.logs());
     // Connections close only between two requests, so each client ends with a lost connection.
     for outcome in last {
@@ -198,17 +183,8 @@ fn environment_variables_that_are_not_utf8_are_ignored() {
 fn a_node_keeps_running_when_its_log_is_not_read() {
     let directory = tempfile::tempdir().expect("a directory");
     let mut command = Command::new(binary());
-    command.args([
-        "--node-id",
-        "a",
-        "--enable",
-        "state",
-        "--bind",
-        "127.0.0.1:0",
-        "--api-bind",
-        "127.0.0.1:0",
-        "--data-dir",
-    ]);
+    command.args(["--node-id", "a", "--enable", "state"]);
+    command.args(["--bind", "127.0.0.1:0", "--api-bind", "127.0.0.1:0", "--data-dir"]);
     command.arg(directory.path()).env("QUORATE_LOG", "trace");
     let mut node =
         spawn(command.stdout(Stdio::null()).stderr(Stdio::piped())).expect("the process runs");
@@ -235,36 +211,30 @@ fn a_stopping_node_accepts_connections_until_balancers_have_noticed() {
     let file = directory.path().join("quorate.toml");
     std::fs::write(&file, "[api]\ndrain_grace = '1h'\n").expect("the directory is writable");
     let flags = vec!["--config".into(), file.display().to_string()];
-    let mut cluster = single_node(ClusterOptions { flags, ..Default::default() });
-    cluster.daemon(0).expect("the node was started").signal("TERM").expect("the signal is sent");
+    let mut cluster = one_node_with(ClusterOptions { flags, ..Default::default() });
+    sigterm(&mut cluster, 0);
     // Each client opens a new connection.
     let answer = || cluster.client(0).call("GET", "/readyz", None);
     let draining = wait_until(PATIENCE, || answer().filter(|(status, _)| *status == 503));
     assert!(draining.is_some(), "{:?}\n{}", answer(), cluster.logs());
     assert_eq!(cluster.client(0).put("k", "v").ok(), Some(1), "requests still succeed");
-    let daemon = cluster.daemon(0).expect("the node was started");
-    daemon.signal("TERM").expect("the signal is sent");
-    let status = daemon.wait_exit(PATIENCE).expect("the process exits");
-    assert_eq!(status.code(), Some(0), "{}", cluster.logs());
+    terminate(&mut cluster, 0);
 }
 
 #[test]
 fn a_second_signal_ends_the_wait_for_clients() {
     // The drain time is far beyond the deadline of this test, so only the second signal can end it.
     let flags = vec!["--drain-seconds".into(), "600".into()];
-    let mut cluster = single_node(ClusterOptions { flags, ..Default::default() });
+    let mut cluster = one_node_with(ClusterOptions { flags, ..Default::default() });
     let mut wire = RawHttp::connect(cluster.api_address(0)).expect("the node listens");
     wire.call("PUT", "/v1/kv/k", "", br#"{"value":"v"}"#).expect("an answer");
     wire.send(b"PUT /v1/kv/k HTTP/1.1\r\nhost: q\r\ncontent-length: 100\r\n\r\n{").expect("sent");
     // An answer on another connection shows that the server has received the incomplete request.
     let probe = cluster.client(0);
     assert!(probe.probe("/livez"));
-    cluster.daemon(0).expect("the node was started").signal("TERM").expect("the signal is sent");
-    let draining = wait_until(PATIENCE, || cluster.log(0).contains("draining").then_some(()));
-    assert!(draining.is_some(), "{}", cluster.logs());
+    sigterm(&mut cluster, 0);
+    cluster.until(|| cluster.log(0).contains("draining").then_some(()));
     let daemon = cluster.daemon(0).expect("the node was started");
     assert!(daemon.is_running(), "the node waits for the incomplete request");
-    daemon.signal("TERM").expect("the signal is sent");
-    let status = daemon.wait_exit(PATIENCE).expect("the process exits");
-    assert_eq!(status.code(), Some(0), "{}", cluster.logs());
+    terminate(&mut cluster, 0);
 }

@@ -9,8 +9,9 @@ use std::process::{Command, Stdio};
 
 use quorate_tests::{
     Cluster, ClusterOptions, PATIENCE, SmallDisk, binary, free_port, run_to_end, skip, spawn,
-    wait_until,
 };
+
+use crate::common::ready_cluster;
 
 /// Compose hands on an unset variable as an empty one.
 #[test]
@@ -52,9 +53,8 @@ fn a_read_only_keyring_may_be_readable_by_its_group() {
     fs::set_permissions(&keys, Permissions::from_mode(0o440)).expect("it is ours");
     disk.remount("ro").expect("it works");
     let flags = ["--keyring-file".to_owned(), keys.display().to_string()].to_vec();
-    let cluster = Cluster::start(ClusterOptions { nodes: 1, flags, ..ClusterOptions::default() });
-    let cluster = cluster.expect("the process starts");
-    cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    let (_cluster, _) =
+        ready_cluster(ClusterOptions { nodes: 1, flags, ..ClusterOptions::default() });
 }
 
 /// The message names the directory that must change, and its command helps.
@@ -106,7 +106,7 @@ fn each_form_of_a_probe_gets_the_state_of_the_node() {
     };
     for (ready, code) in [(200, 0), (503, 1)] {
         let is_reached = || (status("GET /readyz HTTP/1.0") == Some(ready)).then_some(());
-        wait_until(PATIENCE, is_reached).unwrap_or_else(|| panic!("{}", cluster.logs()));
+        cluster.until(is_reached);
         for (sender, request) in [
             ("HAProxy", "OPTIONS PATH HTTP/1.0"),
             ("HAProxy with a host", "OPTIONS PATH HTTP/1.1\r\nhost: shop\r\ncontent-length: 0"),

@@ -12,11 +12,7 @@ use quorate_tests::{
 };
 use quorate_tokio::StopSignals;
 
-fn three_nodes() -> (Cluster, usize) {
-    let cluster = Cluster::start(ClusterOptions::default()).expect("processes start");
-    let leader = cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
-    (cluster, leader)
-}
+use crate::common::{exit_of, finish, member, prepared, ready_cluster, single_node, three_nodes};
 
 /// Runs a node until it exits because of wrong flags. Returns its exit code and error output.
 fn refused(flags: &[&str], environment: &[(&str, &str)]) -> (i32, String) {
@@ -25,9 +21,16 @@ fn refused(flags: &[&str], environment: &[(&str, &str)]) -> (i32, String) {
     (code, String::from_utf8_lossy(&output.stderr).into_owned())
 }
 
+/// Checks that a node exits with `code`, and that its error output contains `text`.
+#[track_caller]
+fn assert_refused(flags: &[&str], environment: &[(&str, &str)], code: i32, text: &str) {
+    let (found, message) = refused(flags, environment);
+    assert!(found == code && message.contains(text), "exit code {found}: {message}");
+}
+
 #[test]
 fn no_write_is_lost_when_the_leader_is_killed_and_restarted() {
-    let (mut cluster, leader) = three_nodes();
+    let (mut cluster, leader) = three_nodes(&[]);
     let clients: Vec<Client> =
         (0..3).map(|node| cluster.client(node).within(Duration::from_secs(2))).collect();
     let load = Load::start(&clients, 4, 7);
@@ -37,10 +40,8 @@ fn no_write_is_lost_when_the_leader_is_killed_and_restarted() {
     wait_until(PATIENCE, || load.first_write_after(killed))
         .unwrap_or_else(|| panic!("no write after the kill\n{}", cluster.logs()));
     cluster.start_node(leader).expect("the node restarts");
-    let next = cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
-    let report = load.finish(&cluster.client(next));
-    assert!(report.verdict.is_linearizable(), "{}", report.verdict);
-    assert!(report.entered > 0 && report.missing.is_empty(), "lost: {:?}", report.missing);
+    let next = cluster.ready();
+    finish(load, &cluster.client(next));
 }
 
 /// The value for `key` in a batch of rolled-back writes.
@@ -58,7 +59,7 @@ fn a_returning_leader_reports_its_rolled_back_writes() {
     let mut tries = 0;
     // An isolated leader accepts `eventual` writes until it steps down. On a busy machine it may
     // step down before the write, so the test repeats this step.
-    let isolated = wait_until(PATIENCE, || {
+    let (leader, key) = cluster.until(|| {
         let leader = cluster.wait_ready(PATIENCE)?;
         let others: Vec<&str> = (0..3).filter(|n| *n != leader).map(|n| cluster.id(n)).collect();
         cluster.network().split(&[&[cluster.id(leader)], &others]);
@@ -73,16 +74,14 @@ fn a_returning_leader_reports_its_rolled_back_writes() {
             }
         }
     });
-    let (leader, key) = isolated.unwrap_or_else(|| panic!("{}", cluster.logs()));
     cluster.kill(leader);
     let other = cluster.client((leader + 1) % 3);
-    let goes_on = wait_until(PATIENCE, || other.put("k", "v").ok());
-    assert!(goes_on.is_some(), "{}", cluster.logs());
+    cluster.until(|| other.put("k", "v").ok());
     assert_eq!(other.get_with_retry(&key), None, "no other node has the write");
     cluster.network().heal();
     cluster.start_node(leader).expect("the node restarts");
     let back = cluster.client(leader);
-    let tail = wait_until(PATIENCE, || {
+    let tail = cluster.until(|| {
         let (_, body) = back.call("GET", "/v1/replication", None)?;
         let ids = body["rejected_tails"].as_array()?.iter().filter_map(|it| it["id"].as_str());
         ids.map(|id| format!("/v1/replication/rejected/{id}")).rfind(|path| {
@@ -90,7 +89,6 @@ fn a_returning_leader_reports_its_rolled_back_writes() {
             found.and_then(|(_, found)| value_of(&found, &key)).is_some()
         })
     });
-    let tail = tail.unwrap_or_else(|| panic!("{}", cluster.logs()));
     let (_, found) = back.call("GET", &tail, None).expect("an answer");
     assert_eq!(value_of(&found, &key).as_deref(), Some("kept"));
     let resubmit = format!("{tail}/resubmit");
@@ -103,7 +101,7 @@ fn a_returning_leader_reports_its_rolled_back_writes() {
 
 #[test]
 fn acknowledged_writes_survive_a_kill_of_all_nodes() {
-    let (mut cluster, leader) = three_nodes();
+    let (mut cluster, leader) = three_nodes(&[]);
     cluster.client(leader).put_with_retry("k", "kept");
     for node in 0..3 {
         cluster.kill(node);
@@ -111,14 +109,14 @@ fn acknowledged_writes_survive_a_kill_of_all_nodes() {
     for node in 0..3 {
         cluster.start_node(node).expect("the node restarts");
     }
-    let leader = cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    let leader = cluster.ready();
     let item = cluster.client(leader).get_with_retry("k").expect("it is there");
     assert_eq!(item.value, "kept");
 }
 
 #[test]
 fn a_restarted_node_is_ready_after_it_has_caught_up() {
-    let (mut cluster, leader) = three_nodes();
+    let (mut cluster, leader) = three_nodes(&[]);
     let late = (leader + 1) % 3;
     cluster.kill(late);
     let client = cluster.client(leader);
@@ -130,8 +128,7 @@ fn a_restarted_node_is_ready_after_it_has_caught_up() {
     client.put_with_retry("last", "v");
     cluster.start_node(late).expect("the node restarts");
     let back = cluster.client(late);
-    let ready = wait_until(PATIENCE, || back.probe("/readyz").then_some(()));
-    assert!(ready.is_some(), "{}", cluster.logs());
+    cluster.until(|| back.probe("/readyz").then_some(()));
     let (status, last) =
         back.call("GET", "/v1/kv/last?consistency=local", None).expect("an answer");
     assert_eq!(status, 200, "{last}");
@@ -139,7 +136,7 @@ fn a_restarted_node_is_ready_after_it_has_caught_up() {
 
 #[test]
 fn a_minority_refuses_writes_without_any_effect() {
-    let (mut cluster, leader) = three_nodes();
+    let (mut cluster, leader) = three_nodes(&[]);
     let rest = (leader + 1) % 3;
     cluster.kill(leader);
     cluster.kill((leader + 2) % 3);
@@ -150,13 +147,12 @@ fn a_minority_refuses_writes_without_any_effect() {
     });
     assert_eq!(failed.as_deref(), Some("no_leader"));
     assert!(!client.probe("/readyz"));
-    let lives = wait_until(PATIENCE, || client.probe("/livez").then_some(()));
-    assert!(lives.is_some(), "{}", cluster.logs());
+    cluster.until(|| client.probe("/livez").then_some(()));
 }
 
 #[test]
 fn garbage_on_both_ports_is_only_counted() {
-    let (cluster, leader) = three_nodes();
+    let (cluster, leader) = three_nodes(&[]);
     let address = cluster.cluster_address(leader);
     let udp = UdpSocket::bind("127.0.0.1:0").expect("a port is free");
     for length in [0, 1, 23, 24, 25, 1_000] {
@@ -180,7 +176,7 @@ fn garbage_on_both_ports_is_only_counted() {
 
 #[test]
 fn an_oversized_value_and_a_misspelt_field_are_refused_by_name() {
-    let (cluster, leader) = three_nodes();
+    let (cluster, leader) = three_nodes(&[]);
     let client = cluster.client(leader);
     let large = "x".repeat((1 << 20) + 1);
     assert_eq!(client.put("k", &large).code(), Some("too_large"));
@@ -193,24 +189,22 @@ fn an_oversized_value_and_a_misspelt_field_are_refused_by_name() {
 
 #[test]
 fn a_retry_in_a_session_takes_effect_once() {
-    let (mut cluster, leader) = three_nodes();
+    let (mut cluster, leader) = three_nodes(&[]);
     let client = cluster.client(leader);
     let body = serde_json::json!({ "ttl_ms": 60_000 });
-    let session = wait_until(PATIENCE, || {
+    let session = cluster.until(|| {
         let (_, opened) = client.call("POST", "/v1/sessions", Some(&body))?;
         opened["session"].as_u64()
     });
-    let session = session.unwrap_or_else(|| panic!("{}", cluster.logs()));
     let client = client.with_header("quorate-session", session).with_header("quorate-seq", 1);
     let first = client.put_with_retry("k", "v");
     let again = client.put_with_retry("k", "v");
     assert_eq!(first, again);
-    let refused = wait_until(PATIENCE, || {
+    cluster.until(|| {
         let response = client.put("k", "w");
         assert!(!matches!(response, Outcome::Ok(_)), "{response:?}");
         (response.code() == Some("seq_reused")).then_some(())
     });
-    assert!(refused.is_some(), "{}", cluster.logs());
 
     // Without a quorum, the node cannot know that the write took effect before.
     for other in [1, 2] {
@@ -225,17 +219,19 @@ fn wrong_configuration_is_refused_with_the_fix() {
     let directory = tempfile::tempdir().expect("a directory");
     let file = directory.path().join("q.toml");
     fs::write(&file, "[cluster]\nseed = []\n").expect("a file");
-    let (code, message) = refused(&["--config", &file.display().to_string()], &[]);
-    assert_eq!(code, 64, "{message}");
-    assert!(message.contains("did you mean `cluster.seeds`?"), "{message}");
-
-    let (code, message) = refused(&[], &[("CLUSTER_PORT", "many")]);
-    assert_eq!(code, 64, "{message}");
-    assert!(message.contains("a whole number"), "{message}");
-
-    let (code, message) = refused(&[], &[("QUORATE__CLUSTER__PAUSE_TOLERANCE", "soon")]);
-    assert_eq!(code, 64, "{message}");
-    assert!(message.contains("expected a duration such as `500ms`"), "{message}");
+    assert_refused(
+        &["--config", &file.display().to_string()],
+        &[],
+        64,
+        "did you mean `cluster.seeds`?",
+    );
+    assert_refused(&[], &[("CLUSTER_PORT", "many")], 64, "a whole number");
+    assert_refused(
+        &[],
+        &[("QUORATE__CLUSTER__PAUSE_TOLERANCE", "soon")],
+        64,
+        "expected a duration such as `500ms`",
+    );
 
     let (code, message) = refused(&["--seeds", "127.0.0.1:"], &[]);
     assert_eq!(code, 64, "{message}");
@@ -245,22 +241,17 @@ fn wrong_configuration_is_refused_with_the_fix() {
     for (flags, variables) in
         [(["--seeds", ""].as_slice(), [].as_slice()), (&[], &[("CLUSTER_SEED_NODES", " ")])]
     {
-        let (code, message) = refused(flags, variables);
-        assert_eq!(code, 64, "{message}");
-        assert!(message.contains("or leave the option out"), "{message}");
+        assert_refused(flags, variables, 64, "or leave the option out");
     }
 
-    let (code, message) = refused(&["--data-dir", "none", "--seeds", "_quorate._tcp.example"], &[]);
-    assert_eq!(code, 64, "{message}");
-    assert!(message.contains("feature `srv`, or write host:port"), "{message}");
-
-    let (code, message) = refused(&["--bind", "0.0.0.0:7946"], &[]);
-    assert_eq!(code, 64, "{message}");
-    assert!(message.contains("--insecure-cluster"), "{message}");
-
-    let (code, message) = refused(&["--bind", "0.0.0.0:7946", "--insecure-cluster"], &[]);
-    assert_eq!(code, 64, "{message}");
-    assert!(message.contains("--advertise"), "{message}");
+    assert_refused(
+        &["--data-dir", "none", "--seeds", "_quorate._tcp.example"],
+        &[],
+        64,
+        "feature `srv`, or write host:port",
+    );
+    assert_refused(&["--bind", "0.0.0.0:7946"], &[], 64, "--insecure-cluster");
+    assert_refused(&["--bind", "0.0.0.0:7946", "--insecure-cluster"], &[], 64, "--advertise");
 }
 
 #[test]
@@ -270,31 +261,25 @@ fn a_used_port_and_a_locked_or_foreign_data_directory_are_refused() {
     let directory = tempfile::tempdir().expect("a directory");
     let data = directory.path().join("data").display().to_string();
     let (api, bind) = (format!("127.0.0.1:{}", free_port()), format!("127.0.0.1:{}", free_port()));
-    let (code, message) =
-        refused(&["--data-dir", &data, "--bind", &taken, "--api-bind", &api], &[]);
-    assert_eq!(code, 69, "{message}");
-    assert!(message.contains("in use"), "{message}");
+    assert_refused(&["--data-dir", &data, "--bind", &taken, "--api-bind", &api], &[], 69, "in use");
 
-    let mut cluster = Cluster::prepare(ClusterOptions { nodes: 1, ..ClusterOptions::default() })
-        .expect("free ports and directories");
+    let mut cluster = prepared(ClusterOptions::of(1));
     cluster.start_node(0).expect("the process starts");
-    cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    cluster.ready();
     let held = cluster.data_dir(0).display().to_string();
     let flags = ["--node-id", "n1", "--data-dir", &held, "--bind", &bind, "--api-bind", &api];
     let (code, message) = refused(&flags, &[]);
     assert_eq!(code, 66, "{message}");
     cluster.kill(0);
     let flags = ["--node-id", "other", "--data-dir", &held, "--bind", &bind, "--api-bind", &api];
-    let (code, message) = refused(&flags, &[]);
-    assert_eq!(code, 68, "{message}");
-    assert!(message.contains("belongs to node"), "{message}");
+    assert_refused(&flags, &[], 68, "belongs to node");
 }
 
 #[test]
 fn a_node_with_another_cluster_name_is_refused() {
-    let (cluster, leader) = three_nodes();
+    let (cluster, leader) = three_nodes(&[]);
     let outsider = ClusterOptions { name: "another".into(), ..ClusterOptions::default() };
-    let mut outsider = Cluster::prepare(outsider).expect("free ports and directories");
+    let mut outsider = prepared(outsider);
     // Its seeds are nodes of the first cluster.
     let seeds = [0, 1].map(|node| cluster.cluster_address(node)).join(",");
     outsider.start_node_with(2, &["--seeds".into(), seeds]).expect("the process starts");
@@ -310,8 +295,7 @@ fn a_node_with_another_cluster_name_is_refused() {
 
 #[test]
 fn seeds_may_be_host_names_and_one_may_be_down() {
-    let mut cluster =
-        Cluster::prepare(ClusterOptions::default()).expect("free ports and directories");
+    let mut cluster = prepared(ClusterOptions::default());
     let port = |node: usize| {
         let address = cluster.cluster_address(node);
         address.rsplit_once(':').map(|(_, port)| format!("localhost:{port}")).expect("a port")
@@ -320,14 +304,12 @@ fn seeds_may_be_host_names_and_one_may_be_down() {
     let flags = ["--seeds", &seeds, "--min-nodes", "2"].map(str::to_owned);
     cluster.start_node_with(0, &flags).expect("the process starts");
     cluster.start_node_with(1, &flags).expect("the process starts");
-    let written = wait_until(PATIENCE, || cluster.client(0).put("k", "v").ok());
-    assert!(written.is_some(), "{}", cluster.logs());
+    cluster.until(|| cluster.client(0).put("k", "v").ok());
 }
 
 #[test]
 fn a_node_without_reachable_seeds_logs_the_reason() {
-    let mut cluster =
-        Cluster::prepare(ClusterOptions::default()).expect("free ports and directories");
+    let mut cluster = prepared(ClusterOptions::default());
     // The system refuses this name without asking a name server.
     let seeds = [cluster.cluster_address(1), "no..where:7946"].join(",");
     cluster.start_node_with(0, &["--seeds".to_owned(), seeds]).expect("the process starts");
@@ -344,9 +326,9 @@ fn a_node_without_reachable_seeds_logs_the_reason() {
 
 #[test]
 fn two_clusters_with_one_name_refuse_each_other() {
-    let (cluster, leader) = three_nodes();
-    let alone = ClusterOptions { nodes: 1, ..ClusterOptions::default() };
-    let mut other = Cluster::prepare(alone).expect("free ports and directories");
+    let (cluster, leader) = three_nodes(&[]);
+
+    let mut other = prepared(ClusterOptions::of(1));
     // With another node id, because otherwise it would count as a duplicate of a running node.
     let name = ["--node-id".to_owned(), "other".to_owned()];
     other.start_node_with(0, &name).expect("the process starts");
@@ -367,25 +349,18 @@ fn two_clusters_with_one_name_refuse_each_other() {
 
 #[test]
 fn a_second_process_with_the_id_of_a_live_node_stops() {
-    let (cluster, leader) = three_nodes();
-    let mut duplicate =
-        Cluster::prepare(ClusterOptions::default()).expect("free ports and directories");
+    let (cluster, leader) = three_nodes(&[]);
+    let mut duplicate = prepared(ClusterOptions::default());
     let seeds = [0, 1, 2].map(|node| cluster.cluster_address(node)).join(",");
     duplicate.start_node_with(0, &["--seeds".into(), seeds]).expect("the process starts");
-    let status = duplicate
-        .daemon(0)
-        .expect("the node was started")
-        .wait_exit(PATIENCE)
-        .expect("the process exits");
+    let status = exit_of(&mut duplicate, 0);
     assert_eq!(status.code(), Some(67), "{}", duplicate.log(0));
     cluster.client(leader).put_with_retry("k", "v");
 }
 
 #[test]
 fn a_damaged_journal_without_replicas_is_refused_and_not_changed() {
-    let one = ClusterOptions { nodes: 1, ..ClusterOptions::default() };
-    let mut cluster = Cluster::start(one).expect("the process starts");
-    cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    let mut cluster = single_node();
     for n in 0..20 {
         let key = format!("key {n}");
         cluster.client(0).put_with_retry(&key, "the value that is damaged");
@@ -408,11 +383,7 @@ fn a_damaged_journal_without_replicas_is_refused_and_not_changed() {
     }
     assert_eq!(damaged.len(), 1, "one segment contains the record");
     cluster.start_node(0).expect("a process");
-    let status = cluster
-        .daemon(0)
-        .expect("the node was started")
-        .wait_exit(PATIENCE)
-        .expect("the process exits");
+    let status = exit_of(&mut cluster, 0);
     assert_eq!(status.code(), Some(65), "{}", cluster.log(0));
     let (path, bytes) = &damaged[0];
     assert!(fs::read(path).expect("still there") == *bytes, "the damaged file is unchanged");
@@ -447,11 +418,10 @@ fn the_http_api_answers_as_documented() {
         );
         // A strong write waits for all copies. `/v1/writes` returns the state of a write.
         let body = serde_json::json!({ "value": "s", "consistency": "strong" });
-        let written = wait_until(PATIENCE, || {
+        let written = cluster.until(|| {
             let (status, written) = client.call("PUT", "/v1/kv/strong", Some(&body))?;
             (status == 200).then_some(written)
         });
-        let written = written.unwrap_or_else(|| panic!("{}", cluster.logs()));
         assert_eq!(
             (&written["copies"], written["reached"].as_str()),
             (&3.into(), Some("strong")),
@@ -485,11 +455,10 @@ fn the_http_api_answers_as_documented() {
         assert_eq!(strict.put("p/0", "w").code(), Some("not_here"));
         assert_eq!(client.get("p/0").ok().flatten().map(|item| item.version), Some(1));
         // Cluster state, members and metrics.
-        let healthy = wait_until(PATIENCE, || {
+        let info = cluster.until(|| {
             let (_, info) = get("/v1/cluster");
             (info["is_healthy"] == true).then_some(info)
         });
-        let info = healthy.unwrap_or_else(|| panic!("{}", cluster.logs()));
         assert_eq!(info["total_nodes"], 3);
         assert_eq!((&info["quorum"]["voters"], &info["quorum"]["needed"]), (&3.into(), &2.into()));
         let states = wait_until(PATIENCE, || {
@@ -518,7 +487,7 @@ fn the_http_api_answers_as_documented() {
 
 #[test]
 fn a_node_stops_in_order_after_sigterm_and_after_its_terminal_is_closed() {
-    let (mut cluster, leader) = three_nodes();
+    let (mut cluster, leader) = three_nodes(&[]);
     // A program that was started with `nohup` keeps running without its terminal.
     let is_kept = StopSignals::ignores_hangup();
     if is_kept {
@@ -536,15 +505,9 @@ fn stops_in_order(cluster: &mut Cluster, leader: usize, signal: &str) {
     assert_eq!(status.code(), Some(0), "{}", cluster.logs());
     // The other nodes know that it has left on purpose, and it may return.
     let other = cluster.client((leader + 1) % 3);
-    let state = |id: &str| {
-        let (_, body) = other.call("GET", "/v1/members", None)?;
-        let members = body["members"].as_array()?;
-        let member = members.iter().find(|member| member["node_id"] == id)?;
-        Some(member["state"].as_str()?.to_owned())
-    };
+    let state = |id: &str| Some(member(&other, id)?["state"].as_str()?.to_owned());
     let id = cluster.id(leader).to_owned();
-    let left = wait_until(PATIENCE, || (state(&id)? == "LEAVING").then_some(()));
-    assert!(left.is_some(), "{}", cluster.logs());
+    cluster.until(|| (state(&id)? == "LEAVING").then_some(()));
     cluster.start_node(leader).expect("the process starts");
     let back = wait_until(PATIENCE, || (state(&id)? != "LEAVING").then_some(()));
     assert!(back.is_some() && cluster.wait_ready(PATIENCE).is_some(), "{}", cluster.logs());
@@ -553,8 +516,7 @@ fn stops_in_order(cluster: &mut Cluster, leader: usize, signal: &str) {
 #[test]
 fn an_operator_is_told_that_a_firewall_drops_datagrams() {
     let options = ClusterOptions { network: Some(3), ..ClusterOptions::default() };
-    let cluster = Cluster::start(options).expect("processes start");
-    let node = cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    let (cluster, node) = ready_cluster(options);
     let is_told = || {
         let (_, body) = cluster.client(node).call("GET", "/v1/cluster", None)?;
         let advice = body["advice"].as_array()?.iter().filter_map(|text| text.as_str());
@@ -562,11 +524,10 @@ fn an_operator_is_told_that_a_firewall_drops_datagrams() {
     };
     assert_eq!(is_told(), Some(false));
     cluster.network().set_faults(DatagramFaults::bad(100, Duration::ZERO));
-    let told = wait_until(PATIENCE, || {
+    cluster.until(|| {
         let is_logged = cluster.logs().contains("let UDP through");
         is_told().filter(|told| *told && is_logged)
     });
-    assert!(told.is_some(), "{}", cluster.logs());
 }
 
 /// With `Type=notify` and `WatchdogSec` systemd waits for the node, and restarts it when it hangs.

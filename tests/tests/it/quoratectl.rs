@@ -8,6 +8,8 @@ use std::time::Duration;
 use quorate_tests::{Cluster, ClusterOptions, PATIENCE, binary, wait_until};
 use serde_json::{Value, json};
 
+use crate::common::{exit_of, prepared, ready_cluster, sigterm, single_node, three_nodes};
+
 struct Operator {
     api: String,
 }
@@ -29,8 +31,7 @@ impl Operator {
 
 #[test]
 fn an_operator_sees_a_dead_node_and_what_to_do() {
-    let mut cluster = Cluster::start(ClusterOptions::default()).expect("processes start");
-    let leader = cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    let (mut cluster, leader) = three_nodes(&[]);
     let operator = Operator { api: cluster.api_address(leader).to_owned() };
     let well =
         wait_until(PATIENCE, || Some(operator.ask(&["status"])).filter(|it| it.1 == Some(0)));
@@ -143,7 +144,7 @@ fn status_tells_the_truth_in_each_fault() {
             wait_until(PATIENCE, || (judged(&cluster, node).0 == "OK").then_some(()))
                 .unwrap_or_else(|| panic!("before {fault:?}: {}", judged(&cluster, node).1));
         }
-        let leader = cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+        let leader = cluster.ready();
         let place = |node: &usize| (leader + node) % 3;
         inflict(&mut cluster, fault, place, true);
         for node in (0..3).filter(|node| fault.answers(*node)) {
@@ -193,9 +194,8 @@ fn inflict(cluster: &mut Cluster, fault: Fault, place: impl Fn(&usize) -> usize,
     match fault {
         Fault::Killed(node) if begins => cluster.kill(place(&node)),
         Fault::Stopped(node) if begins => {
-            let daemon = cluster.daemon(place(&node)).expect("it runs");
-            daemon.signal("TERM").expect("it is there");
-            assert!(daemon.wait_exit(PATIENCE).is_some(), "it stops");
+            sigterm(cluster, place(&node));
+            exit_of(cluster, place(&node));
         }
         Fault::Killed(node) | Fault::Stopped(node) => {
             cluster.start_node(place(&node)).expect("the node restarts");
@@ -311,10 +311,7 @@ fn of_many_members_status_lists_those_with_problems() {
 
 #[test]
 fn one_node_shows_its_health_and_events_and_warns_of_a_pause() {
-    let flags = ["--enable", "failover"].map(str::to_owned).to_vec();
-    let cluster = Cluster::start(ClusterOptions { nodes: 1, flags, ..ClusterOptions::default() });
-    let cluster = cluster.expect("the process starts");
-    cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    let (cluster, _) = ready_cluster(ClusterOptions::of(1).with_flags(&["--enable", "failover"]));
     let operator = Operator { api: cluster.api_address(0).to_owned() };
     let asks = |arguments: &[&str], wanted: &str| {
         let found =
@@ -343,7 +340,7 @@ fn one_node_shows_its_health_and_events_and_warns_of_a_pause() {
 
 #[test]
 fn a_new_cluster_says_that_a_witness_is_no_data_node() {
-    let mut cluster = Cluster::prepare(ClusterOptions::default()).expect("free ports");
+    let mut cluster = prepared(ClusterOptions::default());
     for node in [0, 1] {
         cluster.start_node(node).expect("it starts");
     }
@@ -357,9 +354,7 @@ fn a_new_cluster_says_that_a_witness_is_no_data_node() {
 
 #[test]
 fn keys_are_read_and_written_and_a_locked_command_runs_once() {
-    let cluster = Cluster::start(ClusterOptions { nodes: 1, ..ClusterOptions::default() });
-    let cluster = cluster.expect("the process starts");
-    cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    let cluster = single_node();
     let operator = Operator { api: cluster.api_address(0).to_owned() };
     assert_eq!(operator.ask(&["kv", "put", "a/b c", "ü"]), (String::new(), Some(0)));
     assert_eq!(operator.ask(&["kv", "get", "a/b c"]), ("ü\n".to_owned(), Some(0)));
@@ -383,9 +378,7 @@ fn keys_are_read_and_written_and_a_locked_command_runs_once() {
 /// Secrets made by `echo`, service files with unset variables, and a proxy for the whole machine.
 #[test]
 fn quoratectl_takes_its_variables_as_platforms_provide_them() {
-    let cluster = Cluster::start(ClusterOptions { nodes: 1, ..ClusterOptions::default() });
-    let cluster = cluster.expect("the process starts");
-    cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    let cluster = single_node();
     let proxy = TcpListener::bind("127.0.0.1:0").expect("a free port");
     proxy.set_nonblocking(true).expect("a listener");
     let proxy_url = format!("http://{}", proxy.local_addr().expect("an address"));

@@ -9,6 +9,8 @@ use quorate_tests::{
     Authority, Certificates, Cluster, ClusterOptions, PATIENCE, binary, wait_until,
 };
 
+use crate::common::ready_cluster;
+
 const TOKEN: &str = "token-of-the-clients";
 
 /// Writes a configuration file with the certificates of the cluster port.
@@ -38,15 +40,14 @@ fn a_cluster_with_tls_survives_its_leader_and_new_certificates() {
     let files = Authority::create().issue(directory.path());
     let flags = configure(directory.path(), &files);
     let options = ClusterOptions { flags, ..ClusterOptions::default() };
-    let mut cluster = Cluster::start(options).expect("processes start");
-    let leader = cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    let (mut cluster, leader) = ready_cluster(options);
     cluster.client(leader).put_with_retry("k", "first");
 
     cluster.kill(leader);
     let other = (leader + 1) % 3;
     cluster.client(other).put_with_retry("k", "second");
     cluster.start_node(leader).expect("the node restarts");
-    cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    cluster.ready();
 
     // An unusable file changes nothing, and another authority replaces all certificates.
     fs::write(&files.cert, "none").expect("the file is writable");
@@ -57,7 +58,7 @@ fn a_cluster_with_tls_survives_its_leader_and_new_certificates() {
     // Only a connection with the new certificates can be opened from now on.
     cluster.kill(other);
     cluster.start_node(other).expect("the node restarts");
-    cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    cluster.ready();
     cluster.client(other).put_with_retry("k", "fourth");
 
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
@@ -82,14 +83,12 @@ fn every_node_tells_which_certificates_expire_soon() {
     let files = authority.issue_for(directory.path(), now - hour, now + hour / 60);
     let flags = configure(directory.path(), &files);
     let options = ClusterOptions { flags, ..ClusterOptions::default() };
-    let cluster = Cluster::start(options).expect("processes start");
-    cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    let (cluster, _) = ready_cluster(options);
     let says = |told: &str| {
         let (_, info) = cluster.client(0).call("GET", "/v1/cluster", None)?;
         (info["summary"]["next"].to_string().matches(told).count() == 3).then_some(info)
     };
-    let info =
-        wait_until(PATIENCE, || says("expire")).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    let info = cluster.until(|| says("expire"));
     assert_eq!(info["summary"]["level"], "warning", "{info}");
     for node in 0..3 {
         assert!(info["summary"]["next"].to_string().contains(cluster.id(node)), "{info}");
@@ -107,8 +106,7 @@ fn nodes_without_a_valid_certificate_are_refused_and_both_sides_say_why() {
     let directory = tempfile::tempdir().expect("a directory");
     let flags = configure(directory.path(), &Authority::create().issue(directory.path()));
     let options = ClusterOptions { nodes: 2, flags, ..ClusterOptions::default() };
-    let mut cluster = Cluster::start(options).expect("processes start");
-    cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    let (mut cluster, _) = ready_cluster(options);
 
     let stranger = cluster.add_node().expect("a port");
     let theirs = tempfile::tempdir().expect("a directory");

@@ -5,7 +5,9 @@ use std::os::unix::fs::{PermissionsExt as _, chown};
 use std::path::PathBuf;
 use std::process::Command;
 
-use quorate_tests::{Cluster, ClusterOptions, PATIENCE, SmallDisk, binary, skip, spawn};
+use quorate_tests::{ClusterOptions, PATIENCE, SmallDisk, binary, skip, spawn};
+
+use crate::common::prepared;
 
 /// A reason why a node cannot use its data directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -83,15 +85,15 @@ fn a_node_names_the_path_that_it_cannot_use_and_starts_later() {
             chown(&base, Some(0), None).expect("we are root");
         }
         let data = base.join("data");
-        let options = ClusterOptions { nodes: 1, ..ClusterOptions::default() };
-        let mut cluster = Cluster::prepare(options).expect("ports are free");
+
+        let mut cluster = prepared(ClusterOptions::of(1));
         cluster.install(Some(without_privileges(directory.path())));
         let flags = ["--data-dir".to_owned(), data.display().to_string()];
         let is_new =
             matches!(trouble, Trouble::Full | Trouble::NotMounted | Trouble::FileInItsPlace);
         if !is_new {
             cluster.start_node_with(0, &flags).expect("the process starts");
-            cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+            cluster.ready();
             cluster.client(0).put_with_retry("k", "v");
             cluster.kill(0);
         }
@@ -136,7 +138,7 @@ fn a_node_names_the_path_that_it_cannot_use_and_starts_later() {
             Trouble::FileInItsPlace => fs::remove_file(&data).expect("a file"),
         }
         cluster.start_node_with(0, &flags).expect("the process starts");
-        cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+        cluster.ready();
         let value = cluster.client(0).get_with_retry("k").map(|item| item.value);
         assert_eq!(value.as_deref(), (!is_new).then_some("v"), "{trouble:?}");
     }

@@ -5,11 +5,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use quorate_core::Rng;
-use quorate_tests::{
-    Client, Cluster, ClusterOptions, PATIENCE, SmallDisk, binary, free_port, run_to_end, skip,
-    spawn,
-};
+use quorate_tests::{Client, Cluster, SmallDisk, binary, free_port, run_to_end, skip, spawn};
 use serde_json::Value;
+
+use crate::common::single_node;
 
 /// The size of the only value, in bytes: more than a pipe holds, and less than the journal needs.
 const SIZE: usize = 1_000_000;
@@ -96,9 +95,7 @@ fn text(path: &Path) -> &str {
 
 /// A cluster of one node with a large value.
 fn start() -> (Cluster, Client) {
-    let options = ClusterOptions { nodes: 1, ..ClusterOptions::default() };
-    let cluster = Cluster::start(options).expect("a process starts");
-    cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    let cluster = single_node();
     let client = cluster.client(0);
     let mut rng = Rng::seeded(1);
     // It cannot be compressed to less than half of its size.

@@ -5,9 +5,11 @@ use std::fs;
 use quorate_tests::{
     Cluster, ClusterOptions, PATIENCE, Witness, postgres, start_postgres, wait_until,
 };
+
+use crate::common::prepared;
 #[test]
 fn a_leader_without_its_database_transfers_its_leadership() {
-    let mut cluster = Cluster::prepare(ClusterOptions::default()).expect("free ports");
+    let mut cluster = prepared(ClusterOptions::default());
     // Each node has a database of its own, which is only a file here.
     let directory = tempfile::tempdir().expect("a temporary directory");
     let database = |node: usize| directory.path().join(node.to_string());
@@ -17,7 +19,7 @@ fn a_leader_without_its_database_transfers_its_leadership() {
         let check = format!("db=exec:{command}?critical=true&every=100ms&timeout=60s");
         cluster.start_node_with(node, &["--check".to_owned(), check]).expect("it starts");
     }
-    let leader = cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    let leader = cluster.ready();
     let client = cluster.client(leader);
     let status = |path: &str, field: &str| Some(client.call("GET", path, None)?.1[field].clone());
     let until = |what: &str, condition: &dyn Fn() -> bool| {
@@ -58,7 +60,7 @@ fn a_primary_whose_postgres_has_stopped_hands_over() {
     start_postgres(&mut database);
     let flags = vec!["--enable".to_owned(), "failover".to_owned()];
     let options = ClusterOptions { flags, ..ClusterOptions::default() };
-    let mut cluster = Cluster::prepare(options).expect("free ports");
+    let mut cluster = prepared(options);
     let check = format!("db=postgres://127.0.0.1:{}?critical=true&every=100ms", database.port);
     let own = ["--role", "primary", "--check", &check].map(str::to_owned);
     cluster.start_node_with(0, &own).expect("it starts");

@@ -5,10 +5,11 @@ use std::fs;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
-use quorate_tests::{Client, Cluster, ClusterOptions, free_port, run_to_end, wait_until};
+use quorate_tests::{Client, ClusterOptions, free_port, run_to_end, wait_until};
 use serde_json::{Value, json};
 
 use super::PATIENCE;
+use crate::common::prepared;
 
 const OLD: &str = "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f";
 const NEW: &str = "101112131415161718191a1b1c1d1e1f000102030405060708090a0b0c0d0e0f";
@@ -39,28 +40,15 @@ fn all_alive(clients: &[Client]) -> Option<()> {
     let good = |client: &Client| {
         let (_, body) = client.call("GET", "/v1/members", None).unwrap_or_default();
         let members = body["members"].as_array().cloned().unwrap_or_default();
-        let alive = |member: &Value| {
-            member["gossip"]["state"] == "alive" && member["state"] != "UNREACHABLE"
-        };
-        members.len() == clients.len() && members.iter().all(alive)
+        members.len() == clients.len() && members.iter().all(super::is_well)
     };
     clients.iter().all(good).then_some(())
-}
-
-/// How often a node has declared a member dead.
-fn deaths(clients: &[Client]) -> f64 {
-    let name = "quorate_membership_changes_total";
-    clients
-        .iter()
-        .map(|client| client.metric(name, "state=\"dead\"").expect("the metric exists"))
-        .sum()
 }
 
 #[test]
 fn gossip_keys_can_be_rotated_and_nodes_without_a_key_are_ignored() {
     let keys = tempfile::tempdir().expect("a directory");
-    let mut cluster =
-        Cluster::prepare(ClusterOptions::default()).expect("free ports and directories");
+    let mut cluster = prepared(ClusterOptions::default());
     let file = |node: usize| keys.path().join(format!("{node}.keys"));
     let flags = |node: usize| {
         let file = file(node).display().to_string();
@@ -70,13 +58,12 @@ fn gossip_keys_can_be_rotated_and_nodes_without_a_key_are_ignored() {
         write_key(&file(node), OLD);
         cluster.start_node_with(node, &flags(node)).expect("the process starts");
     }
-    let leader = cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    let leader = cluster.ready();
     let clients: Vec<Client> = (0..3).map(|node| cluster.client(node)).collect();
-    wait_until(PATIENCE, || all_alive(&clients)).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    cluster.until(|| all_alive(&clients));
 
     // A node without a key is ignored, and does not appear in the member lists.
-    let mut outsider =
-        Cluster::prepare(ClusterOptions::default()).expect("free ports and directories");
+    let mut outsider = prepared(ClusterOptions::default());
     let seeds = ["--seeds".to_owned(), cluster.cluster_address(0).to_owned()];
     let name = ["--node-id".to_owned(), "stranger".to_owned()];
     outsider.start_node_with(0, &[seeds, name].concat()).expect("the process starts");
@@ -87,7 +74,7 @@ fn gossip_keys_can_be_rotated_and_nodes_without_a_key_are_ignored() {
     assert!(refused.is_some(), "{:?}", clients[0].call("GET", "/v1/status", None));
     let warnings = cluster.log(0).matches("the keyring cannot decrypt").count();
     assert_eq!(warnings, 1, "once a minute, {}", cluster.log(0));
-    wait_until(PATIENCE, || all_alive(&clients)).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    cluster.until(|| all_alive(&clients));
     outsider.kill(0);
 
     // Install, use and remove the keys one node after the other. Gossip works after each step.
@@ -106,13 +93,13 @@ fn gossip_keys_can_be_rotated_and_nodes_without_a_key_are_ignored() {
     assert!(clients.iter().all(|client| ids(client) == [new.clone()]));
     clients[leader].put_with_retry("k", "v");
     let stood_still = || wait_until(PATIENCE, || (super::stalls(&cluster) > 0.0).then_some(()));
-    assert!(deaths(&clients) < 1.0 || stood_still().is_some(), "{}", cluster.logs());
+    assert!(super::deaths(&cluster) < 1.0 || stood_still().is_some(), "{}", cluster.logs());
 
     // The new key survives a restart.
     let node = (leader + 1) % 3;
     cluster.kill(node);
     cluster.start_node_with(node, &flags(node)).expect("the process starts");
-    wait_until(PATIENCE, || all_alive(&clients)).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    cluster.until(|| all_alive(&clients));
     assert_eq!(ids(&clients[node]), std::slice::from_ref(&new));
 
     // Invalid requests change nothing, and get a problem document.

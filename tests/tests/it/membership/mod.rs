@@ -17,21 +17,16 @@ use quorate_tests::{
 };
 use serde_json::Value;
 
+use crate::common::{exit_of, prepared, ready_cluster, sigterm};
+
 const NODES: usize = 7;
 
 /// Seven nodes behind a network. Returns when all nodes see each other.
 fn seven_nodes(seed: u64) -> Cluster {
-    let options = ClusterOptions {
-        nodes: NODES,
-        flags: ["--max-voters", "7"].map(str::to_owned).to_vec(),
-        network: Some(seed),
-        ..ClusterOptions::default()
-    };
-    let cluster = Cluster::start(options).expect("processes start");
-    cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+    let options = ClusterOptions { network: Some(seed), ..ClusterOptions::of(NODES) };
+    let (cluster, _) = ready_cluster(options.with_flags(&["--max-voters", "7"]));
     let all: Vec<usize> = (0..NODES).collect();
-    wait_until(PATIENCE, || sees_all(&cluster, &all))
-        .unwrap_or_else(|| panic!("{}", views(&cluster)));
+    until(&cluster, || sees_all(&cluster, &all));
     cluster
 }
 
@@ -63,6 +58,11 @@ fn each_sees_each(
 
 fn is_well(member: &Value) -> bool {
     member["gossip"]["state"] == "alive" && member["state"] != "UNREACHABLE"
+}
+
+/// Waits for `condition`. A failure shows the member states on each node.
+fn until(cluster: &Cluster, condition: impl FnMut() -> Option<()>) {
+    wait_until(PATIENCE, condition).unwrap_or_else(|| panic!("{}", views(cluster)));
 }
 
 /// The member states on each node, for the message of a failed test.
@@ -150,7 +150,7 @@ fn a_healed_partition_becomes_one_cluster_again() {
         (0..NODES).all(parted).then_some(())
     };
     let cut = now();
-    wait_until(PATIENCE, apart).unwrap_or_else(|| panic!("{}", views(&cluster)));
+    until(&cluster, apart);
     println!("apart after {:?}", now() - cut);
     // The longer a partition lasts, the less often nodes try to reconnect.
     watch(Duration::from_secs(20), || {});
@@ -158,12 +158,10 @@ fn a_healed_partition_becomes_one_cluster_again() {
     let healed = now();
     let all: Vec<usize> = (0..NODES).collect();
     let gossip = |member: &Value| member["gossip"]["state"] == "alive";
-    wait_until(PATIENCE, || each_sees_each(&cluster, &all, gossip))
-        .unwrap_or_else(|| panic!("{}", views(&cluster)));
+    until(&cluster, || each_sees_each(&cluster, &all, gossip));
     let by_gossip = now() - healed;
     // The TCP connections are back, too.
-    wait_until(PATIENCE, || sees_all(&cluster, &all))
-        .unwrap_or_else(|| panic!("{}", views(&cluster)));
+    until(&cluster, || sees_all(&cluster, &all));
     let took = now() - healed;
     println!("healed within {took:?}, gossip within {by_gossip:?}");
 }
@@ -191,7 +189,7 @@ fn a_node_that_restarts_at_another_port_is_found() {
                 .is_some_and(|member| is_well(member) && Some(member["port"].to_string()) == port)
         };
         let all = || (0..NODES).filter(|other| *other != node).all(found).then_some(());
-        wait_until(PATIENCE, all).unwrap_or_else(|| panic!("{}", views(&cluster)));
+        until(&cluster, all);
         let took = now() - up;
         println!("up after {:?}, found by all after {took:?}", up - started);
     }
@@ -201,16 +199,15 @@ fn a_node_that_restarts_at_another_port_is_found() {
 #[test]
 fn gossip_uses_tcp_when_udp_is_blocked() {
     let options = ClusterOptions { network: Some(4), ..ClusterOptions::default() };
-    let mut cluster = Cluster::prepare(options).expect("free ports and directories");
+    let mut cluster = prepared(options);
     cluster
         .network()
         .set_faults(DatagramFaults { loss_millionths: 1_000_000, ..DatagramFaults::default() });
     for node in 0..3 {
         cluster.start_node(node).expect("the process starts");
     }
-    cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
-    let all = wait_until(PATIENCE, || sees_all(&cluster, &[0, 1, 2]));
-    all.unwrap_or_else(|| panic!("{}", views(&cluster)));
+    cluster.ready();
+    until(&cluster, || sees_all(&cluster, &[0, 1, 2]));
     assert_eq!(cluster.network().traffic().carried, 0);
     // Failure detection works over TCP, too.
     cluster.kill(2);
@@ -218,19 +215,17 @@ fn gossip_uses_tcp_when_udp_is_blocked() {
         let view = view(&cluster.client(node)).unwrap_or_default();
         view.get(cluster.id(2)).is_some_and(|member| member["gossip"]["state"] == "dead")
     };
-    let seen = wait_until(PATIENCE, || (gone(0) && gone(1)).then_some(()));
-    seen.unwrap_or_else(|| panic!("{}", views(&cluster)));
-    wait_until(PATIENCE, || sees_all(&cluster, &[0, 1]))
-        .unwrap_or_else(|| panic!("{}", views(&cluster)));
+    until(&cluster, || (gone(0) && gone(1)).then_some(()));
+    until(&cluster, || sees_all(&cluster, &[0, 1]));
 }
 
 #[test]
 fn a_restarted_node_rejoins_when_all_its_seeds_are_gone() {
     let mut cluster = Cluster::start(ClusterOptions::default()).expect("processes start");
     let ready = |cluster: &Cluster| {
-        cluster.wait_ready(PATIENCE).unwrap_or_else(|| panic!("{}", cluster.logs()));
+        cluster.ready();
         let all = || sees_all(cluster, &[0, 1, 2]);
-        wait_until(PATIENCE, all).unwrap_or_else(|| panic!("{}", views(cluster)));
+        until(cluster, all);
     };
     ready(&cluster);
     // Afterwards neither the seed lists nor the log contain the current addresses of these nodes.
@@ -240,9 +235,8 @@ fn a_restarted_node_rejoins_when_all_its_seeds_are_gone() {
         cluster.start_node(node).expect("the process starts");
         ready(&cluster);
     }
-    let daemon = cluster.daemon(2).expect("the process runs");
-    daemon.signal("TERM").expect("the signal is sent");
-    assert!(daemon.wait_exit(PATIENCE).is_some(), "{}", cluster.log(2));
+    sigterm(&mut cluster, 2);
+    exit_of(&mut cluster, 2);
     let unused_address = format!("127.0.0.1:{}", free_port());
     cluster.start_node_with(2, &["--seeds".into(), unused_address]).expect("the process starts");
     ready(&cluster);

@@ -1,0 +1,96 @@
+//! Steps that many tests share. They panic where the harness returns an error.
+
+use std::path::Path;
+use std::process::{Command, ExitStatus, Output, Stdio};
+use std::{fs, io};
+
+use quorate_tests::{Client, Cluster, ClusterOptions, Load, PATIENCE, binary, spawn};
+use serde_json::Value;
+
+/// Starts a cluster and waits until it is ready. Returns it and its leader.
+#[track_caller]
+pub(crate) fn ready_cluster(options: ClusterOptions) -> (Cluster, usize) {
+    let cluster = Cluster::start(options).expect("the processes start");
+    let leader = cluster.ready();
+    (cluster, leader)
+}
+
+/// A ready cluster of three nodes with these flags, and its leader.
+#[track_caller]
+pub(crate) fn three_nodes(flags: &[&str]) -> (Cluster, usize) {
+    ready_cluster(ClusterOptions::default().with_flags(flags))
+}
+
+/// A ready cluster of one node.
+#[track_caller]
+pub(crate) fn single_node() -> Cluster {
+    ready_cluster(ClusterOptions::of(1)).0
+}
+
+/// A cluster whose nodes are not started yet.
+pub(crate) fn prepared(options: ClusterOptions) -> Cluster {
+    Cluster::prepare(options).expect("free ports and directories")
+}
+
+/// Waits until the process of a node exits.
+#[track_caller]
+pub(crate) fn exit_of(cluster: &mut Cluster, node: usize) -> ExitStatus {
+    let daemon = cluster.daemon(node).expect("the node was started");
+    daemon.wait_exit(PATIENCE).expect("the process exits")
+}
+
+/// Sends SIGTERM to a node.
+#[track_caller]
+pub(crate) fn sigterm(cluster: &mut Cluster, node: usize) {
+    cluster.daemon(node).expect("the node was started").signal("TERM").expect("it runs");
+}
+
+/// Stops a node with SIGTERM, and checks that it exits with code 0.
+#[track_caller]
+pub(crate) fn terminate(cluster: &mut Cluster, node: usize) {
+    sigterm(cluster, node);
+    assert_eq!(exit_of(cluster, node).code(), Some(0), "{}", cluster.logs());
+}
+
+/// Runs `quoratectl`, and returns its exit code and all its output.
+pub(crate) fn ctl(arguments: &[&str]) -> (i32, String) {
+    let mut command = Command::new(binary().with_file_name("quoratectl"));
+    command.args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let child = spawn(&mut command).expect("run `cargo build --bin quoratectl` first");
+    let Output { status, stdout, stderr } = child.wait_with_output().expect("the process exits");
+    let message = [stdout, stderr].concat();
+    (status.code().expect("it was not killed"), String::from_utf8_lossy(&message).into_owned())
+}
+
+/// Copies a directory. Fails if the node renames a file during the copy, as it does for a new
+/// segment.
+pub(crate) fn copy(from: &Path, to: &Path) -> io::Result<()> {
+    if to.is_dir() {
+        fs::remove_dir_all(to)?;
+    }
+    fs::create_dir_all(to)?;
+    for entry in fs::read_dir(from)? {
+        let path = entry?.path();
+        let target = to.join(path.file_name().expect("a file has a name"));
+        if path.is_dir() {
+            copy(&path, &target)?;
+        } else {
+            fs::copy(&path, target)?;
+        }
+    }
+    Ok(())
+}
+
+/// The member `id` in the list of a node.
+pub(crate) fn member(client: &Client, id: &str) -> Option<Value> {
+    let (_, body) = client.call("GET", "/v1/members", None)?;
+    body["members"].as_array()?.iter().find(|member| member["node_id"] == id).cloned()
+}
+
+/// Ends `load`, and checks that its history is linearizable and that no acknowledged write is lost.
+#[track_caller]
+pub(crate) fn finish(load: Load, client: &Client) {
+    let report = load.finish(client);
+    assert!(report.verdict.is_linearizable(), "{}", report.verdict);
+    assert!(report.entered > 0 && report.missing.is_empty(), "lost: {:?}", report.missing);
+}
