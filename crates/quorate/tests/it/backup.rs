@@ -1,20 +1,15 @@
 //! Backups of a running node, and the cluster that is restored from one.
 
+use quorate::Node;
 use quorate::offline::{Backup, InvalidBackup, OfflineError, restore, restore_to};
-use quorate::{Config, Node};
 use quorate_core::{Ballot, NodeId, Record, Rng, Term};
 use quorate_storage::{CrashMode, FileDisk, Journal, OpenError, Options, SimDisk};
 
+use crate::common::{local, started};
 use crate::offline;
 
 async fn start(directory: &std::path::Path) -> Node {
-    let config = Config::builder()
-        .node_id("a")
-        .data_dir(directory)
-        .bind("127.0.0.1:0".parse().expect("an address"))
-        .enable_state();
-    let config = config.build().expect("a whole configuration");
-    Node::builder(config).start().await.expect("it starts")
+    started(local("a").data_dir(directory).enable_state()).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

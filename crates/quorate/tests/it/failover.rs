@@ -5,12 +5,10 @@ use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::time::Duration;
 
 use quorate::{
-    ClusterId, Config, Configuration, FailoverRole, FailoverStatus, Lock, Node, NodeId, Timing,
-    Unanswered,
+    ClusterId, Configuration, FailoverRole, FailoverStatus, Lock, Node, NodeId, Timing, Unanswered,
 };
 
-/// A generous limit, which is reached only if a test fails.
-const PATIENCE: Duration = Duration::from_secs(60);
+use crate::common::{PATIENCE, local};
 
 /// Three nodes with long timeouts, so that a slow machine does not move the role.
 async fn start(directory: &std::path::Path) -> Vec<Node> {
@@ -18,10 +16,8 @@ async fn start(directory: &std::path::Path) -> Vec<Node> {
     let mut nodes: Vec<Node> = Vec::new();
     for id in &ids {
         let is_home = nodes.is_empty();
-        let config = Config::builder()
-            .node_id(id)
+        let config = local(id.as_str())
             .data_dir(directory.join(id.as_str()))
-            .bind("127.0.0.1:0".parse().expect("an address"))
             .seeds(nodes.first().map(|node| node.address().to_string()))
             .timing(Timing::Wan)
             .enable_failover()

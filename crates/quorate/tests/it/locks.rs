@@ -5,29 +5,19 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use quorate::{
-    Answer, Command, Config, ConsistencyLevel, Failure, FencingToken, Found, Lock, LockError,
-    LockService, Node, Op, Query, ReadLevel, Rejection, Request, State, Watched, WriteError,
-    Written,
+    Answer, Command, ConsistencyLevel, Failure, FencingToken, Found, Lock, LockError, LockService,
+    Node, Op, Query, ReadLevel, Rejection, Request, State, Watched, WriteError, Written,
 };
 use quorate_dist_state::StateMachineOp;
 
-/// A generous limit, which is reached only if a test fails.
-const PATIENCE: Duration = Duration::from_secs(60);
+use crate::common::{PATIENCE, alone, local, started_in_memory};
 
 /// No machine stands still for this long.
 const TTL: Duration = Duration::from_secs(6);
 
 /// A cluster of one node, with its disk in memory.
 pub(crate) async fn start() -> (Node, State) {
-    let config = Config::builder()
-        .node_id("a")
-        .bind("127.0.0.1:0".parse().expect("an address"))
-        .flag("storage.segment_bytes", "65536")
-        .enable_state()
-        .build()
-        .expect("a whole configuration");
-    let disk = quorate_storage::SimDisk::new().attach();
-    let node = Node::builder(config).disk(disk).start().await.expect("it starts");
+    let node = started_in_memory(alone()).await;
     let state = node.state().within(PATIENCE);
     state.set("k", "v").await.expect("a cluster of one takes a write");
     while node.status().format < 4 {
@@ -352,14 +342,8 @@ async fn a_job_runs_under_its_lock_and_releases_it_before_its_node_stops() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_job_without_the_shared_state_says_so() {
-    let config = Config::builder()
-        .node_id("a")
-        .bind("127.0.0.1:0".parse().expect("an address"))
-        .enable_cluster()
-        .build()
-        .expect("a whole configuration");
-    let disk = quorate_storage::SimDisk::new().attach();
-    let node = Node::builder(config).disk(disk).start().await.expect("it starts");
+    let config = local("a").enable_cluster().build().expect("a whole configuration");
+    let node = started_in_memory(config).await;
     let refused = node.job("x").run(|_| async {}).await.expect_err("there are no locks");
     assert!(refused.to_string().contains("state.enabled"), "{refused}");
 }

@@ -2,6 +2,7 @@
 #![cfg(feature = "tokio")]
 
 mod backup;
+mod common;
 mod failover;
 #[cfg(feature = "health")]
 mod health;

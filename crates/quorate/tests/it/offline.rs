@@ -83,6 +83,14 @@ fn directory() -> SimDisk {
     disk
 }
 
+/// The same directory after a recovery.
+fn recovered() -> SimDisk {
+    let disk = directory();
+    let recovery = Recovery::prepare(disk.attach(), 0).expect("it can be recovered");
+    recovery.carry_out().expect("the disk works");
+    disk
+}
+
 pub(crate) fn read(disk: &SimDisk) -> Recovered {
     let examined = Journal::examine(&mut *disk.attach());
     assert!(examined.damage.is_none(), "{:?}", examined.damage);
@@ -182,9 +190,7 @@ fn the_directory_of_a_lagging_member_is_marked() {
 
 #[test]
 fn u3_terms_indexes_and_revisions_continue_above_the_old_ones() {
-    let disk = directory();
-    let recovery = Recovery::prepare(disk.attach(), 0).expect("it can be recovered");
-    recovery.carry_out().expect("the disk works");
+    let disk = recovered();
     let mut node = start("a", &read(&disk));
     let deadline = node.now + Duration::from_secs(5);
     node.ask(1, deadline, set("first", "new"));
@@ -261,9 +267,7 @@ fn read_disk(node: &TestNode) -> DiskId {
 /// never had.
 #[test]
 fn u4_a_copy_of_the_old_log_is_replaced_as_a_whole() {
-    let disk = directory();
-    let recovery = Recovery::prepare(disk.attach(), 0).expect("it can be recovered");
-    recovery.carry_out().expect("the disk works");
+    let disk = recovered();
     let nameless = SimDisk::new();
     let more = vec![entry(3, 7, put("only b", "lost")), entry(3, 8, Payload::Noop)];
     let log = Record::Entries(history().into_iter().chain(more).collect());
@@ -299,9 +303,7 @@ fn u4_a_copy_of_the_old_log_is_replaced_as_a_whole() {
 
 #[test]
 fn u4_cluster_and_disk_get_new_ids() {
-    let disk = directory();
-    let recovery = Recovery::prepare(disk.attach(), 0).expect("it can be recovered");
-    recovery.carry_out().expect("the disk works");
+    let disk = recovered();
     let after = read(&disk);
     let identity = after.identity.expect("the directory has an identity");
     assert!(identity.cluster != OLD && identity.cluster != ClusterId::NONE);

@@ -2,19 +2,16 @@
 
 use std::time::Duration;
 
-use quorate::{ClusterId, Config, Configuration, Node, NodeId};
+use quorate::{ClusterId, Configuration, Node, NodeId};
 
-/// A generous limit, which is reached only if a test fails.
-const PATIENCE: Duration = Duration::from_secs(60);
+use crate::common::{PATIENCE, local};
 
 /// Starts two of the three first members, with `consistency` as the default level of writes.
 async fn start(consistency: &str) -> Vec<Node> {
     let ids = ["a", "b", "c"].map(|name| NodeId::new(name).expect("a name"));
     let mut nodes: Vec<Node> = Vec::new();
     for id in &ids[..2] {
-        let config = Config::builder()
-            .node_id(id)
-            .bind("127.0.0.1:0".parse().expect("an address"))
+        let config = local(id.as_str())
             .seeds(nodes.first().map(|node| node.address().to_string()))
             .flag("storage.segment_bytes", "65536")
             .flag("replication.consistency", consistency)

@@ -7,7 +7,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use quorate::{
-    Config, DiskLease, HealthDigest, Node, NodeState, StartError, StopReason, Timing, WriteError,
+    DiskLease, HealthDigest, Node, NodeState, StartError, StopReason, Timing, WriteError,
 };
 use quorate_core::{Clock as _, ClusterId, Configuration, MasterNomination, NamedMaster, NodeId};
 use quorate_storage::{Fault, SimDisk};
@@ -15,21 +15,13 @@ use quorate_tokio::BootClock;
 use tokio::runtime::Runtime;
 use tokio::sync::broadcast::error::RecvError;
 
-/// A generous limit, which is reached only if a test fails.
-const PATIENCE: Duration = Duration::from_secs(60);
+use crate::common::{PATIENCE, alone, local, started, started_in_memory, until};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn requests_during_a_stop_are_answered() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     for round in 0..20 {
-        let config = Config::builder()
-            .node_id("a")
-            .data_dir(directory.path())
-            .bind("127.0.0.1:0".parse().expect("an address"))
-            .enable_state()
-            .build()
-            .expect("a whole configuration");
-        let node = Node::builder(config).start().await.expect("it starts");
+        let node = started(local("a").data_dir(directory.path()).enable_state()).await;
         let state = node.state().within(PATIENCE);
         state.set("k", "v").await.expect("a cluster of one takes a write");
         let asking: Vec<_> = (0..64)
@@ -61,16 +53,9 @@ async fn requests_during_a_stop_are_answered() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn x22_a_node_sends_nothing_after_its_disk_lease() {
-    let config = Config::builder()
-        .node_id("a")
-        .bind("127.0.0.1:0".parse().expect("an address"))
-        .flag("storage.segment_bytes", "65536")
-        .enable_state()
-        .build()
-        .expect("a whole configuration");
     let (clock, disk_lease) = (BootClock::new(), DiskLease::of("its key"));
     disk_lease.set_end(clock.now() + PATIENCE);
-    let node = Node::builder(config).disk(SimDisk::new().attach()).disk_lease(disk_lease.clone());
+    let node = Node::builder(alone()).disk(SimDisk::new().attach()).disk_lease(disk_lease.clone());
     let node = node.start().await.expect("it starts");
     node.state().set("k", "v").await.expect("a cluster of one takes a write");
     disk_lease.set_end(clock.now());
@@ -87,14 +72,7 @@ async fn a_node_restarts_on_its_port_while_old_handles_exist() {
     let mut at: SocketAddr = "127.0.0.77:0".parse().expect("an address");
     let mut held = Vec::new();
     for life in 1..=3_u64 {
-        let config = Config::builder()
-            .node_id("a")
-            .data_dir(directory.path())
-            .bind(at)
-            .enable_state()
-            .build()
-            .expect("a whole configuration");
-        let node = Node::builder(config).start().await.expect("its port is free");
+        let node = started(local("a").data_dir(directory.path()).bind(at).enable_state()).await;
         at = node.address();
         let (state, cluster) = (node.state().within(PATIENCE), node.cluster());
         state.set("k", "v").await.expect("a cluster of one takes a write");
@@ -105,17 +83,6 @@ async fn a_node_restarts_on_its_port_while_old_handles_exist() {
     }
 }
 
-/// A cluster of one node, with its disk in memory.
-fn alone() -> Config {
-    Config::builder()
-        .node_id("a")
-        .bind("127.0.0.1:0".parse().expect("an address"))
-        .flag("storage.segment_bytes", "65536")
-        .enable_state()
-        .build()
-        .expect("a whole configuration")
-}
-
 fn runtime() -> Runtime {
     Runtime::new().expect("a runtime")
 }
@@ -123,8 +90,7 @@ fn runtime() -> Runtime {
 #[test]
 fn nobody_waits_for_a_node_whose_runtime_has_ended() {
     let its_own = runtime();
-    let starting = Node::builder(alone()).disk(SimDisk::new().attach()).start();
-    let node = its_own.block_on(starting).expect("it starts");
+    let node = its_own.block_on(started_in_memory(alone()));
     let mut events = node.events();
     its_own.block_on(node.state().set("k", "v")).expect("a cluster of one takes a write");
     drop(its_own);
@@ -141,8 +107,7 @@ fn nobody_waits_for_a_node_whose_runtime_has_ended() {
 #[test]
 fn a_node_can_be_asked_from_outside_of_any_runtime() {
     let its_own = runtime();
-    let starting = Node::builder(alone()).disk(SimDisk::new().attach()).start();
-    let node = its_own.block_on(starting).expect("it starts");
+    let node = its_own.block_on(started_in_memory(alone()));
     let mut asked = pin!(async { node.state().set("k", "v").await });
     // A minimal executor without a runtime.
     let mut context = Context::from_waker(Waker::noop());
@@ -179,8 +144,7 @@ async fn a_disk_failure_during_a_stop_is_reported() {
 
 #[tokio::test]
 async fn sigterm_stops_a_node_that_runs_until_a_signal() {
-    let disk = SimDisk::new().attach();
-    let node = Node::builder(alone()).disk(disk).start().await.expect("it starts");
+    let node = started_in_memory(alone()).await;
     let mut running = pin!(node.run_until_signal());
     // From the first poll on, the signal no longer ends this process.
     let first = running.as_mut().poll(&mut Context::from_waker(Waker::noop()));
@@ -203,25 +167,13 @@ async fn a_node_whose_disk_fails_does_not_wait_for_a_signal() {
     assert!(matches!(ended, Ok(Err(StopReason::Storage(_)))), "{ended:?}");
 }
 
-/// Waits until `condition` holds.
-async fn until(what: &str, mut condition: impl FnMut() -> bool) {
-    let reached = async {
-        while !condition() {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    };
-    tokio::time::timeout(PATIENCE, reached).await.unwrap_or_else(|_| panic!("never: {what}"));
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_degraded_leader_transfers_its_leadership() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let mut nodes: Vec<Node> = Vec::new();
     for id in ["a", "b", "c"] {
-        let config = Config::builder()
-            .node_id(id)
+        let config = local(id)
             .data_dir(directory.path().join(id))
-            .bind("127.0.0.1:0".parse().expect("an address"))
             .flag("cluster.stabilisation", "100ms")
             // Otherwise the first leader would take leadership back at once.
             .flag("election.stabilisation", "300ms")
@@ -233,8 +185,7 @@ async fn a_degraded_leader_transfers_its_leadership() {
                 .flag("cluster.min_nodes", "1"),
             None => config,
         };
-        let config = config.build().expect("a whole configuration");
-        nodes.push(Node::builder(config).start().await.expect("it starts"));
+        nodes.push(started(config).await);
     }
     let cluster = nodes[0].cluster();
     let leads =
@@ -261,14 +212,13 @@ async fn the_leaders_current_address_is_shown() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     // Each start has another address; the log names the first.
     for ip in ["127.0.0.1:0", "127.0.0.2:0"] {
-        let config = Config::builder()
-            .node_id("a")
-            .data_dir(directory.path())
-            .bind(ip.parse().expect("an address"))
-            .enable_state()
-            .build()
-            .expect("a whole configuration");
-        let node = Node::builder(config).start().await.expect("it starts");
+        let node = started(
+            local("a")
+                .data_dir(directory.path())
+                .bind(ip.parse().expect("an address"))
+                .enable_state(),
+        )
+        .await;
         let state = node.state().within(PATIENCE);
         state.set("k", "v").await.expect("a cluster of one takes a write");
         let leader = node.cluster().leader_node().expect("it leads itself");
@@ -281,21 +231,11 @@ async fn the_leaders_current_address_is_shown() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn e2_a_node_with_a_new_lease_timing_waits_for_old_leases() {
     let directory = tempfile::tempdir().expect("a temporary directory");
-    let life = |lease| {
-        Config::builder()
-            .node_id("a")
-            .data_dir(directory.path())
-            .bind("127.0.0.1:0".parse().expect("an address"))
-            .timing(Timing::Wan)
-            .flag("election.lease", lease)
-            .enable_state()
-            .build()
-            .expect("a whole configuration")
-    };
+    let config = || local("a").data_dir(directory.path()).timing(Timing::Wan).enable_state();
     let lasted = Duration::from_millis(1_200);
     for (lease, at_least) in [("1200ms", Duration::ZERO), ("0s", lasted)] {
         let from = BootClock::new().now();
-        let node = Node::builder(life(lease)).start().await.expect("it starts");
+        let node = started(config().flag("election.lease", lease)).await;
         assert!(
             BootClock::new().now().since(from) >= at_least,
             "it joined while an old lease may be held"
@@ -312,10 +252,8 @@ async fn leadership_moves_to_the_named_master() {
     let master = NamedMaster::new();
     let mut nodes: Vec<Node> = Vec::new();
     for id in &ids {
-        let config = Config::builder()
-            .node_id(id)
+        let config = local(id.as_str())
             .data_dir(directory.path().join(id.as_str()))
-            .bind("127.0.0.1:0".parse().expect("an address"))
             .seeds(nodes.first().map(|node| node.address().to_string()))
             .enable_state()
             .build()

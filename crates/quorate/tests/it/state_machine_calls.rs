@@ -3,7 +3,6 @@
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::time::Duration;
 
 use quorate::offline::{OfflineError, Recovery, lock, restore, restore_with};
 use quorate::{
@@ -14,17 +13,11 @@ use serde::{Deserialize, Serialize};
 
 use tokio::runtime::Runtime;
 
+use crate::common::{PATIENCE, local, until};
 use crate::stock::{Order, Stock, sell_3, stock};
 
-/// A generous limit, which is reached only if a test fails.
-const PATIENCE: Duration = Duration::from_secs(60);
-
 fn config<S>(directory: &Path, id: &str, first: Option<&Node<S>>) -> Config {
-    let config = Config::builder()
-        .node_id(id)
-        .data_dir(directory.join(id))
-        .bind("127.0.0.1:0".parse().expect("an address"))
-        .flag("cluster.stabilisation", "100ms");
+    let config = local(id).data_dir(directory.join(id)).flag("cluster.stabilisation", "100ms");
     let config = match first {
         Some(first) => config.seeds([first.address().to_string()]).join(),
         None => config,
@@ -51,16 +44,6 @@ where
     S: StateMachine,
 {
     node.machine().within(PATIENCE)
-}
-
-/// Waits until `is_met` returns `true`.
-async fn until(what: &str, is_met: impl Fn() -> bool) {
-    let met = async {
-        while !is_met() {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    };
-    tokio::time::timeout(PATIENCE, met).await.unwrap_or_else(|_| panic!("never: {what}"));
 }
 
 async fn left(node: &Node<Stock>) -> u32 {

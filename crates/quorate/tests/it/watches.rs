@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use quorate::{Command, KeyChange, Op, Revision, State, Watch, Watched};
 
+use crate::common::{local, started_in_memory};
 use crate::locks::start;
 
 async fn next(watch: &mut Watch) -> (String, Option<String>) {
@@ -20,15 +21,12 @@ async fn set(state: &State, key: &str, value: &str) {
 
 #[tokio::test]
 async fn a_watch_on_a_witness_ends_instead_of_staying_silent() {
-    let config =
-        quorate::Config::builder().node_id("w").bind("127.0.0.1:0".parse().expect("an address"));
     // The seed is a port of this test that never responds.
     let seed = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
-    let config = config.seeds([seed.local_addr().expect("it is bound").to_string()]);
+    let config = local("w").seeds([seed.local_addr().expect("it is bound").to_string()]);
     let config =
         config.enable_state().flag("cluster.witness", "true").build().expect("it is valid");
-    let disk = quorate_storage::SimDisk::new().attach();
-    let node = quorate::Node::builder(config).disk(disk).start().await.expect("it starts");
+    let node = started_in_memory(config).await;
     let mut watch = node.state().watch_since("config/", Revision::ZERO);
     assert_eq!(tokio::time::timeout(Duration::from_secs(60), watch.next()).await, Ok(None));
 }

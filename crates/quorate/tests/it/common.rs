@@ -1,0 +1,40 @@
+//! Configurations and waits that the tests of running nodes share.
+
+use std::time::Duration;
+
+use quorate::{Config, ConfigBuilder, Node};
+use quorate_storage::SimDisk;
+
+/// A generous limit, which is reached only if a test fails.
+pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+
+/// The node `id` on a free port of loopback.
+pub(crate) fn local(id: &str) -> ConfigBuilder {
+    Config::builder().node_id(id).bind("127.0.0.1:0".parse().expect("an address"))
+}
+
+/// A cluster of one node, for a disk in memory.
+pub(crate) fn alone() -> Config {
+    let config = local("a").flag("storage.segment_bytes", "65536").enable_state();
+    config.build().expect("a whole configuration")
+}
+
+/// Starts a node on the data directory of its configuration.
+pub(crate) async fn started(config: ConfigBuilder) -> Node {
+    Node::builder(config.build().expect("a whole configuration")).start().await.expect("it starts")
+}
+
+/// Starts a node on a new disk in memory.
+pub(crate) async fn started_in_memory(config: Config) -> Node {
+    Node::builder(config).disk(SimDisk::new().attach()).start().await.expect("it starts")
+}
+
+/// Waits until `condition` holds.
+pub(crate) async fn until(what: &str, mut condition: impl FnMut() -> bool) {
+    let reached = async {
+        while !condition() {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    tokio::time::timeout(PATIENCE, reached).await.unwrap_or_else(|_| panic!("never: {what}"));
+}
