@@ -1,18 +1,15 @@
 //! Faults around the start, the stop and the status of a node.
 
 use quorate_core::{
-    BootEpoch, Change, Configuration, DiskId, Instant, LogId, LogIndex, MemberKind, NodeId, Record,
+    BootEpoch, Change, Configuration, DiskId, Instant, LogId, MemberKind, NodeId, Record,
     Recovered, Term,
 };
 use quorate_dist_state::{Answer, Reply, Revision};
-use quorate_election::Message as Vote;
 use quorate_machine::{Effect, NodeInput, PeerMessage};
 use quorate_membership::{self as gossip, Channel, Incarnation, Packet, State, Update};
 use quorate_replication::ConsistencyLevel;
 
-use crate::test_node::{TestNode, id, set};
-
-const LATE: Instant = Instant::from_millis(60_000);
+use crate::test_node::{LATE, TestNode, id, set};
 
 /// A machine is replaced, and its clock is behind. The others remember the earlier process.
 #[test]
@@ -50,20 +47,15 @@ fn a_node_stores_the_boot_epoch_with_which_it_replaced_its_predecessor() {
 fn a_stopping_follower_waits_for_the_outcome_of_forwarded_writes() {
     let mut node = TestNode::new(&["a", "b", "c"]);
     node.handle(NodeInput::PeerConnected { peer: id("b"), disk: DiskId::NONE });
-    let (term, held) = (Term(1), LogIndex::ZERO);
-    node.receive("b", PeerMessage::Election(Vote::Heartbeat { term, held }));
-    node.sync();
+    node.follow("b", Term(1));
     node.ask(1, LATE, set("k", "v"));
-    let sent = node.effects.iter().find_map(|effect| match effect {
-        Effect::Send { message: PeerMessage::Forward { id, .. }, .. } => Some(*id),
-        _ => None,
-    });
+    let (sent, _) = node.forwards("b")[0];
     node.handle(NodeInput::Stop);
     assert!(node.node.is_finishing() && node.answers(1).is_empty());
     let reply = Reply::Set { mod_revision: Revision(1), version: 1 };
     let (at, reached) = (LogId::new(1, 2), ConsistencyLevel::Quorum);
     let written = Answer::Written { reply, at, reached, acked: Vec::new() };
-    node.receive("b", PeerMessage::Answer { id: sent.expect("it is forwarded"), answer: written });
+    node.receive("b", PeerMessage::Answer { id: sent, answer: written });
     assert!(matches!(node.answers(1)[..], [Answer::Written { .. }]));
     assert!(!node.node.is_finishing());
 }

@@ -3,22 +3,18 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{
-    ClusterTime, Entry, Instant, LogId, LogIndex, LogView as _, Payload, StateDigest, Term,
-};
+use quorate_core::{ClusterTime, Entry, LogId, LogIndex, LogView as _, Payload, StateDigest, Term};
 use quorate_dist_state::{Query, ReadLevel, Request};
 use quorate_election::{Message as Vote, Role};
-use quorate_machine::{Effect, NodeEvent, NodeInput, PeerMessage};
-use quorate_replication::{ConsistencyLevel, Message as Log};
+use quorate_machine::{Effect, NodeEvent, PeerMessage};
+use quorate_replication::Message as Log;
 
-use crate::test_node::{DISK, TestNode, id, set};
-
-const LATE: Instant = Instant::from_millis(60_000);
+use crate::test_node::{LATE, TestNode, id, set};
 
 /// Node `a` of three. It reaches only `b`, follows it, and has learnt that its own state is wrong.
 fn diverged() -> TestNode {
     let mut node = TestNode::new(&["a", "b", "c"]);
-    node.handle(NodeInput::PeerConnected { peer: id("b"), disk: DISK });
+    node.connect("b");
     let beat = Vote::Heartbeat { term: Term(1), held: LogIndex::ZERO };
     node.receive("b", PeerMessage::Election(beat));
     let agreed = StateDigest { index: LogIndex(2), digest: 1 };
@@ -58,10 +54,7 @@ fn x20_a_diverged_node_answers_no_read() {
         node.ask(number, LATE, Request::Read { query, level });
         assert!(node.answers(number).is_empty(), "{level:?}");
     }
-    let asked = |effect: &&Effect| {
-        matches!(effect, Effect::Send { message: PeerMessage::Forward { .. }, .. })
-    };
-    assert_eq!(node.effects.iter().filter(asked).count(), 3, "the leader is asked");
+    assert_eq!(node.forwards("b").len(), 3, "the leader is asked");
 }
 
 /// `b` cannot be elected, because it lacks entries. So `a` has to lead.
@@ -89,9 +82,7 @@ fn x20_a_diverged_leader_serves_no_request_and_leads_until_another_voter_can() {
                     node.sync();
                     assert_eq!(node.node.voter().role(), Role::Leader, "it is elected again");
                     node.ask(1, LATE, set("k", "v"));
-                    let Request::Write { command, .. } = set("k", "w") else { unreachable!() };
-                    let level = ConsistencyLevel::Quorum;
-                    let request = Request::Write { command, level };
+                    let request = set("k", "w");
                     let forward = PeerMessage::Forward { id: 9, wait_ms: 1_000, request };
                     node.receive("b", forward);
                 }

@@ -3,18 +3,16 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{ClusterTime, Entry, Instant, LogId, LogIndex, LogView as _, Payload, Term};
+use quorate_core::{ClusterTime, Entry, LogId, LogIndex, LogView as _, Payload, Term};
 use quorate_dist_state::{
     Answer, Command, Failure, Found, Op, Query, ReadLevel, Request, Revision,
 };
-use quorate_election::Message as Vote;
-use quorate_machine::{Effect, PeerMessage};
+use quorate_machine::PeerMessage;
 use quorate_replication::Message as Log;
 
 use crate::scenarios::leader_of_three;
-use crate::test_node::{DISK, TestNode, id, set};
+use crate::test_node::{LATE, TestNode, set};
 
-const LATE: Instant = Instant::from_millis(60_000);
 const AGE: Duration = Duration::from_millis(200);
 
 const fn read(level: ReadLevel) -> Request {
@@ -25,12 +23,8 @@ impl TestNode {
     /// The node `a`, which follows `b`.
     fn follower() -> Self {
         let mut node = Self::new(&["a", "b"]);
-        node.handle(quorate_machine::NodeInput::PeerConnected { peer: id("b"), disk: DISK });
-        node.receive(
-            "b",
-            PeerMessage::Election(Vote::Heartbeat { term: Term(1), held: LogIndex::ZERO }),
-        );
-        node.sync();
+        node.connect("b");
+        node.follow("b", Term(1));
         node
     }
 
@@ -51,14 +45,9 @@ impl TestNode {
     /// The ids of the requests that `b` received.
     fn questions(&self) -> Vec<u64> {
         let asked = Request::Read { query: Query::Revision, level: ReadLevel::Linearizable };
-        let question = |effect: &Effect| match effect {
-            Effect::Send { message: PeerMessage::Forward { id, request, .. }, .. } => {
-                assert_eq!(*request, asked);
-                Some(*id)
-            }
-            _ => None,
-        };
-        self.effects.iter().filter_map(question).collect()
+        let forwards = self.forwards("b");
+        assert!(forwards.iter().all(|(_, request)| **request == asked), "{forwards:?}");
+        forwards.iter().map(|(id, _)| *id).collect()
     }
 
     fn found_at(&self, number: u64) -> Option<Revision> {

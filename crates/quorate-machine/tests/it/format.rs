@@ -12,7 +12,7 @@ use quorate_machine::{AutopilotConfig, NodeError, NodeMachine};
 use quorate_replication::{Config, ConsistencyLevel};
 
 use crate::members::{FIRST, Scene};
-use crate::test_node::{DISK, TestNode, id, set};
+use crate::test_node::{DISK, LATE, TestNode, id, set};
 
 /// The data directory of the only voter `a` with these entries, all committed.
 fn data_dir(snapshot: Option<Snapshot>, payloads: &[Payload]) -> Recovered {
@@ -147,7 +147,7 @@ fn a_snapshot_has_the_format_of_its_last_entry() {
     node.sync();
     let mut formats = Vec::new();
     for number in 0..6 {
-        node.ask(number, Instant::from_millis(60_000), set("k", "v"));
+        node.ask(number, LATE, set("k", "v"));
         node.run_until(Instant::from_millis(1_000 + 500 * number), true);
         let snapshot = node.node.log().snapshot().expect("each entry is compacted");
         let log_had = node.node.log().format();

@@ -1,8 +1,8 @@
 //! One test per invariant of the crate. The simulator checks the same for whole clusters.
 
 use quorate_core::{
-    BootstrapProposal, Change, ChangeRefused, ClusterId, Configuration, DiskId, Instant, LogId,
-    LogIndex, LogView as _, Member, MemberKind, Recovered, Term,
+    Change, ChangeRefused, Configuration, DiskId, Instant, LogId, LogIndex, LogView as _, Member,
+    MemberKind, Recovered, Term,
 };
 use quorate_dist_state::{Answer, Failure, Reply, Request, UnknownOutcome};
 use quorate_election::{Message, Role};
@@ -45,10 +45,8 @@ fn f2_a_failed_request_has_no_effect_later() {
     node.run_until(deadline, true);
     assert_eq!(node.answers(1), [&Answer::Failed(Failure::NoLeader)]);
     // A leader appears. The failed write must not be forwarded to it.
-    node.handle(NodeInput::PeerConnected { peer: id("b"), disk: DISK });
-    let message = PeerMessage::Election(Message::Heartbeat { term: Term(1), held: LogIndex::ZERO });
-    node.handle(NodeInput::Message { from: id("b"), disk: DISK, message });
-    node.sync();
+    node.connect("b");
+    node.follow("b", Term(1));
     node.run_until(Instant::from_millis(150), true);
     let forwarded = |effect: &Effect| {
         matches!(effect, Effect::Send { message: PeerMessage::Forward { .. }, .. })
@@ -66,8 +64,7 @@ fn f3_a_vote_leaves_only_when_it_is_durable() {
     let before = node.sends();
     // Both logs have the first configuration at index 1.
     let message = Message::Vote { term: Term(1), tip: LogId::new(0, 1) };
-    let message = PeerMessage::Election(message);
-    node.handle(NodeInput::Message { from: id("b"), disk: DISK, message });
+    node.receive("b", PeerMessage::Election(message));
     assert_eq!(node.sends(), before, "nothing leaves before the disk has it");
     node.sync();
     assert_eq!(node.sends(), before + 1);
@@ -119,8 +116,7 @@ impl TestNode {
 
     fn campaign(&mut self, disk: DiskId) {
         for _ in 0..20 {
-            let next = self.now + std::time::Duration::from_millis(100);
-            self.run_until(next, true);
+            self.run_until(self.now + std::time::Duration::from_millis(100), true);
             self.b_votes(disk);
             // Without further heartbeat replies the leader soon steps down.
             if self.node.voter().role() == Role::Leader {
@@ -139,8 +135,7 @@ fn s9_votes_and_acknowledgements_from_another_disk_do_not_count() {
     node.campaign(DISK);
     assert_eq!(node.node.voter().role(), Role::Leader);
     // Acknowledgements from another disk do not count either.
-    let soon = node.now + std::time::Duration::from_millis(5);
-    node.run_until(soon, true);
+    node.run_until(node.now + std::time::Duration::from_millis(5), true);
     let (term, tip) = (node.node.voter().term(), node.node.log().tip());
     let appended = |attempt| {
         let (matched, commit) = (tip.index, LogIndex(1));
@@ -151,8 +146,7 @@ fn s9_votes_and_acknowledgements_from_another_disk_do_not_count() {
             let message = appended(attempt);
             node.handle(NodeInput::Message { from: id("b"), disk, message });
         }
-        let soon = node.now + std::time::Duration::from_millis(5);
-        node.run_until(soon, true);
+        node.run_until(node.now + std::time::Duration::from_millis(5), true);
         let counts = node.node.log().commit() == tip.index;
         assert_eq!(counts, disk == DISK, "{disk} counts");
     }
@@ -174,8 +168,7 @@ fn s9_a_node_on_another_disk_never_campaigns() {
 fn leader_with_a_new_node() -> TestNode {
     let mut three = three_voters();
     three.members.retain(|member, _| *member == id("a"));
-    let mut setup = TestNode::setup_without_cluster(1, &[]);
-    setup.founders = Some(BootstrapProposal { cluster: ClusterId(7), configuration: three });
+    let mut setup = TestNode::setup_of(three);
     setup.autopilot = Some(AutopilotConfig::default());
     let mut node = TestNode::start(setup, &Recovered::default());
     node.run_two_seconds();
@@ -187,8 +180,7 @@ fn leader_with_a_new_node() -> TestNode {
 impl TestNode {
     /// Runs for two seconds with a fast disk.
     fn run_two_seconds(&mut self) {
-        let end = self.now + std::time::Duration::from_secs(2);
-        self.run_until(end, true);
+        self.run_until(self.now + std::time::Duration::from_secs(2), true);
     }
 
     fn change(&mut self, number: u64, change: Change) {

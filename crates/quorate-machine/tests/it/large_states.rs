@@ -10,9 +10,8 @@ use quorate_dist_state::{Answer, Command, Op, Request};
 use quorate_machine::{Effect, EncodedState, NodeEvent, NodeInput, PeerMessage};
 use quorate_replication::{Config, ConsistencyLevel as Level, Message as Log, SnapshotHead};
 
-use crate::test_node::{TestNode, id};
+use crate::test_node::{LATE, TestNode, id};
 
-const LATE: Instant = Instant::from_millis(60_000);
 const MIB: usize = 1 << 20;
 
 /// Sets one of 9 keys to a value of 1 MiB.
@@ -81,7 +80,7 @@ fn a_large_state_is_encoded_outside_of_the_loop() {
 #[test]
 fn a_large_state_is_decoded_outside_of_the_loop_and_then_the_log_goes_on() {
     let snapshot = snapshot_of_a_leader();
-    let mut node = TestNode::with(&["a", "b", "c"], Config::default());
+    let mut node = TestNode::new(&["a", "b", "c"]);
     node.sync();
     let (term, last) = (snapshot.last.term, snapshot.last);
     let decoding = node.receive_snapshot(&snapshot);

@@ -2,18 +2,16 @@
 
 use std::time::Duration;
 
-use quorate_core::{Change, Configuration, DiskId, Instant, LogId, LogIndex, LogView as _, Term};
+use quorate_core::{Change, Configuration, DiskId, LogId, LogIndex, LogView as _, Term};
 use quorate_dist_state::{
     Answer, Command, Failure, Op, Reply, Request, SessionId, Tag, UnknownOutcome,
 };
 use quorate_election::Message as Vote;
-use quorate_machine::{Effect, NodeInput, PeerMessage};
+use quorate_machine::{NodeInput, PeerMessage};
 use quorate_replication::{Config, ConsistencyLevel as Level, Message as Log, WriteState};
 
 use crate::scenarios::leader_of_three;
-use crate::test_node::{DISK, TestNode, id, set, set_strong};
-
-const LATE: Instant = Instant::from_millis(60_000);
+use crate::test_node::{DISK, LATE, TestNode, id, set, set_strong};
 
 impl TestNode {
     /// `peer` acknowledges the whole log.
@@ -22,10 +20,6 @@ impl TestNode {
         let appended = Log::Appended { term, attempt: 1, matched, commit: LogIndex(1) };
         self.receive(peer, PeerMessage::Replication(appended));
         self.run_until(self.now, true);
-    }
-
-    pub(crate) fn connect(&mut self, peer: &str) {
-        self.handle(NodeInput::PeerConnected { peer: id(peer), disk: DISK });
     }
 
     /// The leader of three received a strong write as request 1, and holds it.
@@ -130,16 +124,11 @@ fn awaiting_a_level_continues_at_the_next_leader() {
     let later = LogId { index: at.index.next(), ..at };
     node.ask(2, LATE, Request::AwaitLevel { log_id: later, level: Level::Quorum });
     let term = Term(node.node.voter().term().0 + 1);
-    node.receive("b", PeerMessage::Election(Vote::Heartbeat { term, held: LogIndex::ZERO }));
-    node.sync();
+    node.follow("b", term);
     let deposed = Answer::Unknown(UnknownOutcome::Deposed { at: Some(at) });
     assert_eq!(node.answers(1), [&deposed]);
     assert!(node.answers(2).is_empty());
-    let passed_on = node.effects.iter().any(|effect| {
-        matches!(effect, Effect::Send { to, message, .. } if *to == id("b")
-            && matches!(message, PeerMessage::Forward { request: Request::AwaitLevel { .. }, .. }))
-    });
-    assert!(passed_on, "forwarded to b");
+    assert!(node.forwards("b").iter().any(|(_, it)| matches!(it, Request::AwaitLevel { .. })));
 }
 
 #[test]
@@ -205,23 +194,16 @@ pub(crate) fn elect(node: &mut TestNode, voter: &str) {
 fn a_new_leader_serves_its_forwarded_requests_that_the_old_one_refused() {
     let wait = Request::AwaitLevel { log_id: LogId::new(0, 1), level: Level::Quorum };
     for request in [set("k", "v"), wait] {
-        let mut node = TestNode::with(&["a", "b", "c"], Config::default());
+        let mut node = TestNode::new(&["a", "b", "c"]);
         node.sync();
         node.connect("b");
         node.connect("c");
-        node.receive(
-            "b",
-            PeerMessage::Election(Vote::Heartbeat { term: Term(1), held: LogIndex::ZERO }),
-        );
-        node.sync();
+        node.follow("b", Term(1));
         node.ask(1, LATE, request);
-        let sent = node.effects.iter().find_map(|effect| match effect {
-            Effect::Send { message: PeerMessage::Forward { id, .. }, .. } => Some(*id),
-            _ => None,
-        });
+        let (sent, _) = node.forwards("b")[0];
         elect(&mut node, "c");
         // `b` had held the request during a leadership transfer.
-        let (id, answer) = (sent.expect("it was passed on"), Answer::Failed(Failure::NotLeading));
+        let (id, answer) = (sent, Answer::Failed(Failure::NotLeading));
         node.receive("b", PeerMessage::Answer { id, answer });
         for attempt in [0, 1] {
             node.run_until(node.now, true);
@@ -230,11 +212,8 @@ fn a_new_leader_serves_its_forwarded_requests_that_the_old_one_refused() {
             node.receive("c", PeerMessage::Replication(appended));
         }
         node.run_until(node.now, true);
-        assert!(
-            matches!(node.answers(1)[..], [Answer::Written { .. } | Answer::Status(_)]),
-            "{:?}",
-            node.answers(1)
-        );
+        let answers = node.answers(1);
+        assert!(matches!(answers[..], [Answer::Written { .. } | Answer::Status(_)]), "{answers:?}");
     }
 }
 
@@ -242,34 +221,22 @@ fn a_new_leader_serves_its_forwarded_requests_that_the_old_one_refused() {
 /// its refusal arrives.
 #[test]
 fn a_refused_request_is_forwarded_again_to_a_reelected_leader() {
-    let mut node = TestNode::with(&["a", "b", "c"], Config::default());
+    let mut node = TestNode::new(&["a", "b", "c"]);
     node.sync();
     node.connect("b");
-    let forwards = |node: &TestNode| -> Vec<u64> {
-        let sent = node.effects.iter().filter_map(|effect| match effect {
-            Effect::Send { message: PeerMessage::Forward { id, .. }, .. } => Some(*id),
-            _ => None,
-        });
-        sent.collect()
-    };
-    let beat =
-        |term| PeerMessage::Election(Vote::Heartbeat { term: Term(term), held: LogIndex::ZERO });
     let sends_back = |node: &mut TestNode| {
-        let id = *forwards(node).last().expect("it was passed on");
+        let (id, _) = *node.forwards("b").last().expect("it was passed on");
         node.receive("b", PeerMessage::Answer { id, answer: Answer::Failed(Failure::NotLeading) });
     };
-    node.receive("b", beat(1));
-    node.sync();
+    node.follow("b", Term(1));
     node.ask(1, LATE, set("k", "v"));
     sends_back(&mut node);
-    assert_eq!(forwards(&node).len(), 1, "no news: it waits for some");
-    node.receive("b", beat(3));
-    node.sync();
-    assert_eq!(forwards(&node).len(), 2);
-    node.receive("b", beat(5));
-    node.sync();
+    assert_eq!(node.forwards("b").len(), 1, "no news: it waits for some");
+    node.follow("b", Term(3));
+    assert_eq!(node.forwards("b").len(), 2);
+    node.follow("b", Term(5));
     sends_back(&mut node);
-    assert_eq!(forwards(&node).len(), 3, "the news came before the answer");
+    assert_eq!(node.forwards("b").len(), 3, "the news came before the answer");
 }
 
 #[test]
@@ -295,14 +262,10 @@ fn requests_that_wait_for_copies_leave_room_for_weaker_writes() {
     }
     assert!(node.node.status().open <= before);
     // The same limit applies at a node that forwards the requests.
-    let mut node = TestNode::with(&["a", "b", "c"], Config::default());
+    let mut node = TestNode::new(&["a", "b", "c"]);
     node.sync();
     node.connect("b");
-    node.receive(
-        "b",
-        PeerMessage::Election(Vote::Heartbeat { term: Term(1), held: LogIndex::ZERO }),
-    );
-    node.sync();
+    node.follow("b", Term(1));
     for number in 0..4_096 {
         node.ask(100 + number, LATE, set_strong("k", "v"));
     }

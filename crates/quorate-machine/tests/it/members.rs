@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use quorate_core::{
-    BootEpoch, BootstrapProposal, Change, ClusterId, Configuration, DiskId, Instant, LogView as _,
-    Machine as _, MemberKind, Outbox, Recovered, Rng,
+    BootEpoch, Change, ClusterId, Configuration, DiskId, Instant, LogView as _, Machine as _,
+    MemberKind, Outbox, Recovered, Rng,
 };
 use quorate_dist_state::{Answer, Failure, Request};
 use quorate_election::{Message as Vote, Role};
@@ -60,8 +60,7 @@ impl Scene {
             let member = configuration.members.get_mut(&id(name)).expect("it is one of them");
             (member.kind, member.disk) = (*kind, if *name == "a" { DISK } else { FIRST });
         }
-        let mut setup = TestNode::setup_without_cluster(1, &[]);
-        setup.founders = Some(BootstrapProposal { cluster: ClusterId(7), configuration });
+        let mut setup = TestNode::setup_of(configuration);
         setup.autopilot = Some(autopilot);
         let mut node = TestNode::start_with(setup, own, &Recovered::default());
         node.sync();

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use quorate_core::{
-    BootstrapProposal, Change, ChangeRefused, ClusterId, Configuration, DiskId, LogView as _,
-    Member, MemberKind, Outbox, Recovered,
+    Change, ChangeRefused, Configuration, DiskId, LogView as _, Member, MemberKind, Outbox,
+    Recovered,
 };
 use quorate_dist_state::{Answer, Failure, Reply, Request};
 use quorate_machine::{
@@ -99,9 +99,7 @@ fn a_node_with_another_state_machine_does_not_join() {
 
 #[test]
 fn a_snapshot_contains_the_state_as_it_was() {
-    let mut setup = TestNode::setup_without_cluster(1, &[]);
-    let configuration = Configuration::of_voters([id("a")]);
-    setup.founders = Some(BootstrapProposal { cluster: ClusterId(7), configuration });
+    let mut setup = TestNode::setup_of(Configuration::of_voters([id("a")]));
     setup.replication.compact_log_entries = 1;
     let mut node = TestNode::start_with(setup, Some(stock()), &Recovered::default());
     node.run_until(node.now + Duration::from_secs(3), true);

@@ -5,7 +5,7 @@ use quorate_core::{
     LogId, LogIndex, Payload, Record, Recovered, Term,
 };
 use quorate_election::{PeerMemory, RollbackCheckMessage};
-use quorate_machine::{Effect, NodeInput, PeerMessage};
+use quorate_machine::{Effect, PeerMessage};
 use quorate_replication::Message as Log;
 
 use crate::test_node::{DISK, TestNode, id};
@@ -33,7 +33,7 @@ fn restarted_with(disk: DiskId) -> TestNode {
     setup.was_used = true;
     let mut node = TestNode::start(setup, &recovered);
     for peer in ["b", "c"] {
-        node.handle(NodeInput::PeerConnected { peer: id(peer), disk: DISK });
+        node.connect(peer);
     }
     node
 }
@@ -90,8 +90,7 @@ fn a_disk_restored_from_an_old_copy_gets_a_new_id_and_falls_silent() {
     node.receive_memory("c", PeerMemory::default());
     assert!(!node.acknowledges(2));
     assert!(node.node.must_restart());
-    let later = node.now + std::time::Duration::from_secs(5);
-    node.run_until(later, true);
+    node.run_until(node.now + std::time::Duration::from_secs(5), true);
     let speaks = |effect: &Effect| match effect {
         Effect::Send { message, .. } => message.term().is_some(),
         _ => false,

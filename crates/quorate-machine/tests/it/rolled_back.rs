@@ -11,16 +11,7 @@ use quorate_machine::{Effect, NodeEvent, PeerMessage};
 use quorate_replication::{Config, ConsistencyLevel as Level, Message as Log};
 
 use crate::scenarios::leader_of_three;
-use crate::test_node::{TestNode, set};
-
-const LATE: Instant = Instant::from_millis(60_000);
-
-fn set_eventual(key: &'static str, value: &'static str) -> Request {
-    match set(key, value) {
-        Request::Write { command, .. } => Request::Write { command, level: Level::Eventual },
-        other => other,
-    }
-}
+use crate::test_node::{LATE, TestNode, set_at};
 
 impl TestNode {
     /// The records in write order, without the first `from`.
@@ -35,8 +26,7 @@ impl TestNode {
     /// `b` leads in `term` and commits `payload` after `prev`.
     fn led_by_b(&mut self, term: u64, prev: LogId, payload: Payload) {
         let term = Term(term);
-        self.receive("b", PeerMessage::Election(Vote::Heartbeat { term, held: LogIndex::ZERO }));
-        self.sync();
+        self.follow("b", term);
         let id = LogId { term, index: prev.index.next() };
         let entries = vec![Entry { id, time: ClusterTime(1 << 40), payload }];
         let append = Log::Append { term, prev, commit: id.index, attempt: 0, entries };
@@ -56,7 +46,7 @@ impl TestNode {
 /// A leader that acknowledged a write which no other node has, with the write's log id.
 fn with_an_unreplicated_write() -> (TestNode, LogId) {
     let mut node = leader_of_three(Config::default());
-    node.ask(1, LATE, set_eventual("k", "v"));
+    node.ask(1, LATE, set_at(Level::Eventual, "k", "v"));
     node.run_until(node.now, true);
     let at = node.node.log().tip();
     assert_eq!(node.answers(1).len(), 1);
@@ -66,7 +56,7 @@ fn with_an_unreplicated_write() -> (TestNode, LogId) {
 #[test]
 fn r11_an_eventual_write_is_confirmed_by_the_leaders_disk() {
     let mut node = leader_of_three(Config::default());
-    node.ask(1, LATE, set_eventual("k", "v"));
+    node.ask(1, LATE, set_at(Level::Eventual, "k", "v"));
     node.run_until(node.now, false);
     assert!(node.answers(1).is_empty(), "it is on no disk yet");
     node.sync();

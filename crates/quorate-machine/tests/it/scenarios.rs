@@ -9,7 +9,7 @@ use quorate_machine::{Effect, NodeInput, PeerMessage};
 use quorate_replication::{Config, Message as Log};
 
 use crate::levels::elect;
-use crate::test_node::{TestNode, get, id, set};
+use crate::test_node::{LATE, TestNode, get, id, set};
 
 #[test]
 fn a_write_beside_a_snapshot_is_acknowledged_when_both_are_durable() {
@@ -74,7 +74,7 @@ pub(crate) fn leader_of_three(replication: Config) -> TestNode {
 #[test]
 fn a_leader_with_too_many_reads_refuses_further_ones() {
     let mut node = leader_of_three(Config { waiting_reads: 2, ..Config::default() });
-    let deadline = Instant::from_millis(60_000);
+    let deadline = LATE;
     for number in 1..=3 {
         node.ask(number, deadline, get("k"));
     }
@@ -91,7 +91,7 @@ fn start_transfer(node: &mut TestNode) {
     let end = node.now;
     node.run_until(end, true);
     assert_eq!(node.node.log().commit(), node.node.log().tip().index);
-    node.ask(1, Instant::from_millis(60_000), Request::HandOver { to: None });
+    node.ask(1, LATE, Request::HandOver { to: None });
     node.run_until(end, true);
     let told = |effect: &Effect| {
         let campaign = PeerMessage::Election(Vote::StandNow { term, tip: node.node.log().tip() });
@@ -105,15 +105,14 @@ fn a_write_during_a_transfer_is_forwarded_to_the_new_leader() {
     let mut node = leader_of_three(Config::default());
     start_transfer(&mut node);
     let (term, tip) = (node.node.voter().term().next(), node.node.log().tip());
-    node.ask(2, Instant::from_millis(60_000), set("k", "v"));
+    node.ask(2, LATE, set("k", "v"));
     node.receive("b", PeerMessage::Election(Vote::VoteAtOnce { term, tip }));
     node.sync();
     assert_eq!(node.node.log().tip(), tip, "nothing was appended");
     node.receive("b", PeerMessage::Election(Vote::Heartbeat { term, held: LogIndex::ZERO }));
     assert_eq!(node.answers(1), [&Answer::HandedOver { leader: id("b"), term }]);
     assert!(node.answers(2).is_empty(), "{:?}", node.answers(2));
-    let passed_on = |effect: &Effect| matches!(effect, Effect::Send { to, message: PeerMessage::Forward { .. }, .. } if *to == id("b"));
-    assert_eq!(node.effects.iter().filter(|effect| passed_on(effect)).count(), 1);
+    assert_eq!(node.forwards("b").len(), 1);
 }
 
 #[test]
@@ -121,13 +120,12 @@ fn a_write_during_a_failed_transfer_is_served_afterwards() {
     let mut node = leader_of_three(Config::default());
     start_transfer(&mut node);
     let tip = node.node.log().tip();
-    node.ask(2, Instant::from_millis(60_000), set("k", "v"));
+    node.ask(2, LATE, set("k", "v"));
     let term = node.node.voter().term();
     for _ in 0..20 {
         // The target answers heartbeats, but does not campaign.
         node.receive("b", PeerMessage::Election(Vote::HeartbeatReply { term }));
-        let end = node.now + Duration::from_millis(20);
-        node.run_until(end, true);
+        node.run_until(node.now + Duration::from_millis(20), true);
     }
     // It was told to campaign, and may still do so.
     assert_eq!(node.answers(1), [&Answer::Unknown(UnknownOutcome::TransferPending)]);
@@ -153,13 +151,11 @@ fn a_stopping_leader_transfers_its_leadership_first() {
 fn a_held_write_is_forwarded_when_the_new_leader_is_first_heard_by_heartbeat() {
     let mut node = leader_of_three(Config::default());
     start_transfer(&mut node);
-    node.ask(2, Instant::from_millis(60_000), set("k", "v"));
+    node.ask(2, LATE, set("k", "v"));
     let term = node.node.voter().term().next();
     // The target's request for a vote was lost.
-    node.receive("b", PeerMessage::Election(Vote::Heartbeat { term, held: LogIndex::ZERO }));
-    node.sync();
-    let is_forward = |effect: &&Effect| matches!(effect, Effect::Send { to, message: PeerMessage::Forward { .. }, .. } if *to == id("b"));
-    assert_eq!(node.effects.iter().filter(is_forward).count(), 1);
+    node.follow("b", term);
+    assert_eq!(node.forwards("b").len(), 1);
 }
 
 #[test]
@@ -168,11 +164,7 @@ fn writes_held_during_a_transfer_are_limited_in_bytes() {
     let mut node = leader_of_three(config);
     start_transfer(&mut node);
     for number in 2..100 {
-        node.ask(
-            number,
-            Instant::from_millis(60_000),
-            set("k", "a value of thirty bytes or so .."),
-        );
+        node.ask(number, LATE, set("k", "a value of thirty bytes or so .."));
     }
     let refused =
         (2..100).filter(|number| node.answers(*number) == [&Answer::Failed(Failure::Overloaded)]);
@@ -188,13 +180,10 @@ fn a_read_is_repeated_at_the_next_leader_and_a_write_is_not() {
         node.handle(NodeInput::PeerConnected { peer: id(peer), disk: DiskId::NONE });
     }
     let mut is_led_by = |leader, term| {
-        let (term, held) = (Term(term), LogIndex::ZERO);
-        node.receive(leader, PeerMessage::Election(Vote::Heartbeat { term, held }));
-        node.sync();
-        node.ask(2 * term.0, Instant::from_millis(60_000), get("k"));
-        node.ask(2 * term.0 + 1, Instant::from_millis(60_000), set("k", "v"));
-        let passed_on = |effect: &&Effect| matches!(effect, Effect::Send { to, message: PeerMessage::Forward { .. }, .. } if *to == id(leader));
-        node.effects.iter().filter(passed_on).count()
+        node.follow(leader, Term(term));
+        node.ask(2 * term, LATE, get("k"));
+        node.ask(2 * term + 1, LATE, set("k", "v"));
+        node.forwards(leader).len()
     };
     assert_eq!(is_led_by("b", 1), 2);
     assert_eq!(is_led_by("c", 2), 3, "both of its own, and the first read");
@@ -208,15 +197,12 @@ fn a_silent_former_leader_delays_no_write_until_its_deadline() {
         node.handle(NodeInput::PeerConnected { peer: id(peer), disk: DiskId::NONE });
     }
     let heartbeat = |term| PeerMessage::Election(Vote::Heartbeat { term, held: LogIndex::ZERO });
-    node.receive("b", heartbeat(Term(1)));
-    node.sync();
-    node.ask(1, Instant::from_millis(60_000), set("k", "v"));
-    node.receive("c", heartbeat(Term(2)));
-    node.sync();
+    node.follow("b", Term(1));
+    node.ask(1, LATE, set("k", "v"));
+    node.follow("c", Term(2));
     assert!(node.answers(1).is_empty(), "b may still answer");
     for _ in 0..30 {
-        let next = node.now + Duration::from_millis(20);
-        node.run_until(next, true);
+        node.run_until(node.now + Duration::from_millis(20), true);
         node.receive("c", heartbeat(Term(2)));
     }
     assert_eq!(node.answers(1), [&Answer::Unknown(UnknownOutcome::Deposed { at: None })]);
@@ -224,12 +210,11 @@ fn a_silent_former_leader_delays_no_write_until_its_deadline() {
 
 #[test]
 fn a_stopping_node_accepts_no_leadership() {
-    let mut node = TestNode::with(&["a", "b", "c"], Config::default());
+    let mut node = TestNode::new(&["a", "b", "c"]);
     node.sync();
     node.handle(NodeInput::PeerConnected { peer: id("b"), disk: DiskId::NONE });
     let (term, tip) = (Term(1), LogId::new(0, 1));
-    node.receive("b", PeerMessage::Election(Vote::Heartbeat { term, held: LogIndex::ZERO }));
-    node.sync();
+    node.follow("b", term);
     node.handle(NodeInput::Stop);
     node.receive("b", PeerMessage::Election(Vote::StandNow { term, tip }));
     node.sync();
@@ -247,7 +232,7 @@ fn a_request_waits_for_the_end_of_its_own_transfer() {
     let (term, tip) = (node.node.voter().term().next(), node.node.log().tip());
     node.receive("c", PeerMessage::Election(Vote::VoteAtOnce { term, tip }));
     node.sync();
-    node.ask(2, Instant::from_millis(60_000), Request::HandOver { to: Some(id("b")) });
+    node.ask(2, LATE, Request::HandOver { to: Some(id("b")) });
     elect(&mut node, "b");
     assert_eq!(node.node.voter().transfer_target(), Some(&id("b")), "the second one has begun");
     assert!(node.answers(2).is_empty(), "{:?}", node.answers(2));

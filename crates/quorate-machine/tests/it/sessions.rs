@@ -6,16 +6,12 @@ use quorate_core::{
     Ballot, BootEpoch, ClusterId, ClusterTime, Configuration, Entry, Identity, LeaseTiming, LogId,
     LogIndex, LogView as _, Payload, Recovered, Term,
 };
-use quorate_dist_state::{Answer, Command, Op, Reply, Request, UnknownOutcome};
+use quorate_dist_state::{Answer, Command, Op, Reply, UnknownOutcome};
 use quorate_replication::ConsistencyLevel;
 
-use crate::test_node::{DISK, TestNode, id};
+use crate::test_node::{DISK, TestNode, id, write};
 
 const TTL: Duration = Duration::from_secs(1);
-
-const fn write(op: Op) -> Request {
-    Request::Write { command: Command { tag: None, op }, level: ConsistencyLevel::Quorum }
-}
 
 #[test]
 fn a_burst_of_forgotten_sessions_ends_within_a_second_of_its_time_to_live() {
@@ -24,7 +20,11 @@ fn a_burst_of_forgotten_sessions_ends_within_a_second_of_its_time_to_live() {
     let mut last = None;
     for number in 0..3_000 {
         let deadline = node.now + TTL;
-        node.ask(number, deadline, write(Op::OpenSession { ttl_ms: 1_000 }));
+        node.ask(
+            number,
+            deadline,
+            write(Op::OpenSession { ttl_ms: 1_000 }, ConsistencyLevel::Quorum),
+        );
         node.run_until(node.now, true);
         if let [Answer::Written { reply: Reply::Session { session, .. }, .. }] =
             node.answers(number)[..]
@@ -35,7 +35,7 @@ fn a_burst_of_forgotten_sessions_ends_within_a_second_of_its_time_to_live() {
     let session = last.expect("a leader alone opens sessions");
     // The leader looks for such sessions once per second.
     node.run_until(node.now + 2 * TTL + Duration::from_millis(200), true);
-    node.ask(9_999, node.now + TTL, write(Op::KeepAlive { session }));
+    node.ask(9_999, node.now + TTL, write(Op::KeepAlive { session }, ConsistencyLevel::Quorum));
     node.run_until(node.now, true);
     let answers = node.answers(9_999);
     assert!(matches!(answers[..], [Answer::Unknown(UnknownOutcome::Session(_))]), "{answers:?}");
@@ -45,7 +45,7 @@ fn a_burst_of_forgotten_sessions_ends_within_a_second_of_its_time_to_live() {
 fn a_leader_that_was_paused_gives_each_session_its_whole_time_to_live() {
     let mut node = TestNode::new(&["a"]);
     node.run_until(node.now + Duration::from_secs(5), true);
-    node.ask(1, node.now + TTL, write(Op::OpenSession { ttl_ms: 1_000 }));
+    node.ask(1, node.now + TTL, write(Op::OpenSession { ttl_ms: 1_000 }, ConsistencyLevel::Quorum));
     node.run_until(node.now, true);
     let [Answer::Written { reply: Reply::Session { session, .. }, .. }] = node.answers(1)[..]
     else {
@@ -55,7 +55,7 @@ fn a_leader_that_was_paused_gives_each_session_its_whole_time_to_live() {
     // The machine was suspended, for example.
     node.now += 9 * TTL;
     node.run_until(node.now + TTL / 2, true);
-    node.ask(2, node.now + TTL, write(Op::KeepAlive { session }));
+    node.ask(2, node.now + TTL, write(Op::KeepAlive { session }, ConsistencyLevel::Quorum));
     node.run_until(node.now, true);
     let answers = node.answers(2);
     assert!(matches!(answers[..], [Answer::Written { .. }]), "{answers:?}");

@@ -252,10 +252,7 @@ fn e9_the_priority_in_the_configuration_overrides_the_nodes_own_setting() {
 fn e7_two_voters_set_to_priority_0_still_elect_a_leader() {
     let mut cluster = Cluster::new([0, 0, 100], [100; 3], &Config::default());
     cluster.run(10_000, 100);
-    cluster.is_down[2] = true;
-    for place in 0..2 {
-        cluster.handle(place, NodeInput::PeerLost { peer: id("c"), refused: true });
-    }
+    cluster.cut(2, true);
     cluster.run(10_000, 100);
     assert!(cluster.has_leader(), "{:?}", cluster.seen);
 }

@@ -1,14 +1,13 @@
 //! Sync policy: the entries that survive a power loss with `replication.durability = memory`.
 
 use quorate_core::{
-    ClusterTime, Configuration, Entry, Instant, LogId, LogIndex, MemberKind, Payload, Record, Term,
+    ClusterTime, Configuration, Entry, Instant, LogId, MemberKind, Payload, Record, Term,
 };
 use quorate_dist_state::Answer;
-use quorate_election::Message as Vote;
-use quorate_machine::{Effect, NodeInput, PeerMessage};
+use quorate_machine::{Effect, PeerMessage};
 use quorate_replication::Message as Log;
 
-use crate::test_node::{DISK, TestNode, id, set};
+use crate::test_node::{LATE, TestNode, id, set};
 
 impl TestNode {
     /// The log entries that are on the disk for certain.
@@ -44,10 +43,8 @@ impl TestNode {
 /// Node `a`, which follows `b` in term 1.
 fn follower(members: Configuration) -> TestNode {
     let mut node = TestNode::with_configuration(members);
-    node.handle(NodeInput::PeerConnected { peer: id("b"), disk: DISK });
-    let beat = Vote::Heartbeat { term: Term(1), held: LogIndex::ZERO };
-    node.receive("b", PeerMessage::Election(beat));
-    node.sync();
+    node.connect("b");
+    node.follow("b", Term(1));
     node
 }
 
@@ -61,7 +58,7 @@ fn a_single_voter_syncs_each_write_before_it_confirms_it() {
     node.sync();
     node.run_until(Instant::from_millis(2_000), true);
     for number in 1..=3 {
-        node.ask(number, Instant::from_millis(60_000), set("k", "v"));
+        node.ask(number, LATE, set("k", "v"));
         node.run_until(node.now + std::time::Duration::from_millis(100), true);
         node.sync();
         let confirmed = node.answers(number);
@@ -105,11 +102,7 @@ fn configurations_are_synced_before_they_are_acknowledged() {
     node.append(1, LogId::new(1, 3), Payload::Configuration(joint));
     assert!(holds(&node.synced_entries(), 4));
     // Another leader replaces the entry.
-    node.receive(
-        "b",
-        PeerMessage::Election(Vote::Heartbeat { term: Term(2), held: LogIndex::ZERO }),
-    );
-    node.sync();
+    node.follow("b", Term(2));
     node.append(2, LogId::new(1, 3), Payload::Noop);
     let kept = node.synced_entries();
     assert_eq!(kept.last().map(|entry| &entry.payload), Some(&Payload::Noop), "{kept:?}");

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{
-    BootEpoch, BootstrapProposal, ClusterId, Configuration, DiskId, Instant, Machine as _, NodeId,
-    Outbox, Recovered, Token,
+    BootEpoch, BootstrapProposal, ClusterId, Configuration, DiskId, Instant, LogIndex,
+    Machine as _, NodeId, Outbox, Recovered, Term, Token,
 };
 use quorate_dist_state::{Answer, Command, Op, Query, ReadLevel, Request};
 use quorate_machine::{
@@ -15,6 +15,9 @@ use quorate_replication::ConsistencyLevel;
 
 /// The disk of every node, unless a test sets another one.
 pub(crate) const DISK: DiskId = DiskId(0xd15c);
+
+/// A deadline that no test reaches.
+pub(crate) const LATE: Instant = Instant::from_millis(60_000);
 
 /// A node with its clock and the effects that it has emitted.
 pub(crate) struct TestNode {
@@ -30,20 +33,21 @@ pub(crate) fn id(name: &str) -> NodeId {
     NodeId::new(name).expect("a letter is an id")
 }
 
-pub(crate) fn set(key: &'static str, value: &'static str) -> Request {
-    let (key, value) = (Bytes::from(key), Bytes::from(value));
-    let command = Command { tag: None, op: Op::Set { key, value } };
-    Request::Write { command, level: ConsistencyLevel::Quorum }
+/// A write without a session.
+pub(crate) const fn write(op: Op, level: ConsistencyLevel) -> Request {
+    Request::Write { command: Command { tag: None, op }, level }
 }
 
-/// Like [`set`], at level `strong`.
+pub(crate) fn set_at(level: ConsistencyLevel, key: &'static str, value: &'static str) -> Request {
+    write(Op::Set { key: key.into(), value: value.into() }, level)
+}
+
+pub(crate) fn set(key: &'static str, value: &'static str) -> Request {
+    set_at(ConsistencyLevel::Quorum, key, value)
+}
+
 pub(crate) fn set_strong(key: &'static str, value: &'static str) -> Request {
-    match set(key, value) {
-        Request::Write { command, .. } => {
-            Request::Write { command, level: ConsistencyLevel::Strong }
-        }
-        other => other,
-    }
+    set_at(ConsistencyLevel::Strong, key, value)
 }
 
 pub(crate) fn get(key: &'static str) -> Request {
@@ -68,31 +72,20 @@ impl TestNode {
 
     /// The node `a` of a new cluster with this configuration.
     pub(crate) fn with_configuration(configuration: Configuration) -> Self {
-        let mut setup = Self::setup_without_cluster(1, &[]);
-        setup.founders = Some(BootstrapProposal { cluster: ClusterId(7), configuration });
-        Self::start(setup, &Recovered::default())
+        Self::start(Self::setup_of(configuration), &Recovered::default())
+    }
+
+    /// The settings of `a` as a first member of a cluster with this configuration.
+    pub(crate) fn setup_of(configuration: Configuration) -> NodeSetup {
+        let founders = Some(BootstrapProposal { cluster: ClusterId(7), configuration });
+        NodeSetup { founders, ..Self::setup_without_cluster(1, &[]) }
     }
 
     /// As [`Self::new`], with other replication settings.
     pub(crate) fn with(members: &[&str], replication: quorate_replication::Config) -> Self {
-        let setup = NodeSetup {
-            me: id("a"),
-            election: quorate_election::Config::lan(),
-            replication,
-            limits: quorate_dist_state::Limits::default(),
-            membership: membership("10.0.0.1:7946"),
-            tags: quorate_membership::Tags::default(),
-            bootstrap: quorate_election::BootstrapConfig::new(members.len()),
-            boot: BootEpoch(1),
-            disk: DISK,
-            was_used: false,
-            instance: 1,
-            founders: Some(BootstrapProposal {
-                cluster: ClusterId(7),
-                configuration: Configuration::of_voters(members.iter().map(|name| id(name))),
-            }),
-            autopilot: None,
-        };
+        let voters = Configuration::of_voters(members.iter().map(|name| id(name)));
+        let bootstrap = quorate_election::BootstrapConfig::new(members.len());
+        let setup = NodeSetup { replication, bootstrap, ..Self::setup_of(voters) };
         Self::start(setup, &Recovered::default())
     }
 
@@ -183,6 +176,28 @@ impl TestNode {
 
     pub(crate) fn receive(&mut self, from: &str, message: PeerMessage) {
         self.handle(NodeInput::Message { from: id(from), disk: DISK, message });
+    }
+
+    pub(crate) fn connect(&mut self, peer: &str) {
+        self.handle(NodeInput::PeerConnected { peer: id(peer), disk: DISK });
+    }
+
+    /// Receives a heartbeat of `leader`, and makes its term durable.
+    pub(crate) fn follow(&mut self, leader: &str, term: Term) {
+        let heartbeat = quorate_election::Message::Heartbeat { term, held: LogIndex::ZERO };
+        self.receive(leader, PeerMessage::Election(heartbeat));
+        self.sync();
+    }
+
+    /// The id and content of each request that this node has forwarded to `peer`.
+    pub(crate) fn forwards(&self, peer: &str) -> Vec<(u64, &Request)> {
+        let sent = self.effects.iter().filter_map(|effect| match effect {
+            Effect::Send { to, message: PeerMessage::Forward { id, request, .. }, .. } => {
+                (to.as_str() == peer).then_some((*id, request))
+            }
+            _ => None,
+        });
+        sent.collect()
     }
 
     /// The answers to request `number`.

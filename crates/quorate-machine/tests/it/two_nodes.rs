@@ -3,17 +3,15 @@
 use std::time::Duration;
 
 use quorate_core::{
-    BootstrapProposal, Change, ClusterId, ClusterTime, Configuration, Entry, Instant, LogId,
-    LogIndex, LogView as _, MemberKind, Payload, Recovered, Term,
+    Change, ClusterTime, Configuration, Entry, Instant, LogId, LogIndex, LogView as _, MemberKind,
+    Payload, Recovered, Term,
 };
 use quorate_dist_state::{Answer, Failure, Request};
 use quorate_election::{Message as Vote, Role};
 use quorate_machine::{AutopilotConfig, Effect, NodeInput, PeerMessage};
 use quorate_replication::{ConsistencyLevel as Level, Message as Log};
 
-use crate::test_node::{TestNode, id, set, set_strong};
-
-const LATE: Instant = Instant::from_millis(60_000);
+use crate::test_node::{LATE, TestNode, id, set, set_strong};
 
 /// `a` leads as the only voter, and the replica `b` has its whole log.
 fn voter_and_replica() -> TestNode {
@@ -125,8 +123,7 @@ fn takes_over(node: &mut TestNode) {
     node.holds_all("b");
     assert!(node.is_told_to_campaign());
     let term = node.node.voter().term().next();
-    node.receive("b", PeerMessage::Election(Vote::Heartbeat { term, held: LogIndex::ZERO }));
-    node.sync();
+    node.follow("b", term);
     assert_eq!(node.node.voter().leader(), Some(&id("b")));
 }
 
@@ -165,8 +162,7 @@ fn a_vote_moves_to_no_silent_replica_and_a_stopping_node_waits_for_it() {
 /// The voters `a` and `b` with autopilot.
 fn two_voters() -> TestNode {
     let configuration = Configuration::of_voters(["a", "b"].map(id));
-    let mut setup = TestNode::setup_without_cluster(1, &[]);
-    setup.founders = Some(BootstrapProposal { cluster: ClusterId(7), configuration });
+    let mut setup = TestNode::setup_of(configuration);
     setup.autopilot = Some(AutopilotConfig::default());
     let mut node = TestNode::start(setup, &Recovered::default());
     node.sync();
@@ -178,8 +174,7 @@ fn two_voters() -> TestNode {
 fn a_stopping_follower_asks_the_other_voter_to_take_its_vote_away() {
     let mut node = two_voters();
     let term = Term(1);
-    node.receive("b", PeerMessage::Election(Vote::Heartbeat { term, held: LogIndex::ZERO }));
-    node.sync();
+    node.follow("b", term);
     node.handle(NodeInput::Stop);
     asks_to_lose_its_vote(&mut node, term);
 }
@@ -191,19 +186,15 @@ fn a_stopping_follower_without_a_leader_waits_for_one() {
     node.handle(NodeInput::Stop);
     assert!(node.node.is_transferring_leadership());
     let term = Term(1);
-    node.receive("b", PeerMessage::Election(Vote::Heartbeat { term, held: LogIndex::ZERO }));
-    node.sync();
+    node.follow("b", term);
     asks_to_lose_its_vote(&mut node, term);
 }
 
 /// `a` asks the leader `b` to take its vote away, and waits until the change is complete.
 fn asks_to_lose_its_vote(node: &mut TestNode, term: Term) {
     let change = Change::Recast { kinds: [(id("a"), MemberKind::Replica)].into() };
-    let asks = |effect: &Effect| {
-        matches!(effect, Effect::Send { to, message: PeerMessage::Forward { request, .. }, .. }
-            if *to == id("b") && *request == Request::Change(change.clone()))
-    };
-    assert!(node.effects.iter().any(asks));
+    let asked = Request::Change(change.clone());
+    assert!(node.forwards("b").iter().any(|(_, request)| **request == asked));
     assert!(node.node.is_transferring_leadership(), "the change needs its acknowledgement");
     // It receives the joint configuration, and then the final one.
     let joint = node.node.log().configuration().after(&change).expect("it makes sense");

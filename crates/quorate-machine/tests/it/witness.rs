@@ -4,17 +4,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{
-    BootstrapProposal, ClusterId, ClusterTime, Configuration, Entry, Instant, LogId, LogIndex,
-    LogView as _, MemberKind, Outbox, Payload, Recovered, Snapshot, Term,
+    ClusterTime, Configuration, Entry, Instant, LogId, LogIndex, LogView as _, MemberKind, Outbox,
+    Payload, Recovered, Snapshot, Term,
 };
 use quorate_dist_state::{Answer, Command, Found, Op, Query, ReadLevel, Request, Revision};
 use quorate_election::Message as Vote;
-use quorate_machine::{Effect, NodeError, NodeInput, NodeMachine, PeerMessage};
+use quorate_machine::{Effect, NodeError, NodeMachine, PeerMessage};
 use quorate_replication::Message as Log;
 
-use crate::test_node::{DISK, TestNode, id};
-
-const LATE: Instant = Instant::from_millis(60_000);
+use crate::test_node::{LATE, TestNode, id};
 
 /// `a` is the witness of `b` and `c`.
 fn members() -> Configuration {
@@ -25,25 +23,21 @@ fn members() -> Configuration {
 
 /// The witness `a`, which follows `b`.
 fn witness(recovered: &Recovered) -> TestNode {
-    let mut setup = TestNode::setup_without_cluster(1, &[]);
+    let mut setup = TestNode::setup_of(members());
     setup.tags.kind = MemberKind::Witness;
-    setup.founders = Some(BootstrapProposal { cluster: ClusterId(7), configuration: members() });
     let mut node = TestNode::start(setup, recovered);
-    node.handle(NodeInput::PeerConnected { peer: id("b"), disk: DISK });
-    let beat = Vote::Heartbeat { term: Term(1), held: LogIndex::ZERO };
-    node.receive("b", PeerMessage::Election(beat));
-    node.sync();
+    node.connect("b");
+    node.follow("b", Term(1));
     node
 }
 
 /// A new witness, which compacts its log after 4 entries.
 fn compacting_witness() -> TestNode {
-    let mut setup = TestNode::setup_without_cluster(1, &[]);
+    let mut setup = TestNode::setup_of(members());
     setup.tags.kind = MemberKind::Witness;
     setup.replication.compact_log_entries = 4;
-    setup.founders = Some(BootstrapProposal { cluster: ClusterId(7), configuration: members() });
     let mut node = TestNode::start(setup, &Recovered::default());
-    node.handle(NodeInput::PeerConnected { peer: id("b"), disk: DISK });
+    node.connect("b");
     node
 }
 
@@ -77,14 +71,8 @@ fn k3_a_witness_forwards_every_read_to_the_leader() {
         node.effects.clear();
         node.ask(number, LATE, Request::Read { query: query.clone(), level: asked });
         assert!(node.answers(number).is_empty(), "{asked:?}");
-        let passed_on = node.effects.iter().find_map(|effect| match effect {
-            Effect::Send { message: PeerMessage::Forward { id, request, .. }, .. } => {
-                Some((*id, request.clone()))
-            }
-            _ => None,
-        });
-        let (question, request) = passed_on.expect("the leader is asked");
-        assert_eq!(request, Request::Read { query, level: wanted });
+        let (question, request) = node.forwards("b")[0];
+        assert_eq!(*request, Request::Read { query, level: wanted });
         let answer = Answer::Found { found: Found::Item(None), revision: Revision(9) };
         node.receive("b", PeerMessage::Answer { id: question, answer: answer.clone() });
         assert_eq!(node.answers(number), [&answer]);
@@ -105,13 +93,10 @@ fn x13_a_witness_keeps_entries_without_commands_and_compacts_them() {
     assert_eq!(node.node.log().tip(), LogId::new(1, 6));
     node.run_until(node.now + Duration::from_secs(5), true);
     let campaigns = |effect: &Effect| {
-        matches!(
-            effect,
-            Effect::Send {
-                message: PeerMessage::Election(Vote::PreVote { .. } | Vote::Vote { .. }),
-                ..
-            }
-        )
+        let Effect::Send { message: PeerMessage::Election(vote), .. } = effect else {
+            return false;
+        };
+        matches!(vote, Vote::PreVote { .. } | Vote::Vote { .. })
     };
     assert!(!node.effects.iter().any(campaigns));
 }
