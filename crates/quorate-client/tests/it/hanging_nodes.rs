@@ -4,27 +4,32 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use quorate::{Answer, ClientMessage, Found, NodeMessage, Revision};
+use quorate::{Answer, ClientMessage, Found, NodeMessage, Revision, Written};
 use quorate_client::{Client, Failure, WriteError};
 use quorate_wire::ClientRefusal;
 use tokio::runtime::Builder;
+use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
+use crate::retries::connected_pair;
 use crate::scripted::{CLUSTER, Node, set};
 use crate::within_limit;
+
+/// Sends more bytes than the sockets hold, and more calls than may be pending.
+fn flood(client: &Client) -> Vec<JoinHandle<Result<Written, WriteError>>> {
+    let call = |n: u32| {
+        let client = client.clone();
+        tokio::spawn(async move { client.set(n.to_string(), vec![0; 64 << 10]).await })
+    };
+    (0..600).map(call).collect()
+}
 
 #[tokio::test]
 async fn a3_calls_end_by_their_deadline_if_the_node_reads_nothing() {
     let node = Node::listen().await;
-    let (client, _hanging) = tokio::join!(Client::connect([node.address()]), node.welcome(CLUSTER));
-    let client = client.expect("the node accepts the client").within(Duration::from_millis(300));
-    // More bytes than the sockets hold, and more calls than may be pending.
-    let calls: Vec<_> = (0..600)
-        .map(|n| {
-            let client = client.clone();
-            tokio::spawn(async move { client.set(n.to_string(), vec![0; 64 << 10]).await })
-        })
-        .collect();
+    let (client, _hanging) = connected_pair(&node).await;
+    let client = client.within(Duration::from_millis(300));
+    let calls = flood(&client);
     for call in calls {
         let ended = within_limit(call).await.expect("no panic");
         let known =
@@ -36,14 +41,9 @@ async fn a3_calls_end_by_their_deadline_if_the_node_reads_nothing() {
 #[tokio::test]
 async fn a8_the_client_leaves_a_node_that_hangs_behind_a_full_socket() {
     let node = Node::listen().await;
-    let (client, _hanging) = tokio::join!(Client::connect([node.address()]), node.welcome(CLUSTER));
-    let client = client.expect("the node accepts the client").within(Duration::from_secs(50));
-    let calls: Vec<_> = (0..600)
-        .map(|n| {
-            let client = client.clone();
-            tokio::spawn(async move { client.set(n.to_string(), vec![0; 64 << 10]).await })
-        })
-        .collect();
+    let (client, _hanging) = connected_pair(&node).await;
+    let client = client.within(Duration::from_secs(50));
+    let calls = flood(&client);
     let mut working = node.welcome(CLUSTER).await;
     let answering = tokio::spawn(async move {
         while let Some((number, _)) = working.next_call().await {
@@ -66,9 +66,8 @@ async fn a8_the_client_leaves_a_node_that_hangs_behind_a_full_socket() {
 #[tokio::test]
 async fn a8_a_read_leaves_a_node_without_a_leader() {
     let node = Node::listen().await;
-    let (client, mut not_serving) =
-        tokio::join!(Client::connect([node.address()]), node.welcome(CLUSTER));
-    let client = client.expect("the node accepts the client").within(Duration::from_secs(50));
+    let (client, mut not_serving) = connected_pair(&node).await;
+    let client = client.within(Duration::from_secs(50));
     let reading = tokio::spawn(async move { client.get("k").await });
     not_serving.next_call().await.expect("a read");
     assert_eq!(not_serving.receive().await, Some(ClientMessage::Ping));
@@ -118,8 +117,8 @@ fn a_client_survives_the_runtime_that_connected_it() {
 #[tokio::test]
 async fn a8_many_calls_dial_no_more_often_than_one() {
     let node = Node::listen().await;
-    let (client, first) = tokio::join!(Client::connect([node.address()]), node.welcome(CLUSTER));
-    let client = client.expect("the node accepts the client").within(Duration::from_secs(1));
+    let (client, first) = connected_pair(&node).await;
+    let client = client.within(Duration::from_secs(1));
     drop(first);
     let dials = Arc::new(AtomicUsize::new(0));
     let counting = Arc::clone(&dials);

@@ -19,6 +19,16 @@ use crate::{WAIT_MAX, within_limit};
 /// No machine stands still for this long.
 const TTL: Duration = Duration::from_secs(6);
 
+/// Waits until `is_met` returns `true`.
+async fn until(is_met: impl Fn() -> bool) {
+    within_limit(async {
+        while !is_met() {
+            tokio::task::yield_now().await;
+        }
+    })
+    .await;
+}
+
 #[tokio::test]
 async fn a_client_is_a_lock_service() {
     let (node, _data_dir) = node(|config| config).await;
@@ -37,12 +47,7 @@ async fn a_waiting_client_gets_the_lock_when_its_holder_releases_it() {
     let (waiting, first) = (client.clone(), lock.token());
     let waiting = tokio::spawn(async move { waiting.lock("x", TTL).await });
     // The waiter has its place in the queue.
-    within_limit(async {
-        while node.lock_stats().waiters == 0 {
-            tokio::task::yield_now().await;
-        }
-    })
-    .await;
+    until(|| node.lock_stats().waiters > 0).await;
     lock.release().await.expect("released");
     let second = waiting.await.expect("no panic").expect("its turn came");
     assert!(second.token() > first);
@@ -65,16 +70,9 @@ fn the_turn_of_a_client_that_died_is_not_extended() {
         let client = Client::connect([address]).await.expect("the node accepts the client");
         client.within(WAIT_MAX).lock("x", WAIT_MAX * 60).await
     });
-    let until = |is_met: &dyn Fn() -> bool| {
-        main.block_on(within_limit(async {
-            while !is_met() {
-                tokio::task::yield_now().await;
-            }
-        }));
-    };
-    until(&|| node.lock_stats().waiters == 1);
+    main.block_on(until(|| node.lock_stats().waiters == 1));
     dying.shutdown_background();
-    until(&|| node.transport_stats().clients == 1);
+    main.block_on(until(|| node.transport_stats().clients == 1));
     main.block_on(held.release()).expect("released");
     main.block_on(async {
         // A call that still waited at the node would extend the lock meanwhile.
@@ -96,20 +94,10 @@ async fn a_lock_that_was_tried_without_waiting_is_extended_and_released() {
     let lock = client.lock("x", TTL).await.expect("it is free");
     lock.state().set("k", "v").await.expect("the lock is held");
     let first = lock.until();
-    within_limit(async {
-        while lock.until() < first + TTL / 4 {
-            tokio::task::yield_now().await;
-        }
-    })
-    .await;
+    until(|| lock.until() >= first + TTL / 4).await;
     lock.release().await.expect("released");
     let job = tokio::spawn(client.job("count").run(|lock| async move { lock.lost().await }));
-    within_limit(async {
-        while node.lock_stats().held == 0 {
-            tokio::task::yield_now().await;
-        }
-    })
-    .await;
+    until(|| node.lock_stats().held > 0).await;
     job.abort();
 }
 
@@ -138,17 +126,10 @@ async fn clients_that_died_leave_the_queue_of_a_lock_soon() {
         let dead = Client::connect([address]).await.expect("it is accepted").within(WAIT_MAX);
         let _ = tokio::join!(dead.lock("x", TTL), dead.acquire_lock("x", TTL, WAIT_MAX));
     });
-    within_limit(async {
-        while node.lock_stats().waiters < 2 {
-            tokio::task::yield_now().await;
-        }
-        // Ends the tasks of the client, and with them its connection.
-        runtime.shutdown_background();
-        while node.lock_stats().waiters > 0 {
-            tokio::task::yield_now().await;
-        }
-    })
-    .await;
+    until(|| node.lock_stats().waiters >= 2).await;
+    // Ends the tasks of the client, and with them its connection.
+    runtime.shutdown_background();
+    until(|| node.lock_stats().waiters == 0).await;
     holder.release().await.expect("released");
 }
 
@@ -161,12 +142,7 @@ async fn a_cancelled_call_leaves_its_lock_to_the_next_call_of_its_owner() {
     let first = owner.acquire_lock("x", TTL * 5, WAIT_MAX);
     assert!(tokio::time::timeout(TTL / 20, first).await.is_err());
     let next = tokio::spawn(async move { owner.acquire_lock("x", TTL * 5, WAIT_MAX).await });
-    within_limit(async {
-        while node.lock_stats().waiters == 0 {
-            tokio::task::yield_now().await;
-        }
-    })
-    .await;
+    until(|| node.lock_stats().waiters > 0).await;
     holder.release().await.expect("released");
     assert!(next.await.expect("no panic").expect("an answer").is_some());
     assert_eq!(client.acquire_lock("x", TTL, TTL / 10).await, Ok(None), "it is held");
@@ -178,21 +154,11 @@ async fn a_lock_that_its_caller_does_not_receive_is_given_back() {
     let client = client(&node).await;
     let mut lock = Box::pin(client.lock("x", Duration::from_secs(60 * 60)));
     assert!(tokio::time::timeout(Duration::ZERO, &mut lock).await.is_err());
-    within_limit(async {
-        while node.lock_stats().held == 0 {
-            tokio::task::yield_now().await;
-        }
-    })
-    .await;
+    until(|| node.lock_stats().held > 0).await;
     // By this answer, the client has that of its lock.
     client.get("k").await.expect("an answer");
     drop(lock);
-    within_limit(async {
-        while node.lock_stats().held > 0 {
-            tokio::task::yield_now().await;
-        }
-    })
-    .await;
+    until(|| node.lock_stats().held == 0).await;
 }
 
 /// Receives a command on a lock, responds with `reply`, and returns the command.
@@ -258,29 +224,19 @@ async fn a_client_that_moves_to_an_earlier_release_asks_how_long_its_lock_lasts(
 async fn a_node_waits_for_a_lock_on_behalf_of_clients_of_version_3() {
     let (node, _data_dir) = node(|config| config).await;
     let holder = client(&node).await.lock("x", TTL).await.expect("it is free");
-    let waiters = async |count: usize| {
-        while node.lock_stats().waiters != count {
-            tokio::task::yield_now().await;
-        }
-    };
     let wait = async |owner: &str, call: u64, ahead: usize| {
         let (name, owner) = ("x".to_owned(), owner.to_owned());
         let lock = WaitCall::LockCall { name, owner, call, ttl_ms: 600_000, wait_ms: 60_000 };
         let mut connection = connect_raw(node.address()).await;
         let call = ClientCall::Wait(lock);
         connection.send(&ClientMessage::Ask { number: 1, wait_ms: 60_000, call }).await;
-        within_limit(waiters(ahead + 1)).await;
+        until(|| node.lock_stats().waiters == ahead + 1).await;
         connection
     };
     // The first one gets its turn after its connection has closed.
     let (lost, mut second) = (wait("lost", 0, 0).await, wait("second", 256, 1).await);
     drop(lost);
-    within_limit(async {
-        while node.transport_stats().clients > 2 {
-            tokio::task::yield_now().await;
-        }
-    })
-    .await;
+    until(|| node.transport_stats().clients <= 2).await;
     node.state().set("k", "v").await.expect("the node has ended the wait by now");
     holder.release().await.expect("released");
     let Some(NodeMessage::Answer { answer: Answer::Found { found, .. }, .. }) =

@@ -12,9 +12,9 @@ use quorate_dist_state::{
 
 /// A store, the next log index and the cluster time.
 pub(crate) struct Locks {
-    store: Store,
-    index: u64,
-    ms: u64,
+    pub(crate) store: Store,
+    pub(crate) index: u64,
+    pub(crate) ms: u64,
 }
 
 impl Locks {
@@ -22,13 +22,13 @@ impl Locks {
         Self { store: Store::new(Limits::default()), index: 0, ms: 0 }
     }
 
-    fn apply(&mut self, op: Op) -> Reply {
+    pub(crate) fn apply(&mut self, op: Op) -> Reply {
         self.index += 1;
         let at = Applied { id: LogId::new(1, self.index), time: ClusterTime(self.ms * 1_000) };
         self.store.apply(at, Command { tag: None, op })
     }
 
-    fn lock(&mut self, op: LockOp) -> LockReply {
+    pub(crate) fn lock(&mut self, op: LockOp) -> LockReply {
         match self.apply(Op::Lock(op)) {
             Reply::Lock(reply) => reply,
             other => panic!("not the answer to a lock command: {other:?}"),
@@ -57,12 +57,12 @@ impl Locks {
         reply == LockReply::Released { released: true }
     }
 
-    fn wait(&mut self, ms: u64) {
+    pub(crate) fn wait(&mut self, ms: u64) {
         self.ms += ms;
         assert_eq!(self.lock(LockOp::Expire), LockReply::Expired);
     }
 
-    fn holder(&self, name: &'static str) -> Option<FencingToken> {
+    pub(crate) fn holder(&self, name: &'static str) -> Option<FencingToken> {
         self.store.lock_holder(&name.into()).map(|(ticket, _)| ticket)
     }
 }

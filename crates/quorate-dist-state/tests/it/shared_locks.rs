@@ -4,62 +4,41 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use proptest::prelude::*;
-use quorate_core::{Applied, ClusterTime, LogId};
 use quorate_dist_state::{
-    CALLS_MAX, CLAIM, Command, FencingToken, Limits, LockOp, LockReply, Op, Rejection, Reply, Store,
+    CALLS_MAX, CLAIM, FencingToken, LockOp, LockReply, Op, Rejection, Reply, Store,
 };
+
+use crate::locks::Locks;
 
 const CLAIM_MS: u64 = CLAIM.as_millis() as u64;
 
-/// A store in format 4, the next log index and the cluster time.
-struct Locks {
-    store: Store,
-    index: u64,
-    ms: u64,
-}
-
+/// Numbered calls for the lock `x`.
 impl Locks {
-    fn new() -> Self {
-        let mut store = Store::new(Limits::default());
-        store.begin_format(4);
-        Self { store, index: 0, ms: 0 }
+    fn in_format_4() -> Self {
+        let mut locks = Self::new();
+        locks.store.begin_format(4);
+        locks
     }
 
-    fn apply(&mut self, op: Op) -> Reply {
-        self.index += 1;
-        let at = Applied { id: LogId::new(1, self.index), time: ClusterTime(self.ms * 1_000) };
-        self.store.apply(at, Command { tag: None, op })
-    }
-
-    fn lock(&mut self, op: LockOp) -> LockReply {
-        match self.apply(Op::Lock(op)) {
-            Reply::Lock(reply) => reply,
-            other => panic!("not the answer to a lock command: {other:?}"),
-        }
-    }
-
-    fn acquire(&mut self, owner: &'static str, call: u64, ttl_ms: u64, wait_ms: u64) -> LockReply {
+    fn acquire_call(
+        &mut self,
+        owner: &'static str,
+        call: u64,
+        ttl_ms: u64,
+        wait_ms: u64,
+    ) -> LockReply {
         let (name, owner) = (Bytes::from("x"), Bytes::from(owner));
         self.lock(LockOp::AcquireCall { name, owner, call, ttl_ms, wait_ms })
     }
 
-    fn extend(&mut self, ticket: FencingToken, call: u64) -> bool {
+    fn extend_call(&mut self, ticket: FencingToken, call: u64) -> bool {
         let reply = self.lock(LockOp::ExtendCall { name: "x".into(), ticket, call });
         reply == LockReply::Extended { extended: true }
     }
 
-    fn release(&mut self, ticket: FencingToken, call: u64) -> bool {
+    fn release_call(&mut self, ticket: FencingToken, call: u64) -> bool {
         let reply = self.lock(LockOp::ReleaseCall { name: "x".into(), ticket, call });
         reply == LockReply::Released { released: true }
-    }
-
-    fn wait(&mut self, ms: u64) {
-        self.ms += ms;
-        assert_eq!(self.lock(LockOp::Expire), LockReply::Expired);
-    }
-
-    fn holder(&self) -> Option<FencingToken> {
-        self.store.lock_holder(&"x".into()).map(|(ticket, _)| ticket)
     }
 }
 
@@ -73,110 +52,110 @@ const fn waits(ticket: u64) -> LockReply {
 
 #[test]
 pub(crate) fn a_lock_lasts_until_the_last_call_of_its_owner_has_ended() {
-    let mut locks = Locks::new();
-    assert_eq!(locks.acquire("a", 1, 1_000, 0), holds(1));
-    assert_eq!(locks.acquire("a", 2, 5_000, 0), holds(1));
-    assert_eq!(locks.acquire("b", 3, 1_000, 60_000), waits(3));
+    let mut locks = Locks::in_format_4();
+    assert_eq!(locks.acquire_call("a", 1, 1_000, 0), holds(1));
+    assert_eq!(locks.acquire_call("a", 2, 5_000, 0), holds(1));
+    assert_eq!(locks.acquire_call("b", 3, 1_000, 60_000), waits(3));
     locks.wait(1_000);
-    assert!(!locks.extend(FencingToken(1), 1), "call 1 has ended");
-    assert!(locks.extend(FencingToken(1), 2));
-    assert_eq!(locks.acquire("a", 4, 1_000, 0), holds(1));
-    assert!(locks.release(FencingToken(1), 2) && !locks.release(FencingToken(1), 2));
-    assert_eq!(locks.holder(), Some(FencingToken(1)));
-    assert!(locks.release(FencingToken(1), 4));
-    assert_eq!(locks.holder(), Some(FencingToken(3)));
+    assert!(!locks.extend_call(FencingToken(1), 1), "call 1 has ended");
+    assert!(locks.extend_call(FencingToken(1), 2));
+    assert_eq!(locks.acquire_call("a", 4, 1_000, 0), holds(1));
+    assert!(locks.release_call(FencingToken(1), 2) && !locks.release_call(FencingToken(1), 2));
+    assert_eq!(locks.holder("x"), Some(FencingToken(1)));
+    assert!(locks.release_call(FencingToken(1), 4));
+    assert_eq!(locks.holder("x"), Some(FencingToken(3)));
 }
 
 #[test]
 pub(crate) fn one_entry_lets_no_queue_expire() {
-    let mut locks = Locks::new();
+    let mut locks = Locks::in_format_4();
     for (call, owner) in (1..).zip(["a", "b", "c"]) {
-        locks.acquire(owner, call, 1_000, 59_000);
+        locks.acquire_call(owner, call, 1_000, 59_000);
     }
     // No node applied an entry for 25 s.
     locks.wait(25_000);
-    assert_eq!(locks.holder(), Some(FencingToken(2)));
+    assert_eq!(locks.holder("x"), Some(FencingToken(2)));
     locks.wait(CLAIM_MS - 1);
-    assert!(locks.extend(FencingToken(2), 2));
+    assert!(locks.extend_call(FencingToken(2), 2));
     locks.wait(1_000);
-    assert_eq!(locks.holder(), Some(FencingToken(3)));
+    assert_eq!(locks.holder("x"), Some(FencingToken(3)));
 }
 
 #[test]
 fn a_repeated_call_keeps_its_longest_time_to_live() {
-    let mut locks = Locks::new();
+    let mut locks = Locks::in_format_4();
     for ttl_ms in [3_000, 60_000, 1_000] {
-        assert_eq!(locks.acquire("a", 1, ttl_ms, 0), holds(1));
+        assert_eq!(locks.acquire_call("a", 1, ttl_ms, 0), holds(1));
     }
     locks.wait(59_999);
-    assert_eq!(locks.holder(), Some(FencingToken(1)));
+    assert_eq!(locks.holder("x"), Some(FencingToken(1)));
 }
 
 #[test]
 fn the_operations_of_format_3_are_those_of_call_0() {
-    let mut locks = Locks::new();
+    let mut locks = Locks::in_format_4();
     let acquire = |ttl_ms| {
         let (name, owner) = (Bytes::from("x"), Bytes::from("a"));
         LockOp::Acquire { name, owner, ttl_ms, wait_ms: 0 }
     };
-    assert_eq!(locks.acquire("a", 1, 1_000, 0), holds(1));
+    assert_eq!(locks.acquire_call("a", 1, 1_000, 0), holds(1));
     assert_eq!(locks.lock(acquire(3_000)), holds(1), "it joins call 1");
     assert_eq!(locks.lock(acquire(60_000)), holds(1), "another caller with the same owner");
     assert_eq!(locks.lock(acquire(1_000)), holds(1));
     locks.wait(59_999);
-    assert_eq!(locks.holder(), Some(FencingToken(1)));
+    assert_eq!(locks.holder("x"), Some(FencingToken(1)));
     let release = LockOp::Release { name: "x".into(), ticket: FencingToken(1) };
     assert_eq!(locks.lock(release), LockReply::Released { released: true });
-    assert_eq!(locks.holder(), None);
+    assert_eq!(locks.holder("x"), None);
 }
 
 #[test]
 fn an_operation_without_a_number_concerns_all_calls_of_a_lock_that_has_only_numbered_ones() {
-    let mut locks = Locks::new();
+    let mut locks = Locks::in_format_4();
     let release = || LockOp::Release { name: "x".into(), ticket: FencingToken(1) };
-    locks.acquire("a", 1, 1_000, 0);
-    locks.acquire("a", 2, 1_000, 0);
+    locks.acquire_call("a", 1, 1_000, 0);
+    locks.acquire_call("a", 2, 1_000, 0);
     locks.wait(999);
     let extend = LockOp::Extend { name: "x".into(), ticket: FencingToken(1) };
     assert_eq!(locks.lock(extend), LockReply::Extended { extended: true });
     locks.wait(999);
     assert_eq!(locks.lock(release()), LockReply::Released { released: true });
-    assert_eq!(locks.holder(), None);
+    assert_eq!(locks.holder("x"), None);
 
     let holds = |ticket| LockOp::Release { name: "x".into(), ticket };
-    locks.acquire("a", 0, 1_000, 0);
-    locks.acquire("a", 2, 1_000, 0);
-    let ticket = locks.holder().expect("it is held");
+    locks.acquire_call("a", 0, 1_000, 0);
+    locks.acquire_call("a", 2, 1_000, 0);
+    let ticket = locks.holder("x").expect("it is held");
     assert_eq!(locks.lock(holds(ticket)), LockReply::Released { released: true });
     assert_eq!(locks.lock(holds(ticket)), LockReply::Released { released: false }, "a repetition");
-    assert_eq!(locks.holder(), Some(ticket));
+    assert_eq!(locks.holder("x"), Some(ticket));
 }
 
 #[test]
 fn a_call_waits_for_its_own_time() {
-    let mut locks = Locks::new();
-    assert_eq!(locks.acquire("a", 1, 9_000, 0), holds(1));
-    assert_eq!(locks.acquire("b", 2, 1_000, 500), waits(2));
-    assert_eq!(locks.acquire("b", 3, 1_000, 8_000), waits(2));
+    let mut locks = Locks::in_format_4();
+    assert_eq!(locks.acquire_call("a", 1, 9_000, 0), holds(1));
+    assert_eq!(locks.acquire_call("b", 2, 1_000, 500), waits(2));
+    assert_eq!(locks.acquire_call("b", 3, 1_000, 8_000), waits(2));
     let held = LockReply::Held { owner: "a".into(), ticket: FencingToken(1), expires_in_ms: 9_000 };
-    assert_eq!(locks.acquire("b", 4, 1_000, 0), held, "this call does not want to wait");
-    assert_eq!(locks.acquire("b", 3, 1_000, 0), waits(2), "a repetition finds its ticket");
+    assert_eq!(locks.acquire_call("b", 4, 1_000, 0), held, "this call does not want to wait");
+    assert_eq!(locks.acquire_call("b", 3, 1_000, 0), waits(2), "a repetition finds its ticket");
     locks.wait(1_000);
-    assert!(!locks.release(FencingToken(2), 2) && locks.release(FencingToken(2), 3));
+    assert!(!locks.release_call(FencingToken(2), 2) && locks.release_call(FencingToken(2), 3));
 }
 
 #[test]
 fn the_number_of_calls_that_share_a_ticket_is_limited() {
-    let mut locks = Locks::new();
+    let mut locks = Locks::in_format_4();
     for call in 0..CALLS_MAX as u64 {
-        assert_eq!(locks.acquire("a", call, 1_000, 0), holds(1));
+        assert_eq!(locks.acquire_call("a", call, 1_000, 0), holds(1));
     }
     let (name, owner) = (Bytes::from("x"), Bytes::from("a"));
     let more = LockOp::AcquireCall { name, owner, call: u64::MAX, ttl_ms: 1_000, wait_ms: 0 };
     let refused = Reply::Rejected(Rejection::TooManyLocks { limit: CALLS_MAX as u64 });
     assert_eq!(locks.apply(Op::Lock(more)), refused);
     locks.wait(1_000);
-    assert_eq!(locks.holder(), None);
+    assert_eq!(locks.holder("x"), None);
 }
 
 /// A ticket of the reference.
@@ -287,7 +266,7 @@ proptest! {
     /// on the lock at the same time, if each call counts with its own time to live from its command on.
     #[test]
     fn shared_locks_do_the_same_as_a_plain_queue(steps in steps()) {
-        let (mut locks, mut reference) = (Locks::new(), Reference::default());
+        let (mut locks, mut reference) = (Locks::in_format_4(), Reference::default());
         // Until when each call relies on the lock. Two callers may use one number.
         let mut relies: BTreeMap<(&str, u64), u64> = BTreeMap::new();
         for (pause, step) in steps {
@@ -297,7 +276,7 @@ proptest! {
             let ticket = |owner| reference.0.iter().find(|it| it.owner == owner).map_or(0, |it| it.ticket);
             match step {
                 Step::Acquire { owner, call, ttl, wait } => {
-                    let reply = locks.acquire(owner, call, ttl, wait);
+                    let reply = locks.acquire_call(owner, call, ttl, wait);
                     match reference.acquire(index, now, (owner, call), (ttl, wait)) {
                         Some(expected) => prop_assert_eq!(&reply, &expected),
                         None => {
@@ -312,7 +291,7 @@ proptest! {
                 }
                 Step::Extend { owner, call } => {
                     let ticket = ticket(owner);
-                    let extended = locks.extend(FencingToken(ticket), call);
+                    let extended = locks.extend_call(FencingToken(ticket), call);
                     let place = reference.0.first_mut().filter(|place| place.ticket == ticket);
                     let mut expected = false;
                     if let Some(place) = place {
@@ -332,7 +311,7 @@ proptest! {
                     let expected = reference.release(ticket, call, now);
                     let ended = reference.0.iter().all(|place| place.ticket != ticket);
                     relies.retain(|it, _| *it != (owner, call) && !(ended && it.0 == owner));
-                    prop_assert_eq!(locks.release(FencingToken(ticket), call), expected);
+                    prop_assert_eq!(locks.release_call(FencingToken(ticket), call), expected);
                 }
                 Step::Restore => {
                     locks.wait(0);

@@ -217,26 +217,18 @@ fn an_io_error_is_reported() {
 
 #[test]
 fn invalid_lines_are_rejected() {
-    refused(
-        "kv",
-        "write 1\n",
-        "line 1: not JSON (expected value, column 1); write one object a line",
-    );
-    refused(
-        "kv",
-        "{\"process\":1,\n",
-        "line 1: not JSON (EOF while parsing a value, column 13); write one object a line",
-    );
+    for (line, error) in [
+        ("write 1\n", "expected value, column 1"),
+        ("{\"process\":1,\n", "EOF while parsing a value, column 13"),
+    ] {
+        refused("kv", line, &format!("line 1: not JSON ({error}); write one object a line"));
+    }
     refused(
         "kv",
         "[1,2]\n",
         r#"line 1: not an object; write {"process":.., "type":.., "op":.., ..}"#,
     );
-    refused(
-        "kv",
-        "{}\n",
-        r#"line 1: "process" must be a whole number from 0 up; leave lines of fault injectors out"#,
-    );
+    refused("kv", "{}\n", BAD_PROCESS);
     for process in ["-1", "1.5", "\"nemesis\"", "null"] {
         let line = format!("{{\"process\":{process},\"type\":\"info\"}}");
         refused("kv", &line, BAD_PROCESS);
@@ -271,21 +263,10 @@ fn fields_of_the_wrong_type_are_rejected() {
 
 #[test]
 fn events_with_missing_fields_are_rejected() {
-    refused(
-        "kv",
-        &one("write", "", ""),
-        r#"line 1: write needs a "value" other than null (absent is written with delete)"#,
-    );
-    refused(
-        "kv",
-        &one("write", ",\"value\":null", ""),
-        r#"line 1: write needs a "value" other than null (absent is written with delete)"#,
-    );
-    refused(
-        "kv",
-        &one("append", "", ""),
-        r#"line 1: append needs a "value" other than null (absent is written with delete)"#,
-    );
+    let needs = r#"needs a "value" other than null (absent is written with delete)"#;
+    for (op, asked) in [("write", ""), ("write", ",\"value\":null"), ("append", "")] {
+        refused("kv", &one(op, asked, ""), &format!("line 1: {op} {needs}"));
+    }
     for pair in ["", ",\"value\":1", ",\"value\":[1]", ",\"value\":[1,2,3]", ",\"value\":null"] {
         refused(
             "kv",
@@ -316,31 +297,15 @@ fn events_with_missing_fields_are_rejected() {
 
 #[test]
 fn operations_that_the_model_lacks_are_rejected() {
-    refused(
-        "register",
-        &one("cas", ",\"value\":[1,2]", ""),
-        "line 1: model register has no cas; choose cas-register or kv",
-    );
-    refused(
-        "cas-register",
-        &one("delete", "", ""),
-        "line 1: model cas-register has no delete; choose kv",
-    );
-    refused(
-        "kv",
-        &one("acquire", "", ""),
-        "line 1: model kv has no acquire; choose mutex or lock or lease-lock",
-    );
-    refused(
-        "mutex",
-        &one("read", "", ""),
-        "line 1: model mutex has no read; choose register or cas-register or kv",
-    );
-    refused(
-        "lease-lock",
-        &one("put", "", ""),
-        "line 1: model lease-lock has no write; choose register or cas-register or kv",
-    );
+    for (model, op, asked, lacks) in [
+        ("register", "cas", ",\"value\":[1,2]", "cas; choose cas-register or kv"),
+        ("cas-register", "delete", "", "delete; choose kv"),
+        ("kv", "acquire", "", "acquire; choose mutex or lock or lease-lock"),
+        ("mutex", "read", "", "read; choose register or cas-register or kv"),
+        ("lease-lock", "put", "", "write; choose register or cas-register or kv"),
+    ] {
+        refused(model, &one(op, asked, ""), &format!("line 1: model {model} has no {lacks}"));
+    }
 }
 
 #[test]
@@ -351,27 +316,13 @@ fn events_that_do_not_fit_earlier_events_are_rejected() {
         "line 2: process 1 has not completed its operation of line 1; write its ok, fail or info \
          first, or give concurrent calls processes of their own",
     );
-    refused(
-        "kv",
-        "{\"process\":4,\"type\":\"ok\"}",
-        "line 1: process 4 completes an operation but none is open; write its invoke first",
-    );
+    let none_open = "completes an operation but none is open; write its invoke first";
+    refused("kv", "{\"process\":4,\"type\":\"ok\"}", &format!("line 1: process 4 {none_open}"));
     let twice = one("write", ",\"value\":1", "") + "{\"process\":1,\"type\":\"info\"}";
-    refused(
-        "kv",
-        &twice,
-        "line 3: process 1 completes an operation but none is open; write its invoke first",
-    );
-    refused(
-        "kv",
-        &one("write", ",\"value\":1", ",\"op\":\"read\""),
-        "line 2: does not match the invocation in line 1; op and key must be the same",
-    );
-    refused(
-        "kv",
-        &one("read", ",\"key\":\"a\"", ",\"key\":\"b\",\"value\":1"),
-        "line 2: does not match the invocation in line 1; op and key must be the same",
-    );
+    refused("kv", &twice, &format!("line 3: process 1 {none_open}"));
+    let mismatch = "line 2: does not match the invocation in line 1; op and key must be the same";
+    refused("kv", &one("write", ",\"value\":1", ",\"op\":\"read\""), mismatch);
+    refused("kv", &one("read", ",\"key\":\"a\"", ",\"key\":\"b\",\"value\":1"), mismatch);
 }
 
 const BAD_PROCESS: &str =

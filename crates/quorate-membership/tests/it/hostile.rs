@@ -1,6 +1,7 @@
 //! Hostile packets: no panic, no invalid view, bounded memory.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use proptest::prelude::*;
@@ -13,7 +14,7 @@ use quorate_membership::{
 };
 
 use crate::net::{address_of, id};
-use crate::script::gossip;
+use crate::script::{announce, gossip};
 
 const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
 
@@ -198,7 +199,7 @@ pub(crate) fn node(config: Config) -> Membership {
 }
 
 /// The cluster name hash of [`node`], read from its first packet.
-pub(crate) fn own_name() -> u32 {
+fn own_name() -> u32 {
     let (mut node, mut out) = (node(Config::lan()), Outbox::new());
     node.wake(Instant::ZERO, &mut out);
     let sent = out.drain().find_map(|output| match output {
@@ -226,22 +227,12 @@ proptest! {
         let mut before: BTreeMap<NodeId, (State, Incarnation)> = BTreeMap::new();
         let mut suspected: BTreeMap<(NodeId, Incarnation), Instant> = BTreeMap::new();
         for (now, input) in script {
-            let mut steps: Vec<(Instant, Option<Input>)> = Vec::new();
-            steps.push((now, Some(input)));
-            while let Some((at, input)) = steps.pop() {
-                // Wake at each deadline up to then.
-                match node.deadline().filter(|due| *due <= at && input.is_some()) {
-                    Some(due) => {
-                        steps.push((at, input));
-                        node.wake(due, &mut out);
-                        check(&node, due, suspicion, &mut before, &mut suspected)?;
-                    }
-                    None => {
-                        node.handle(at, input.expect("there is an input"), &mut out);
-                        check(&node, at, suspicion, &mut before, &mut suspected)?;
-                    }
-                }
+            while let Some(due) = node.deadline().filter(|due| *due <= now) {
+                node.wake(due, &mut out);
+                check(&node, due, suspicion, &mut before, &mut suspected)?;
             }
+            node.handle(now, input, &mut out);
+            check(&node, now, suspicion, &mut before, &mut suspected)?;
             for output in out.drain() {
                 if let Output::Send { packet, .. } = output {
                     prop_assert!(packet.bytes() <= Packet::BYTES_MAX, "M5: {packet:?}");
@@ -299,18 +290,9 @@ fn m5_a_rejection_fits_for_any_cluster_name() {
         address: address_of(0).to_string(),
         ..Config::lan()
     };
-    let (rng, now, mut out) = (Rng::seeded(1), Instant::ZERO, Outbox::new());
+    let (rng, now) = (Rng::seeded(1), Instant::ZERO);
     let mut node = Membership::new(id("a"), BootEpoch(1), 1, config, Tags::default(), rng, now);
-    let packet = packet(
-        "b",
-        Body::Announce { seq: 1, instance: 1, seeds: 0, cluster: ClusterId::NONE },
-        Vec::new(),
-    );
-    node.handle(
-        now,
-        Input::Received { from: address_of(1), over: Channel::Datagram, packet },
-        &mut out,
-    );
+    let out = receive_packet(&mut node, now, packet("b", announce(1, 1), Vec::new()));
     let [Output::Send { packet, .. }, Output::Event(_)] = out.as_slice() else { panic!("{out:?}") };
     assert!(packet.bytes() <= Packet::BYTES_MAX, "{}", packet.bytes());
 }
@@ -333,29 +315,16 @@ pub(crate) fn packet(from: &str, body: Body, updates: Vec<Update>) -> Packet {
 fn a_flood_of_members_uses_bounded_memory() {
     let (mut node, mut out) = (node(Config { members_max: 100, ..Config::lan() }), Outbox::new());
     for round in 0..2_000_u64 {
-        let updates = (0..10).map(|index| Update {
-            id: id(&format!("m{}", round * 10 + index)),
-            state: [State::Alive, State::Suspect, State::Dead, State::Left][index as usize % 4],
-            gone_secs: 0,
-            accusation: None,
-            info: Info {
-                protocol: Protocol::SUPPORTED,
-                incarnation: Incarnation::first(BootEpoch(1)),
-                address: format!("name-{round}.example:7946"),
-                tags: Tags::default(),
-            }
-            .into(),
+        let updates = (0..10).map(|index| {
+            let state =
+                [State::Alive, State::Suspect, State::Dead, State::Left][index as usize % 4];
+            let mut update = small_update(&format!("m{}", round * 10 + index), state);
+            Arc::make_mut(&mut update.info).address = format!("name-{round}.example:7946");
+            update
         });
-        let packet = Packet {
-            version: Packet::VERSION,
-            name: own_name(),
-            cluster: 0,
-            from: id(&format!("x{round}")),
-            incarnation: Incarnation::first(BootEpoch(1)),
-            view: round,
-            body: Body::PingReq { seq: round as u32, target: id("a") },
-            updates: updates.collect(),
-        };
+        let body = Body::PingReq { seq: round as u32, target: id("a") };
+        let packet =
+            Packet { view: round, ..packet(&format!("x{round}"), body, updates.collect()) };
         let now = Instant::from_millis(round);
         node.wake(now, &mut out);
         node.handle(

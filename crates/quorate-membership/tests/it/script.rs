@@ -8,7 +8,7 @@ use quorate_membership::{
     State, Tags, Update,
 };
 
-use crate::hostile::own_name;
+use crate::hostile::packet;
 use crate::net::{address_of, id};
 
 /// The node `a` at address 0, with its clock and transcript.
@@ -92,16 +92,7 @@ impl Script {
     }
 
     pub(crate) fn packet(&self, name: &str, body: Body, updates: &[Update]) -> Packet {
-        Packet {
-            version: Packet::VERSION,
-            name: own_name(),
-            cluster: 0,
-            from: id(name),
-            incarnation: Incarnation::first(BootEpoch(1)),
-            view: self.node.view_hash(),
-            body,
-            updates: updates.to_vec(),
-        }
+        Packet { view: self.node.view_hash(), ..packet(name, body, updates.to_vec()) }
     }
 
     /// The sequence number shown as `shown` in the transcript.

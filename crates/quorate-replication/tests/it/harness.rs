@@ -32,6 +32,14 @@ impl Harness {
         harness
     }
 
+    /// The node `a`, which leads `b` and `c` in term 1. Its first entry is on its own disk.
+    pub(crate) fn elected(config: Config) -> Self {
+        let mut harness = Self::bootstrapped("a", &["a", "b", "c"], config);
+        harness.lead(1, &["b"]);
+        harness.persisted(1, 2);
+        harness
+    }
+
     /// The node `me` with this disk.
     pub(crate) fn recovered(me: &str, recovered: &Recovered, config: Config) -> Self {
         config.validate().unwrap();
@@ -42,10 +50,7 @@ impl Harness {
 
     /// Processes one input and the wake that is due at once.
     pub(crate) fn tell(&mut self, input: Input) -> String {
-        let mut out = Outbox::new();
-        self.replicator.step(self.now, input, &self.current_term, &mut out);
-        self.flush(&mut out);
-        print(&mut out)
+        self.tell_all([input])
     }
 
     /// Processes several inputs of one turn.

@@ -22,9 +22,7 @@ fn e2_a_lease_ends_before_a_later_leader_commits() {
     let config = Config { lease, drift_millionths: 10_000, ..Config::default() };
     for _ in 0..300 {
         let rates = [0; 2].map(|_| 917_000 + rng.below(166_001));
-        let mut old = Harness::bootstrapped("a", &["a", "b", "c"], config.clone());
-        old.lead(1, &["b"]);
-        old.persisted(1, 2);
+        let mut old = Harness::elected(config.clone());
         old.receive("b", appended(1, 0, 2, 1));
         let until = old.replicator.lease_until().expect("it is committed");
         let lasts = until.since(old.now());

@@ -8,10 +8,8 @@ use quorate_replication::{Config, Input, Position, Replica};
 use crate::harness::{Harness, appended, id};
 
 /// `a` leads `b` and `c`. All nodes hold all entries and know that they are committed.
-fn calm() -> Harness {
-    let mut harness = Harness::bootstrapped("a", &["a", "b", "c"], Config::default());
-    harness.lead(1, &["b"]);
-    harness.persisted(1, 2);
+fn calm(config: Config) -> Harness {
+    let mut harness = Harness::elected(config);
     for peer in ["b", "c"] {
         harness.receive(peer, appended(1, 0, 2, 1));
         harness.receive(peer, appended(1, 0, 2, 2));
@@ -32,7 +30,7 @@ fn lag(position: Position) -> (u64, u64, u64) {
 
 #[test]
 fn r10_lag_counts_the_missing_entries_and_the_age_of_the_oldest() {
-    let mut harness = calm();
+    let mut harness = calm(Config::default());
     for name in ["a", "b", "c"] {
         let Replica { sent, received, durable, applied, .. } = of(&harness, name);
         for position in [sent, received, durable, applied] {
@@ -65,13 +63,7 @@ fn r10_lag_counts_the_missing_entries_and_the_age_of_the_oldest() {
 #[test]
 fn r10_compaction_does_not_change_the_age_of_a_lag() {
     let config = Config { keep_log_bytes: 0, ..Config::default() };
-    let mut harness = Harness::bootstrapped("a", &["a", "b", "c"], config);
-    harness.lead(1, &["b"]);
-    harness.persisted(1, 2);
-    for peer in ["b", "c"] {
-        harness.receive(peer, appended(1, 0, 2, 1));
-        harness.receive(peer, appended(1, 0, 2, 2));
-    }
+    let mut harness = calm(config);
     let mut index = 2;
     for number in 0..5 {
         harness.propose(number);
@@ -97,7 +89,7 @@ fn r10_compaction_does_not_change_the_age_of_a_lag() {
 
 #[test]
 fn r10_no_entry_counts_as_sent_before_the_first_answer() {
-    let mut harness = calm();
+    let mut harness = calm(Config::default());
     harness.tell(Input::StepDown);
     harness.lead(2, &["b"]);
     let c = of(&harness, "c");

@@ -19,9 +19,7 @@ fn read(harness: &mut Harness, number: u64) -> String {
 
 /// The leader of term 1, with its first entry 1-2 committed as soon as it is appended.
 fn leader() -> Harness {
-    let mut a = Harness::bootstrapped("a", &["a", "b", "c"], config());
-    a.lead(1, &["b"]);
-    a.persisted(1, 2);
+    let mut a = Harness::elected(config());
     a.receive("b", appended(1, 0, 2, 1));
     a
 }

@@ -13,9 +13,7 @@ use crate::harness::{Harness, appended, id};
 
 /// `a` leads `b` and `c` and has committed its first entry. A write at 1-3 is on the leader's disk.
 fn with_a_write() -> Harness {
-    let mut harness = Harness::bootstrapped("a", &["a", "b", "c"], Config::default());
-    harness.lead(1, &["b"]);
-    harness.persisted(1, 2);
+    let mut harness = Harness::elected(Config::default());
     harness.receive("b", appended(1, 0, 2, 1));
     harness.receive("c", appended(1, 0, 2, 1));
     harness.propose(1);

@@ -89,9 +89,7 @@ fn uncommitted_entries_trigger_no_snapshot() {
 
 #[test]
 fn a_dead_peer_costs_bounded_messages_and_no_memory() {
-    let mut a = Harness::bootstrapped("a", &["a", "b", "c"], Config::default());
-    a.lead(1, &["b"]);
-    a.persisted(1, 2);
+    let mut a = Harness::elected(Config::default());
     let mut to_c = 0;
     let mut matched = 2;
     for number in 0..20_000 {

@@ -38,9 +38,7 @@ fn configuration(harness: &Harness) -> &Configuration {
 
 /// `a` leads `b` and `c`, and has committed the first entry of its term.
 fn leading() -> Harness {
-    let mut harness = Harness::bootstrapped("a", &["a", "b", "c"], Config::default());
-    harness.lead(1, &["b"]);
-    harness.persisted(1, 2);
+    let mut harness = Harness::elected(Config::default());
     let text = harness.receive("b", appended(1, 0, 2, 1));
     assert!(text.contains("committed 2"), "{text}");
     harness

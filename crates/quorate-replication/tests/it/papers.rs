@@ -69,9 +69,7 @@ fn figure_7_every_divergent_log_is_found_in_one_round_trip() {
 /// for the first commit of its term and then for a round of probes.
 #[test]
 fn a_read_waits_for_a_commit_of_the_term_and_for_a_quorum() {
-    let mut a = Harness::bootstrapped("a", &["a", "b", "c"], Config::default());
-    a.lead(1, &["b"]);
-    a.persisted(1, 2);
+    let mut a = Harness::elected(Config::default());
     assert_eq!(a.read(1), "", "no entry of the term is committed");
     let probes = a.receive("b", appended(1, 0, 2, 1));
     assert!(probes.contains("committed 2\n-> b (urgent) t1 probe 1\n-> c (urgent) t1 probe 1"));

@@ -17,9 +17,7 @@ fn check(actual: &str, expected: &Expect) {
 
 /// The leader of term 1 of three nodes. All hold its first entry.
 fn leader_of_three(config: Config) -> Harness {
-    let mut a = Harness::bootstrapped("a", &["a", "b", "c"], config);
-    a.lead(1, &["b"]);
-    a.persisted(1, 2);
+    let mut a = Harness::elected(config);
     a.receive("b", appended(1, 0, 2, 1));
     a.receive("c", appended(1, 0, 2, 1));
     a.after(1);

@@ -1,12 +1,10 @@
 //! Faults that delay, corrupt or redirect: each has its effect, and its end removes the effect.
 //! Otherwise a fault could be counted without testing anything.
 
-use quorate_sim_engine::{
-    Corruption, Direction, Fault, FaultKind, Latency, Plan, PlannedFault, Report, Seat, SeatSet,
-    Target,
-};
+use quorate_sim_engine::{Corruption, Direction, Fault, FaultKind, Report, Seat, SeatSet, Target};
 
-use crate::test_worlds::{AskOne, DATAGRAM, MILLISECOND, Pings, SECOND, ping};
+use crate::scenarios::plan;
+use crate::test_worlds::{DATAGRAM, MILLISECOND, Pings, SECOND, ping};
 
 const SOME: Target = Target::Seat(Seat(1));
 const FROM: u64 = SECOND / 2;
@@ -14,20 +12,7 @@ const LASTING: u64 = SECOND / 2;
 
 /// Runs three nodes for two seconds with one fault.
 fn under(fault: Fault) -> (Report, Pings) {
-    let latency = Latency::Exponential { low: MILLISECOND / 10, mean: MILLISECOND };
-    ping(&Plan::<AskOne> {
-        seed: 11,
-        dice: 0,
-        variant: 0,
-        rare: false,
-        nodes: 3,
-        calm_at: 2 * SECOND,
-        calm_lasting: SECOND,
-        latency,
-        disk: latency,
-        faults: vec![PlannedFault { at: FROM, fault }],
-        operations: Vec::new(),
-    })
+    ping(&plan([(FROM, fault)]))
 }
 
 /// How many stream pings from `from` reached `to` between `begin` and `end`.

@@ -13,7 +13,7 @@ use crate::test_worlds::{AskOne, Counters, DATAGRAM, MILLISECOND, Pings, SECOND,
 const SOME: Target = Target::Seat(Seat(1));
 
 /// Runs three nodes for two seconds with these faults.
-fn plan<O>(faults: impl IntoIterator<Item = (u64, Fault)>) -> Plan<O> {
+pub(crate) fn plan<O>(faults: impl IntoIterator<Item = (u64, Fault)>) -> Plan<O> {
     Plan {
         seed: 11,
         dice: 0,

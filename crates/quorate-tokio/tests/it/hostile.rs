@@ -9,7 +9,7 @@ use quorate_wire::{FrameKind, Hello, Versions, encode_datagram_raw, encode_frame
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket};
 
-use crate::net::{Node, config, id, patiently};
+use crate::net::{Node, config, id, joined, patiently};
 use crate::transport::datagram;
 
 pub(crate) fn frame<T: serde::Serialize>(kind: FrameKind, body: &T) -> Vec<u8> {
@@ -61,8 +61,7 @@ pub(crate) fn rejected(node: &Node, why: &str) -> u64 {
 
 #[tokio::test]
 async fn t3_invalid_bytes_end_only_their_own_connection() {
-    let (mut a, mut b) = (Node::named("a").await, Node::named("b").await);
-    a.join(&b).await;
+    let (a, mut b) = joined().await;
 
     throw_at(&b, b"GET / HTTP/1.1\r\n\r\n").await;
     assert_eq!(b.rejected().await, "bad_magic");
@@ -110,9 +109,7 @@ async fn t3_invalid_datagrams_are_counted_and_dropped() {
 
 #[tokio::test]
 async fn a_stalled_handshake_is_cancelled() {
-    let mut hasty = config("b");
-    hasty.limits.handshake_max = Duration::from_millis(50);
-    let mut b = Node::start(hasty).await;
+    let mut b = Node::limited("b", |limits| limits.handshake_max = Duration::from_millis(50)).await;
     // An incomplete hello.
     throw_at(&b, &frame(FrameKind::Hello, &hello("x"))[..10]).await;
     assert_eq!(b.rejected().await, "handshake_timeout");
@@ -120,9 +117,7 @@ async fn a_stalled_handshake_is_cancelled() {
 
 #[tokio::test]
 async fn t4_connections_above_the_limit_are_refused() {
-    let mut narrow = config("b");
-    narrow.limits.connections_max = 2;
-    let mut b = Node::start(narrow).await;
+    let mut b = Node::limited("b", |limits| limits.connections_max = 2).await;
     let (_x, y) = (enter(&b, "x").await, enter(&b, "y").await);
     let mut a = Node::named("a").await;
     a.transport.set_peer(b.name.clone(), b.address());
@@ -148,9 +143,7 @@ async fn t4_silent_connections_do_not_keep_peers_out() {
 
 #[tokio::test]
 async fn t4_unknown_nodes_do_not_keep_dialled_peers_out() {
-    let mut narrow = config("b");
-    narrow.limits.connections_max = 2;
-    let mut b = Node::start(narrow).await;
+    let mut b = Node::limited("b", |limits| limits.connections_max = 2).await;
     let _strangers = (enter(&b, "x").await, enter(&b, "y").await);
     let mut a = Node::named("a").await;
     b.transport.set_peer(a.name.clone(), a.address());
@@ -197,8 +190,7 @@ proptest! {
     ) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.block_on(async {
-            let (mut a, mut b) = (Node::named("a").await, Node::named("b").await);
-            a.join(&b).await;
+            let (a, mut b) = joined().await;
             let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
             for bytes in &noise {
                 socket.send_to(bytes, b.transport.local_addr()).await.unwrap();

@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{BootEpoch, ClusterId, DiskId, Lane, NodeId};
-use quorate_tokio::{BindError, Transport, TransportConfig, TransportEvent, TransportLimits};
+use quorate_tokio::{
+    BindError, Transport, TransportConfig, TransportEvent, TransportLimits, TransportStats,
+};
 use tokio::sync::mpsc;
 
 /// The time limit of each wait. Only a failing test reaches it.
@@ -70,6 +72,23 @@ impl Node {
         Self::start(config(name)).await
     }
 
+    /// A node with other limits than the default ones.
+    pub(crate) async fn limited(name: &str, change: impl FnOnce(&mut TransportLimits)) -> Self {
+        let mut config = config(name);
+        change(&mut config.limits);
+        Self::start(config).await
+    }
+
+    /// Waits until the statistics of this node satisfy `reached`.
+    pub(crate) async fn until_stats(&self, reached: impl Fn(&TransportStats) -> bool) {
+        patiently(async {
+            while !reached(&self.transport.stats()) {
+                tokio::task::yield_now().await;
+            }
+        })
+        .await;
+    }
+
     pub(crate) fn address(&self) -> String {
         self.transport.local_addr().to_string()
     }
@@ -126,6 +145,13 @@ impl Node {
         self.send(other, Lane::Urgent, "still there?");
         assert_eq!(other.message().await, (self.name.clone(), "still there?".into()));
     }
+}
+
+/// The nodes `a` and `b`, with an open connection from `a` to `b`.
+pub(crate) async fn joined() -> (Node, Node) {
+    let (mut a, b) = (Node::named("a").await, Node::named("b").await);
+    a.join(&b).await;
+    (a, b)
 }
 
 pub(crate) async fn patiently<T>(future: impl Future<Output = T>) -> T {

@@ -5,14 +5,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::ClusterId;
-use quorate_tokio::{
-    Key, Keyring, PACKET_BYTES_MAX, Plain, TransportConfig, TransportEvent, TransportStats,
-};
+use quorate_tokio::{Key, Keyring, PACKET_BYTES_MAX, Plain, TransportConfig, TransportEvent};
 use quorate_wire::{FrameHeader, FrameKind};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpSocket, TcpStream, UdpSocket};
 
-use crate::net::{Node, config, patiently};
+use crate::hostile::rejected;
+use crate::net::{Node, config, joined, patiently};
 
 fn key(of: u8) -> Key {
     let mut bytes = [of; Key::BYTES];
@@ -33,25 +32,15 @@ async fn streamed(node: &mut Node) -> (SocketAddr, Bytes) {
     .await
 }
 
-async fn until_stats(node: &Node, reached: impl Fn(&TransportStats) -> bool) {
-    patiently(async {
-        while !reached(&node.transport.stats()) {
-            tokio::task::yield_now().await;
-        }
-    })
-    .await;
-}
-
-fn rejected(node: &Node, why: &str) -> u64 {
-    node.transport.stats().rejected_frames.get(why).copied().unwrap_or(0)
+fn frame(kind: FrameKind, body: &[u8]) -> Vec<u8> {
+    let mut frame = Vec::new();
+    FrameHeader::new(kind, ClusterId::NONE).encode_raw(body, &mut frame).unwrap();
+    frame
 }
 
 /// The frame of a plain packet.
 fn plain(content: &[u8]) -> Vec<u8> {
-    let mut frame = Vec::new();
-    let head = FrameHeader::new(FrameKind::Datagram, ClusterId::NONE);
-    head.encode_raw(content, &mut frame).unwrap();
-    frame
+    frame(FrameKind::Datagram, content)
 }
 
 /// Reads until the node closes the connection.
@@ -85,8 +74,7 @@ async fn t9_answers_use_the_stream_of_the_request() {
 
 #[tokio::test]
 async fn packets_and_messages_share_a_port() {
-    let (mut a, mut b) = (Node::named("a").await, Node::named("b").await);
-    a.join(&b).await;
+    let (a, mut b) = joined().await;
     a.transport.send_over_stream(b.transport.local_addr(), b"gossip");
     assert_eq!(streamed(&mut b).await.1, "gossip");
     a.reaches(&mut b).await;
@@ -121,7 +109,7 @@ async fn a_refused_stream_is_reported_for_each_attempt() {
             _ => None,
         })
         .await;
-        until_stats(&a, |stats| stats.streams == 0).await;
+        a.until_stats(|stats| stats.streams == 0).await;
     }
     assert_eq!(a.transport.stats().stream_packets_dropped, 2);
 }
@@ -134,8 +122,8 @@ async fn an_idle_stream_closes_and_the_next_packet_opens_another() {
     let at = b.transport.local_addr();
     a.transport.send_over_stream(at, b"one");
     let first = streamed(&mut b).await.0;
-    until_stats(&a, |stats| stats.streams == 0).await;
-    until_stats(&b, |stats| stats.streams == 0).await;
+    a.until_stats(|stats| stats.streams == 0).await;
+    b.until_stats(|stats| stats.streams == 0).await;
     a.transport.send_over_stream(at, b"two");
     let (second, bytes) = streamed(&mut b).await;
     assert_eq!(bytes, "two");
@@ -145,9 +133,7 @@ async fn an_idle_stream_closes_and_the_next_packet_opens_another() {
 
 #[tokio::test]
 async fn t4_at_the_limit_the_stream_that_was_idle_for_longest_is_closed() {
-    let mut narrow = config("b");
-    narrow.limits.streams_max = 2;
-    let mut b = Node::start(narrow).await;
+    let mut b = Node::limited("b", |limits| limits.streams_max = 2).await;
     let at = b.transport.local_addr();
     let mut callers = Vec::new();
     for n in 0..4_u8 {
@@ -160,7 +146,7 @@ async fn t4_at_the_limit_the_stream_that_was_idle_for_longest_is_closed() {
     for early in callers {
         hung_up(early).await;
     }
-    until_stats(&b, |stats| stats.streams == 2).await;
+    b.until_stats(|stats| stats.streams == 2).await;
     for (n, stream) in last.iter_mut().enumerate() {
         stream.write_all(&plain(&[9, n as u8])).await.unwrap();
         assert_eq!(streamed(&mut b).await.1, [9, n as u8].as_slice());
@@ -188,9 +174,7 @@ async fn t4_the_queue_of_a_stream_is_bounded() {
 
 #[tokio::test]
 async fn t4_a_stream_that_does_not_read_is_closed() {
-    let mut hasty = config("b");
-    hasty.limits.write_max = Duration::from_millis(50);
-    let mut b = Node::start(hasty).await;
+    let mut b = Node::limited("b", |limits| limits.write_max = Duration::from_millis(50)).await;
     let mut deaf = TcpStream::connect(b.transport.local_addr()).await.unwrap();
     deaf.write_all(&plain(b"talk to me")).await.unwrap();
     let from = streamed(&mut b).await.0;
@@ -213,23 +197,11 @@ async fn t3_invalid_bytes_on_a_stream_end_only_that_stream() {
     hasty.keyring = Some(ring.clone());
     let mut b = Node::start(hasty).await;
     let at = b.transport.local_addr();
-    let sealed = |content: &[u8]| {
-        let sealed = ring.seal(b"quorate packet of test", content).unwrap();
-        let mut frame = Vec::new();
-        FrameHeader::new(FrameKind::Sealed, ClusterId::NONE)
-            .encode_raw(&sealed, &mut frame)
-            .unwrap();
-        frame
-    };
-    let flipped = {
-        let mut frame = sealed(b"x");
-        let body = frame.split_off(24);
-        let mut body = body;
-        *body.last_mut().unwrap() ^= 1;
-        let mut frame = Vec::new();
-        FrameHeader::new(FrameKind::Sealed, ClusterId::NONE).encode_raw(&body, &mut frame).unwrap();
-        frame
-    };
+    let seal = |content: &[u8]| ring.seal(b"quorate packet of test", content).unwrap();
+    let sealed = |content: &[u8]| frame(FrameKind::Sealed, &seal(content));
+    let mut forged = seal(b"x");
+    *forged.last_mut().unwrap() ^= 1;
+    let flipped = frame(FrameKind::Sealed, &forged);
     let mut message = Vec::new();
     quorate_wire::encode_frame(FrameKind::Message, ClusterId(7), &7_u64, &mut message).unwrap();
     // At the start of a connection, and after a valid packet.
@@ -244,7 +216,7 @@ async fn t3_invalid_bytes_on_a_stream_end_only_that_stream() {
             let mut stream = TcpStream::connect(at).await.unwrap();
             stream.write_all(&[&opening[..], &garbage].concat()).await.unwrap();
             hung_up(stream).await;
-            until_stats(&b, |stats| stats.rejected_frames.get(why) > Some(&before)).await;
+            b.until_stats(|stats| stats.rejected_frames.get(why) > Some(&before)).await;
         }
     }
     // An incomplete packet ends like a stalled handshake, or like an idle stream.
@@ -252,7 +224,7 @@ async fn t3_invalid_bytes_on_a_stream_end_only_that_stream() {
     let mut stalled = TcpStream::connect(at).await.unwrap();
     stalled.write_all(&whole[..10]).await.unwrap();
     hung_up(stalled).await;
-    until_stats(&b, |stats| stats.rejected_frames.contains_key("handshake_timeout")).await;
+    b.until_stats(|stats| stats.rejected_frames.contains_key("handshake_timeout")).await;
     let mut slow = TcpStream::connect(at).await.unwrap();
     slow.write_all(&whole).await.unwrap();
     slow.write_all(&whole[..10]).await.unwrap();

@@ -246,11 +246,8 @@ fn has_snapshot(sim: &SimDisk) -> bool {
 
 #[test]
 fn a_panic_on_the_thread_is_reported() {
-    let (report, reports) = unbounded();
-    let (journal, _) =
-        Journal::open(Box::new(Panicking(SimDisk::new().attach())), small()).unwrap();
-    let on_done = move |done| report.send(done).unwrap();
-    let thread = StorageThread::start(journal, Durability::Fsync, on_done).unwrap();
+    let (disk, _) = Gated::new(&SimDisk::new(), "");
+    let (thread, reports) = start(Box::new(Gated { panics: true, ..disk }));
     thread.submit(Token(1), Record::Snapshot(snapshot())).unwrap();
     assert!(matches!(next(&reports), Err(StorageError::Panicked)));
     assert!(thread.stop().is_none());
@@ -298,6 +295,8 @@ struct Gated {
     gate: Arc<Gate>,
     /// The prefix of those files.
     prefix: &'static str,
+    /// Whether renaming a file panics on the storage thread.
+    panics: bool,
 }
 
 struct GatedFile {
@@ -319,7 +318,7 @@ impl Gated {
             opened: parking_lot::Condvar::new(),
             waiting: unbounded(),
         });
-        (Self { inner: sim.attach(), gate: Arc::clone(&gate), prefix }, gate)
+        (Self { inner: sim.attach(), gate: Arc::clone(&gate), prefix, panics: false }, gate)
     }
 }
 
@@ -366,6 +365,7 @@ impl Disk for Gated {
     }
 
     fn rename(&mut self, from: &str, to: &str) -> io::Result<()> {
+        assert!(!self.panics || std::thread::current().name() != Some("quorate-storage"), "a bug");
         self.inner.rename(from, to)
     }
 
@@ -396,31 +396,5 @@ impl DiskFile for GatedFile {
             gate.pass();
         }
         self.inner.sync()
-    }
-}
-
-/// A disk that panics on the storage thread.
-struct Panicking(Box<dyn Disk>);
-
-impl Disk for Panicking {
-    fn names(&self) -> io::Result<Vec<String>> {
-        self.0.names()
-    }
-
-    fn open(&mut self, name: &str) -> io::Result<Box<dyn DiskFile>> {
-        self.0.open(name)
-    }
-
-    fn rename(&mut self, from: &str, to: &str) -> io::Result<()> {
-        assert!(std::thread::current().name() != Some("quorate-storage"), "a bug");
-        self.0.rename(from, to)
-    }
-
-    fn remove(&mut self, name: &str) -> io::Result<()> {
-        self.0.remove(name)
-    }
-
-    fn sync_names(&mut self) -> io::Result<()> {
-        self.0.sync_names()
     }
 }

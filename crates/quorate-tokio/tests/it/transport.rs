@@ -11,12 +11,11 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
-use crate::net::{Node, PATIENCE, config, id, patiently};
+use crate::net::{Node, PATIENCE, config, id, joined, patiently};
 
 #[tokio::test]
 async fn t5_messages_arrive_unchanged_in_the_order_of_their_lane() {
-    let (mut a, mut b) = (Node::named("a").await, Node::named("b").await);
-    a.join(&b).await;
+    let (mut a, mut b) = joined().await;
     b.join(&a).await;
     const EACH: usize = 200;
     for n in 0..EACH {
@@ -53,8 +52,7 @@ async fn t5_messages_arrive_unchanged_in_the_order_of_their_lane() {
 
 #[tokio::test]
 async fn a_message_of_the_largest_size_arrives_and_a_larger_one_is_refused() {
-    let (mut a, mut b) = (Node::named("a").await, Node::named("b").await);
-    a.join(&b).await;
+    let (a, mut b) = joined().await;
     let largest = Bytes::from(vec![7; 8 << 20]);
     a.transport.send(&b.name, Lane::Urgent, largest.clone()).unwrap();
     assert_eq!(b.message().await.1, largest);
@@ -69,8 +67,7 @@ async fn a_message_of_the_largest_size_arrives_and_a_larger_one_is_refused() {
 
 #[tokio::test]
 async fn a_crash_is_reported_at_once_and_a_peer_can_restart_at_another_address() {
-    let (mut a, mut b) = (Node::named("a").await, Node::named("b").await);
-    a.join(&b).await;
+    let (mut a, mut b) = joined().await;
     b.join(&a).await;
     a.reaches(&mut b).await;
     drop(b);
@@ -96,8 +93,7 @@ async fn a_crash_is_reported_at_once_and_a_peer_can_restart_at_another_address()
 
 #[tokio::test]
 async fn a_peer_that_restarts_in_place_is_dialled_until_it_is_back() {
-    let (mut a, b) = (Node::named("a").await, Node::named("b").await);
-    a.join(&b).await;
+    let (mut a, b) = joined().await;
     let bind = b.transport.local_addr();
     drop(b);
     a.until(|event| matches!(event, TransportEvent::Lost { .. }).then_some(())).await;
@@ -253,18 +249,12 @@ async fn messages_to_a_stopped_peer_are_dropped_and_counted() {
     a.transport.send(&id("b"), Lane::Live, "lost".into()).unwrap();
     a.until(|event| matches!(event, TransportEvent::Lost { refused: true, .. }).then_some(()))
         .await;
-    let counted = async {
-        while a.transport.stats().dropped[&Lane::Live] != 1 {
-            tokio::task::yield_now().await;
-        }
-    };
-    patiently(counted).await;
+    a.until_stats(|stats| stats.dropped[&Lane::Live] == 1).await;
 }
 
 #[tokio::test]
 async fn closing_sends_waiting_messages() {
-    let (mut a, mut b) = (Node::named("a").await, Node::named("b").await);
-    a.join(&b).await;
+    let (a, mut b) = joined().await;
     for n in 0..500 {
         a.transport.send(&b.name, Lane::Live, Bytes::from(format!("{n}"))).unwrap();
     }
@@ -278,16 +268,10 @@ async fn closing_sends_waiting_messages() {
 
 #[tokio::test]
 async fn a_removed_peer_is_disconnected_and_can_return() {
-    let (mut a, mut b) = (Node::named("a").await, Node::named("b").await);
-    a.join(&b).await;
+    let (mut a, mut b) = joined().await;
     a.transport.remove_peer(&b.name);
     assert_eq!(a.transport.send(&b.name, Lane::Live, Bytes::new()), Err(SendError::UnknownPeer));
-    let hung_up = async {
-        while b.transport.stats().inbound != 0 {
-            tokio::task::yield_now().await;
-        }
-    };
-    patiently(hung_up).await;
+    b.until_stats(|stats| stats.inbound == 0).await;
     a.join(&b).await;
     a.reaches(&mut b).await;
 }
