@@ -5,7 +5,7 @@ use std::process::{Command, ExitStatus, Output, Stdio};
 use std::{fs, io};
 
 use quorate_tests::{Client, Cluster, ClusterOptions, Load, PATIENCE, binary, spawn};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// Starts a cluster and waits until it is ready. Returns it and its leader.
 #[track_caller]
@@ -50,6 +50,14 @@ pub(crate) fn sigterm(cluster: &mut Cluster, node: usize) {
 pub(crate) fn terminate(cluster: &mut Cluster, node: usize) {
     sigterm(cluster, node);
     assert_eq!(exit_of(cluster, node).code(), Some(0), "{}", cluster.logs());
+}
+
+/// Asks the node of `client` to transfer leadership to the node `to`, until that succeeds.
+#[track_caller]
+pub(crate) fn transfer(cluster: &Cluster, client: &Client, to: usize) {
+    let body = json!({ "to": cluster.id(to) });
+    let call = || client.call("POST", "/v1/leader/transfer", Some(&body));
+    cluster.until(|| call().filter(|(status, _)| *status == 200));
 }
 
 /// Runs `quoratectl`, and returns its exit code and all its output.

@@ -3,6 +3,8 @@
 use quorate_tests::{Cluster, ClusterOptions, PATIENCE, wait_until};
 use serde_json::{Value, json};
 
+use crate::common::transfer;
+
 fn start(preset: &str) -> Cluster {
     let flags = vec!["--enable".to_owned(), "failover".to_owned()];
     let options = ClusterOptions { preset: preset.into(), flags, ..ClusterOptions::default() };
@@ -48,12 +50,7 @@ fn a_change_of_the_leader_alone_moves_nothing() {
     let epoch = || status(&cluster, primary).map(|status| status["epoch"].clone());
     let before = epoch();
     for target in [0, 1, 2, (primary + 1) % 3] {
-        let body = json!({"to": cluster.id(target)});
-        let moved = wait_until(PATIENCE, || {
-            let answer = cluster.client(target).call("POST", "/v1/leader/transfer", Some(&body));
-            answer.filter(|(status, _)| *status == 200)
-        });
-        moved.unwrap_or_else(|| panic!("leadership does not move\n{}", cluster.logs()));
+        transfer(&cluster, &cluster.client(target), target);
         assert_eq!(epoch(), before);
     }
     cluster.kill((primary + 1) % 3);

@@ -8,10 +8,14 @@ use quorate_tests::{
 };
 use serde_json::{Value, json};
 
-use crate::common::{single_node, three_nodes};
+use crate::common::{single_node, three_nodes, transfer};
+
+fn wire_to(cluster: &Cluster, node: usize) -> RawHttp {
+    RawHttp::connect(cluster.api_address(node)).expect("the node listens")
+}
 
 fn wire(cluster: &Cluster) -> RawHttp {
-    RawHttp::connect(cluster.api_address(0)).expect("the node listens")
+    wire_to(cluster, 0)
 }
 
 fn failed(status: u16, code: &str) -> Option<(u16, String, String)> {
@@ -383,9 +387,8 @@ fn every_key_has_a_path() {
 #[test]
 fn any_node_serves_session_and_bounded_reads() {
     with_stable_leader(&ClusterOptions::with_long_timeouts(), |cluster, leader| {
-        let mut wires: Vec<RawHttp> = (0..cluster.len())
-            .map(|node| RawHttp::connect(cluster.api_address(node)).expect("the node listens"))
-            .collect();
+        let mut wires: Vec<RawHttp> =
+            (0..cluster.len()).map(|node| wire_to(cluster, node)).collect();
         for turn in 0..20 {
             let body = json!({ "value": turn.to_string() }).to_string();
             let put =
@@ -412,8 +415,8 @@ fn reads_report_their_revision_also_for_absent_keys() {
     with_stable_leader(&ClusterOptions::with_long_timeouts(), |cluster, leader| {
         // A follower learns of a commit later than the leader, so its own status may be older than
         // the answer.
-        let [mut leader, mut follower] = [leader, (leader + 1) % 3]
-            .map(|node| RawHttp::connect(cluster.api_address(node)).expect("the node listens"));
+        let [mut leader, mut follower] =
+            [leader, (leader + 1) % 3].map(|node| wire_to(cluster, node));
         let raw = "accept: application/octet-stream\r\n";
         for (method, status) in [("PUT", 200), ("DELETE", 404)].repeat(20) {
             let done = leader.call(method, "/v1/kv/k", "", br#"{"value":"v"}"#).expect("an answer");
@@ -478,8 +481,7 @@ fn an_answer_has_all_changes_up_to_its_revision() {
 #[test]
 fn a_client_that_forbids_forwarding_is_redirected_to_the_leader() {
     with_stable_leader(&ClusterOptions::with_long_timeouts(), |cluster, leader| {
-        let mut follower =
-            RawHttp::connect(cluster.api_address((leader + 1) % 3)).expect("the node listens");
+        let mut follower = wire_to(cluster, (leader + 1) % 3);
         let never = "quorate-forward: never\r\n";
         let there = cluster.api_address(leader);
         // Gossip may deliver the API address of the leader some time after its node id.
@@ -503,7 +505,7 @@ fn a_client_that_forbids_forwarding_is_redirected_to_the_leader() {
         let dirty =
             follower.call("GET", "/v1/kv/k?consistency=dirty", never, b"").expect("an answer");
         assert_eq!(dirty.problem(), failed(421, "not_here"));
-        let mut wire = RawHttp::connect(cluster.api_address(leader)).expect("the node listens");
+        let mut wire = wire_to(cluster, leader);
         let reply = wire.call("PUT", "/v1/kv/k", never, br#"{"value":"v"}"#).expect("an answer");
         assert_eq!(reply.status, 200, "the leader serves it");
         // A local read needs no leader.
@@ -525,11 +527,7 @@ fn leader_changes_between_two_scrapes_are_counted() {
     let before = counted().expect("a count");
     // Two transfers between two scrapes.
     for to in [(leader + 1) % 3, leader] {
-        let body = json!({ "to": cluster.id(to) });
-        cluster.until(|| {
-            let (status, _) = client.call("POST", "/v1/leader/transfer", Some(&body))?;
-            (status == 200).then_some(())
-        });
+        transfer(&cluster, &client, to);
     }
     let both = wait_until(PATIENCE, || counted().filter(|count| *count >= before + 2));
     assert!(both.is_some(), "{:?} after {before}", counted());
@@ -612,7 +610,7 @@ fn changes_of_keys_are_streamed_and_can_be_resumed_at_another_node() {
             client.call("PUT", &format!("/v1/kv/{key}"), Some(&body)).expect("an answer");
         assert_eq!(status, 200);
     };
-    let connect = |node| RawHttp::connect(cluster.api_address(node)).expect("the node listens");
+    let connect = |node| wire_to(&cluster, node);
     let is = |event: &Value, key: &str| event["type"] == "set" && event["key"] == key;
     let watched = events(&mut connect(node), "/v1/watch", |event| {
         // The stream has begun, so it shows these writes.
@@ -634,7 +632,7 @@ fn changes_of_keys_are_streamed_and_can_be_resumed_at_another_node() {
 #[test]
 fn a_watch_at_a_node_that_is_cut_off_ends_so_that_the_client_asks_another_one() {
     let (mut cluster, node) = three_nodes(&[]);
-    let mut wire = RawHttp::connect(cluster.api_address(node)).expect("the node listens");
+    let mut wire = wire_to(&cluster, node);
     wire.ask("GET", "/v1/watch", "", b"").expect("it is sent");
     assert_eq!(wire.receive_head().expect("the stream begins").status, 200);
     cluster.kill((node + 1) % 3);
@@ -646,18 +644,11 @@ fn a_watch_at_a_node_that_is_cut_off_ends_so_that_the_client_asks_another_one() 
 #[test]
 fn events_are_streamed_and_can_be_resumed_after_any_event() {
     let (cluster, node) = three_nodes(&[]);
-    let (connect, client) = (
-        || RawHttp::connect(cluster.api_address(node)).expect("the node listens"),
-        cluster.client(node),
-    );
+    let (connect, client) = (|| wire_to(&cluster, node), cluster.client(node));
     // Transfers leadership to another node and back, so that this node reports a new leadership.
     let begin_to_lead = || {
         for to in [(node + 1) % 3, node] {
-            let body = json!({ "to": cluster.id(to) });
-            cluster.until(|| {
-                let (status, _) = client.call("POST", "/v1/leader/transfer", Some(&body))?;
-                (status == 200).then_some(())
-            });
+            transfer(&cluster, &client, to);
         }
     };
     let leads = |event: &Value| event["type"] == "became_leader" && event["term"].is_u64();

@@ -22,6 +22,12 @@ impl Locks {
         Self { store: Store::new(Limits::default()), index: 0, ms: 0 }
     }
 
+    pub(crate) fn in_format_4() -> Self {
+        let mut locks = Self::new();
+        locks.store.begin_format(4);
+        locks
+    }
+
     pub(crate) fn apply(&mut self, op: Op) -> Reply {
         self.index += 1;
         let at = Applied { id: LogId::new(1, self.index), time: ClusterTime(self.ms * 1_000) };
@@ -446,8 +452,7 @@ fn every_changed_ticket_is_reported_among_many_locks() {
         let all = store.locks_from(&first);
         all.map(|(name, ticket, place)| ((name.clone(), ticket), place.clone())).collect()
     };
-    let (mut locks, mut rng) = (Locks::new(), quorate_core::Rng::seeded(1));
-    locks.store.begin_format(4);
+    let (mut locks, mut rng) = (Locks::in_format_4(), quorate_core::Rng::seeded(1));
     for _ in 0..5_000 {
         let (image, before) = (locks.store.lock_image(), tickets(&locks.store));
         let name = Bytes::from(format!("lock {}", rng.below(200)));

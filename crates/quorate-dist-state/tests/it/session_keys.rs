@@ -5,44 +5,25 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use proptest::prelude::*;
-use quorate_core::{Applied, ClusterTime, LogId};
+use quorate_core::ClusterTime;
 use quorate_dist_state::{
-    Command, Condition, Expected, FencingToken, LimitKind, Limits, LockOp, Op, Rejection, Reply,
-    Revision, SESSION_KEYS_MAX, SessionId, StateMachineOp, Store, TXN_MAX,
+    Command, Condition, Expected, FencingToken, LimitKind, LockOp, Op, Rejection, Reply, Revision,
+    SESSION_KEYS_MAX, SessionId, StateMachineOp, Store, TXN_MAX,
 };
 
-/// A store in format 4 with two sessions.
-struct State {
-    store: Store,
-    index: u64,
-    ms: u64,
-}
+use crate::locks::Locks;
 
 const FIRST: SessionId = SessionId(1);
 const SECOND: SessionId = SessionId(2);
 const TTL_MS: u64 = 1_000;
 
-impl State {
-    fn new() -> Self {
-        let mut store = Store::new(Limits::default());
-        store.begin_format(4);
-        let mut state = Self { store, index: 0, ms: 0 };
-        for _ in 0..2 {
-            state.apply(Op::OpenSession { ttl_ms: TTL_MS });
-        }
-        state
+/// A store in format 4 with two sessions.
+fn with_sessions() -> Locks {
+    let mut state = Locks::in_format_4();
+    for _ in 0..2 {
+        state.apply(Op::OpenSession { ttl_ms: TTL_MS });
     }
-
-    fn apply(&mut self, op: Op) -> Reply {
-        self.index += 1;
-        let at = Applied { id: LogId::new(1, self.index), time: ClusterTime(self.ms * 1_000) };
-        self.store.apply(at, Command { tag: None, op })
-    }
-
-    fn expire(&mut self) -> Reply {
-        let at = ClusterTime(self.ms * 1_000);
-        self.apply(Op::ExpireSessions { sessions: vec![FIRST, SECOND], at })
-    }
+    state
 }
 
 fn keep(session: SessionId, key: &str) -> Op {
@@ -60,7 +41,7 @@ const fn txn(then: Vec<Op>) -> Op {
 #[test]
 pub(crate) fn a_key_ends_with_its_session_in_one_revision_with_the_others() {
     for closes in [false, true] {
-        let mut state = State::new();
+        let mut state = with_sessions();
         let first = Reply::Set { mod_revision: Revision(1), version: 1 };
         assert_eq!(state.apply(keep(FIRST, "a")), first);
         state.apply(txn(vec![keep(FIRST, "b"), keep(SECOND, "c")]));
@@ -93,13 +74,13 @@ pub(crate) fn a_later_write_makes_the_key_permanent() {
         (keep(SECOND, "a"), true),
     ];
     for (write, stays) in writes {
-        let mut state = State::new();
+        let mut state = with_sessions();
         state.apply(keep(FIRST, "a"));
         state.apply(write.clone());
         state.apply(Op::CloseSession { session: FIRST });
         assert_eq!(state.store.get(b"a").is_some(), stays, "{write:?}");
     }
-    let mut state = State::new();
+    let mut state = with_sessions();
     state.apply(keep(FIRST, "a"));
     state.apply(Op::Delete { key: "a".into() });
     state.apply(set("a"));
@@ -109,18 +90,19 @@ pub(crate) fn a_later_write_makes_the_key_permanent() {
 
 #[test]
 fn a_session_that_writes_its_key_again_does_not_expire() {
-    let mut state = State::new();
+    let mut state = with_sessions();
     for _ in 0..4 {
         state.apply(keep(FIRST, "a"));
         state.ms += TTL_MS;
-        state.expire();
+        let at = ClusterTime(state.ms * 1_000);
+        state.apply(Op::ExpireSessions { sessions: vec![FIRST, SECOND], at });
     }
     assert!(state.store.session(FIRST).is_some() && state.store.session(SECOND).is_none());
 }
 
 #[test]
 fn a_session_has_a_limited_number_of_keys() {
-    let mut state = State::new();
+    let mut state = with_sessions();
     for n in 0..SESSION_KEYS_MAX {
         assert!(matches!(state.apply(keep(FIRST, &n.to_string())), Reply::Set { .. }));
     }
@@ -135,7 +117,7 @@ fn a_session_has_a_limited_number_of_keys() {
 
 #[test]
 pub(crate) fn a_new_leader_gives_each_session_its_whole_time_to_live() {
-    let state = State::new();
+    let state = with_sessions();
     let due = |ms| state.store.sessions_to_end(ClusterTime(9_000_000), Duration::from_millis(ms));
     assert_eq!(due(TTL_MS - 1), (vec![], false));
     assert_eq!(due(TTL_MS), (vec![FIRST, SECOND], false));
@@ -147,7 +129,7 @@ fn command(name: &str) -> Op {
 
 #[test]
 pub(crate) fn a_command_of_a_state_machine_runs_only_while_its_lock_is_held() {
-    let mut state = State::new();
+    let mut state = with_sessions();
     let begin = StateMachineOp::Begin { name: "shop".to_owned(), state: Bytes::new() };
     state.apply(Op::StateMachine(begin));
     let (name, owner) = (Bytes::from("x"), Bytes::from("a"));
@@ -173,7 +155,7 @@ pub(crate) fn a_command_of_a_state_machine_runs_only_while_its_lock_is_held() {
 
 #[test]
 fn a_command_has_the_same_room_under_a_lock_as_without_one() {
-    let mut state = State::new();
+    let mut state = with_sessions();
     let (name, owner) = (Bytes::from("x"), Bytes::from("a"));
     state.apply(Op::Lock(LockOp::Acquire { name: name.clone(), owner, ttl_ms: 500, wait_ms: 0 }));
     let mebibyte = || Bytes::from(vec![7; 1 << 20]);
@@ -196,7 +178,7 @@ fn a_command_has_the_same_room_under_a_lock_as_without_one() {
 
 #[test]
 fn only_a_lone_compare_and_swap_answers_with_the_item() {
-    let mut state = State::new();
+    let mut state = with_sessions();
     let swap = |key: &str| Op::CompareAndSwap {
         key: key.to_owned().into(),
         expected: Expected::Absent,
@@ -248,7 +230,7 @@ proptest! {
     /// K9: the store has the keys of a plain map from keys to sessions, also after a restore.
     #[test]
     fn k9_keys_end_with_their_session(ops in prop::collection::vec(op(), 0..40)) {
-        let (mut state, mut keys) = (State::new(), Keys::new());
+        let (mut state, mut keys) = (with_sessions(), Keys::new());
         for op in ops {
             if !matches!(state.apply(op.clone()), Reply::Rejected(_)) {
                 write(&mut keys, &op);

@@ -14,12 +14,6 @@ const CLAIM_MS: u64 = CLAIM.as_millis() as u64;
 
 /// Numbered calls for the lock `x`.
 impl Locks {
-    fn in_format_4() -> Self {
-        let mut locks = Self::new();
-        locks.store.begin_format(4);
-        locks
-    }
-
     fn acquire_call(
         &mut self,
         owner: &'static str,

@@ -74,9 +74,8 @@ pub(crate) fn leader_of_three(replication: Config) -> TestNode {
 #[test]
 fn a_leader_with_too_many_reads_refuses_further_ones() {
     let mut node = leader_of_three(Config { waiting_reads: 2, ..Config::default() });
-    let deadline = LATE;
     for number in 1..=3 {
-        node.ask(number, deadline, get("k"));
+        node.ask(number, LATE, get("k"));
     }
     assert_eq!(node.answers(3), [&Answer::Failed(Failure::Overloaded)]);
     assert!(node.answers(1).is_empty());

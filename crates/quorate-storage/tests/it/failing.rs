@@ -22,10 +22,20 @@ const EMFILE: i32 = 24;
 struct Countdown {
     left: Arc<AtomicU64>,
     error: i32,
+    /// Whether only syncs of names count, and can fail.
+    only_name_syncs: bool,
 }
 
 impl Countdown {
+    fn new(left: u64, error: i32) -> Self {
+        Self { left: Arc::new(AtomicU64::new(left)), error, only_name_syncs: false }
+    }
+
     fn tick(&self) -> io::Result<()> {
+        if self.only_name_syncs { Ok(()) } else { self.count() }
+    }
+
+    fn count(&self) -> io::Result<()> {
         match self.left.load(Relaxed) {
             0 => Ok(()),
             left => {
@@ -68,7 +78,7 @@ impl Disk for Failing<dyn Disk> {
     }
 
     fn sync_names(&mut self) -> io::Result<()> {
-        self.countdown.tick()?;
+        self.countdown.count()?;
         self.inner.sync_names()
     }
 }
@@ -125,7 +135,7 @@ fn any_one_operation_may_fail() {
             let mut world = World::new(step, 512);
             write_random_records(&mut world, 30, 1);
             world.crash(CrashMode::LoseNone);
-            let countdown = Countdown { left: Arc::new(AtomicU64::new(step)), error };
+            let countdown = Countdown::new(step, error);
             let disk = Failing { countdown: countdown.clone(), inner: world.disk.attach() };
             match Journal::open(Box::new(disk), world.options.clone()) {
                 Ok(opened) => _ = world.check(opened),
@@ -149,9 +159,9 @@ fn a_failed_directory_sync_on_a_full_disk_closes_the_journal() {
     let mut struck = 0;
     for step in 1..400 {
         let mut world = World::new(step, 512);
-        let countdown = Countdown { left: Arc::new(AtomicU64::new(step)), error: ENOSPC };
+        let countdown = Countdown { only_name_syncs: true, ..Countdown::new(step, ENOSPC) };
         world.crash(CrashMode::LoseNone);
-        let disk = OnlySyncs(Failing { countdown: countdown.clone(), inner: world.disk.attach() });
+        let disk = Failing { countdown, inner: world.disk.attach() };
         let Ok(opened) = Journal::open(Box::new(disk), world.options.clone()) else { continue };
         world.check(opened);
         for n in 0..60 {
@@ -170,31 +180,6 @@ fn a_failed_directory_sync_on_a_full_disk_closes_the_journal() {
     assert!(struck > 20, "{struck}");
 }
 
-/// Only syncs of names can fail.
-struct OnlySyncs(Failing<dyn Disk>);
-
-impl Disk for OnlySyncs {
-    fn names(&self) -> io::Result<Vec<String>> {
-        self.0.inner.names()
-    }
-
-    fn open(&mut self, name: &str) -> io::Result<Box<dyn DiskFile>> {
-        self.0.inner.open(name)
-    }
-
-    fn rename(&mut self, from: &str, to: &str) -> io::Result<()> {
-        self.0.inner.rename(from, to)
-    }
-
-    fn remove(&mut self, name: &str) -> io::Result<()> {
-        self.0.inner.remove(name)
-    }
-
-    fn sync_names(&mut self) -> io::Result<()> {
-        self.0.sync_names()
-    }
-}
-
 /// Whichever operation fails, the disk is refused until a restore succeeds.
 #[test]
 fn j15_any_one_operation_of_a_restore_may_fail() {
@@ -202,7 +187,7 @@ fn j15_any_one_operation_of_a_restore_may_fail() {
     for error in ERRORS {
         for step in 1.. {
             let disk = SimDisk::new();
-            let countdown = Countdown { left: Arc::new(AtomicU64::new(step)), error };
+            let countdown = Countdown::new(step, error);
             let mut failing = Failing { countdown: countdown.clone(), inner: disk.attach() };
             let is_restored = restore(&mut failing, &wanted).is_ok();
             if !is_restored {
@@ -237,9 +222,8 @@ fn operations_may_fail_again_and_again() {
         let mut rng = Rng::stream(seed, "failures");
         for life in 0..6 {
             world.crash(*rng.pick(&CrashMode::ALL).expect("there are modes"));
-            let left = Arc::new(AtomicU64::new(rng.between(1, 120)));
             let countdown =
-                Countdown { left, error: *rng.pick(&ERRORS).expect("there are errors") };
+                Countdown::new(rng.between(1, 120), *rng.pick(&ERRORS).expect("there are errors"));
             let disk = Failing { countdown, inner: world.disk.attach() };
             match Journal::open(Box::new(disk), world.options.clone()) {
                 Ok(opened) => _ = world.check(opened),

@@ -434,9 +434,7 @@ proptest! {
             let next = world.records.len() as u64 + 1;
             world.write(entries(1, next, next, 50));
         }
-        world.sync();
-        world.crash(CrashMode::LoseAll);
-        world.open();
+        world.sync_and_reboot();
     }
 }
 

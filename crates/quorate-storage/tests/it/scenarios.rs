@@ -92,9 +92,7 @@ fn a_ballot_outlives_the_segment_it_was_written_to() {
         world.write(entries(1, i, i, 100));
     }
     world.write(snapshot(LogId::new(1, 60), 10, 1));
-    world.sync();
-    world.crash(CrashMode::LoseAll);
-    assert_eq!(world.open().ballot, state_after(&[ballot(9)]).ballot);
+    assert_eq!(world.sync_and_reboot().ballot, state_after(&[ballot(9)]).ballot);
     assert_eq!(segments(&world.disk).len(), 1, "the segment of the ballot was recycled");
 }
 
@@ -109,9 +107,7 @@ fn a_record_larger_than_a_segment_gets_its_own() {
         assert_eq!(world.open().entries.len(), 2);
     }
     world.write(snapshot(LogId::new(1, 2), 10, 1));
-    world.sync();
-    world.crash(CrashMode::LoseAll);
-    world.open();
+    world.sync_and_reboot();
     assert!(world.disk.used() < 10_000, "the large segment is not kept as a spare");
 }
 
@@ -123,9 +119,7 @@ fn a_snapshot_ahead_of_the_log_replaces_it() {
     let gap = world.journal().write(&entries(3, 11, 11, 10));
     assert!(matches!(gap, Err(WriteError::Misplaced { tip: LogIndex(50), .. })));
     world.write(entries(3, 51, 52, 10));
-    world.sync();
-    world.crash(CrashMode::LoseAll);
-    let recovered = world.open();
+    let recovered = world.sync_and_reboot();
     assert_eq!(recovered.entries[0].id, LogId::new(3, 51));
     assert_eq!(recovered.commit, LogIndex(50));
 }
@@ -141,9 +135,7 @@ fn a_snapshot_written_in_pieces_is_read_back_unchanged() {
     while world.journal().has_background_work() {
         world.do_background_work();
     }
-    world.sync();
-    world.crash(CrashMode::LoseAll);
-    let recovered = world.open();
+    let recovered = world.sync_and_reboot();
     assert!(recovered.snapshot.is_some_and(|snapshot| snapshot.state == state));
     assert_eq!(recovered.entries.len(), 1);
 }
@@ -159,9 +151,7 @@ fn a_background_snapshot_is_discarded_when_a_newer_one_arrives() {
     world.do_background_work();
     assert!(!world.journal().has_background_work());
     assert!(world.disk.names().iter().all(|name| !name.ends_with(".tmp")));
-    world.sync();
-    world.crash(CrashMode::LoseAll);
-    assert_eq!(world.open().snapshot.unwrap().last, LogId::new(3, 7));
+    assert_eq!(world.sync_and_reboot().snapshot.unwrap().last, LogId::new(3, 7));
 }
 
 #[test]
@@ -169,9 +159,7 @@ fn a_snapshot_that_conflicts_with_the_log_drops_the_log() {
     let mut world = World::new(1, 1024);
     world.write(entries(1, 1, 10, 10));
     world.write(snapshot(LogId::new(2, 5), 10, 1));
-    world.sync();
-    world.crash(CrashMode::LoseAll);
-    assert_eq!(world.open().entries, []);
+    assert_eq!(world.sync_and_reboot().entries, []);
 }
 
 #[test]
@@ -181,9 +169,7 @@ fn a_snapshot_of_the_log_keeps_later_entries() {
     world.write(snapshot(LogId::new(1, 5), 10, 1));
     let older = snapshot(LogId::new(1, 4), 10, 1);
     world.journal().write(&older).unwrap();
-    world.sync();
-    world.crash(CrashMode::LoseAll);
-    let recovered = world.open();
+    let recovered = world.sync_and_reboot();
     assert_eq!(recovered.entries.len(), 5);
     assert_eq!(recovered.snapshot.unwrap().last, LogId::new(1, 5), "older snapshots are skipped");
 }
@@ -202,9 +188,7 @@ fn committed_entries_are_never_overwritten() {
         }
     }
     world.write(entries(2, 7, 7, 1));
-    world.sync();
-    world.crash(CrashMode::LoseAll);
-    assert_eq!(world.open().entries.len(), 7);
+    assert_eq!(world.sync_and_reboot().entries.len(), 7);
 }
 
 #[test]
@@ -265,9 +249,7 @@ fn a_snapshot_succeeds_once_a_full_disk_has_space_again() {
     world.sync();
     world.disk.set_capacity(None);
     world.write(snapshot(LogId::new(1, 5), 10_000, 1));
-    world.sync();
-    world.crash(CrashMode::LoseAll);
-    assert_eq!(world.open().entries.len(), 4);
+    assert_eq!(world.sync_and_reboot().entries.len(), 4);
 }
 
 #[test]

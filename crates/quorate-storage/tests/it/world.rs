@@ -155,6 +155,13 @@ impl World {
         self.disk.crash(&mut self.rng, mode);
     }
 
+    /// Syncs, loses power, and returns the state that the next start recovers.
+    pub(crate) fn sync_and_reboot(&mut self) -> Recovered {
+        self.sync();
+        self.crash(CrashMode::LoseAll);
+        self.open()
+    }
+
     pub(crate) fn crash_somehow(&mut self) {
         let mode = *self.rng.pick(&CrashMode::ALL).unwrap();
         self.crash(mode);
