@@ -258,8 +258,9 @@ async fn closing_sends_waiting_messages() {
     for n in 0..500 {
         a.transport.send(&b.name, Lane::Live, Bytes::from(format!("{n}"))).unwrap();
     }
-    // An unreachable peer does not delay the close.
-    a.transport.set_peer(id("c"), "192.0.2.1:7946".to_owned());
+    // A peer that never responds does not delay the close.
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    a.transport.set_peer(id("c"), silent.local_addr().unwrap().to_string());
     assert!(a.transport.close(PATIENCE).await);
     for n in 0..500 {
         assert_eq!(b.message().await.1, format!("{n}"));

@@ -99,11 +99,16 @@ impl Crates {
                     self.describe(&format!("{path}::{}", method.name()), method, facts);
                 }
             } else if block["blanket_impl"].is_null() && block["is_negative"] == false {
-                facts.insert(format!(
-                    "{path} implements {} for {}",
+                let fact = format!(
+                    "{} is implemented for {}",
                     item.render(&block["trait"]),
                     item.render(&block["for"])
-                ));
+                );
+                // rustdoc also lists `From<A> for B` under `A`, but only while both are in one crate.
+                if block["for"]["resolved_path"]["id"] == item.json["id"] {
+                    facts.insert(format!("{path}: {fact}"));
+                }
+                facts.insert(fact);
             }
         }
     }
