@@ -331,7 +331,7 @@ fn a_service_that_starts_a_thread_is_reported() {
 fn a_failure_is_minimised_with_the_runs_that_the_test_allows() {
     let runs = |limit| {
         let pay = |me: service::Me<Bank>| async move {
-            me.outside().call(|bank| bank.pay("march")).await
+            me.outside().call(|bank| bank.pay("march")).await;
         };
         let hunt =
             service(1, Bank::default, pay).always("one salary", |bank| bank.payments.len() <= 1);
