@@ -6,13 +6,18 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{ClusterId, ConsistencyLevel, LogId, NodeId, Unanswered, WriteStatus};
-use quorate_dist_state::running::{self, Dial, Link, TakeLock, TakenLock, WriteFailure};
+use quorate_core::{
+    BoxFuture, ClusterId, ConsistencyLevel, LogId, NodeId, Unanswered, WriteStatus,
+};
+use quorate_dist_state::running::{
+    self, Changes, Dial, Error, Link, Pools, TakeLock, TakenLock, WriteFailure,
+};
 use quorate_dist_state::{
     Answer, ClientCall, Command, Failure, Found, LockError, LockReply, Op, Query, Ran, ReadLevel,
     Reply, Revision, Seen, UnknownOutcome, WaitCall,
 };
 use quorate_wire::{CLIENT_VERSIONS, ClientHello, ClientToken};
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
 use crate::connection::{CallResult, ConnectionState};
@@ -29,12 +34,21 @@ pub type Client = running::State<Remote>;
 /// A session of the cluster, opened by [`Client::session`].
 pub type Session = running::Session<Remote>;
 
+/// Typed values under a common prefix: see [`Client::collection`].
+pub type Collection<T> = running::Collection<T, Remote>;
+
+/// Runs the servers and tasks of a service: see [`Client::runner`].
+pub type Runner = running::Runner<Remote>;
+
 /// The connection of a [`Client`] to the nodes.
 #[derive(Debug, Clone)]
 pub struct Remote {
     pub(crate) failover: Arc<Failover>,
     /// The highest revision in any answer to this client or its clones.
     seen: Arc<AtomicU64>,
+    pools: Arc<Pools>,
+    /// Whether a runner has begun to shut this process down.
+    is_stopping: watch::Sender<bool>,
 }
 
 /// Builds a [`Client`].
@@ -97,7 +111,12 @@ impl ClientBuilder {
         };
         let failover = Failover::new(addresses, hello, self.tls_ca);
         failover.connection(Instant::now() + WAIT).await?;
-        Ok(Client::over(Remote { failover, seen: Arc::default() }))
+        Ok(Client::over(Remote {
+            failover,
+            seen: Arc::default(),
+            pools: Arc::default(),
+            is_stopping: watch::Sender::default(),
+        }))
     }
 }
 
@@ -170,6 +189,36 @@ impl Link for Remote {
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         tokio::spawn(task);
     }
+
+    fn stopping(&self) -> BoxFuture<'_, ()> {
+        // The sender is `self`, so this never fails.
+        Box::pin(async {
+            _ = self.is_stopping.subscribe().wait_for(|is_stopping| *is_stopping).await;
+        })
+    }
+
+    fn is_stopping(&self) -> bool {
+        *self.is_stopping.borrow()
+    }
+
+    fn begin_stop(&self) {
+        self.is_stopping.send_replace(true);
+    }
+
+    fn pools(&self) -> Option<&Pools> {
+        Some(&self.pools)
+    }
+
+    fn changes(&self, prefix: Bytes, since: Seen) -> Changes {
+        Changes::new(self.watch(prefix, since), since)
+    }
+
+    #[cfg(feature = "simulated")]
+    fn stop_signal(&self) -> std::io::Result<BoxFuture<'static, ()>> {
+        // These also work in the simulator.
+        let mut signals = quorate_tokio::StopSignals::without_hangup()?;
+        Ok(Box::pin(async move { signals.next().await }))
+    }
 }
 
 impl Dial for Remote {
@@ -213,6 +262,22 @@ impl Dial for Remote {
 impl WriteFailure for WriteError {
     fn unknown_outcome(&self) -> Option<&UnknownOutcome> {
         self.unknown_outcome()
+    }
+
+    fn failure(&self) -> Option<&Failure> {
+        if let Self::Failed(failure) = self { Some(failure) } else { None }
+    }
+}
+
+impl From<WriteError> for Error {
+    fn from(error: WriteError) -> Self {
+        Remote::write_error(error)
+    }
+}
+
+impl From<ReadError> for Error {
+    fn from(error: ReadError) -> Self {
+        Remote::read_error(error)
     }
 }
 

@@ -65,7 +65,7 @@ mod failover;
 mod locks;
 mod watch;
 
-pub use client::{Client, ClientBuilder, Remote, Session};
+pub use client::{Client, ClientBuilder, Collection, Remote, Runner, Session};
 #[doc(hidden)]
 pub use deprecated::*;
 pub use error::{DialError, ReadError, Unreachable, WriteError};
@@ -73,9 +73,12 @@ pub use locks::Lock;
 pub use watch::Watch;
 
 pub use quorate_core::{ConsistencyLevel, LogId, NodeId, WriteState, WriteStatus};
+pub use quorate_dist_state::running::{
+    BoxError, Changes, Entry, Error, ErrorKind, Event, Events, Mirror, RunnerError, Shutdown,
+};
 pub use quorate_dist_state::{
-    Command, Expected, Failure, FencingToken, Found, Item, KeyChange, Listing, LockError, Op, Page,
-    Query, Ran, ReadLevel, Rejection, Reply, Revision, SessionId, Staleness, Swapped, Tag,
-    Transaction, UnknownOutcome, Watched, Written,
+    Command, Committed, Expected, Failure, FencingToken, Found, IntoKey, Item, KeyChange, Listing,
+    LockError, Op, Page, Query, Ran, ReadLevel, Rejection, Reply, Revision, Seen, SessionId,
+    Staleness, Swapped, Tag, Transaction, UnknownOutcome, Watched, Written,
 };
 pub use quorate_wire::ClientRefusal;

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::BoxFuture;
+use quorate_dist_state::running::{ChangeSource, Error};
 use quorate_dist_state::{Failure, Found, Revision, Seen, WaitCall, Watched};
 
 use crate::{ReadError, Remote, WriteError};
@@ -28,6 +29,16 @@ impl fmt::Debug for Watch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { prefix, seen, .. } = self;
         f.debug_struct("Watch").field("prefix", prefix).field("seen", seen).finish_non_exhaustive()
+    }
+}
+
+impl ChangeSource for Watch {
+    async fn next_change(&mut self) -> Option<Result<Watched, Error>> {
+        Some(self.next().await.map_err(Error::from))
+    }
+
+    fn position(&self) -> Seen {
+        self.seen()
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::path::Path;
+use std::time::Duration;
 
 use quorate_failover::{FailoverPolicy, FailoverRole};
 use quorate_replication::ConsistencyLevel;
@@ -48,7 +49,7 @@ impl ConfigBuilder {
 
     /// The directory of the journal and snapshots; one per node.
     pub fn data_dir(self, directory: impl AsRef<Path>) -> Self {
-        self.with("node.data_dir", Value::String(directory.as_ref().display().to_string()))
+        self.with("node.data_dir", path(directory))
     }
 
     /// Sets several options at once, for a number of nodes. Each other setting overrides the preset.
@@ -84,7 +85,6 @@ impl ConfigBuilder {
             health_check_interval,
             recovery_wait_time,
         } = policy;
-        let time = |time: std::time::Duration| Value::String(format!("{}ms", time.as_millis()));
         self.with("failover.auto_failover_enabled", Value::Boolean(auto_failover_enabled))
             .with("failover.failure_threshold", Value::Integer(failure_threshold.into()))
             .with("failover.health_check_interval", time(health_check_interval))
@@ -119,6 +119,50 @@ impl ConfigBuilder {
     pub fn api_bind(self, address: std::net::SocketAddr) -> Self {
         self.with("api.address", Value::String(address.ip().to_string()))
             .with("api.port", Value::Integer(address.port().into()))
+    }
+
+    /// `host:port` under which clients reach the HTTP API, with its path if your server nests it under one.
+    pub fn api_advertise(self, address: impl Into<String>) -> Self {
+        self.with("api.advertise", Value::String(address.into()))
+    }
+
+    /// The token that every request to the HTTP API must carry, except for probes.
+    pub fn api_token(self, token: impl Into<String>) -> Self {
+        self.with("api.token", Value::String(token.into()))
+    }
+
+    /// A second token for the HTTP API, which permits only reads.
+    pub fn api_read_token(self, token: impl Into<String>) -> Self {
+        self.with("api.read_token", Value::String(token.into()))
+    }
+
+    /// Serves the HTTP API over TLS, with the certificate and key in these PEM files.
+    pub fn api_tls(self, certificate: impl AsRef<Path>, key: impl AsRef<Path>) -> Self {
+        self.with("api.tls_cert", path(certificate)).with("api.tls_key", path(key))
+    }
+
+    /// How long a stopping service still accepts connections while its readiness probe fails, so that load balancers
+    /// can take it out first.
+    pub fn drain_grace(self, grace: Duration) -> Self {
+        self.with("api.drain_grace", time(grace))
+    }
+
+    /// The secret that remote clients must present, 16 to 256 bytes. Give all nodes the same one.
+    pub fn client_token(self, token: impl Into<String>) -> Self {
+        self.with("cluster.client_token", Value::String(token.into()))
+    }
+
+    /// Uses TLS on the cluster port. The PEM files hold the cluster's certificate authority, and the certificate and key
+    /// of this node.
+    pub fn tls(
+        self,
+        ca: impl AsRef<Path>,
+        certificate: impl AsRef<Path>,
+        key: impl AsRef<Path>,
+    ) -> Self {
+        self.with("cluster.tls_ca", path(ca))
+            .with("cluster.tls_cert", path(certificate))
+            .with("cluster.tls_key", path(key))
     }
 
     /// `host:port` under which peers reach this node. Default: the bound address.
@@ -193,5 +237,46 @@ impl ConfigBuilder {
             Some(error) => Err(error),
             None => Config::from_layers(self.layers),
         }
+    }
+}
+
+fn path(path: impl AsRef<Path>) -> Value {
+    Value::String(path.as_ref().display().to_string())
+}
+
+fn time(time: Duration) -> Value {
+    Value::String(format!("{}ms", time.as_millis()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_setter_for_security_and_shutdown_sets_its_option() {
+        let config = Config::builder()
+            .api_token("the-token-that-writes")
+            .api_read_token("the-token-that-reads")
+            .client_token("the-token-of-clients")
+            .api_advertise("shop:80/cluster")
+            .api_tls("api.pem", "api.key")
+            .tls("ca.pem", "node.pem", "node.key")
+            .drain_grace(Duration::from_millis(1_500));
+        let Config { api, cluster, .. } = config.build().unwrap();
+        let tokens = [api.token, api.read_token, cluster.client_token]
+            .map(|it| it.unwrap().reveal().to_owned());
+        assert_eq!(
+            tokens,
+            ["the-token-that-writes", "the-token-that-reads", "the-token-of-clients"]
+        );
+        let files = [api.tls_cert, api.tls_key, cluster.tls_ca, cluster.tls_cert, cluster.tls_key];
+        assert_eq!(
+            files,
+            ["api.pem", "api.key", "ca.pem", "node.pem", "node.key"].map(|it| Some(it.into()))
+        );
+        assert_eq!(
+            (api.advertise.as_deref(), api.drain_grace.as_millis()),
+            (Some("shop:80/cluster"), 1_500)
+        );
     }
 }

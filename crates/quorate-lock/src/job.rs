@@ -7,6 +7,7 @@ use quorate_core::{
     BootClock, Clock as _, Instant, Lease, LockService, Unanswered, entropy, millis, mutant,
     since_1970,
 };
+use tracing::Instrument as _;
 
 use crate::Lock;
 use crate::lock::hold;
@@ -181,7 +182,9 @@ impl<S: LockService + Clone + 'static> Job<S> {
         F: FnMut(Arc<Lock<S>>) -> W + Send,
         W: Future<Output = ()> + Send,
     {
-        let Err(panic) = catch(async { work(Arc::clone(lock)).await }).await else {
+        let span = tracing::info_span!("quorate.job", name = self.name(), attempt = *failures + 1);
+        let Err(panic) = catch(async { work(Arc::clone(lock)).await }.instrument(span)).await
+        else {
             *failures = 0;
             return None;
         };

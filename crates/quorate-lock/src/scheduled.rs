@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::{LockService, Unanswered, millis, mutant};
+use tracing::Instrument as _;
 
 use crate::Lock;
 use crate::calendar::Calendar;
@@ -170,7 +171,8 @@ impl<F> ByCalendar<F> {
         };
         let names = Arc::clone(&run.names);
         let work = &mut self.work;
-        let error = match catch(async { work(run).await }).await {
+        let span = tracing::info_span!("quorate.job", name = job.name(), attempt);
+        let error = match catch(async { work(run).await }.instrument(span)).await {
             Ok(Ok(())) => names.lock().reuse.take(),
             Ok(Err(error)) => Some(error.to_string()),
             Err(panic) => Some(panic),

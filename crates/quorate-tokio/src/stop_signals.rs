@@ -33,12 +33,28 @@ impl StopSignals {
     ///
     /// Outside of a tokio runtime with I/O enabled.
     pub fn new() -> io::Result<Self> {
+        Self::install(true)
+    }
+
+    /// As [`new`](Self::new), but leaves SIGHUP to the program.
+    ///
+    /// # Errors
+    ///
+    /// Those of the operating system.
+    pub fn without_hangup() -> io::Result<Self> {
+        Self::install(false)
+    }
+
+    fn install(with_hangup: bool) -> io::Result<Self> {
         #[cfg(feature = "simulated")]
         if let Some(host) = crate::simulated::SimulatedHost::current() {
             return Ok(Self(Signals::Simulated(host)));
         }
-        let hangup =
-            if Self::ignores_hangup() { None } else { Some(signal(SignalKind::hangup())?) };
+        let hangup = if !with_hangup || Self::ignores_hangup() {
+            None
+        } else {
+            Some(signal(SignalKind::hangup())?)
+        };
         let terminate = signal(SignalKind::terminate())?;
         let interrupt = signal(SignalKind::interrupt())?;
         Ok(Self(Signals::Real { terminate, interrupt, hangup }))

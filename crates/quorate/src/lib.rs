@@ -90,10 +90,14 @@ pub use quorate_core::{
     Applied, Change, ClusterId, Configuration, Durability, Instant, LockService, LogId, Member,
     MemberKind, NodeId, Term,
 };
+#[cfg(feature = "tokio")]
+pub use quorate_dist_state::running::{
+    BoxError, Changes, Entry, Error, ErrorKind, Event, Events, Mirror, RunnerError, Shutdown,
+};
 pub use quorate_dist_state::{
-    Condition, Expected, Failure, FencingToken, Item, KeyChange, Listing, LockError, LockInfo,
-    NotDone, Page, Ran, ReadLevel, Revision, Staleness, Swapped, Transaction, UnknownOutcome,
-    Watched, Written,
+    Committed, Condition, Expected, Failure, FencingToken, IntoKey, Item, KeyChange, Listing,
+    LockError, LockInfo, NotDone, Page, Ran, ReadLevel, Revision, Seen, Staleness, Swapped,
+    Transaction, UnknownOutcome, Watched, Written,
 };
 #[cfg(feature = "tokio")]
 pub use quorate_failover::MoveError as FailoverError;
@@ -111,10 +115,10 @@ pub use quorate_raft::{EncodedStateMachine, StateMachine};
 pub use quorate_replication::ConsistencyLevel;
 #[cfg(feature = "tokio")]
 pub use runtime::{
-    ApplyError, Cluster, ClusterInfo, Failover, Keyring, LeaderNode, Lock, Node, NodeBuilder,
-    NotReady, ReadError, Replication, ReplicationStatus, Session, StartError, State,
-    StateMachineHandle, StopDelay, StopGuard, StopReason, TransferError, Transferred, Watch,
-    WriteError,
+    ApplyError, Cluster, ClusterInfo, Collection, Failover, Keyring, LeaderNode, Leadership, Lock,
+    Node, NodeBuilder, NotReady, ReadError, Replication, ReplicationStatus, Runner, Session,
+    StartError, State, StateMachineHandle, StopDelay, StopGuard, StopReason, TransferError,
+    Transferred, Watch, WriteError,
 };
 
 // The paths that these had before the modules existed.

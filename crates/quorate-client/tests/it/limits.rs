@@ -122,7 +122,7 @@ async fn a_client_writes_no_key_of_quorate_itself() {
     let refused = client.delete(record).await;
     let reserved = WriteError::Failed(Failure::Rejected(Rejection::Reserved));
     assert_eq!(refused, Err(reserved));
-    assert!(client.transaction().delete(record).run().await.is_err());
+    assert!(client.transaction().delete(record).commit().await.is_err());
     assert!(client.range("", None, 9).await.expect("an answer").items.is_empty());
     assert!(LockService::get(&client, record).await.expect("an answer").is_some());
     node.shutdown().await;

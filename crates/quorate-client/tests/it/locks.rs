@@ -327,11 +327,20 @@ async fn writes_of_a_client_that_lost_its_lock_are_refused() {
     let lock = client.lock("x", TTL).await.expect("it is free");
     let state = lock.state();
     state.set("k", "held").await.expect("the lock is held");
-    assert!(state.transaction().expect("k", "held").set("k", "2").run().await.expect("an answer"));
+    assert!(
+        state
+            .transaction()
+            .expect("k", "held")
+            .set("k", "2")
+            .commit()
+            .await
+            .expect("an answer")
+            .succeeded
+    );
     node.state().release_lock("x", lock.token()).await.expect("released");
     let lost = Err(WriteError::Failed(Failure::Rejected(Rejection::LockLost)));
     assert_eq!(state.set("k", "lost").await.map(drop), lost);
-    assert_eq!(state.transaction().set("k", "lost").run().await.map(drop), lost);
+    assert_eq!(state.transaction().set("k", "lost").commit().await.map(drop), lost);
     within_limit(lock.lost()).await;
     let done = client.exclusively("x", |lock| async move { lock.state().delete("k").await }).await;
     assert_eq!(done, Ok(Ok(true)));

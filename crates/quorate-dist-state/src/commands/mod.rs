@@ -7,7 +7,7 @@ use std::future::Future;
 
 use quorate_core::Unanswered;
 
-pub use self::transaction::Transaction;
+pub use self::transaction::{Committed, Transaction};
 use crate::{Found, Op, Query, Reply};
 
 /// Executes single commands on a shared state: in this process, or over the network.

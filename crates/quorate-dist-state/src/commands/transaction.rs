@@ -4,11 +4,11 @@ use bytes::Bytes;
 use quorate_core::FencingToken;
 
 use super::Commands;
-use crate::{Condition, Expected, Op, Reply, Revision};
+use crate::{Condition, Expected, IntoKey, Op, Reply, Revision};
 
-/// Several changes that take effect together or not at all. [`run`](Self::run) executes it.
+/// Several changes that take effect together or not at all. [`commit`](Self::commit) executes it.
 #[derive(Debug)]
-#[must_use = "a transaction does nothing until `run` is called"]
+#[must_use = "a transaction does nothing until `commit` is called"]
 pub struct Transaction<S> {
     state: S,
     conditions: Vec<Condition>,
@@ -30,18 +30,18 @@ impl<S: Commands> Transaction<S> {
     }
 
     /// Requires that `key` holds `value`.
-    pub fn expect(self, key: impl Into<Bytes>, value: impl Into<Bytes>) -> Self {
-        self.condition(key.into(), Expected::Value(value.into()))
+    pub fn expect<M>(self, key: impl IntoKey<M>, value: impl Into<Bytes>) -> Self {
+        self.condition(key.into_key(), Expected::Value(value.into()))
     }
 
     /// Requires that `key` does not exist.
-    pub fn expect_absent(self, key: impl Into<Bytes>) -> Self {
-        self.condition(key.into(), Expected::Absent)
+    pub fn expect_absent<M>(self, key: impl IntoKey<M>) -> Self {
+        self.condition(key.into_key(), Expected::Absent)
     }
 
     /// Requires that the last change of `key` was `revision`.
-    pub fn expect_revision(self, key: impl Into<Bytes>, revision: Revision) -> Self {
-        self.condition(key.into(), Expected::Revision(revision))
+    pub fn expect_revision<M>(self, key: impl IntoKey<M>, revision: Revision) -> Self {
+        self.condition(key.into_key(), Expected::Revision(revision))
     }
 
     /// Requires that `ticket` holds the lock `name`. Otherwise the whole transaction is refused with
@@ -57,13 +57,13 @@ impl<S: Commands> Transaction<S> {
     }
 
     /// Sets `key` to `value`.
-    pub fn set(self, key: impl Into<Bytes>, value: impl Into<Bytes>) -> Self {
-        self.op(Op::Set { key: key.into(), value: value.into() })
+    pub fn set<M>(self, key: impl IntoKey<M>, value: impl Into<Bytes>) -> Self {
+        self.op(Op::Set { key: key.into_key(), value: value.into() })
     }
 
     /// Deletes `key`, if it exists.
-    pub fn delete(self, key: impl Into<Bytes>) -> Self {
-        self.op(Op::Delete { key: key.into() })
+    pub fn delete<M>(self, key: impl IntoKey<M>) -> Self {
+        self.op(Op::Delete { key: key.into_key() })
     }
 
     /// The changes after this call take effect if a condition is false.
@@ -78,7 +78,7 @@ impl<S: Commands> Transaction<S> {
         self
     }
 
-    /// Executes the transaction. Returns whether all conditions were true.
+    /// Executes the transaction.
     ///
     /// # Errors
     ///
@@ -87,11 +87,31 @@ impl<S: Commands> Transaction<S> {
     /// # Cancel safety
     ///
     /// Dropping the future does not cancel the transaction.
-    pub async fn run(self) -> Result<bool, S::Error> {
+    pub async fn commit(self) -> Result<Committed, S::Error> {
         let Self { state, conditions, then, otherwise, .. } = self;
         match state.execute(Op::Txn { conditions, then, otherwise }).await? {
-            Reply::Txn { succeeded, .. } => Ok(succeeded),
+            Reply::Txn { succeeded, .. } => Ok(Committed { succeeded }),
             other => Err(S::unexpected(&other)),
         }
     }
+
+    /// As [`commit`](Self::commit), but returns only whether all conditions were true.
+    ///
+    /// # Errors
+    ///
+    /// As [`commit`](Self::commit).
+    #[doc(hidden)]
+    #[deprecated(note = "use `commit`, whose result cannot be ignored by accident")]
+    pub async fn run(self) -> Result<bool, S::Error> {
+        Ok(self.commit().await?.succeeded)
+    }
+}
+
+/// The result of a transaction.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[must_use = "the changes took effect only if `succeeded` is true"]
+#[non_exhaustive]
+pub struct Committed {
+    /// Whether all conditions were true. If not, only the changes after `otherwise` took effect.
+    pub succeeded: bool,
 }

@@ -6,7 +6,7 @@ use quorate_lock::{reached, renew};
 use tokio::sync::watch;
 
 use super::{Link, Session, State, WriteFailure as _, unexpected};
-use crate::{Op, Reply, SessionId, UnknownOutcome};
+use crate::{IntoKey, Op, Reply, SessionId, UnknownOutcome};
 
 /// A key that [`Session::keep`] wrote. The session is renewed until its handle and all its entries are dropped. The
 /// key is deleted when the session is closed, or its time to live after this process has died.
@@ -50,13 +50,13 @@ impl<L: Link> Session<L> {
     /// # Cancel safety
     ///
     /// If the future is dropped, the key may exist until the session ends.
-    pub async fn keep(
+    pub async fn keep<M>(
         &self,
-        key: impl Into<Bytes> + Send,
+        key: impl IntoKey<M> + Send,
         value: impl Into<Bytes> + Send,
     ) -> Result<Entry, L::WriteError> {
         let sent = BootClock.now();
-        let op = Op::Keep { session: self.id, key: key.into(), value: value.into() };
+        let op = Op::Keep { session: self.id, key: key.into_key(), value: value.into() };
         let reply = self.state.run(op).await?;
         let Reply::Set { .. } = reply else { return Err(unexpected(&reply)) };
         self.lease.send_modify(|lease| lease.renewed(sent));

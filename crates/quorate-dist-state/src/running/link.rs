@@ -1,6 +1,5 @@
 //! [`Link`]: the way from a [`State`] to the cluster.
 
-use std::error::Error;
 use std::fmt;
 use std::future::Future;
 use std::sync::Arc;
@@ -12,15 +11,18 @@ use quorate_core::{
     WriteStatus,
 };
 
-use super::State;
-use crate::{Command, LockError, NotDone, Query, Ran, ReadLevel, Revision, Seen, UnknownOutcome};
+use super::error::without_effect;
+use super::{Changes, Error, ErrorKind, Pools, State, runner};
+use crate::{
+    Command, Failure, LockError, NotDone, Query, Ran, ReadLevel, Revision, Seen, UnknownOutcome,
+};
 
 /// The way to the cluster: through a node in this process, or over the network. Each call ends by its deadline.
 pub trait Link: Clone + fmt::Debug + Send + Sync + 'static {
     /// Why a write did not succeed.
     type WriteError: WriteFailure;
     /// Why a read did not succeed.
-    type ReadError: Error + From<NotDone> + Into<Unanswered> + Send + Sync + 'static;
+    type ReadError: std::error::Error + From<NotDone> + Into<Unanswered> + Send + Sync + 'static;
     /// The result of [`State::release_lock`].
     type Released;
     /// The changes of keys with a common prefix.
@@ -100,12 +102,79 @@ pub trait Link: Clone + fmt::Debug + Send + Sync + 'static {
     fn stopped(&self) -> Asked<'_, ()> {
         Box::pin(async { Ok(()) })
     }
+
+    /// Converts the error of a write.
+    fn write_error(error: Self::WriteError) -> Error {
+        match (error.unknown_outcome(), error.failure()) {
+            (Some(_), _) => Error::new(ErrorKind::Unknown, error),
+            (None, Some(failure)) => Error::new(failure.into(), error),
+            (None, None) => failed(error.into()),
+        }
+    }
+
+    /// Converts the error of a read.
+    fn read_error(error: Self::ReadError) -> Error {
+        failed(error.into())
+    }
+
+    /// The sessions and queues that all handles of this link share. Without them, each retried write opens a session.
+    fn pools(&self) -> Option<&Pools> {
+        None
+    }
+
+    /// As [`watch`](Self::watch), for [`State::changes`], collections and mirrors.
+    fn changes(&self, prefix: Bytes, since: Seen) -> Changes {
+        Changes::unsupported("this link cannot stream changes", &prefix, since)
+    }
+
+    /// Whether this process may be registered as an instance of its service.
+    fn is_healthy(&self) -> bool {
+        true
+    }
+
+    /// The default grace period of a [`Runner`](super::Runner).
+    fn drain_grace(&self) -> Duration {
+        Duration::ZERO
+    }
+
+    /// Installs signal handlers. The future resolves at the next SIGTERM or Ctrl-C.
+    ///
+    /// # Errors
+    ///
+    /// Those of the operating system.
+    fn stop_signal(&self) -> std::io::Result<BoxFuture<'static, ()>> {
+        runner::stop_signal()
+    }
+
+    /// Keeps the node in this process from stopping, for at most `max`, until the result is dropped.
+    fn delay_stop(&self, _max: Duration) -> Box<dyn Send> {
+        Box::new(())
+    }
+
+    /// Begins a shutdown: [`stopping`](Self::stopping) returns from now on, but reads and writes still work.
+    fn begin_stop(&self) {}
+
+    /// Stops the node in this process. Fails with the cause if it has failed.
+    fn stop(&self) -> Asked<'_, ()> {
+        Box::pin(async { Ok(()) })
+    }
+}
+
+fn failed(error: Unanswered) -> Error {
+    Error::new(without_effect(&error), error)
 }
 
 /// The error of a write. It says whether the write may have taken effect.
-pub trait WriteFailure: Error + From<NotDone> + Into<Unanswered> + Send + Sync + 'static {
+pub trait WriteFailure:
+    std::error::Error + From<NotDone> + Into<Unanswered> + Send + Sync + 'static
+{
     /// Why the outcome is unknown; `None` if the write had no effect.
     fn unknown_outcome(&self) -> Option<&UnknownOutcome>;
+
+    /// Why the cluster did not perform the write, if it said so.
+    fn failure(&self) -> Option<&Failure> {
+        None
+    }
 }
 
 /// A call that waits for a lock.

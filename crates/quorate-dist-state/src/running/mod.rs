@@ -3,10 +3,16 @@
 //! `quorate::State` calls the node in the same process, and `quorate_client::Client` calls the nodes over the
 //! network.
 
+mod changes;
+mod collection;
 mod entry;
+mod error;
 mod link;
 mod locks;
+mod pools;
 mod queue;
+mod retries;
+mod runner;
 mod session;
 mod waiter;
 
@@ -16,15 +22,22 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{ConsistencyLevel, FencingToken, LogId, NodeId, WriteStatus, millis};
+use tracing::Instrument as _;
+use tracing::field::Empty;
 
+pub use self::changes::{ChangeSource, Changes};
+pub use self::collection::{Collection, Event, Events, Mirror};
 pub use self::entry::Entry;
+pub use self::error::{Error, ErrorKind};
 pub use self::link::{CopyState, Dial, Link, TakeLock, TakenLock, WriteFailure};
 pub use self::locks::new_call;
+pub use self::pools::Pools;
 pub use self::queue::{LockQueue, QueuePlace, Turn, poll_turn, take_lock, take_lock_for};
+pub use self::runner::{BoxError, Runner, RunnerError, Shutdown};
 pub use self::session::Session;
 use crate::{
-    Command, Expected, Failure, Found, Item, Listing, NotDone, Op, Page, Query, Ran, ReadLevel,
-    Reply, Revision, Seen, Staleness, Swapped, UnknownOutcome, Written,
+    Command, Expected, Failure, Found, IntoKey, Item, Listing, NotDone, Op, Page, Query, Ran,
+    ReadLevel, Reply, Revision, Seen, Staleness, Swapped, UnknownOutcome, Written,
 };
 
 /// A handle to the shared state; cheap to clone.
@@ -41,6 +54,8 @@ pub struct State<L> {
     owner: Option<Arc<str>>,
     /// The number of the call for which this handle extends and releases a lock.
     call: u64,
+    /// Whether writes of keys are retried in a session.
+    retries: bool,
 }
 
 impl<L: fmt::Debug> fmt::Debug for State<L> {
@@ -52,7 +67,7 @@ impl<L: fmt::Debug> fmt::Debug for State<L> {
 impl<L: Link> State<L> {
     /// A handle over `link`.
     pub const fn over(link: L) -> Self {
-        Self { link, wait: WAIT, level: None, under: None, owner: None, call: 0 }
+        Self { link, wait: WAIT, level: None, under: None, owner: None, call: 0, retries: false }
     }
 
     /// The way to the cluster.
@@ -112,12 +127,12 @@ impl<L: Link> State<L> {
     /// # Cancel safety
     ///
     /// Dropping the future does not cancel the write.
-    pub async fn set(
+    pub async fn set<M>(
         &self,
-        key: impl Into<Bytes> + Send,
+        key: impl IntoKey<M> + Send,
         value: impl Into<Bytes> + Send,
     ) -> Result<Written, L::WriteError> {
-        let op = Op::Set { key: key.into(), value: value.into() };
+        let op = Op::Set { key: key.into_key(), value: value.into() };
         let ran = self.write(Command { tag: None, op }).await?;
         ran.into_written().map_err(|reply| unexpected(&reply))
     }
@@ -131,8 +146,8 @@ impl<L: Link> State<L> {
     /// # Cancel safety
     ///
     /// Safe.
-    pub async fn get(&self, key: impl Into<Bytes> + Send) -> Result<Option<Item>, L::ReadError> {
-        self.item(key.into(), ReadLevel::Linearizable).await
+    pub async fn get<M>(&self, key: impl IntoKey<M> + Send) -> Result<Option<Item>, L::ReadError> {
+        self.item(key.into_key(), ReadLevel::Linearizable).await
     }
 
     /// Like [`get`](Self::get), but without a round trip to a majority while the leader holds a
@@ -145,11 +160,11 @@ impl<L: Link> State<L> {
     /// # Cancel safety
     ///
     /// Safe.
-    pub async fn get_by_lease(
+    pub async fn get_by_lease<M>(
         &self,
-        key: impl Into<Bytes> + Send,
+        key: impl IntoKey<M> + Send,
     ) -> Result<Option<Item>, L::ReadError> {
-        self.item(key.into(), ReadLevel::Lease).await
+        self.item(key.into_key(), ReadLevel::Lease).await
     }
 
     /// The item of `key` from the state of the asked node, at most as old as `staleness` permits: a maximal
@@ -163,12 +178,12 @@ impl<L: Link> State<L> {
     /// # Cancel safety
     ///
     /// Safe.
-    pub async fn get_bounded(
+    pub async fn get_bounded<M>(
         &self,
-        key: impl Into<Bytes> + Send,
+        key: impl IntoKey<M> + Send,
         staleness: impl Into<Staleness> + Send,
     ) -> Result<Option<Item>, L::ReadError> {
-        self.item(key.into(), staleness.into().into()).await
+        self.item(key.into_key(), staleness.into().into()).await
     }
 
     /// The item that `key` will have if all entries of the leader are committed. It may be rolled
@@ -181,11 +196,11 @@ impl<L: Link> State<L> {
     /// # Cancel safety
     ///
     /// Safe.
-    pub async fn get_dirty(
+    pub async fn get_dirty<M>(
         &self,
-        key: impl Into<Bytes> + Send,
+        key: impl IntoKey<M> + Send,
     ) -> Result<Option<Item>, L::ReadError> {
-        self.item(key.into(), ReadLevel::Dirty).await
+        self.item(key.into_key(), ReadLevel::Dirty).await
     }
 
     /// The item of `key` from the state of the asked node, as soon as that includes the revision `seen`. Pass
@@ -199,12 +214,12 @@ impl<L: Link> State<L> {
     /// # Cancel safety
     ///
     /// Safe.
-    pub async fn get_since(
+    pub async fn get_since<M>(
         &self,
-        key: impl Into<Bytes> + Send,
+        key: impl IntoKey<M> + Send,
         seen: Revision,
     ) -> Result<Option<Item>, L::ReadError> {
-        self.item(key.into(), ReadLevel::Session { seen }).await
+        self.item(key.into_key(), ReadLevel::Session { seen }).await
     }
 
     async fn item(&self, key: Bytes, level: ReadLevel) -> Result<Option<Item>, L::ReadError> {
@@ -223,13 +238,13 @@ impl<L: Link> State<L> {
     /// # Cancel safety
     ///
     /// Safe.
-    pub async fn range(
+    pub async fn range<M>(
         &self,
-        prefix: impl Into<Bytes> + Send,
+        prefix: impl IntoKey<M> + Send,
         after: Option<Bytes>,
         limit: u32,
     ) -> Result<Page, L::ReadError> {
-        let query = Query::Range { prefix: prefix.into(), after, limit };
+        let query = Query::Range { prefix: prefix.into_key(), after, limit };
         match self.read(query, ReadLevel::Linearizable).await? {
             Found::Page { items, more } => Ok(Page { items, more }),
             _ => Err(wrong_answer()),
@@ -246,8 +261,8 @@ impl<L: Link> State<L> {
     /// # Cancel safety
     ///
     /// Safe.
-    pub async fn list(&self, prefix: impl Into<Bytes> + Send) -> Result<Listing, L::ReadError> {
-        let (prefix, mut first, mut all) = (prefix.into(), None, Vec::new());
+    pub async fn list<M>(&self, prefix: impl IntoKey<M> + Send) -> Result<Listing, L::ReadError> {
+        let (prefix, mut first, mut all) = (prefix.into_key(), None, Vec::new());
         loop {
             let after = all.last().map(|(key, _): &(Bytes, Item)| key.clone());
             let query = Query::Range { prefix: prefix.clone(), after, limit: u32::MAX };
@@ -271,8 +286,8 @@ impl<L: Link> State<L> {
     /// # Cancel safety
     ///
     /// As [`set`](Self::set).
-    pub async fn delete(&self, key: impl Into<Bytes> + Send) -> Result<bool, L::WriteError> {
-        match self.run(Op::Delete { key: key.into() }).await? {
+    pub async fn delete<M>(&self, key: impl IntoKey<M> + Send) -> Result<bool, L::WriteError> {
+        match self.run(Op::Delete { key: key.into_key() }).await? {
             Reply::Deleted { deleted, .. } => Ok(deleted),
             other => Err(unexpected(&other)),
         }
@@ -288,14 +303,14 @@ impl<L: Link> State<L> {
     /// # Cancel safety
     ///
     /// As [`set`](Self::set).
-    pub async fn compare_and_swap(
+    pub async fn compare_and_swap<M>(
         &self,
-        key: impl Into<Bytes> + Send,
+        key: impl IntoKey<M> + Send,
         expected: Option<Bytes>,
         new: Option<Bytes>,
     ) -> Result<Swapped, L::WriteError> {
         let expected = expected.map_or(Expected::Absent, Expected::Value);
-        match self.run(Op::CompareAndSwap { key: key.into(), expected, new }).await? {
+        match self.run(Op::CompareAndSwap { key: key.into_key(), expected, new }).await? {
             Reply::Swapped { swapped, current, .. } => Ok(Swapped { swapped, current }),
             other => Err(unexpected(&other)),
         }
@@ -331,7 +346,7 @@ impl<L: Link> State<L> {
     /// # Cancel safety
     ///
     /// Safe.
-    pub async fn watch(&self, prefix: impl Into<Bytes> + Send) -> Result<L::Watch, L::ReadError> {
+    pub async fn watch<M>(&self, prefix: impl IntoKey<M> + Send) -> Result<L::Watch, L::ReadError> {
         if !self.link.sees_changes() {
             return Err(NotDone::Failed(Failure::Behind).into());
         }
@@ -341,8 +356,8 @@ impl<L: Link> State<L> {
 
     /// Watches all keys that begin with `prefix`, from the first change after `seen`. `seen` is a revision, or
     /// the position that a watch returned at any node.
-    pub fn watch_since(&self, prefix: impl Into<Bytes>, seen: impl Into<Seen>) -> L::Watch {
-        self.link.watch(prefix.into(), seen.into())
+    pub fn watch_since<M>(&self, prefix: impl IntoKey<M>, seen: impl Into<Seen>) -> L::Watch {
+        self.link.watch(prefix.into_key(), seen.into())
     }
 
     /// Runs a command; the other writes are built on it.
@@ -366,11 +381,33 @@ impl<L: Link> State<L> {
 
     /// As [`write`](Self::write), also for reserved keys.
     async fn write_any(&self, command: Command) -> Result<Ran, L::WriteError> {
+        let key = || command.op.key_write().map(|write| tracing::field::debug(write.key));
+        let span =
+            tracing::debug_span!("quorate.write", key = key(), attempts = 1, outcome = Empty);
+        let is_retried = self.retries
+            && command.tag.is_none()
+            && matches!(
+                command.op,
+                Op::Set { .. } | Op::Delete { .. } | Op::CompareAndSwap { .. } | Op::Txn { .. }
+            );
+        let ran = if is_retried {
+            self.write_in_session(command.op, &span).instrument(span.clone()).await
+        } else {
+            self.write_once(command, self.wait).instrument(span.clone()).await
+        };
+        let failed = |error: &L::WriteError| {
+            if error.unknown_outcome().is_some() { "unknown" } else { "failed" }
+        };
+        span.record("outcome", ran.as_ref().map_or_else(failed, |_| "ok"));
+        ran
+    }
+
+    async fn write_once(&self, command: Command, wait: Duration) -> Result<Ran, L::WriteError> {
         let (command, is_wrapped) = match &self.under {
             Some((name, ticket)) => command.under_lock(name, *ticket),
             None => (command, false),
         };
-        let mut ran = self.link.write(command, self.level, self.wait).await?;
+        let mut ran = self.link.write(command, self.level, wait).await?;
         if is_wrapped && let Reply::Txn { replies, .. } = &mut ran.reply {
             ran.reply = replies.swap_remove(0);
         }
@@ -404,7 +441,16 @@ impl<L: Link> State<L> {
         query: Query,
         level: ReadLevel,
     ) -> Result<(Found, Revision), L::ReadError> {
-        self.link.read(query, level, self.wait).await
+        let key = || match &query {
+            Query::Get { key } | Query::Range { prefix: key, .. } => {
+                Some(tracing::field::debug(key))
+            }
+            _ => None,
+        };
+        let span = tracing::debug_span!("quorate.read", key = key(), outcome = Empty);
+        let found = self.link.read(query, level, self.wait).instrument(span.clone()).await;
+        span.record("outcome", if found.is_ok() { "ok" } else { "failed" });
+        found
     }
 }
 

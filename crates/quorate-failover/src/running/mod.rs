@@ -134,7 +134,19 @@ impl<S: LockService + Clone + 'static> Failover<S> {
     /// # Cancel safety
     ///
     /// Dropping the future drops the work, and lets another node take over.
-    pub async fn run<F, W>(&self, mut work: F) -> Result<(), Unanswered>
+    pub fn run<F, W>(
+        &self,
+        work: F,
+    ) -> impl Future<Output = Result<(), Unanswered>> + Send + use<S, F, W>
+    where
+        F: FnMut(Lock<S>) -> W + Send,
+        W: Future + Send,
+        W::Output: fmt::Debug + Send,
+    {
+        self.clone().run_owned(work)
+    }
+
+    async fn run_owned<F, W>(self, mut work: F) -> Result<(), Unanswered>
     where
         F: FnMut(Lock<S>) -> W + Send,
         W: Future + Send,

@@ -88,6 +88,8 @@ impl<S: LockService + Clone + 'static> Task<S> {
         mut commands: mpsc::Receiver<Command<S>>,
         failure: Arc<OnceLock<Unanswered>>,
     ) {
+        let service = self.group.service.clone();
+        let mut service_stopping = service.stopping();
         while !self.is_stopping || self.program.is_some() {
             let left = self.agent.deadline().map(|at| at.since(BootClock.now()));
             tokio::select! {
@@ -97,6 +99,10 @@ impl<S: LockService + Clone + 'static> Task<S> {
                 () = tokio::time::sleep(left.unwrap_or(SLEEP_MAX).min(SLEEP_MAX)) => {
                     self.agent.wake(BootClock.now(), &mut self.out);
                     self.perform();
+                }
+                () = &mut service_stopping, if !self.is_stopping => {
+                    self.has_service_stopped = true;
+                    self.stop();
                 }
                 command = commands.recv(), if self.has_handles => self.command(command),
                 Some(answer) = self.calls.join_next() => self.answered(answer),
@@ -110,6 +116,7 @@ impl<S: LockService + Clone + 'static> Task<S> {
                 self.stop();
             }
         }
+        drop(service_stopping);
         // Others can take over as soon as the locks are released.
         while self.releases.join_next().await.is_some() {}
         if self.has_service_stopped

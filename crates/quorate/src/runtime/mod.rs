@@ -26,5 +26,10 @@ pub use handles::{
     ReplicationStatus, Resubmitted, RolledBackBatch, RolledBackWrite, RolledBackWrites, StopDelay,
     Transferred,
 };
-pub use inner::{KeyStatus, Keyring, KeyringError, LockStats, OperationKindStats, OperationStats};
-pub use link::{ApplyError, BackupError, Local, Lock, Session, State, StateMachineHandle, Watch};
+pub use inner::{
+    KeyStatus, Keyring, KeyringError, Leadership, LockStats, OperationKindStats, OperationStats,
+};
+pub use link::{
+    ApplyError, BackupError, Collection, Local, Lock, Runner, Session, State, StateMachineHandle,
+    Watch,
+};

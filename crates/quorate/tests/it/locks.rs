@@ -267,7 +267,14 @@ async fn users_neither_list_watch_nor_write_the_keys_of_quorate_itself() {
     let refused = || Err(WriteError::Failed(Failure::Rejected(Rejection::Reserved)));
     assert_eq!(state.set(RECORD, "2").await, refused());
     assert_eq!(state.delete(RECORD).await, refused().map(|_: Written| true));
-    let deleted = state.transaction().expect("k", "x").otherwise().delete(RECORD).run().await;
+    let deleted = state
+        .transaction()
+        .expect("k", "x")
+        .otherwise()
+        .delete(RECORD)
+        .commit()
+        .await
+        .map(|it| it.succeeded);
     assert_eq!(deleted, refused().map(|_: Written| true));
     let command = Command { tag: None, op: Op::Delete { key: RECORD.into() } };
     let request = Request::Write { command, level: ConsistencyLevel::Quorum };
@@ -304,12 +311,12 @@ async fn a_deadlock_is_refused_with_its_owners() {
 async fn a_transaction_takes_effect_as_a_whole_or_not_at_all() {
     let (_node, state) = start().await;
     let sell = || state.transaction().expect("k", "v").set("k", "sold").set("order", "1");
-    assert!(sell().run().await.expect("an answer"));
-    assert!(!sell().otherwise().set("refused", "1").run().await.expect("an answer"));
+    assert!(sell().commit().await.expect("an answer").succeeded);
+    assert!(!sell().otherwise().set("refused", "1").commit().await.expect("an answer").succeeded);
     let keys = state.range("", None, 9).await.expect("an answer").items;
     let keys: Vec<_> = keys.iter().map(|(key, item)| (&key[..], item.version)).collect();
     assert_eq!(keys, [(&b"k"[..], 2), (b"order", 1), (b"refused", 1)]);
-    assert!(sell().delete("order").run().await.is_err(), "a key is changed at most once");
+    assert!(sell().delete("order").commit().await.is_err(), "a key is changed at most once");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -34,7 +34,8 @@ async fn locks_transactions_and_session_keys_work_from_the_start() {
         assert_eq!(node.status().format, 4);
         let state = node.state().within(PATIENCE);
         let lock = state.lock("lock", PATIENCE).await.expect("the lock is free");
-        let written = lock.state().transaction().set("k", "v").run().await;
+        let written =
+            lock.state().transaction().set("k", "v").commit().await.map(|it| it.succeeded);
         assert!(written.expect("the lock is held"));
         lock.release().await.expect("it is released");
         let session = state.session(PATIENCE).await.expect("a session");

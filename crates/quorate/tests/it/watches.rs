@@ -39,7 +39,7 @@ async fn a_watch_reports_each_change_once_and_in_order() {
     set(&state, "config/a", "1").await;
     set(&state, "other", "1").await;
     let txn = state.transaction().set("config/b", "2").delete("other").delete("config/a");
-    assert!(txn.run().await.expect("a transaction"));
+    assert!(txn.commit().await.expect("a transaction").succeeded);
     // Neither changes a key.
     assert!(!state.delete("config/a").await.expect("an answer"));
     let absent = state.compare_and_swap("config/a", None, None).await.expect("an answer");

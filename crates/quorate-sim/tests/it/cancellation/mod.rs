@@ -202,6 +202,8 @@ fn the_table_has_a_row_for_every_public_async_fn() {
         let source = std::fs::read_to_string(path).expect("the source file exists");
         // A `Keeper` is the other end of a guard, for implementers.
         let source = source.split("\nimpl Keeper").next().unwrap_or_default();
+        // Deprecated methods only call their successors.
+        let source = source.split("#[deprecated").next().unwrap_or_default();
         let methods = source.lines().filter_map(|line| line.strip_prefix("    pub async fn "));
         let names: Vec<_> = methods.filter_map(|rest| rest.split(['(', '<']).next()).collect();
         assert!(!names.is_empty(), "{file}");

@@ -113,8 +113,8 @@ fn writes<L: TestLink>() -> Vec<Row<L>> {
             let swap = call!(t, t.state.compare_and_swap(t.key(), None, Some("v".into())));
             assert_eq!((swap.current.unwrap().value, t.writes().await), ("v".into(), 1));
         },
-        "Transaction::run" => {
-            call!(t, t.state.transaction().expect_absent(t.key()).set(t.key(), "v").run());
+        "Transaction::commit" => {
+            let _ = call!(t, t.state.transaction().expect_absent(t.key()).set(t.key(), "v").commit());
             assert_eq!(t.writes().await, 1);
         },
     }
@@ -397,7 +397,7 @@ impl<L: TestLink> Trial<L> {
             sleep(SOON / 3).await;
             let three =
                 all[..3].iter().fold(state.transaction(), |txn, key| txn.set(key.clone(), ""));
-            three.run().await.unwrap();
+            assert!(three.commit().await.unwrap().succeeded);
             state.set(all[3].clone(), "").await.unwrap();
         });
         keys

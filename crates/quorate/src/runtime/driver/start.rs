@@ -25,7 +25,7 @@ use super::named_master;
 use super::power_loss::PowerMark;
 use super::start_error::StartError;
 use crate::runtime::diagnosis::{SizeLog, log, own_warnings, unserved_api};
-use crate::runtime::handles::{Node, failover};
+use crate::runtime::handles::{Node, failover, shutdown};
 #[cfg(feature = "multi-master")]
 use crate::runtime::inner::MergedData;
 use crate::runtime::inner::{
@@ -235,6 +235,7 @@ impl NodeBuilder {
         let running =
             run(StoppedOnDrop(inner.clone()), machine, performer, first, received, failure);
         tokio::spawn(supervise(inner.clone(), running));
+        tokio::spawn(shutdown::on_request(node.clone()));
         tokio::spawn(unserved_api::warn(inner.clone()));
         tokio::spawn(own_warnings::publish(inner.clone(), own_directory));
         tokio::spawn(log::follow(node.clone()));

@@ -16,7 +16,7 @@ pub struct Cluster {
 }
 
 /// A summary of the cluster.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
 pub struct ClusterInfo {
     /// The cluster's id; `None` until the cluster exists.
     pub cluster_id: Option<ClusterId>,
@@ -41,7 +41,7 @@ pub struct ClusterInfo {
 }
 
 /// The result of a leadership transfer.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
 pub struct Transferred {
     /// The new leader.
     pub leader: NodeId,
@@ -50,12 +50,21 @@ pub struct Transferred {
 }
 
 /// The leader with its address.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
 pub struct LeaderNode {
     /// The node id.
     pub node_id: NodeId,
     /// `host:port` of its cluster port.
     pub address: String,
+}
+
+impl LeaderNode {
+    /// The host and the port of [`address`](Self::address). An IPv6 address comes without its brackets.
+    #[must_use]
+    pub fn host_and_port(&self) -> Option<(&str, u16)> {
+        let (host, port) = self.address.rsplit_once(':')?;
+        Some((host.trim_start_matches('[').trim_end_matches(']'), port.parse().ok()?))
+    }
 }
 
 impl Cluster {
@@ -186,5 +195,20 @@ impl Cluster {
         let joined = || Some(&status.configuration.member(&node_id)?.address);
         let address = now.or_else(joined)?.clone();
         Some(LeaderNode { node_id, address })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_address_of_the_leader_splits_into_host_and_port() {
+        let leader = |address: &str| LeaderNode {
+            node_id: NodeId::new("a").unwrap(),
+            address: address.to_owned(),
+        };
+        assert_eq!(leader("db-1:7946").host_and_port(), Some(("db-1", 7946)));
+        assert_eq!(leader("[::1]:7000").host_and_port(), Some(("::1", 7000)));
     }
 }

@@ -8,7 +8,7 @@ mod node;
 mod readiness;
 mod replication;
 mod rolled_back;
-mod shutdown;
+pub(super) mod shutdown;
 
 pub use self::cluster::{Cluster, ClusterInfo, LeaderNode, Transferred};
 pub use self::failover::Failover;

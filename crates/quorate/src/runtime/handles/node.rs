@@ -14,8 +14,8 @@ use tokio::sync::broadcast;
 use super::cluster::Cluster;
 use super::failover::Failover;
 use super::replication::Replication;
-use crate::runtime::inner::{Inner, Keyring, LockStats, OperationStats};
-use crate::runtime::link::{Local, State, StateMachineHandle};
+use crate::runtime::inner::{Inner, Keyring, Leadership, LockStats, OperationStats};
+use crate::runtime::link::{Local, Runner, State, StateMachineHandle};
 use crate::{Answer, Config, Failure, NodeEvent, NodeStatus, Request, StateMachine};
 
 /// A running node; clones are handles to the same node. It runs on when all handles are dropped;
@@ -90,6 +90,20 @@ impl<S> Node<S> {
     #[must_use]
     pub fn state(&self) -> State {
         Local::state(&self.inner)
+    }
+
+    /// Who leads the cluster. The receiver is notified of each change, until the node has stopped.
+    ///
+    /// This is advisory: a deposed leader may not know it yet. Work that must run on one node only belongs in a
+    /// [job](Self::job) or the [primary](Self::failover).
+    #[must_use]
+    pub fn leadership(&self) -> tokio::sync::watch::Receiver<Leadership> {
+        self.inner.published.leadership()
+    }
+
+    /// Begins to describe the servers and tasks that run with this node, and stop before it.
+    pub fn runner(&self) -> Runner {
+        self.state().runner()
     }
 
     /// A job that runs on one node only, over the shared state. Call it on every node; the node that holds

@@ -19,7 +19,7 @@ pub struct Replication {
 }
 
 /// The replication as the leader sees it.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, serde::Serialize)]
 pub struct ReplicationStatus {
     /// The replication mode.
     pub mode: ReplicationMode,
@@ -32,7 +32,7 @@ pub struct ReplicationStatus {
 }
 
 /// How far a replica is behind the leader.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, serde::Serialize)]
 pub struct NodeLag {
     /// The age of the oldest entry that the leader has applied and this replica has not, in
     /// seconds; 0 if there is none.

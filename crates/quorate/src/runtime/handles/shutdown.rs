@@ -87,11 +87,7 @@ impl<S> Node<S> {
 
     /// Asks the node to stop; [`stopped`](Self::stopped) returns when it has.
     pub fn stop(&self) {
-        let node = self.untyped();
-        self.inner.calls.runtime().spawn(async move {
-            tokio::join!(drain(node.clone()), node.inner.stop.servers_ended());
-            node.inner.stop.order();
-        });
+        self.inner.stop.request();
     }
 
     /// Prepares a stop while the node still serves requests. Calls that wait for a lock fail with
@@ -138,6 +134,23 @@ impl<S> Node<S> {
         self.inner.stop.begin();
         self.inner.stop.order();
     }
+}
+
+/// Waits for the request to stop, and then drains and stops the node.
+pub(crate) async fn on_request(node: Node) {
+    let Inner { stop, config, .. } = &*node.inner;
+    tokio::select! {
+        biased;
+        _ = stop.ended().wait() => return,
+        () = stop.requested() => {}
+    }
+    if stop.longest_delay() < config.api.drain_grace {
+        tracing::warn!(
+            "`api.drain_grace` has no effect: run your server with `Node::runner`, or use `Node::delay_stop`"
+        );
+    }
+    tokio::join!(drain(node.clone()), stop.servers_ended());
+    stop.order();
 }
 
 async fn drain(node: Node) {

@@ -33,6 +33,17 @@ impl NodeHealth {
         slot.send(NodeInput::Health(reports.worse()).into());
     }
 
+    /// Whether all critical checks pass, and the program does not report itself as unhealthy.
+    pub(crate) fn is_ready(&self) -> bool {
+        #[cfg(feature = "health")]
+        if let Some(checks) = self.checks.get()
+            && !quorate_health::Probe::Ready.answer(&checks.checked()).0
+        {
+            return false;
+        }
+        self.reports.lock().program != HealthDigest::Unhealthy
+    }
+
     pub(crate) fn is_unhealthy(&self) -> bool {
         self.reports.lock().worse() == HealthDigest::Unhealthy
     }

@@ -27,6 +27,7 @@ pub use self::keyring::{KeyStatus, Keyring, KeyringError};
 #[cfg(feature = "multi-master")]
 pub(crate) use self::multi_master::MergedData;
 pub(crate) use self::network::Network;
+pub use self::published::Leadership;
 pub(crate) use self::published::Published;
 pub(crate) use self::stop::Stop;
 pub(crate) use self::symptoms::{RecentRefusal, Symptoms};

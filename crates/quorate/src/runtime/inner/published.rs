@@ -5,18 +5,43 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
-use quorate_core::Instant;
+use quorate_core::{Instant, NodeId, Term};
 use quorate_election::Role;
 use quorate_tokio::Pulse;
-use tokio::sync::broadcast;
+use tokio::sync::{broadcast, watch};
 
 use crate::{NodeEvent, NodeStatus};
+
+/// Who leads the cluster, as far as this node knows: see [`Node::leadership`](crate::Node::leadership).
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
+#[non_exhaustive]
+pub struct Leadership {
+    /// The current term. A term has at most one leader.
+    pub term: Term,
+    /// The leader; `None` during an election, and after this node has stopped.
+    pub leader: Option<NodeId>,
+    /// Whether that is this node.
+    pub is_leader: bool,
+}
+
+impl Leadership {
+    fn of(status: &NodeStatus) -> Self {
+        Self {
+            term: status.term,
+            leader: status.leader.clone(),
+            is_leader: status.leader.as_ref() == Some(&status.node),
+        }
+    }
+}
 
 /// What the handles know of the node. Only the node's loop changes it.
 pub(crate) struct Published {
     status: RwLock<Arc<NodeStatus>>,
     /// `None` once the node has stopped, so that the listeners' channels close.
     events: Mutex<Option<broadcast::Sender<NodeEvent>>>,
+    leadership: watch::Receiver<Leadership>,
+    /// `None` once the node has stopped, as `events`.
+    leadership_sender: Mutex<Option<watch::Sender<Leadership>>>,
     pulse: Pulse,
     /// Since when no leader is known, in nanoseconds of the clock; 0 while one is.
     leaderless: AtomicU64,
@@ -26,7 +51,10 @@ pub(crate) struct Published {
 
 impl Published {
     pub(crate) fn new(status: NodeStatus) -> Self {
+        let (sender, leadership) = watch::channel(Leadership::of(&status));
         Self {
+            leadership,
+            leadership_sender: Mutex::new(Some(sender)),
             status: RwLock::new(Arc::new(status)),
             events: Mutex::new(Some(broadcast::channel(EVENTS_MAX).0)),
             pulse: Pulse::new(),
@@ -49,16 +77,31 @@ impl Published {
         if has_caught_up(&status) || has_caught_up(&self.status.read()) {
             self.caught_up_at.store(now.as_nanos(), Ordering::Relaxed);
         }
-        *self.status.write() = Arc::new(status);
+        self.replace(status);
+    }
+
+    fn replace(&self, status: NodeStatus) {
+        let status = Arc::new(status);
+        let before = std::mem::replace(&mut *self.status.write(), status.clone());
+        if (before.term, &before.leader) != (status.term, &status.leader)
+            && let Some(sender) = &*self.leadership_sender.lock()
+        {
+            sender.send_replace(Leadership::of(&status));
+        }
+    }
+
+    pub(crate) fn leadership(&self) -> watch::Receiver<Leadership> {
+        let mut receiver = self.leadership.clone();
+        receiver.mark_unchanged();
+        receiver
     }
 
     /// Publishes that this node no longer leads or knows a leader.
     pub(crate) fn clear_leader(&self) {
-        let mut status = self.status.write();
+        let status = self.status();
         let (led, term) = (status.leader.as_ref() == Some(&status.node), status.term);
         let known = NodeStatus::clone(&status);
-        *status = Arc::new(NodeStatus { role: Role::Follower, leader: None, ..known });
-        drop(status);
+        self.replace(NodeStatus { role: Role::Follower, leader: None, ..known });
         if led {
             self.tell(NodeEvent::BecameFollower { term, leader: None });
         }
@@ -80,6 +123,7 @@ impl Published {
 
     pub(super) fn close_events(&self) {
         self.events.lock().take();
+        self.leadership_sender.lock().take();
     }
 
     pub(crate) const fn pulse(&self) -> &Pulse {

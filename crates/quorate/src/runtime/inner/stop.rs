@@ -21,6 +21,8 @@ pub(crate) struct Stop {
     delays: watch::Sender<()>,
     /// The longest delay.
     delay_max_ms: AtomicU64,
+    /// A graceful stop is requested.
+    request: Notify,
     /// The node's loop ends.
     order: Notify,
     /// The node's leave message has spread by gossip.
@@ -36,6 +38,7 @@ impl Stop {
             begun: watch::Sender::default(),
             delays: watch::Sender::default(),
             delay_max_ms: AtomicU64::new(0),
+            request: Notify::new(),
             order: Notify::new(),
             left: Notify::new(),
             transferred: Notify::new(),
@@ -90,9 +93,21 @@ impl Stop {
     }
 
     pub(crate) async fn servers_ended(&self) {
-        let delay_max = Duration::from_millis(self.delay_max_ms.load(Ordering::Relaxed));
         // An error means that a server does not finish.
-        let _ = timeout(delay_max, self.delays.closed()).await;
+        let _ = timeout(self.longest_delay(), self.delays.closed()).await;
+    }
+
+    /// The longest time for which a server has asked to delay the stop.
+    pub(crate) fn longest_delay(&self) -> Duration {
+        Duration::from_millis(self.delay_max_ms.load(Ordering::Relaxed))
+    }
+
+    pub(crate) fn request(&self) {
+        self.request.notify_one();
+    }
+
+    pub(crate) fn requested(&self) -> Notified<'_> {
+        self.request.notified()
     }
 
     /// Orders the node's loop to end.

@@ -13,14 +13,16 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{Asked, BoxFuture, NodeId, Unanswered};
-use quorate_dist_state::running::{self, Link, TakeLock, TakenLock, WriteFailure};
+use quorate_dist_state::running::{
+    self, Changes, Error, Link, Pools, TakeLock, TakenLock, WriteFailure,
+};
 use quorate_replication::ConsistencyLevel;
 use tokio::sync::watch;
 
 use crate::runtime::error::{ReadError, StopReason, WriteError};
 use crate::runtime::inner::Inner;
 use crate::{
-    Answer, Command, Found, LockError, Query, Ran, ReadLevel, Request, Revision, Seen,
+    Answer, Command, Failure, Found, LockError, Query, Ran, ReadLevel, Request, Revision, Seen,
     UnknownOutcome,
 };
 
@@ -34,6 +36,12 @@ pub type State = running::State<Local>;
 
 /// A session: its writes take effect once, however often they are retried.
 pub type Session = running::Session<Local>;
+
+/// Typed values under a common prefix: see [`State::collection`].
+pub type Collection<T> = running::Collection<T, Local>;
+
+/// Runs the servers and tasks of a service with its node: see [`Node::runner`](crate::Node::runner).
+pub type Runner = running::Runner<Local>;
 
 /// The way from a [`State`] to the node in this process.
 #[derive(Clone)]
@@ -136,7 +144,7 @@ impl Link for Local {
     }
 
     fn stopping(&self) -> BoxFuture<'_, ()> {
-        Box::pin(self.inner.stop.drained())
+        Box::pin(self.inner.stop.stopping())
     }
 
     fn is_stopping(&self) -> bool {
@@ -156,6 +164,51 @@ impl Link for Local {
             }
         })
     }
+
+    fn pools(&self) -> Option<&Pools> {
+        Some(self.inner.calls.pools())
+    }
+
+    fn changes(&self, prefix: Bytes, since: Seen) -> Changes {
+        if !self.sees_changes() {
+            return Changes::unsupported(
+                "a witness sees no changes: watch on a node with data",
+                &prefix,
+                since,
+            );
+        }
+        Changes::new(self.watch(prefix, since), since)
+    }
+
+    fn is_healthy(&self) -> bool {
+        self.inner.health.is_ready()
+    }
+
+    fn drain_grace(&self) -> Duration {
+        self.inner.config.api.drain_grace
+    }
+
+    fn stop_signal(&self) -> std::io::Result<BoxFuture<'static, ()>> {
+        // These also work in the simulator.
+        let mut signals = quorate_tokio::StopSignals::without_hangup()?;
+        Ok(Box::pin(async move { signals.next().await }))
+    }
+
+    fn delay_stop(&self, max: Duration) -> Box<dyn Send> {
+        Box::new(self.inner.stop.delay(max))
+    }
+
+    fn begin_stop(&self) {
+        self.inner.stop.begin();
+    }
+
+    fn stop(&self) -> Asked<'_, ()> {
+        Box::pin(async {
+            self.inner.stop.request();
+            self.inner.stop.ended().wait().await;
+            self.stopped().await
+        })
+    }
 }
 
 /// How long a node that has failed may take to close its disk and publish the reason.
@@ -164,6 +217,22 @@ const REASON_WITHIN: Duration = Duration::from_secs(5);
 impl WriteFailure for WriteError {
     fn unknown_outcome(&self) -> Option<&UnknownOutcome> {
         self.unknown_outcome()
+    }
+
+    fn failure(&self) -> Option<&Failure> {
+        if let Self::Failed(failure) = self { Some(failure) } else { None }
+    }
+}
+
+impl From<WriteError> for Error {
+    fn from(error: WriteError) -> Self {
+        Local::write_error(error)
+    }
+}
+
+impl From<ReadError> for Error {
+    fn from(error: ReadError) -> Self {
+        Local::read_error(error)
     }
 }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_dist_state::running::{ChangeSource, Error};
 use quorate_dist_state::{Seen, Watched};
 
 use super::Local;
@@ -18,6 +19,16 @@ pub struct Watch {
     seen: Seen,
     /// Whether the cluster has reached `seen`. It has not if it was created anew since.
     is_reached: bool,
+}
+
+impl ChangeSource for Watch {
+    async fn next_change(&mut self) -> Option<Result<Watched, Error>> {
+        self.next().await.map(Ok)
+    }
+
+    fn position(&self) -> Seen {
+        self.seen()
+    }
 }
 
 impl Watch {

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate_core::Clock as _;
+use quorate_dist_state::running::Pools;
 use quorate_tokio::{BootClock, WithPermit};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
@@ -32,6 +33,7 @@ pub(crate) struct Calls {
     seen: AtomicU64,
     operations: OperationCounts,
     own: OwnCalls,
+    pools: Pools,
     /// The node's runtime, for callers outside of any runtime.
     runtime: Handle,
 }
@@ -49,6 +51,7 @@ impl Calls {
             seen: AtomicU64::new(0),
             operations: OperationCounts::default(),
             own,
+            pools: Pools::default(),
             runtime,
         }
     }
@@ -152,6 +155,10 @@ impl Calls {
         // Prefer the caller's runtime: its timers work even if the node's runtime stalls.
         let _inside = Handle::try_current().is_err().then(|| self.runtime.enter());
         tokio::time::sleep(wait)
+    }
+
+    pub(crate) const fn pools(&self) -> &Pools {
+        &self.pools
     }
 
     pub(crate) const fn own(&self) -> &OwnCalls {

@@ -1,0 +1,169 @@
+//! [`Collection`]: typed values under a common prefix, stored as JSON.
+
+mod events;
+mod mirror;
+mod register;
+mod update;
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::marker::PhantomData;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+pub use self::events::{Event, Events};
+pub use self::mirror::Mirror;
+use super::{Error, ErrorKind, Link, State};
+
+/// A map from text keys to values of type `T`, in the shared state. It is cheap to clone.
+///
+/// A value is stored as plain JSON at the prefix followed by its key, so other languages and `quoratectl` can read it.
+/// Every call ends by the deadline of the handle that created the collection. Writes are
+/// [retried safely](State::with_retries): `Ok` means that a write took effect exactly once,
+/// [`Unknown`](ErrorKind::Unknown) at most once, and any other error not at all.
+///
+/// ```no_run
+/// # use quorate_dist_state::running::{Error, Link, State};
+/// # async fn run(state: State<impl Link>) -> Result<(), Error> {
+/// let stock = state.collection::<u32>("stock/");
+/// stock.set("apples", &50).await?;
+/// let left = stock.update("apples", |left| *left -= 1).await?;
+/// # Ok(())
+/// # }
+/// ```
+pub struct Collection<T, L> {
+    state: State<L>,
+    prefix: Arc<str>,
+    of: PhantomData<fn() -> T>,
+}
+
+impl<L: Link> State<L> {
+    /// The values of type `T` whose keys begin with `prefix`. End the prefix with a separator, as in `product/`, so
+    /// that it is not the beginning of another one. The collection inherits the timeout, level and fence of this handle.
+    #[must_use]
+    pub fn collection<T>(&self, prefix: &str) -> Collection<T, L>
+    where
+        T: Serialize + DeserializeOwned + Send + Sync + 'static,
+    {
+        Collection { state: self.clone().with_retries(), prefix: prefix.into(), of: PhantomData }
+    }
+}
+
+impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collection<T, L> {
+    /// The value of `key`. The read is linearizable.
+    ///
+    /// # Errors
+    ///
+    /// [`Decode`](ErrorKind::Decode) or [`Unavailable`](ErrorKind::Unavailable).
+    ///
+    /// # Cancel safety
+    ///
+    /// Safe.
+    pub async fn get(&self, key: &str) -> Result<Option<T>, Error> {
+        let key = self.full(key);
+        let item = self.state.get(&key).await.map_err(|error| L::read_error(error).at(&key))?;
+        item.map(|item| decode(&key, &item.value)).transpose()
+    }
+
+    /// All values by their keys. Each is at least as new as the start of the call, but a large collection is not read
+    /// at a single moment.
+    ///
+    /// # Errors
+    ///
+    /// As [`get`](Self::get). One undecodable value fails the call.
+    ///
+    /// # Cancel safety
+    ///
+    /// Safe.
+    pub async fn list(&self) -> Result<BTreeMap<String, T>, Error> {
+        let listing = self.state.list(self.full("")).await.map_err(L::read_error)?;
+        listing
+            .items
+            .iter()
+            .map(|(key, item)| Ok((self.short(key), decode(key, &item.value)?)))
+            .collect()
+    }
+
+    /// Sets `key` to `value`. It replaces any old value, also one that cannot be decoded.
+    ///
+    /// # Errors
+    ///
+    /// After [`Unknown`](ErrorKind::Unknown), the write may have taken effect, or may still do so.
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, the write takes effect at most once.
+    pub async fn set(&self, key: &str, value: &T) -> Result<(), Error> {
+        let key = self.full(key);
+        let written = self.state.set(&key, encode(&key, value)?).await;
+        written.map(drop).map_err(|error| L::write_error(error).at(&key))
+    }
+
+    /// Sets `key` to `value` if it does not exist.
+    ///
+    /// # Errors
+    ///
+    /// [`AlreadyExists`](ErrorKind::AlreadyExists), and as [`set`](Self::set).
+    ///
+    /// # Cancel safety
+    ///
+    /// As [`set`](Self::set).
+    pub async fn create(&self, key: &str, value: &T) -> Result<(), Error> {
+        let key = self.full(key);
+        match self.state.compare_and_swap(&key, None, Some(encode(&key, value)?)).await {
+            Ok(created) if created.swapped => Ok(()),
+            Ok(_) => Err(Error::from(ErrorKind::AlreadyExists).at(&key)),
+            Err(error) => Err(L::write_error(error).at(&key)),
+        }
+    }
+
+    /// Deletes `key`; returns whether it existed.
+    ///
+    /// # Errors
+    ///
+    /// As [`set`](Self::set).
+    ///
+    /// # Cancel safety
+    ///
+    /// As [`set`](Self::set).
+    pub async fn delete(&self, key: &str) -> Result<bool, Error> {
+        let key = self.full(key);
+        self.state.delete(&key).await.map_err(|error| L::write_error(error).at(&key))
+    }
+
+    fn full(&self, key: &str) -> Bytes {
+        [self.prefix.as_bytes(), key.as_bytes()].concat().into()
+    }
+
+    fn short(&self, key: &[u8]) -> String {
+        String::from_utf8_lossy(key.strip_prefix(self.prefix.as_bytes()).unwrap_or(key))
+            .into_owned()
+    }
+}
+
+impl<T, L: Clone> Clone for Collection<T, L> {
+    fn clone(&self) -> Self {
+        Self { state: self.state.clone(), prefix: self.prefix.clone(), of: PhantomData }
+    }
+}
+
+impl<T, L> fmt::Debug for Collection<T, L> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Collection").field(&self.prefix).finish()
+    }
+}
+
+fn encode(key: &[u8], value: &impl Serialize) -> Result<Bytes, Error> {
+    serde_json::to_vec(value)
+        .map(Bytes::from)
+        .map_err(|error| Error::new(ErrorKind::Rejected, error).at(key))
+}
+
+fn decode<T: DeserializeOwned>(key: &[u8], value: &[u8]) -> Result<T, Error> {
+    // No call of a collection could reach a key that is not text.
+    str::from_utf8(key).map_err(|error| Error::new(ErrorKind::Decode, error).at(key))?;
+    serde_json::from_slice(value).map_err(|error| Error::new(ErrorKind::Decode, error).at(key))
+}

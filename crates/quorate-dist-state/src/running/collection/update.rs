@@ -1,0 +1,222 @@
+//! Read-modify-write of one key, committed exactly once.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_core::{BootClock, Clock as _, Instant, entropy};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::time::{sleep, timeout};
+use tracing::Instrument as _;
+use tracing::field::Empty;
+
+use super::{Collection, decode, encode};
+use crate::running::pools::Place;
+use crate::running::retries::has_session_ended;
+use crate::running::{Error, ErrorKind, Link, State, unexpected};
+use crate::{Expected, Item, Op, Reply, Revision};
+
+impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collection<T, L> {
+    /// Changes the value of `key` atomically, and returns the new value.
+    ///
+    /// `change` runs again if another writer was faster, so it should have no side effects. `Ok` means that exactly
+    /// one of its results was committed, [`Unknown`](ErrorKind::Unknown) at most one, and any other error none. Fields
+    /// of the stored JSON that `T` does not know are dropped.
+    ///
+    /// # Errors
+    ///
+    /// [`NotFound`](ErrorKind::NotFound), [`Decode`](ErrorKind::Decode), [`Contended`](ErrorKind::Contended) if other
+    /// writers were faster until the deadline, and as [`set`](Self::set).
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, at most one result is committed.
+    pub async fn update(&self, key: &str, change: impl FnMut(&mut T) + Send) -> Result<T, Error> {
+        let Ok(value) = self.modify(key, || None, infallible(change)).await?;
+        Ok(value)
+    }
+
+    /// As [`update`](Self::update), but starts from `T::default()` if the key does not exist.
+    ///
+    /// # Errors
+    ///
+    /// As [`update`](Self::update), except for `NotFound`.
+    ///
+    /// # Cancel safety
+    ///
+    /// As [`update`](Self::update).
+    pub async fn update_or_default(
+        &self,
+        key: &str,
+        change: impl FnMut(&mut T) + Send,
+    ) -> Result<T, Error>
+    where
+        T: Default,
+    {
+        let Ok(value) = self.modify(key, || Some(T::default()), infallible(change)).await?;
+        Ok(value)
+    }
+
+    /// As [`update`](Self::update), but `change` may refuse. Then nothing is written, and the inner result is its error.
+    ///
+    /// # Errors
+    ///
+    /// As [`update`](Self::update).
+    ///
+    /// # Cancel safety
+    ///
+    /// As [`update`](Self::update).
+    pub async fn try_update<E>(
+        &self,
+        key: &str,
+        change: impl FnMut(&mut T) -> Result<(), E> + Send,
+    ) -> Result<Result<T, E>, Error> {
+        self.modify(key, || None, change).await
+    }
+
+    async fn modify<E>(
+        &self,
+        key: &str,
+        missing: fn() -> Option<T>,
+        mut change: impl FnMut(&mut T) -> Result<(), E> + Send,
+    ) -> Result<Result<T, E>, Error> {
+        let key = self.full(key);
+        let span =
+            tracing::debug_span!("quorate.update", key = ?key, attempts = Empty, outcome = Empty);
+        let update =
+            Update { state: &self.state, key: &key, deadline: BootClock.now() + self.state.wait };
+        let run = async {
+            let place = update.queue().await?;
+            let (mut current, mut attempts) = (update.read().await?, 0);
+            loop {
+                attempts += 1;
+                span.record("attempts", attempts);
+                let mut value = match &current {
+                    Some(item) => decode(&key, &item.value)?,
+                    None => missing().ok_or(ErrorKind::NotFound)?,
+                };
+                if let Err(refusal) = change(&mut value) {
+                    return Ok(Err(refusal));
+                }
+                current =
+                    match update.swap(revision(current.as_ref()), encode(&key, &value)?).await? {
+                        Swap::Done => return Ok(Ok(value)),
+                        Swap::Conflict(newer) => {
+                            update.after_conflict(newer, attempts, place.as_ref()).await?
+                        }
+                    };
+            }
+        };
+        let result: Result<_, Error> = run.instrument(span.clone()).await;
+        span.record(
+            "outcome",
+            result.as_ref().map_or_else(
+                |error| error.kind().code(),
+                |done| if done.is_ok() { "ok" } else { "refused" },
+            ),
+        );
+        result.map_err(|error| error.at(&key))
+    }
+}
+
+fn infallible<T>(
+    mut change: impl FnMut(&mut T) + Send,
+) -> impl FnMut(&mut T) -> Result<(), Infallible> + Send {
+    move |value| {
+        change(value);
+        Ok(())
+    }
+}
+
+/// The steps of one update, which share its deadline.
+struct Update<'a, L> {
+    state: &'a State<L>,
+    key: &'a Bytes,
+    deadline: Instant,
+}
+
+enum Swap {
+    Done,
+    /// Nothing was written. The key has this item.
+    Conflict(Option<Item>),
+}
+
+impl<'a, L: Link> Update<'a, L> {
+    fn until_deadline(&self) -> State<L> {
+        self.state.clone().within(self.deadline.since(BootClock.now()))
+    }
+
+    /// How long the update may still wait for others. A write just before the deadline would only end as unknown.
+    fn patience(&self) -> Duration {
+        self.deadline.since(BootClock.now()).saturating_sub(self.state.wait / 10)
+    }
+
+    /// Callers in one process take turns, because all but one of them would lose the race anyway.
+    async fn queue(&self) -> Result<Option<Place<'a>>, Error> {
+        let Some(pools) = self.state.link.pools() else { return Ok(None) };
+        match timeout(self.patience(), pools.queue(self.key)).await {
+            Ok(place) => Ok(Some(place)),
+            // The callers ahead may be waiting for the cluster rather than for other writers.
+            Err(_) => self.read().await.and_then(|_| Err(ErrorKind::Contended.into())),
+        }
+    }
+
+    async fn read(&self) -> Result<Option<Item>, Error> {
+        self.until_deadline().get(self.key).await.map_err(L::read_error)
+    }
+
+    /// Compares revisions and never values, because the key may have changed and changed back.
+    async fn swap(&self, read: Revision, value: Bytes) -> Result<Swap, Error> {
+        let op = Op::CompareAndSwap {
+            key: self.key.clone(),
+            expected: Expected::Revision(read),
+            new: Some(value),
+        };
+        let error = match self.until_deadline().run(op).await {
+            Ok(Reply::Swapped { swapped: true, .. }) => return Ok(Swap::Done),
+            Ok(Reply::Swapped { current, .. }) => return Ok(Swap::Conflict(current)),
+            Ok(other) => return Err(unexpected(&other)),
+            Err(error) => error,
+        };
+        // Without its session the write can no longer take effect, and an unchanged revision proves that it has not.
+        // A missing key proves nothing: it may have been written and deleted.
+        if has_session_ended::<L>(&error)
+            && let Ok(Some(item)) = self.read().await
+            && item.mod_revision == read
+        {
+            return Ok(Swap::Conflict(Some(item)));
+        }
+        Err(L::write_error(error))
+    }
+
+    /// The item for the next attempt.
+    async fn after_conflict(
+        &self,
+        newer: Option<Item>,
+        conflicts: u32,
+        place: Option<&Place<'_>>,
+    ) -> Result<Option<Item>, Error> {
+        // A pause would also delay the callers in the queue.
+        let backs_off = conflicts >= 3 && !place.is_some_and(Place::has_followers);
+        let pause = if backs_off { backoff(conflicts) } else { Duration::ZERO };
+        if self.patience() <= pause {
+            return Err(ErrorKind::Contended.into());
+        }
+        if !backs_off {
+            return Ok(newer);
+        }
+        sleep(pause).await;
+        self.read().await
+    }
+}
+
+fn revision(item: Option<&Item>) -> Revision {
+    item.map_or(Revision::ZERO, |item| item.mod_revision)
+}
+
+/// A random pause whose upper bound doubles from 32 ms to 250 ms.
+fn backoff(conflicts: u32) -> Duration {
+    let longest_us = (4_000_u64 << conflicts.min(6)).min(250_000);
+    Duration::from_micros(entropy() % longest_us)
+}

@@ -1,0 +1,311 @@
+//! [`Runner`]: runs the servers and tasks of a service, and shuts them down in order.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::io;
+use std::pin::{Pin, pin};
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use quorate_core::{BoxFuture, Unanswered};
+use tokio::sync::oneshot;
+use tokio::task::{Id, JoinSet};
+use tokio::time::{sleep, timeout};
+use tracing::Instrument as _;
+
+use super::{Link, State};
+
+/// Any error of a task.
+pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
+
+/// Runs the servers, jobs and other tasks of a service, together with its node: see [`State::runner`].
+///
+/// A shutdown begins on request, when a task fails or panics, when a server returns, or when the node stops. It has
+/// four steps:
+///
+/// 1. Readiness fails, registrations are withdrawn, and `ends()` of all locks and of the primary returns.
+/// 2. After the [grace period](Self::drain_grace), in which load balancers notice that, each [`Shutdown`] resolves.
+/// 3. Tasks and servers get the [drain timeout](Self::drain_timeout) to finish, and are then aborted.
+/// 4. The node in this process stops.
+#[must_use = "a runner starts nothing until it is run"]
+pub struct Runner<L> {
+    link: L,
+    tasks: Vec<(Task, BoxFuture<'static, Result<(), BoxError>>)>,
+    /// Dropping them resolves the `Shutdown` of each server.
+    servers: Vec<oneshot::Sender<()>>,
+    grace: Duration,
+    timeout: Duration,
+}
+
+#[derive(Debug)]
+struct Task {
+    name: String,
+    is_server: bool,
+}
+
+/// Resolves when a server should stop accepting connections and finish its open requests.
+#[derive(Debug)]
+pub struct Shutdown(oneshot::Receiver<()>);
+
+/// Why a service did not end with a requested, complete shutdown.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum RunnerError {
+    /// A task or server returned an error.
+    #[error("`{name}` failed: {source}")]
+    Failed {
+        /// Its name.
+        name: String,
+        /// Its error.
+        source: BoxError,
+    },
+    /// A task or server panicked.
+    #[error("`{name}` panicked")]
+    Panicked {
+        /// Its name.
+        name: String,
+    },
+    /// A server returned before it was asked to.
+    #[error("the server `{name}` returned before the shutdown")]
+    ServerReturned {
+        /// Its name.
+        name: String,
+    },
+    /// The node in this process failed, or did not stop in time.
+    #[error(transparent)]
+    Node(Unanswered),
+    /// Tasks did not finish within the drain timeout, and were aborted.
+    #[error("aborted `{}` at the drain timeout: let each task end with the shutdown, or raise `drain_timeout`", names.join("`, `"))]
+    TimedOut {
+        /// Their names.
+        names: Vec<String>,
+    },
+    /// A second signal cut the shutdown short.
+    #[error("a second signal interrupted the shutdown")]
+    Interrupted,
+    /// The signal handlers could not be installed.
+    #[error("cannot listen for signals: {0}")]
+    Signals(#[from] io::Error),
+}
+
+impl<L: Link> State<L> {
+    /// Begins to describe what this service runs.
+    pub fn runner(&self) -> Runner<L> {
+        let (link, grace) = (self.link.delaying_stop(false), self.link.drain_grace());
+        Runner { link, tasks: Vec::new(), servers: Vec::new(), grace, timeout: DRAIN_TIMEOUT }
+    }
+}
+
+impl<L: Link> Runner<L> {
+    /// Adds a task, such as a job, the program of the primary or a registration. These three end by themselves at a
+    /// shutdown; a loop of your own should end with [`stopping`](quorate_core::LockService::stopping). A task may
+    /// return `Ok` at any time.
+    pub fn task<E: Into<BoxError>>(
+        self,
+        name: impl Into<String>,
+        task: impl Future<Output = Result<(), E>> + Send + 'static,
+    ) -> Self {
+        self.add(Task { name: name.into(), is_server: false }, task)
+    }
+
+    /// Adds a server. It must run until its [`Shutdown`] resolves; in axum, pass that to `with_graceful_shutdown`.
+    pub fn server<S, E>(
+        mut self,
+        name: impl Into<String>,
+        serve: impl FnOnce(Shutdown) -> S + Send + 'static,
+    ) -> Self
+    where
+        S: IntoFuture<Output = Result<(), E>, IntoFuture: Send>,
+        E: Into<BoxError>,
+    {
+        let (sender, shutdown) = oneshot::channel();
+        self.servers.push(sender);
+        self.add(Task { name: name.into(), is_server: true }, async move {
+            let serving = serve(Shutdown(shutdown)).into_future();
+            serving.await
+        })
+    }
+
+    fn add<E: Into<BoxError>>(
+        mut self,
+        task: Task,
+        future: impl Future<Output = Result<(), E>> + Send + 'static,
+    ) -> Self {
+        self.tasks.push((task, Box::pin(async { future.await.map_err(Into::into) })));
+        self
+    }
+
+    /// How long servers still accept connections after readiness has failed. The default is the option
+    /// `api.drain_grace` on a node, and zero on a client.
+    pub const fn drain_grace(mut self, grace: Duration) -> Self {
+        self.grace = grace;
+        self
+    }
+
+    /// How long tasks and servers may take to finish after the grace period. Default 15 s.
+    pub const fn drain_timeout(mut self, timeout: Duration) -> Self {
+        self.timeout = timeout;
+        self
+    }
+
+    /// Runs everything until SIGTERM or Ctrl-C, and then shuts down. SIGHUP is left to the service.
+    ///
+    /// # Errors
+    ///
+    /// Any end other than a requested, complete shutdown. A second signal aborts all tasks at once.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future aborts the tasks, and leaves the node running.
+    pub async fn run_until_signal(self) -> Result<(), RunnerError> {
+        let (link, first) = (self.link.clone(), self.link.stop_signal()?);
+        let (sender, requested) = oneshot::channel::<()>();
+        let signals = async {
+            first.await;
+            let second = link.stop_signal();
+            drop(sender);
+            second?.await;
+            Err(RunnerError::Interrupted)
+        };
+        tokio::select! {
+            biased;
+            result = self.run_until(requested) => result,
+            interrupted = signals => interrupted,
+        }
+    }
+
+    /// Runs everything until `stop` resolves, and then shuts down.
+    ///
+    /// # Errors
+    ///
+    /// Any end other than a requested, complete shutdown.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future aborts the tasks, and leaves the node running.
+    pub async fn run_until(self, stop: impl Future + Send) -> Result<(), RunnerError> {
+        let Self { link, tasks, servers, grace, timeout: drain_timeout } = self;
+        // Also a node that is stopped from elsewhere waits for the tasks.
+        let delay = link.delay_stop(grace.saturating_add(drain_timeout));
+        let mut running = Running::start(tasks);
+        tokio::select! {
+            biased;
+            () = running.until_failure() => {}
+            _ = stop => {}
+            () = link.stopping() => {}
+        }
+        tracing::info!(?grace, "shutting down");
+        link.begin_stop();
+        let mut grace = pin!(sleep(grace));
+        // Only servers need the grace period.
+        while running.names.values().any(|task| task.is_server) {
+            tokio::select! {
+                biased;
+                () = &mut grace => break,
+                _ = running.join_next(false) => {}
+            }
+        }
+        drop(servers);
+        if timeout(drain_timeout, async { while running.join_next(true).await {} }).await.is_err() {
+            let names = running.names.values().map(|task| task.name.clone()).collect();
+            running.fail(RunnerError::TimedOut { names });
+            running.set.abort_all();
+        }
+        drop(delay);
+        let late = |_| {
+            Err(Unanswered::Unknown("the node did not stop in time: check its disk".to_owned()))
+        };
+        // If the node has failed, that is also why the tasks have.
+        timeout(STOP_TIMEOUT, link.stop()).await.unwrap_or_else(late).map_err(RunnerError::Node)?;
+        running.error.map_or(Ok(()), Err)
+    }
+}
+
+struct Running {
+    set: JoinSet<Result<(), BoxError>>,
+    names: BTreeMap<Id, Task>,
+    /// The first error.
+    error: Option<RunnerError>,
+}
+
+impl Running {
+    fn start(tasks: Vec<(Task, BoxFuture<'static, Result<(), BoxError>>)>) -> Self {
+        let mut set = JoinSet::new();
+        let spawn = |(task, future): (Task, BoxFuture<'static, _>)| {
+            (
+                set.spawn(future.instrument(tracing::info_span!("quorate.task", name = task.name)))
+                    .id(),
+                task,
+            )
+        };
+        let names = tasks.into_iter().map(spawn).collect();
+        Self { set, names, error: None }
+    }
+
+    async fn until_failure(&mut self) {
+        while self.error.is_none() {
+            if !self.join_next(false).await {
+                return std::future::pending().await;
+            }
+        }
+    }
+
+    /// Waits for the end of one task; `false` if there is none.
+    async fn join_next(&mut self, may_servers_return: bool) -> bool {
+        let Some(joined) = self.set.join_next_with_id().await else { return false };
+        let id = joined.as_ref().map_or_else(tokio::task::JoinError::id, |(id, _)| *id);
+        let Some(Task { name, is_server }) = self.names.remove(&id) else { return true };
+        match joined {
+            Ok((_, Ok(()))) if is_server && !may_servers_return => {
+                self.fail(RunnerError::ServerReturned { name });
+            }
+            Ok((_, Ok(()))) => tracing::debug!(name, "a task has ended"),
+            Ok((_, Err(source))) => self.fail(RunnerError::Failed { name, source }),
+            Err(_) => self.fail(RunnerError::Panicked { name }),
+        }
+        true
+    }
+
+    fn fail(&mut self, error: RunnerError) {
+        tracing::error!("{error}");
+        self.error.get_or_insert(error);
+    }
+}
+
+impl Future for Shutdown {
+    type Output = ();
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
+        if self.0.is_terminated() {
+            Poll::Ready(())
+        } else {
+            Pin::new(&mut self.0).poll(cx).map(drop)
+        }
+    }
+}
+
+impl<L> fmt::Debug for Runner<L> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.tasks.iter().map(|(task, _)| task)).finish()
+    }
+}
+
+/// Installs the handlers for SIGTERM and Ctrl-C. The future resolves at the next of them.
+pub(super) fn stop_signal() -> io::Result<BoxFuture<'static, ()>> {
+    use tokio::signal::unix::{SignalKind, signal};
+
+    let (mut terminate, mut interrupt) =
+        (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
+    Ok(Box::pin(async move {
+        tokio::select! {
+            biased;
+            _ = terminate.recv() => {}
+            _ = interrupt.recv() => {}
+        }
+    }))
+}
+
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// A node needs at most 10 s for its primary, and a moment for its disk.
+const STOP_TIMEOUT: Duration = Duration::from_secs(30);
