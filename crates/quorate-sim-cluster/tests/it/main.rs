@@ -109,7 +109,7 @@ fn the_list_of_seeded_bugs_matches_the_code() {
         // Seeded bugs that a crate's own tests must find are listed in those tests. `MUTANTS` lists
         // the bugs that need the whole node. Services under faults find the others.
         let hunted = hunted_by_its_own_tests(&member)
-            + include_str!("../../../quorate-sim/tests/it/promises.rs");
+            + &hunted_by_its_own_tests(&member.with_file_name("quorate-sim"));
         bugs.retain(|name| !hunted.contains(&format!("\"{name}\"")) || is_listed(name));
         found.append(&mut bugs);
     }

@@ -3,6 +3,8 @@
 #![allow(clippy::print_stdout, reason = "the examples print, and a failed test shows its runs")]
 
 mod cancellation;
+mod collections;
+mod collections_under_faults;
 mod examples;
 mod failover;
 mod jobs;
@@ -12,7 +14,9 @@ mod node;
 mod promises;
 #[cfg(feature = "cluster")]
 mod replicas;
+mod runner;
 mod scene;
+mod tricky_link;
 mod verdict;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

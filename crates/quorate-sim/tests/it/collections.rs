@@ -1,0 +1,328 @@
+//! What `docs/STATE.md` promises about collections, over both links.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use quorate::status::HealthDigest;
+use quorate::{ErrorKind, Event};
+use quorate_core::choose_mutant;
+use quorate_dist_state::running::{Link, State};
+use quorate_sim::Direction;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+use crate::scene::{at, client_of, crash, node, note, now, partition, play};
+use crate::tricky_link::{Trick, Tricky};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// Runs `$check(state)` in process 1: through its own node, and as a client of node 2. `n0` leads.
+macro_rules! over_both_links {
+    ($faults:expr, $check:ident) => {
+        for is_remote in [false, true] {
+            let notes = play((1, 40), $faults, move |me| async move {
+                let node = node(&me).await?;
+                if me.index() == 1 {
+                    match is_remote {
+                        true => $check(client_of(&me, 2).await?).await?,
+                        false => $check(node.state()).await?,
+                    }
+                    note(&me, "done");
+                }
+                Ok(())
+            });
+            notes.time("done");
+        }
+    };
+}
+
+fn kind<T: std::fmt::Debug>(result: Result<T, quorate::Error>) -> ErrorKind {
+    result.expect_err("the call fails").kind()
+}
+
+fn map(entries: &[(&str, u32)]) -> BTreeMap<String, u32> {
+    entries.iter().map(|(key, value)| ((*key).to_owned(), *value)).collect()
+}
+
+#[test]
+fn values_are_plain_json_and_a_bad_one_is_named_and_can_be_repaired() {
+    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+        let numbers = state.collection::<u32>("n/");
+        numbers.create("a", &1).await?;
+        assert_eq!(kind(numbers.create("a", &2).await), ErrorKind::AlreadyExists);
+        assert_eq!(kind(numbers.update("b", |n| *n += 1).await), ErrorKind::NotFound);
+        assert_eq!(numbers.update_or_default("b", |n| *n += 7).await?, 7);
+        assert_eq!(
+            numbers
+                .try_update("b", |n| {
+                    *n = 0;
+                    Err("no")
+                })
+                .await?,
+            Err("no")
+        );
+        assert_eq!(state.get(&"n/b".to_owned()).await?.expect("it exists").value, "7");
+        state.set("n0", "outside").await?;
+        assert_eq!(numbers.list().await?, map(&[("a", 1), ("b", 7)]));
+
+        state.set("n/a", "not JSON").await?;
+        let error = numbers.list().await.expect_err("a value is bad");
+        assert_eq!((error.kind(), error.key()), (ErrorKind::Decode, Some("n/a")));
+        assert_eq!(kind(numbers.update("a", |n| *n += 1).await), ErrorKind::Decode);
+        numbers.set("a", &3).await?;
+        assert_eq!(numbers.get("a").await?, Some(3));
+        assert_eq!((numbers.delete("a").await?, numbers.delete("a").await?), (true, false));
+        assert_eq!(kind(state.collection("\0quorate/").set("x", &1).await), ErrorKind::Rejected);
+        Ok(())
+    }
+    over_both_links!(&[], check);
+}
+
+#[test]
+fn a_collection_inherits_the_fence_of_its_lock() {
+    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+        let lock = state.lock("x", 10 * SECOND).await?;
+        let fenced = lock.state().collection::<u32>("n/");
+        assert_eq!(fenced.update_or_default("a", |n| *n += 1).await?, 1);
+        lock.release().await?;
+        assert_eq!(kind(fenced.update("a", |n| *n += 1).await), ErrorKind::LockLost);
+        assert_eq!(fenced.get("a").await?, Some(1));
+        Ok(())
+    }
+    over_both_links!(&[], check);
+}
+
+#[test]
+fn an_update_is_applied_once_whatever_happens_to_its_response_or_session() {
+    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+        for (trick, result, stored) in [
+            (Trick::LoseResponse, Ok(11), 11),
+            // The other writer has restored the old value, so comparing values would add again.
+            (Trick::LoseResponseAndSet("10"), Ok(11), 10),
+            (Trick::SetFirst("20"), Ok(21), 21),
+            (Trick::ExpireFirst, Ok(11), 11),
+            (Trick::LoseResponseAndExpire, Err(ErrorKind::Unknown), 11),
+        ] {
+            state.set("n/a", "10").await?;
+            let numbers =
+                State::over(Tricky::new(state.link().clone(), trick)).collection::<u32>("n/");
+            let updated = numbers.update("a", |n| *n += 1).await.map_err(|error| error.kind());
+            assert_eq!((updated, numbers.get("a").await?), (result, Some(stored)), "{trick:?}");
+        }
+        Ok(())
+    }
+    over_both_links!(&[], check);
+}
+
+#[test]
+fn cancelled_and_panicking_updates_block_neither_the_key_nor_the_session() {
+    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+        let lists = state.collection::<Vec<u64>>("l/");
+        // More than the 256 numbers of a session's window.
+        for id in 0..300 {
+            let _ = timeout(
+                Duration::from_micros(id * 100),
+                lists.update_or_default("a", |list| list.push(id)),
+            )
+            .await;
+        }
+        let panicking = lists.clone();
+        let panicked = tokio::spawn(async move {
+            panicking.update("a", |_| std::panic::resume_unwind(Box::new(()))).await
+        });
+        assert!(panicked.await.is_err());
+        let list = lists.update("a", |list| list.push(300)).await?;
+        assert!(list.len() > 20 && list.len() < 300, "{}", list.len());
+        assert!(list.is_sorted_by(|a, b| a < b), "an update was applied twice: {list:?}");
+        Ok(())
+    }
+    over_both_links!(&[], check);
+}
+
+#[test]
+fn sixty_buyers_get_exactly_fifty_items_with_few_writes_also_if_the_leader_crashes() {
+    for faults in [vec![], vec![(4_150, crash(0, 100_000))]] {
+        let has_crash = !faults.is_empty();
+        let notes = play((1, 20), &faults, move |me| async move {
+            let node = node(&me).await?;
+            let stock = node.state().collection::<u32>("stock/");
+            if me.index() == 0 {
+                stock.set("tea", &50).await?;
+            }
+            at(4_000).await;
+            let mut buyers = JoinSet::new();
+            // The buyers of a crashed process would never learn their result.
+            for _ in 0..[[20, 20, 20], [0, 30, 30]][usize::from(has_crash)][me.index()] {
+                let stock = stock.clone();
+                buyers.spawn(async move {
+                    stock
+                        .try_update("tea", |left| {
+                            left.checked_sub(1).map(|less| *left = less).ok_or(())
+                        })
+                        .await
+                });
+            }
+            for bought in buyers.join_all().await {
+                note(&me, if bought?.is_ok() { "bought" } else { "sold out" });
+            }
+            (0..node.operation_stats().writes.ok).for_each(|_| note(&me, "write"));
+            Ok(())
+        });
+        assert_eq!((notes.all("bought").len(), notes.all("sold out").len()), (50, 10));
+        assert!(notes.all("write").len() <= 150, "{}", notes.all("write").len());
+    }
+}
+
+#[test]
+fn a_watch_begins_with_the_contents_and_continues_after_a_bad_value() {
+    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+        let numbers = state.collection::<u32>("n/");
+        numbers.set("a", &1).await?;
+        state.set("n/bad", "?").await?;
+        let mut events = numbers.watch();
+        let mut next = async || loop {
+            // Cancelled again and again.
+            if let Ok(event) = timeout(Duration::from_micros(700), events.next()).await {
+                return event
+                    .expect("the node runs")
+                    .map_err(|error| error.key().map(str::to_owned));
+            }
+        };
+        assert_eq!(next().await, Ok(Event::Reset(map(&[("a", 1)]))));
+        state.set("n/worse", "?").await?;
+        numbers.set("b", &2).await?;
+        numbers.delete("a").await?;
+        assert_eq!(next().await, Err(Some("n/bad".to_owned())));
+        assert_eq!(next().await, Err(Some("n/worse".to_owned())));
+        assert_eq!(next().await, Ok(Event::Set("b".to_owned(), 2)));
+        assert_eq!(next().await, Ok(Event::Delete("a".to_owned())));
+        Ok(())
+    }
+    over_both_links!(&[], check);
+}
+
+#[test]
+fn a_reader_that_falls_behind_gets_the_contents_again() {
+    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+        let numbers = state.collection::<u32>("n/");
+        let mut events = numbers.watch();
+        assert_eq!(events.next().await.expect("the node runs")?, Event::Reset(map(&[])));
+        numbers.set("a", &1).await?;
+        // A node keeps 4,096 changes.
+        for _ in 0..70 {
+            let others =
+                (0..64).fold(state.transaction(), |txn, key| txn.set(format!("other/{key}"), ""));
+            assert!(others.commit().await?.succeeded);
+        }
+        let again = timeout(SECOND, events.next()).await?.expect("the node runs")?;
+        assert_eq!(again, Event::Reset(map(&[("a", 1)])));
+        Ok(())
+    }
+    over_both_links!(&[], check);
+    assert_found("mirror-ignores-gap", || over_both_links!(&[], check));
+}
+
+fn assert_found(bug: &str, scene: fn()) {
+    choose_mutant(Some(bug));
+    let result = std::panic::catch_unwind(scene);
+    choose_mutant(None);
+    assert!(result.is_err(), "{bug} is not found");
+}
+
+#[test]
+fn a_cold_mirror_fails_and_a_warm_one_serves_reads_through_an_outage() {
+    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+        let numbers = state.collection::<u32>("n/");
+        numbers.set("a", &1).await?;
+        state.set("n/bad", "?").await?;
+        let mut warm = numbers.mirror();
+        assert_eq!(warm.list().await?, map(&[("a", 1)]));
+        assert_eq!(kind(warm.get("bad").await), ErrorKind::Decode);
+        warm.changed().await?;
+        at(7_000).await;
+        let began = now();
+        assert_eq!((warm.get("a").await?, now()), (Some(1), began));
+        let cold = numbers.mirror();
+        assert_eq!(kind(cold.list().await), ErrorKind::Unavailable);
+        at(22_000).await;
+        numbers.set("a", &2).await?;
+        timeout(SECOND, warm.changed()).await??;
+        assert_eq!((warm.get("a").await?, cold.get("a").await?), (Some(2), Some(2)));
+        Ok(())
+    }
+    over_both_links!(&[(5_000, crash(0, 10_000)), (5_000, crash(2, 10_000))], check);
+}
+
+#[test]
+fn a_registration_is_restored_outlasts_an_election_and_never_removes_a_successor() {
+    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+        let instances = state.collection::<u32>("service/");
+        let first = tokio::spawn(instances.register("a", &1));
+        at(3_000).await;
+        assert!(instances.delete("a").await?);
+        at(4_000).await;
+        let registered = state.get("service/a").await?;
+        assert!(registered.is_some(), "it is restored");
+        at(20_000).await;
+        assert_eq!(
+            state.get("service/a").await?,
+            registered,
+            "the crash of the leader changes nothing"
+        );
+        let second = tokio::spawn(instances.register("a", &2));
+        sleep(SECOND).await;
+        first.abort();
+        sleep(SECOND / 10).await;
+        assert_eq!(
+            state.get("service/a").await?.map(|item| (item.value, item.version)),
+            Some(("2".into(), 2))
+        );
+        second.abort();
+        sleep(SECOND / 10).await;
+        assert_eq!(instances.get("a").await?, None);
+        Ok(())
+    }
+    over_both_links!(&[(5_000, crash(0, 5_000))], check);
+    assert_found("registration-not-restored", || over_both_links!(&[], check));
+}
+
+#[test]
+fn an_instance_is_withdrawn_while_it_is_unhealthy_partitioned_or_stopping() {
+    let notes = play((1, 40), &[(8_000, partition(1, Direction::Both, 15_000))], |me| async move {
+        let node = node(&me).await?;
+        let instances = node.state().collection::<u32>("service/");
+        if me.index() == 1 {
+            let registration = tokio::spawn(instances.register("a", &1));
+            for (time, health) in [(4_000, HealthDigest::Unhealthy), (6_000, HealthDigest::Healthy)]
+            {
+                at(time).await;
+                node.cluster().report_health(health).await;
+            }
+            at(35_000).await;
+            node.shutdown().await;
+            registration.await??;
+            note(&me, "returned");
+        } else if me.index() == 0 {
+            let mut events = instances.watch();
+            while let Some(event) = events.next().await {
+                match event? {
+                    Event::Set(..) => note(&me, "set"),
+                    Event::Delete(_) => note(&me, "deleted"),
+                    Event::Reset(_) => {}
+                }
+            }
+        }
+        Ok(())
+    });
+    let seconds = |text| {
+        notes
+            .all(text)
+            .iter()
+            .map(|(time, _)| time / 1_000)
+            .filter(|second| *second > 2)
+            .collect::<Vec<_>>()
+    };
+    assert!(matches!(seconds("deleted")[..], [4, 16..=18, 35]), "{notes:?}");
+    assert!(matches!(seconds("set")[..], [6, 23..=30]), "{notes:?}");
+    notes.time("returned");
+}

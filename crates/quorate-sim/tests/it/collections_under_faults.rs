@@ -1,0 +1,125 @@
+//! Updates, mirrors and registrations under random faults, over both links. `SEEDS` sets the number of runs.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use quorate::{Config, ErrorKind};
+use quorate_core::{choose_mutant, chosen_mutant, entropy};
+use quorate_dist_state::running::{Link, State};
+use quorate_sim::service::Me;
+use quorate_sim::{Hunt, service};
+use tokio::time::{Instant, sleep};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// What the processes report. Each update appends a unique id to one list.
+#[derive(Debug, Default)]
+struct Reports {
+    applied: BTreeSet<u64>,
+    failed: BTreeSet<u64>,
+    /// The longest list that anybody has seen.
+    list: Vec<u64>,
+    has_forked: bool,
+    /// The length of the list in the mirror of each process, and the instances that it knows.
+    mirrors: BTreeMap<usize, (usize, BTreeSet<usize>)>,
+}
+
+impl Reports {
+    fn saw(&mut self, list: Vec<u64>) {
+        self.has_forked |= !list.starts_with(&self.list) && !self.list.starts_with(&list);
+        if list.len() > self.list.len() {
+            self.list = list;
+        }
+    }
+}
+
+async fn work(me: &Me<Reports>, state: State<impl Link>) -> anyhow::Result<()> {
+    let (lists, instances) =
+        (state.collection::<Vec<u64>>("list/"), state.collection::<usize>("service/"));
+    let (mirror, peers, index) = (lists.mirror(), instances.mirror(), me.index());
+    let registration = instances.register(&index.to_string(), &index);
+    let update = async {
+        let began = Instant::now();
+        while began.elapsed() < 5 * SECOND {
+            let id = entropy();
+            let updated = lists.update_or_default("ids", |list| list.push(id)).await;
+            me.outside().tell(move |reports| match updated {
+                Ok(list) => {
+                    reports.applied.insert(id);
+                    reports.saw(list);
+                }
+                Err(error) if error.kind() == ErrorKind::Unknown => {}
+                Err(_) => _ = reports.failed.insert(id),
+            });
+            sleep(SECOND / 20).await;
+        }
+    };
+    let report = async {
+        loop {
+            if let (Ok(list), Ok(peers)) = (mirror.get("ids").await, peers.list().await) {
+                me.outside().tell(move |reports| {
+                    let list = list.unwrap_or_default();
+                    reports.mirrors.insert(index, (list.len(), peers.into_values().collect()));
+                    reports.saw(list);
+                });
+            }
+            sleep(SECOND / 2).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        ended = registration => Ok(ended?),
+        ((), never) = async { tokio::join!(update, report) } => never,
+    }
+}
+
+fn hunt(is_remote: bool, seeds: u64) -> Hunt<()> {
+    let process = move |me: Me<Reports>| async move {
+        let node = me.node(Config::builder().enable_state().build()?).await?;
+        match is_remote {
+            true => work(&me, quorate_client::Client::connect(me.seeds()).await?).await,
+            false => work(&me, node.state()).await,
+        }
+    };
+    let is_unique = |list: &[u64]| list.iter().collect::<BTreeSet<_>>().len() == list.len();
+    service(3, Reports::default, process)
+        .always("no update is applied twice", move |it| is_unique(&it.list))
+        .always("no acknowledged update is lost", |it| {
+            !it.has_forked && it.applied.iter().all(|id| it.list.contains(id))
+        })
+        .always("a failed update has no effect", |it| {
+            !it.list.iter().any(|id| it.failed.contains(id))
+        })
+        .finally("two mirrors are up to date and know each other", |it| {
+            let knows = |one: usize, other| {
+                it.mirrors.get(&one).is_some_and(|(length, peers)| {
+                    *length == it.list.len() && peers.contains(&other)
+                })
+            };
+            [(0, 1), (0, 2), (1, 2)].into_iter().any(|(a, b)| knows(a, b) && knows(b, a))
+        })
+        .minimise_runs(if chosen_mutant().is_some() { 0 } else { 1_000 })
+        .seeds(0..seeds)
+}
+
+fn check(is_remote: bool) {
+    let held = hunt(
+        is_remote,
+        std::env::var("SEEDS").map_or(40, |seeds| seeds.parse().expect("a number")),
+    );
+    println!("{held}");
+    assert!(held.found.is_none(), "{held}");
+}
+
+#[test]
+fn the_promises_hold_in_a_node() {
+    check(false);
+    choose_mutant(Some("retry-without-session"));
+    let found = hunt(false, 1_000).found.expect("the seeded bug is found");
+    assert_eq!(found.small.violation.invariant, "no update is applied twice");
+}
+
+#[test]
+fn the_promises_hold_in_a_client() {
+    check(true);
+}

@@ -1,0 +1,187 @@
+//! The order of a shutdown, and the cause that a runner reports.
+
+use std::io;
+use std::time::Duration;
+
+use quorate::{Config, LockService as _, RunnerError};
+use quorate_dist_state::running::{Link, State};
+use quorate_failover::{Failover, FailoverOptions};
+use tokio::time::{sleep, timeout};
+
+use crate::scene::{Actor, FOREVER, at, client_of, node, node_with, note, play};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// Runs a server, a job, a primary and a registration until the 10th second.
+async fn serve(me: &Actor, state: State<impl Link>) -> anyhow::Result<()> {
+    let failover =
+        Failover::start(state.clone(), quorate::NodeId::new("only")?, FailoverOptions::default())?;
+    let (server, job, primary, writer) = (me.clone(), me.clone(), me.clone(), state.clone());
+    let ends = |me: Actor, text| {
+        move |lock: quorate_lock::Lock<_>| {
+            let me = me.clone();
+            async move {
+                lock.ends().await;
+                note(&me, text);
+            }
+        }
+    };
+    state
+        .runner()
+        .drain_grace(3 * SECOND)
+        .server("server", |stop| async move {
+            stop.await;
+            note(&server, "no new connections");
+            sleep(2 * SECOND).await;
+            writer.set("last", "request").await.map(drop)
+        })
+        .task(
+            "job",
+            state.job("job").run(move |lock| {
+                let me = job.clone();
+                async move {
+                    lock.ends().await;
+                    note(&me, "job ends");
+                }
+            }),
+        )
+        .task("primary", failover.run(ends(primary, "primary ends")))
+        .task("registration", state.collection("service/").register("a", &1))
+        .task("migration", async { io::Result::Ok(()) })
+        .run_until(at(10_000))
+        .await?;
+    note(me, "returned");
+    Ok(())
+}
+
+#[test]
+fn a_shutdown_withdraws_then_waits_then_drains_then_stops_the_node() {
+    for is_remote in [false, true] {
+        let notes = play((1, 20), &[], move |me| async move {
+            let node = node(&me).await?;
+            match me.index() {
+                1 if is_remote => serve(&me, client_of(&me, 2).await?).await?,
+                1 => {
+                    let probe = async {
+                        at(10_100).await;
+                        assert!(!node.is_ready());
+                    };
+                    tokio::join!(serve(&me, node.state()), probe).0?;
+                    assert_eq!(
+                        timeout(Duration::ZERO, node.stopped()).await?,
+                        quorate::StopReason::Asked
+                    );
+                }
+                0 => {
+                    at(9_900).await;
+                    assert!(node.state().get("service/a").await?.is_some());
+                    at(10_200).await;
+                    assert!(node.state().get("service/a").await?.is_none());
+                    note(&me, "withdrawn");
+                }
+                _ => {}
+            }
+            Ok(())
+        });
+        let seconds = ["withdrawn", "job ends", "primary ends", "no new connections", "returned"]
+            .map(|text| notes.time(text) / 1_000);
+        assert_eq!(seconds, [10, 10, 10, 13, 15], "{notes:?}");
+    }
+}
+
+#[test]
+fn every_other_end_is_an_error_that_names_its_cause() {
+    for (case, cause) in [
+        (0, "`task` failed: no database"),
+        (1, "`task` panicked"),
+        (2, "the server `early` returned before the shutdown"),
+        (3, "aborted `task` at the drain timeout"),
+    ] {
+        let notes = play((1, 30), &[], move |me| async move {
+            let node = node(&me).await?;
+            let runner = node.runner().task("task", async move {
+                match case {
+                    0 => return Err("no database"),
+                    1 => std::panic::resume_unwind(Box::new(())),
+                    3 => sleep(FOREVER).await,
+                    _ => {}
+                }
+                Ok(())
+            });
+            let runner = if case == 2 {
+                runner.server("early", |_| async { io::Result::Ok(()) })
+            } else {
+                runner
+            };
+            let error = runner.run_until(at(5_000)).await.expect_err("it is no clean shutdown");
+            assert!(error.to_string().starts_with(cause), "{error}");
+            note(&me, "returned");
+            Ok(())
+        });
+        assert_eq!(notes.time("returned") / 1_000, if case == 3 { 20 } else { 2 }, "{cause}");
+    }
+}
+
+#[test]
+fn a_node_that_is_stopped_from_elsewhere_waits_for_the_runner() {
+    let notes = play((1, 20), &[], |me| async move {
+        let node = node_with(&me, Config::builder().enable_state().drain_grace(2 * SECOND)).await?;
+        if me.index() == 1 {
+            let state = node.state();
+            let runner = node.runner().server("server", |stop| async move {
+                stop.await;
+                state.set("last", "request").await.map(drop)
+            });
+            let stop = async {
+                at(5_000).await;
+                node.stop();
+            };
+            tokio::join!(runner.run_until(sleep(FOREVER)), stop).0?;
+            note(&me, "returned");
+        }
+        Ok(())
+    });
+    assert_eq!(notes.time("returned") / 1_000, 7);
+}
+
+#[test]
+fn dropping_a_runner_aborts_its_tasks_and_leaves_the_node_running() {
+    let notes = play((1, 10), &[], |me| async move {
+        let node = node(&me).await?;
+        let (alive, aborted) = tokio::sync::oneshot::channel::<()>();
+        let state = node.state();
+        let runner = node.runner().task("task", async move {
+            let _alive = alive;
+            state.stopping().await;
+            Ok::<_, RunnerError>(())
+        });
+        assert!(timeout(SECOND, runner.run_until(sleep(FOREVER))).await.is_err());
+        assert!(timeout(SECOND, aborted).await?.is_err() && node.is_ready());
+        note(&me, "done");
+        Ok(())
+    });
+    assert_eq!(notes.all("done").len(), 3);
+}
+
+#[test]
+fn leadership_follows_a_transfer_and_ends_with_the_node() {
+    let notes = play((1, 10), &[], |me| async move {
+        let node = node(&me).await?;
+        let mut leadership = node.leadership();
+        assert_eq!(leadership.borrow().is_leader, me.index() == 0);
+        if me.index() == 1 {
+            let term = leadership.borrow().term;
+            let cluster = node.cluster();
+            let (transferred, now) =
+                tokio::join!(cluster.transfer_leadership(Some(node.id().clone()), SECOND), async {
+                    leadership.wait_for(|it| it.is_leader).await.map(|it| it.clone())
+                });
+            assert!(now?.term == transferred?.term && term < leadership.borrow().term);
+            node.shutdown().await;
+            assert!(leadership.wait_for(|it| it.is_leader).await.is_err());
+            note(&me, "done");
+        }
+        Ok(())
+    });
+    notes.time("done");
+}

@@ -1,0 +1,112 @@
+//! [`Tricky`]: a link that plays one trick on the first compare-and-swap.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_core::{ConsistencyLevel, Unanswered};
+use quorate_dist_state::running::{Link, Pools, TakeLock, TakenLock};
+use quorate_dist_state::{
+    Command, Found, LockError, NotDone, Op, Query, Ran, ReadLevel, Revision, Seen, UnknownOutcome,
+};
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Trick {
+    LoseResponse,
+    /// Another writer sets the key to this value before the retry.
+    LoseResponseAndSet(&'static str),
+    /// The session ends before the retry.
+    LoseResponseAndExpire,
+    SetFirst(&'static str),
+    ExpireFirst,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct Tricky<L> {
+    link: L,
+    trick: Arc<Mutex<Option<Trick>>>,
+}
+
+impl<L> Tricky<L> {
+    pub(crate) fn new(link: L, trick: Trick) -> Self {
+        Self { link, trick: Arc::new(Mutex::new(Some(trick))) }
+    }
+}
+
+impl<L: Link> Link for Tricky<L> {
+    type WriteError = L::WriteError;
+    type ReadError = L::ReadError;
+    type Released = L::Released;
+    type Watch = L::Watch;
+
+    async fn write(
+        &self,
+        command: Command,
+        level: Option<ConsistencyLevel>,
+        wait: Duration,
+    ) -> Result<Ran, L::WriteError> {
+        let write = |command| self.link.write(command, level, wait);
+        let Op::CompareAndSwap { key, .. } = command.op.clone() else {
+            return write(command).await;
+        };
+        let Some(trick) = self.trick.lock().expect("no panic").take() else {
+            return write(command).await;
+        };
+        let set =
+            |value: &'static str| Command { tag: None, op: Op::Set { key, value: value.into() } };
+        let session = command.tag.expect("an update has a session").session;
+        let expire = Command { tag: None, op: Op::CloseSession { session } };
+        let (before, after) = match trick {
+            Trick::LoseResponse => (None, None),
+            Trick::LoseResponseAndSet(value) => (None, Some(set(value))),
+            Trick::LoseResponseAndExpire => (None, Some(expire)),
+            Trick::SetFirst(value) => (Some(set(value)), None),
+            Trick::ExpireFirst => (Some(expire), None),
+        };
+        if let Some(before) = before {
+            write(before).await?;
+            return write(command).await;
+        }
+        for command in std::iter::once(command).chain(after) {
+            write(command).await?;
+        }
+        Err(NotDone::Unknown(UnknownOutcome::ForwardLost).into())
+    }
+
+    async fn read(
+        &self,
+        query: Query,
+        level: ReadLevel,
+        wait: Duration,
+    ) -> Result<(Found, Revision), L::ReadError> {
+        self.link.read(query, level, wait).await
+    }
+
+    async fn take_lock(&self, call: TakeLock) -> Result<TakenLock, LockError> {
+        self.link.take_lock(call).await
+    }
+
+    fn watch(&self, prefix: Bytes, seen: Seen) -> L::Watch {
+        self.link.watch(prefix, seen)
+    }
+
+    async fn changed(&self, prefix: &str, seen: u64, wait: Duration) -> Result<u64, Unanswered> {
+        self.link.changed(prefix, seen, wait).await
+    }
+
+    fn seen(&self) -> Revision {
+        self.link.seen()
+    }
+
+    fn released(result: Result<bool, L::WriteError>) -> L::Released {
+        L::released(result)
+    }
+
+    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.link.spawn(task);
+    }
+
+    fn pools(&self) -> Option<&Pools> {
+        self.link.pools()
+    }
+}
