@@ -1,4 +1,4 @@
-//! Ten tasks on three nodes raise one counter with compare-and-swap. No step is lost.
+//! Ten tasks on three nodes raise one counter with `update`. No step is lost, and none counts twice.
 //! Run it: `cargo run --example counter`
 //!
 //! In a project of your own, beside a checkout of quorate:
@@ -12,22 +12,7 @@
 
 use std::time::Duration;
 
-use quorate::{Config, Node, State};
-
-async fn add_one(state: &State) -> anyhow::Result<()> {
-    loop {
-        let found = state.get("counter").await?.map(|item| item.value);
-        let count: u64 = match &found {
-            Some(value) => std::str::from_utf8(value)?.parse()?,
-            None => 0,
-        };
-        let next = (count + 1).to_string();
-        // Writes only if the key still holds the value that was read. Otherwise another task was faster.
-        if state.compare_and_swap("counter", found, Some(next.into())).await?.swapped {
-            return Ok(());
-        }
-    }
-}
+use quorate::{Config, Node};
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
@@ -46,9 +31,10 @@ async fn main() -> anyhow::Result<()> {
     let mut tasks = tokio::task::JoinSet::new();
     for task in 0..10 {
         let state = nodes[task % 3].state().within(Duration::from_secs(30));
+        let counters = state.collection::<u64>("counter/");
         tasks.spawn(async move {
             for _ in 0..20 {
-                add_one(&state).await?;
+                counters.update_or_default("visits", |count| *count += 1).await?;
             }
             anyhow::Ok(())
         });
@@ -56,8 +42,8 @@ async fn main() -> anyhow::Result<()> {
     while let Some(done) = tasks.join_next().await {
         done??;
     }
-    let counter = nodes[0].state().get("counter").await?;
-    println!("counted to {:?}", counter.map(|item| item.value));
+    let visits = nodes[0].state().collection::<u64>("counter/").get("visits").await?;
+    println!("counted to {visits:?}");
     for node in nodes {
         node.shutdown().await;
     }

@@ -44,9 +44,6 @@ pub(crate) async fn run(node: Node) -> anyhow::Result<()> {
             eprintln!("the report failed: {error}");
         }
     });
-    tokio::select! {
-        ended = job => ended?,
-        stopped = node.run_until_signal() => stopped?, // SIGTERM or Ctrl-C
-    }
-    Ok(())
+    // At SIGTERM or Ctrl-C the job finishes, and then the node stops.
+    Ok(node.runner().task("report", job).run_until_signal().await?)
 }

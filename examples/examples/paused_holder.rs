@@ -37,7 +37,7 @@ async fn main() -> anyhow::Result<()> {
     lock.state().set("stock", "7").await?;
 
     // The first holder continues and does not know that its lock is lost.
-    let late = state.transaction().held("stock", paused).set("stock", "8").run().await;
+    let late = state.transaction().held("stock", paused).set("stock", "8").commit().await;
     println!("the late write: {}", late.expect_err("it is refused"));
     println!("the stock is {:?}", state.get("stock").await?.map(|item| item.value));
     lock.release().await?;

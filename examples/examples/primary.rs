@@ -34,9 +34,6 @@ pub(crate) async fn run(node: Node) -> anyhow::Result<()> {
             println!("written: {:?}", primary.state().set("primary", "works").await.is_ok());
         }
     };
-    let failover = node.failover();
     // At SIGTERM or Ctrl-C the program finishes, and then the node stops.
-    let (ended, stopped) = tokio::join!(failover.run(serve), node.run_until_signal());
-    ended?;
-    Ok(stopped?)
+    Ok(node.runner().task("primary", node.failover().run(serve)).run_until_signal().await?)
 }

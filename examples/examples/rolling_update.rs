@@ -47,7 +47,7 @@ pub(crate) async fn main() -> anyhow::Result<()> {
 
 /// Opens the desk while this node is the primary.
 pub(crate) async fn run(node: Node, desk: Desk) -> anyhow::Result<()> {
-    let serve = |primary: Lock| {
+    let serve = move |primary: Lock| {
         let desk = Arc::clone(&desk);
         async move {
             *desk.write().await = Some(primary.state());
@@ -55,11 +55,8 @@ pub(crate) async fn run(node: Node, desk: Desk) -> anyhow::Result<()> {
             *desk.write().await = None; // waits until the orders under way are answered
         }
     };
-    let failover = node.failover();
     // At SIGTERM or Ctrl-C the program finishes, and then the node stops.
-    let (ended, stopped) = tokio::join!(failover.run(serve), node.run_until_signal());
-    ended?;
-    Ok(stopped?)
+    Ok(node.runner().task("orders", node.failover().run(serve)).run_until_signal().await?)
 }
 
 async fn accept(listener: TcpListener, desk: Desk) {

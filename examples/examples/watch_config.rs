@@ -1,4 +1,4 @@
-//! A program that follows its configuration keys, and continues after a gap.
+//! A program that follows its configuration.
 //! Run it: `cargo run --example watch_config`
 //!
 //! In a project of your own, beside a checkout of quorate:
@@ -12,7 +12,7 @@
 
 use std::time::Duration;
 
-use quorate::{Config, Node, Watched};
+use quorate::{Config, Event, Node};
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
@@ -25,28 +25,23 @@ async fn main() -> anyhow::Result<()> {
         .build()?;
     let node = Node::builder(config).start().await?;
     let state = node.state().within(Duration::from_secs(30));
-    state.set("config/colour", "red").await?;
+    let settings = state.collection::<u32>("config/");
+    settings.set("workers", &4).await?;
 
-    // First watch, then read: so no change falls between the two.
-    let mut changes = state.watch("config/").await?;
-    for (key, item) in state.range("config/", None, 100).await?.items {
-        println!("{key:?} is {:?}", item.value);
-    }
+    let mut events = settings.watch();
+    println!("{:?}", events.next().await.transpose()?); // the current settings
     let operator = tokio::spawn(async move {
-        state.set("config/colour", "blue").await?;
-        state.set("other", "ignored").await?;
-        state.delete("config/colour").await
+        settings.set("workers", &8).await?;
+        settings.delete("workers").await
     });
-    while let Some(change) = changes.next().await {
-        match change {
-            Watched::Changed(change) => match change.value {
-                Some(value) => println!("{:?} is now {value:?}", change.key),
-                None => {
-                    println!("{:?} was deleted", change.key);
-                    break;
-                }
-            },
-            _ => println!("changes are missing: read all keys again"),
+    while let Some(event) = events.next().await {
+        match event? {
+            Event::Reset(all) => println!("the settings are now {all:?}"),
+            Event::Set(name, value) => println!("{name} is now {value}"),
+            Event::Delete(name) => {
+                println!("{name} was deleted");
+                break;
+            }
         }
     }
     operator.await??;

@@ -1,0 +1,113 @@
+//! A web shop that runs as three processes, and never sells an item twice. Any one of them may crash or restart.
+//!
+//! ```sh
+//! export SHOP_TOKEN=choose-a-long-secret
+//! for n in 1 2 3; do cargo run --example shop -- $n & done
+//! curl -X PUT localhost:8201/products/tea -H 'content-type: application/json' -d '{"cents":450,"stock":50}'
+//! curl -X POST localhost:8202/products/tea/buy
+//! curl localhost:8203/products
+//! curl localhost:8203/instances
+//! ```
+//!
+//! The dashboard is at <http://localhost:8201/cluster/>, and the readiness probe at `/cluster/readyz`.
+//!
+//! In a project of your own, beside a checkout of quorate:
+//!
+//! ```toml
+//! [dependencies]
+//! anyhow = "1"
+//! axum = { version = "0.8", default-features = false, features = ["http1", "json", "tokio"] }
+//! quorate = { path = "../quorate/crates/quorate", features = ["cron"] }
+//! quorate-api = { path = "../quorate/crates/quorate-api" }
+//! serde = { version = "1", features = ["derive"] }
+//! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
+//! ```
+
+use std::env;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use axum::extract::{Path, State};
+use axum::http::StatusCode;
+use axum::response::Result;
+use axum::routing::{get, post, put};
+use axum::{Json, Router};
+use quorate::{Collection, Config, Node};
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Serialize, Deserialize)]
+struct Product {
+    cents: u32,
+    stock: u32,
+}
+
+type Products = State<Collection<Product>>;
+
+async fn offer(
+    products: Products,
+    Path(id): Path<String>,
+    Json(product): Json<Product>,
+) -> Result<()> {
+    Ok(products.set(&id, &product).await?)
+}
+
+/// Takes one item out of the stock: exactly once, even if the leader crashes meanwhile.
+async fn buy(products: Products, Path(id): Path<String>) -> Result<Json<Product>> {
+    Ok(Json(products.try_update(&id, take_one).await??))
+}
+
+fn take_one(product: &mut Product) -> Result<(), (StatusCode, &'static str)> {
+    product.stock = product.stock.checked_sub(1).ok_or((StatusCode::CONFLICT, "sold out"))?;
+    Ok(())
+}
+
+fn setting(name: &str, default: &str) -> String {
+    env::var(name).unwrap_or_else(|_| default.to_owned())
+}
+
+#[tokio::main]
+pub(crate) async fn main() -> anyhow::Result<()> {
+    let n: usize =
+        env::args().nth(1).and_then(|n| n.parse().ok()).context("usage: shop <1|2|3>")?;
+    let nodes = setting("SHOP_NODES", "127.0.0.1:7201,127.0.0.1:7202,127.0.0.1:7203");
+    let address = setting("SHOP_LISTEN", &format!("127.0.0.1:820{n}"));
+    let config = Config::builder()
+        .node_id(format!("n{n}"))
+        .data_dir(env::temp_dir().join(format!("quorate-shop/n{n}")))
+        .bind(nodes.split(',').nth(n.wrapping_sub(1)).context("usage: shop <1|2|3>")?.parse()?)
+        .seeds(nodes.split(','))
+        .enable_state()
+        .api_token(env::var("SHOP_TOKEN").context("set SHOP_TOKEN, the password of the dashboard")?)
+        .api_advertise(format!("{address}/cluster"))
+        .drain_grace(Duration::from_secs(2))
+        .build()?;
+    let node = Node::builder(config).start().await?;
+
+    let products = node.state().collection::<Product>("product/");
+    let instances = node.state().collection::<String>("service/shop/");
+    // Pages are served from memory, also while the cluster has no leader.
+    let (catalogue, peers) = (products.mirror(), instances.mirror());
+    let app = Router::new()
+        .route("/products", get(async move || catalogue.list().await.map(Json)))
+        .route("/products/{id}", put(offer))
+        .route("/products/{id}/buy", post(buy))
+        .route("/instances", get(async move || peers.list().await.map(Json)))
+        .with_state(products)
+        .nest_service("/cluster", quorate_api::router(&node)?);
+    let listener = tokio::net::TcpListener::bind(&address).await?;
+
+    // Runs on one instance. Its writes count only while that instance holds the job.
+    let inventory = node.job("inventory").cron("0 2 * * *", "UTC").run(|run| async move {
+        let products = run.state().collection::<Product>("product/").list().await?;
+        let cents = products.values().map(|it| u64::from(it.cents) * u64::from(it.stock)).sum();
+        Ok(run.state().collection::<u64>("report/").set("stock-value", &cents).await?)
+    });
+
+    node.runner()
+        .server("http", |stop| axum::serve(listener, app).with_graceful_shutdown(stop))
+        .task("registration", instances.register(&n.to_string(), &address))
+        .task("inventory", inventory)
+        .run_until_signal()
+        .await?;
+    Ok(())
+}
