@@ -70,7 +70,7 @@ pub(crate) fn run(options: &[String]) -> ExitCode {
         if *name == "hashes" {
             finished.push(suite::Finished { name: "hashes".to_owned(), good: hashes(), passed: 1 });
         }
-        finished.extend(suite::run(vec![runs()]));
+        finished.extend(runs().into_iter().map(Run::run));
     }
     print_summary(begun, &finished)
 }

@@ -21,8 +21,10 @@ real servers, long simulations and the examples in the documentation are left to
 const SEEDS: &str = "0..200";
 
 /// The test programs that take long, and the arguments that select their fast tests.
-const FAST_PARTS: &[(&str, &[&str])] =
-    &[("quorate-sim-cluster/it", &["plans::"]), ("quorate-sim/it", &["locks::", "failover::"])];
+const FAST_PARTS: &[(&str, &[&str])] = &[
+    ("quorate-sim-cluster/it", &["plans::"]),
+    ("quorate-sim/it", &["locks::", "failover::", "collections::", "runner::"]),
+];
 
 /// Compares the code with the documentation, which cargo does not track.
 const INTERFACE: &str = "tests/interface";

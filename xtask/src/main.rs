@@ -24,8 +24,7 @@ Usage: cargo xtask <TASK> [OPTIONS]
   campaign   Runs longer checks; CONTRIBUTING.md says when they are needed
   sim        Tests the node in simulated clusters with faults
   lin        Checks whether a recorded history (NDJSON) is linearizable
-  outside    Checks packages, documentation and examples outside of this workspace;
-             with --programs only the examples
+  outside    Checks packages, documentation and examples outside of this workspace
   tidy       Checks the architecture rules
   bench      Compares the performance with other systems
 

@@ -69,21 +69,19 @@ fn text_field<'a>(json: &'a str, name: &str) -> Option<&'a str> {
     rest.split_once('"').map(|(value, _)| value)
 }
 
-/// Runs all `lanes` in parallel, and the programs of each lane in order.
-pub(crate) fn run(lanes: Vec<Vec<Run>>) -> Vec<Finished> {
-    let finished = Mutex::new(Vec::new());
+/// Runs the programs of `waiting` one after the other, and beside them those of `busy`. When `waiting` is done, two
+/// of `busy` run at a time, because few of them keep all processors busy until their end.
+pub(crate) fn run(waiting: Vec<Run>, busy: Vec<Run>) -> Vec<Finished> {
+    let busy = Mutex::new(busy.into_iter());
+    let next_busy = || busy.lock().unwrap_or_else(PoisonError::into_inner).next();
     std::thread::scope(|scope| {
-        for lane in lanes {
-            let finished = &finished;
-            scope.spawn(move || {
-                for run in lane {
-                    let one = run.run();
-                    finished.lock().unwrap_or_else(PoisonError::into_inner).push(one);
-                }
-            });
-        }
-    });
-    finished.into_inner().unwrap_or_else(PoisonError::into_inner)
+        let beside =
+            scope.spawn(|| std::iter::from_fn(next_busy).map(Run::run).collect::<Vec<_>>());
+        let mut finished: Vec<_> =
+            waiting.into_iter().chain(std::iter::from_fn(next_busy)).map(Run::run).collect();
+        finished.extend(beside.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
+        finished
+    })
 }
 
 /// Empties the list of skipped tests.

@@ -18,13 +18,10 @@ Usage: cargo xtask test [--only TEXT]
 
 The output of each check is in target/test-logs. The output of failed checks is printed, too.";
 
-/// The tests of these packages mostly wait for real sockets and timers, so they run beside all other checks.
+/// The tests of these packages mostly wait for real sockets, timers and processes. They run one after the other,
+/// beside the checks that use the processors. More of them at once starve the servers that they start.
 const REAL_TIME: &[&str] =
-    &["quorate", "quorate-client", "quorate-etcd", "quorate-postgres", "quorate-tokio"];
-
-/// So do the end-to-end tests, and several at once.
-const END_TO_END: &str = "tests";
-const END_TO_END_THREADS: &str = "6";
+    &["tests", "quorate", "quorate-client", "quorate-etcd", "quorate-postgres", "quorate-tokio"];
 
 /// A fixed number of seeds checks the same on every machine.
 const SEEDS: &str = "0..1000";
@@ -71,21 +68,14 @@ pub(crate) fn run(options: &[String]) -> ExitCode {
         return ExitCode::FAILURE;
     }
     say(&format!("built in {} s; logs are in {}", (now() - begun).as_secs(), logs().display()));
-    let (end_to_end, tests): (Vec<Run>, Vec<Run>) =
-        tests.into_iter().partition(|test| test.is_of(END_TO_END));
-    let end_to_end =
-        end_to_end.into_iter().map(|test| test.with("RUST_TEST_THREADS", END_TO_END_THREADS));
     let (waiting, busy): (Vec<Run>, Vec<Run>) = tests.into_iter().partition(needs_real_time);
-    finished.extend(suite::run(vec![
-        waiting.into_iter().chain(end_to_end).collect(),
-        busy.into_iter().chain(others).collect(),
-    ]));
+    finished.extend(suite::run(waiting, others.into_iter().chain(busy).collect()));
     print_summary(begun, &finished)
 }
 
 /// Whether `test` waits for real sockets, timers or processes.
 pub(crate) fn needs_real_time(test: &Run) -> bool {
-    test.is_of(END_TO_END) || REAL_TIME.iter().any(|package| test.is_of(package))
+    REAL_TIME.iter().any(|package| test.is_of(package))
 }
 
 /// Prints a summary and returns the exit code.

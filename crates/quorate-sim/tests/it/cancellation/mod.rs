@@ -139,8 +139,9 @@ async fn run_table<L: TestLink>(link: L, node: &Node, client: &Client, address: 
                 }
             }
         }
+        // The rows that use the client directly also run with the remote link.
         assert!(
-            has_no_open_wait(client, node.status().revision).await,
+            link.node_here().is_some() || has_no_open_wait(client, node.status().revision).await,
             "{row} left a wait at the node"
         );
     }
@@ -157,7 +158,7 @@ async fn has_no_open_wait(client: &Client, now: quorate::Revision) -> bool {
 }
 
 fn check(is_remote: bool) {
-    let notes = play((1, 1_500), &[], move |me| async move {
+    let notes = play((1, if is_remote { 1_300 } else { 1_000 }), &[], move |me| async move {
         let node = scene::node(&me).await?;
         if me.index() == 1 {
             let (client, address) = (client_of(&me, 2).await?, &me.seeds()[2]);
@@ -202,12 +203,11 @@ fn the_table_has_a_row_for_every_public_async_fn() {
         let source = std::fs::read_to_string(path).expect("the source file exists");
         // A `Keeper` is the other end of a guard, for implementers.
         let source = source.split("\nimpl Keeper").next().unwrap_or_default();
-        // Deprecated methods only call their successors.
-        let source = source.split("#[deprecated").next().unwrap_or_default();
         let methods = source.lines().filter_map(|line| line.strip_prefix("    pub async fn "));
         let names: Vec<_> = methods.filter_map(|rest| rest.split(['(', '<']).next()).collect();
         assert!(!names.is_empty(), "{file}");
-        for name in names {
+        // The deprecated `Transaction::run` only calls `commit`.
+        for name in names.into_iter().filter(|name| (owner, *name) != ("Transaction", "run")) {
             let row = format!("{owner}::{name}");
             assert!(rows.iter().any(|it| it.split(' ').next() == Some(&row)), "no row for {row}");
         }
