@@ -23,6 +23,7 @@ mod report;
 mod sizes;
 mod state;
 mod system;
+mod typed;
 
 // The service that `bench failover` measures.
 #[path = "../../examples/examples/rolling_update.rs"]
@@ -55,6 +56,7 @@ enum Bench {
     Merged(merged::Bench),
     Replication(replication::Bench),
     Sizes(sizes::Bench),
+    Typed(typed::Bench),
 }
 
 impl Bench {
@@ -67,6 +69,7 @@ impl Bench {
             Self::Merged(bench) => bench.run().await,
             Self::Replication(bench) => bench.run().await,
             Self::Sizes(bench) => bench.run().await,
+            Self::Typed(bench) => bench.run().await.map_err(|error| format!("{error:#}")),
         }
     }
 }

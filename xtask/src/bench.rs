@@ -14,6 +14,7 @@ Usage: cargo xtask bench <BENCH> [OPTIONS]
   failover                       real processes: how long clients wait for the next primary
   embedded                       real processes, compared with hiqlite and openraft
   sizes                          one node with many callers that wait for a lock or watch keys
+  typed                          collections, compared with the raw calls
   merged                         memory, disk and idle traffic of two equal masters
   membership                     simulated gossip with thousands of nodes, compared with foca
   sim                            the simulator, compared with turmoil and madsim
