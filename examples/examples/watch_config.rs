@@ -35,10 +35,11 @@ async fn main() -> anyhow::Result<()> {
         settings.delete("workers").await
     });
     while let Some(event) = events.next().await {
-        match event? {
-            Event::Reset(all) => println!("the settings are now {all:?}"),
-            Event::Set(name, value) => println!("{name} is now {value}"),
-            Event::Delete(name) => {
+        match event {
+            Err(error) => eprintln!("{error}"), // the stream continues
+            Ok(Event::Reset(all)) => println!("the settings are now {all:?}"),
+            Ok(Event::Set(name, value)) => println!("{name} is now {value}"),
+            Ok(Event::Delete(name)) => {
                 println!("{name} was deleted");
                 break;
             }

@@ -127,7 +127,7 @@ impl Server {
 
     /// Ends the server when the node stops. The node answers the open requests first.
     async fn end_with(self, node: Node) {
-        let grace = node.config().api.drain_grace;
+        let grace = node.drain_grace();
         let delay = node.delay_stop(grace.saturating_add(self.drain_max));
         delay.stopping().await;
         // Load balancers still send requests until they have read `/readyz` again.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{
-    BoxFuture, ClusterId, ConsistencyLevel, LogId, NodeId, Unanswered, WriteStatus,
+    Asked, BoxFuture, ClusterId, ConsistencyLevel, LogId, NodeId, Unanswered, WriteStatus,
 };
 use quorate_dist_state::running::{
     self, Changes, Dial, Error, Link, Pools, TakeLock, TakenLock, WriteFailure,
@@ -49,6 +49,8 @@ pub struct Remote {
     pools: Arc<Pools>,
     /// Whether a runner has begun to shut this process down.
     is_stopping: watch::Sender<bool>,
+    /// While it exists, a runner waits a moment for the release of a lock or registration.
+    _in_use: Option<watch::Receiver<bool>>,
 }
 
 /// Builds a [`Client`].
@@ -116,6 +118,7 @@ impl ClientBuilder {
             seen: Arc::default(),
             pools: Arc::default(),
             is_stopping: watch::Sender::default(),
+            _in_use: None,
         }))
     }
 }
@@ -199,6 +202,18 @@ impl Link for Remote {
 
     fn is_stopping(&self) -> bool {
         *self.is_stopping.borrow()
+    }
+
+    fn delaying_stop(&self, delays: bool) -> Self {
+        Self { _in_use: delays.then(|| self.is_stopping.subscribe()), ..self.clone() }
+    }
+
+    fn stop(&self) -> Asked<'_, ()> {
+        Box::pin(async {
+            // An error means that a holder does not finish. Its lock expires.
+            let _ = tokio::time::timeout(RELEASE_MAX, self.is_stopping.closed()).await;
+            Ok(())
+        })
     }
 
     fn begin_stop(&self) {
@@ -434,6 +449,9 @@ pub(crate) fn read_error(error: WriteError) -> ReadError {
 pub(crate) const fn unexpected() -> WriteError {
     WriteError::Unknown(UnknownOutcome::ForwardLost)
 }
+
+/// How long a runner waits for locks to be released.
+const RELEASE_MAX: Duration = Duration::from_secs(1);
 
 /// How long a client tries to connect at first.
 const WAIT: Duration = Duration::from_secs(5);

@@ -104,3 +104,6 @@ impl ChangeSource for Unsupported {
 
 /// The pause after an error, so that a consumer that ignores errors does not spin.
 pub(super) const RETRY: Duration = Duration::from_millis(250);
+
+/// How often a link that cannot watch reads instead.
+pub(super) const POLL: Duration = Duration::from_secs(1);

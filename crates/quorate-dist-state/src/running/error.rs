@@ -32,9 +32,9 @@ pub enum ErrorKind {
     LockLost,
     /// The stored value is not valid JSON for the type. HTTP 500.
     Decode,
-    /// The request is invalid or exceeds a limit, so repeating it does not help. HTTP 500.
+    /// The request is invalid or too large, so repeating it does not help. HTTP 500.
     Rejected,
-    /// The cluster cannot serve the call now; try again later. HTTP 503.
+    /// The cluster is down, overloaded or full; try again later. HTTP 503.
     Unavailable,
     /// The write may have taken effect, or may still do so. HTTP 504.
     Unknown,
@@ -120,6 +120,12 @@ impl From<&Failure> for ErrorKind {
     fn from(failure: &Failure) -> Self {
         match failure {
             Failure::Rejected(Rejection::LockLost) => Self::LockLost,
+            // There may be room later.
+            Failure::Rejected(
+                Rejection::Full { .. }
+                | Rejection::TooManySessions { .. }
+                | Rejection::TooManyLocks { .. },
+            ) => Self::Unavailable,
             Failure::Rejected(_)
             | Failure::LevelNotOffered { .. }
             | Failure::OtherStateMachine(_) => Self::Rejected,
@@ -208,6 +214,7 @@ mod tests {
             (rejected(Rejection::LockLost), 409),
             (ErrorKind::Decode.into(), 500),
             (rejected(Rejection::NoKey), 500),
+            (rejected(Rejection::Full { limit: 1 }), 503),
             (NotDone::Failed(Failure::NoLeader).into(), 503),
             (NotDone::Unknown(UnknownOutcome::Deadline).into(), 504),
         ] {

@@ -18,6 +18,10 @@ use crate::{
 };
 
 /// The way to the cluster: through a node in this process, or over the network. Each call ends by its deadline.
+///
+/// The defaults of the provided methods keep simple links compiling. For efficient collections, also provide
+/// [`pools`](Self::pools), [`changes`](Self::changes) and [`WriteFailure::failure`]. A link that wraps another should
+/// forward all methods.
 pub trait Link: Clone + fmt::Debug + Send + Sync + 'static {
     /// Why a write did not succeed.
     type WriteError: WriteFailure;
@@ -88,13 +92,18 @@ pub trait Link: Clone + fmt::Debug + Send + Sync + 'static {
         None
     }
 
-    /// Returns when the node in this process begins to stop. By default never.
+    /// Returns when a shutdown of this process begins, or its node has failed. By default never.
     fn stopping(&self) -> BoxFuture<'_, ()> {
         Box::pin(std::future::pending())
     }
 
-    /// Whether the node in this process is stopping.
+    /// Whether a shutdown of this process has begun.
     fn is_stopping(&self) -> bool {
+        false
+    }
+
+    /// Whether the node in this process has stopped, so that no call can succeed any more.
+    fn has_stopped(&self) -> bool {
         false
     }
 
@@ -132,7 +141,7 @@ pub trait Link: Clone + fmt::Debug + Send + Sync + 'static {
         true
     }
 
-    /// The default grace period of a [`Runner`](super::Runner).
+    /// The default grace period of a [`Runner`](super::Runner). The caller promises to honour it.
     fn drain_grace(&self) -> Duration {
         Duration::ZERO
     }

@@ -262,17 +262,26 @@ impl<L: Link> State<L> {
     ///
     /// Safe.
     pub async fn list<M>(&self, prefix: impl IntoKey<M> + Send) -> Result<Listing, L::ReadError> {
-        let (prefix, mut first, mut all) = (prefix.into_key(), None, Vec::new());
+        Ok(self.list_pages(prefix.into_key()).await?.0)
+    }
+
+    /// The listing, and for each of its pages the key after which it begins and the revision at which it was read.
+    async fn list_pages(
+        &self,
+        prefix: Bytes,
+    ) -> Result<(Listing, Vec<(Option<Bytes>, Revision)>), L::ReadError> {
+        let (mut pages, mut all) = (Vec::new(), Vec::new());
         loop {
             let after = all.last().map(|(key, _): &(Bytes, Item)| key.clone());
-            let query = Query::Range { prefix: prefix.clone(), after, limit: u32::MAX };
+            let query =
+                Query::Range { prefix: prefix.clone(), after: after.clone(), limit: u32::MAX };
             let (found, revision) = self.read_at(query, ReadLevel::Linearizable).await?;
             let Found::Page { items, more } = found else { return Err(wrong_answer()) };
-            // The keys of this page may change before the next page is read.
-            let revision = *first.get_or_insert(revision);
+            pages.push((after, revision));
             all.extend(items);
             if !more {
-                return Ok(Listing { items: all, revision });
+                // The keys of the first page may have changed before the last page was read.
+                return Ok((Listing { items: all, revision: pages[0].1 }, pages));
             }
         }
     }

@@ -27,13 +27,15 @@ pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 /// 2. After the [grace period](Self::drain_grace), in which load balancers notice that, each [`Shutdown`] resolves.
 /// 3. Tasks and servers get the [drain timeout](Self::drain_timeout) to finish, and are then aborted.
 /// 4. The node in this process stops.
+///
+/// Use one runner for a node or client. The first step is permanent, and applies to all its handles.
 #[must_use = "a runner starts nothing until it is run"]
 pub struct Runner<L> {
     link: L,
     tasks: Vec<(Task, BoxFuture<'static, Result<(), BoxError>>)>,
     /// Dropping them resolves the `Shutdown` of each server.
     servers: Vec<oneshot::Sender<()>>,
-    grace: Duration,
+    grace: Option<Duration>,
     timeout: Duration,
 }
 
@@ -91,8 +93,8 @@ pub enum RunnerError {
 impl<L: Link> State<L> {
     /// Begins to describe what this service runs.
     pub fn runner(&self) -> Runner<L> {
-        let (link, grace) = (self.link.delaying_stop(false), self.link.drain_grace());
-        Runner { link, tasks: Vec::new(), servers: Vec::new(), grace, timeout: DRAIN_TIMEOUT }
+        let link = self.link.delaying_stop(false);
+        Runner { link, tasks: Vec::new(), servers: Vec::new(), grace: None, timeout: DRAIN_TIMEOUT }
     }
 }
 
@@ -138,7 +140,7 @@ impl<L: Link> Runner<L> {
     /// How long servers still accept connections after readiness has failed. The default is the option
     /// `api.drain_grace` on a node, and zero on a client.
     pub const fn drain_grace(mut self, grace: Duration) -> Self {
-        self.grace = grace;
+        self.grace = Some(grace);
         self
     }
 
@@ -156,7 +158,7 @@ impl<L: Link> Runner<L> {
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future aborts the tasks, and leaves the node running.
+    /// Dropping the future aborts the tasks, and leaves the node running. A shutdown that has begun is not undone.
     pub async fn run_until_signal(self) -> Result<(), RunnerError> {
         let (link, first) = (self.link.clone(), self.link.stop_signal()?);
         let (sender, requested) = oneshot::channel::<()>();
@@ -182,9 +184,14 @@ impl<L: Link> Runner<L> {
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future aborts the tasks, and leaves the node running.
+    /// Dropping the future aborts the tasks, and leaves the node running. A shutdown that has begun is not undone.
     pub async fn run_until(self, stop: impl Future + Send) -> Result<(), RunnerError> {
         let Self { link, tasks, servers, grace, timeout: drain_timeout } = self;
+        let grace = if servers.is_empty() {
+            Duration::ZERO
+        } else {
+            grace.unwrap_or_else(|| link.drain_grace())
+        };
         // Also a node that is stopped from elsewhere waits for the tasks.
         let delay = link.delay_stop(grace.saturating_add(drain_timeout));
         let mut running = Running::start(tasks);
@@ -197,7 +204,6 @@ impl<L: Link> Runner<L> {
         tracing::info!(?grace, "shutting down");
         link.begin_stop();
         let mut grace = pin!(sleep(grace));
-        // Only servers need the grace period.
         while running.names.values().any(|task| task.is_server) {
             tokio::select! {
                 biased;
@@ -209,7 +215,8 @@ impl<L: Link> Runner<L> {
         if timeout(drain_timeout, async { while running.join_next(true).await {} }).await.is_err() {
             let names = running.names.values().map(|task| task.name.clone()).collect();
             running.fail(RunnerError::TimedOut { names });
-            running.set.abort_all();
+            // A task that blocks its thread cannot be aborted.
+            let _ = timeout(ABORT_TIMEOUT, running.set.shutdown()).await;
         }
         drop(delay);
         let late = |_| {
@@ -305,6 +312,7 @@ pub(super) fn stop_signal() -> io::Result<BoxFuture<'static, ()>> {
     }))
 }
 
+const ABORT_TIMEOUT: Duration = Duration::from_secs(1);
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A node needs at most 10 s for its primary, and a moment for its disk.

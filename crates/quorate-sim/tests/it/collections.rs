@@ -326,3 +326,95 @@ fn an_instance_is_withdrawn_while_it_is_unhealthy_partitioned_or_stopping() {
     assert!(matches!(seconds("set")[..], [6, 23..=30]), "{notes:?}");
     notes.time("returned");
 }
+
+#[test]
+fn a_registration_that_returns_from_a_partition_leaves_the_key_to_its_successor() {
+    let notes = play((1, 40), &[(5_000, partition(1, Direction::Both, 15_000))], |me| async move {
+        let instances = node(&me).await?.state().collection::<usize>("service/");
+        if me.index() > 0 {
+            at(3_000 * me.index() as u64).await;
+            instances.register("a", &me.index()).await?;
+        }
+        at(38_000).await;
+        assert_eq!(instances.get("a").await?, Some(2));
+        note(&me, "done");
+        Ok(())
+    });
+    notes.time("done");
+}
+
+#[test]
+fn a_raw_stream_continues_from_its_position() {
+    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+        let (state, mut keys) = (state.with_retries(), Vec::new());
+        let mut seen = quorate::Seen::from(state.list("k/").await?.revision);
+        assert!(state.transaction().set("k/a", "").set("k/b", "").commit().await?.succeeded);
+        state.delete("k/a").await?;
+        for _ in 0..3 {
+            let mut changes = state.changes("k/", seen);
+            let quorate::Watched::Changed(change) = changes.next().await.expect("the node runs")?
+            else {
+                panic!("a gap")
+            };
+            keys.push((change.key, change.value.is_some()));
+            seen = changes.seen();
+        }
+        assert_eq!(keys, [("k/a".into(), true), ("k/b".into(), true), ("k/a".into(), false)]);
+        Ok(())
+    }
+    over_both_links!(&[], check);
+}
+
+#[test]
+fn an_update_that_always_loses_is_contended_and_a_value_that_json_loses_is_refused() {
+    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+        let numbers = state.clone().within(SECOND).collection::<f64>("n/");
+        numbers.set("a", &1.0).await?;
+        assert_eq!(kind(numbers.update("a", |n| *n = f64::NAN).await), ErrorKind::Rejected);
+        let mut writers = JoinSet::new();
+        for _ in 0..30 {
+            let state = state.clone();
+            writers.spawn(async move { while state.set("n/a", "1.0").await.is_ok() {} });
+        }
+        let began = now();
+        assert_eq!(kind(numbers.update("a", |n| *n += 1.0).await), ErrorKind::Contended);
+        assert!((600..=1_000).contains(&(now() - began)));
+        Ok(())
+    }
+    over_both_links!(&[], check);
+}
+
+/// As on a witness.
+#[test]
+fn a_mirror_and_a_registration_poll_over_a_link_that_cannot_watch() {
+    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+        let polling = State::over(Tricky::new(state.link().clone(), Trick::LoseResponse))
+            .collection::<u32>("n/");
+        let mirror = polling.mirror();
+        assert_eq!(mirror.get("a").await?, None);
+        tokio::spawn(polling.register("a", &1));
+        for _ in 0..2 {
+            sleep(3 * SECOND).await;
+            assert_eq!(mirror.get("a").await?, Some(1));
+            assert!(state.delete("n/a").await?);
+        }
+        Ok(())
+    }
+    over_both_links!(&[], check);
+}
+
+#[test]
+fn without_the_shared_state_each_call_says_so_at_once() {
+    let notes = play((1, 5), &[], |me| async move {
+        let state = me.node(quorate::Config::builder().enable_cluster().build()?).await?.state();
+        let numbers = state.collection::<u32>("n/");
+        assert_eq!(kind(numbers.set("a", &1).await), ErrorKind::Rejected);
+        assert_eq!(kind(numbers.mirror().get("a").await), ErrorKind::Rejected);
+        assert_eq!(kind(numbers.register("a", &1).await), ErrorKind::Rejected);
+        let error = state.changes("n/", quorate::Revision::ZERO).next().await.expect("an item");
+        assert!(error.is_err_and(|error| error.to_string().contains("state.enabled")));
+        note(&me, "done");
+        Ok(())
+    });
+    assert!(notes.time("done") < 1_000);
+}

@@ -20,7 +20,9 @@ struct Reports {
     /// The longest list that anybody has seen.
     list: Vec<u64>,
     has_forked: bool,
-    /// The length of the list in the mirror of each process, and the instances that it knows.
+    has_mirror_gone_back: bool,
+    /// The length of the list in the mirror of each process, and the instances that it knows. Instance 9 is withdrawn
+    /// after five seconds.
     mirrors: BTreeMap<usize, (usize, BTreeSet<usize>)>,
 }
 
@@ -39,6 +41,7 @@ async fn work(me: &Me<Reports>, state: State<impl Link>) -> anyhow::Result<()> {
     let (mirror, peers, index) = (lists.mirror(), instances.mirror(), me.index());
     let registration = instances.register(&index.to_string(), &index);
     let update = async {
+        let temporary = tokio::spawn(instances.register(&entropy().to_string(), &9));
         let began = Instant::now();
         while began.elapsed() < 5 * SECOND {
             let id = entropy();
@@ -53,12 +56,16 @@ async fn work(me: &Me<Reports>, state: State<impl Link>) -> anyhow::Result<()> {
             });
             sleep(SECOND / 20).await;
         }
+        temporary.abort();
     };
     let report = async {
+        let mut length = 0;
         loop {
             if let (Ok(list), Ok(peers)) = (mirror.get("ids").await, peers.list().await) {
+                let list = list.unwrap_or_default();
+                let has_gone_back = list.len() < std::mem::replace(&mut length, list.len());
                 me.outside().tell(move |reports| {
-                    let list = list.unwrap_or_default();
+                    reports.has_mirror_gone_back |= has_gone_back;
                     reports.mirrors.insert(index, (list.len(), peers.into_values().collect()));
                     reports.saw(list);
                 });
@@ -90,10 +97,11 @@ fn hunt(is_remote: bool, seeds: u64) -> Hunt<()> {
         .always("a failed update has no effect", |it| {
             !it.list.iter().any(|id| it.failed.contains(id))
         })
+        .always("no mirror goes back in time", |it| !it.has_mirror_gone_back)
         .finally("two mirrors are up to date and know each other", |it| {
             let knows = |one: usize, other| {
                 it.mirrors.get(&one).is_some_and(|(length, peers)| {
-                    *length == it.list.len() && peers.contains(&other)
+                    *length == it.list.len() && peers.contains(&other) && !peers.contains(&9)
                 })
             };
             [(0, 1), (0, 2), (1, 2)].into_iter().any(|(a, b)| knows(a, b) && knows(b, a))

@@ -185,3 +185,41 @@ fn leadership_follows_a_transfer_and_ends_with_the_node() {
     });
     notes.time("done");
 }
+
+#[test]
+fn the_runner_of_a_client_returns_only_after_its_job_has_released_its_lock() {
+    let notes = play((1, 10), &[], |me| async move {
+        let node = node(&me).await?;
+        if me.index() == 1 {
+            let client = client_of(&me, 0).await?;
+            let job = client.job("job").run(|lock| async move { lock.ends().await });
+            client.runner().task("job", job).run_until(at(5_000)).await?;
+            // The release takes a round trip to the leader, and one from there to a follower.
+            assert!((5_003..5_100).contains(&crate::scene::now()));
+            assert_eq!(node.state().holder("\0quorate/job/job").await?, None);
+            note(&me, "done");
+        }
+        Ok(())
+    });
+    notes.time("done");
+}
+
+#[test]
+fn a_runner_reports_the_failure_of_its_node() {
+    let faults = [(5_000, quorate_sim::Fault::SyncFails { target: crate::scene::seat(1) })];
+    let notes = play((1, 20), &faults, |me| async move {
+        let node = node(&me).await?;
+        let job = node.job("job").run(|lock| async move { lock.ends().await });
+        let runner = node.runner().task("job", job).server("server", |stop| async {
+            stop.await;
+            io::Result::Ok(())
+        });
+        let error = runner.run_until(sleep(FOREVER)).await.expect_err("nobody asked for a stop");
+        if matches!(&error, RunnerError::Node(why) if why.to_string().contains("the journal failed"))
+        {
+            note(&me, "failed");
+        }
+        Ok(())
+    });
+    assert!(matches!(notes.all("failed")[..], [(5_000..10_000, 1)]), "{notes:?}");
+}

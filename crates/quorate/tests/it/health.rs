@@ -35,3 +35,23 @@ async fn the_worse_of_the_checks_and_the_programs_report_is_published() {
     node.cluster().report_health(HealthDigest::Healthy).await;
     publishes(&node, HealthDigest::Healthy).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_instance_is_registered_only_while_its_critical_checks_pass() {
+    let (node, state) = crate::locks::start().await;
+    let (database, is_up) = tokio::sync::watch::channel(true);
+    let check = Check::call("db", ComponentType::Database, move || {
+        std::future::ready(if *is_up.borrow() { Ok(()) } else { Err("it is down") })
+    });
+    node.health().add(check.critical().every(Duration::from_millis(100)));
+    let instances = state.collection::<u32>("service/");
+    let mut mirror = instances.mirror();
+    tokio::spawn(instances.register("a", &1));
+    for is_up in [true, false, true] {
+        database.send_replace(is_up);
+        while mirror.get("a").await.expect("a listing").is_some() != is_up {
+            let changed = tokio::time::timeout(Duration::from_secs(60), mirror.changed()).await;
+            changed.expect("the registration follows the check").expect("the node runs");
+        }
+    }
+}

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::pin::Pin;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream, Stream, StreamExt as _};
@@ -12,8 +13,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::{Collection, decode};
-use crate::running::changes::RETRY;
-use crate::running::{Changes, Error, Link};
+use crate::running::changes::{POLL, RETRY};
+use crate::running::{Changes, Error, ErrorKind, Link};
 use crate::{KeyChange, Revision, Watched};
 
 /// What has happened in a collection.
@@ -35,7 +36,8 @@ pub enum Event<T> {
 pub struct Events<T>(BoxStream<'static, Result<Event<T>, Error>>);
 
 impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collection<T, L> {
-    /// The contents of the collection, and then each change in order.
+    /// The contents of the collection, and then each change in order. A witness sees no changes, so there it yields
+    /// the contents again every second.
     pub fn watch(&self) -> Events<T> {
         let events = stream::unfold(Follower::new(self.clone()), |mut follower| async move {
             let events =
@@ -91,14 +93,15 @@ pub(super) struct Follower<T, L> {
     collection: Collection<T, L>,
     /// `None` while a listing is due.
     changes: Option<Changes>,
-    /// The keys that changed while the listing was read, with the revision that it has of each.
-    ahead: BTreeMap<Bytes, Revision>,
-    has_failed: bool,
+    /// The pages of the listing, which were read at different revisions.
+    pages: Vec<(Option<Bytes>, Revision)>,
+    /// How long to wait before the next listing.
+    pause: Duration,
 }
 
 impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Follower<T, L> {
     pub(super) const fn new(collection: Collection<T, L>) -> Self {
-        Self { collection, changes: None, ahead: BTreeMap::new(), has_failed: false }
+        Self { collection, changes: None, pages: Vec::new(), pause: Duration::ZERO }
     }
 
     /// `None` when the node in this process has stopped.
@@ -106,7 +109,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Follower<
         while let Some(changes) = &mut self.changes {
             match changes.next().await? {
                 Ok(Watched::Changed(KeyChange { revision, key, value })) => {
-                    if self.ahead.get(&key).is_some_and(|listed| revision <= *listed) {
+                    if is_listed(&self.pages, &key, revision) {
                         continue;
                     }
                     let short = self.collection.short(&key);
@@ -117,31 +120,53 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Follower<
                 }
                 Ok(Watched::Gap { .. }) if mutant!("mirror-ignores-gap") => {}
                 Ok(Watched::Gap { .. }) => self.changes = None,
+                // This link cannot watch, for example on a witness, so poll instead.
+                Err(error) if error.kind() == ErrorKind::Rejected => {
+                    (self.changes, self.pause) = (None, POLL);
+                }
                 Err(error) => return Some(Err(error)),
             }
         }
-        if self.has_failed {
-            tokio::select! {
-                biased;
-                () = self.collection.state.link.stopping() => return None,
-                () = tokio::time::sleep(RETRY) => {}
-            }
+        if !self.pause.is_zero() {
+            tokio::time::sleep(self.pause).await;
+        }
+        if self.collection.state.link.has_stopped() {
+            return None;
         }
         let listed = self.list().await;
-        self.has_failed = listed.is_err();
+        self.pause = if listed.is_err() { RETRY } else { Duration::ZERO };
         Some(listed)
     }
 
     async fn list(&mut self) -> Result<Event<Result<T, Error>>, Error> {
         let (state, prefix) = (&self.collection.state, self.collection.full(""));
-        let listing = state.list(&prefix).await.map_err(L::read_error)?;
+        let (listing, pages) = state.list_pages(prefix.clone()).await.map_err(L::read_error)?;
         self.changes = Some(state.changes(prefix, listing.revision));
-        let ahead = listing.items.iter().filter(|(_, item)| item.mod_revision > listing.revision);
-        self.ahead = ahead.map(|(key, item)| (key.clone(), item.mod_revision)).collect();
+        self.pages = pages;
         let values = listing
             .items
             .iter()
             .map(|(key, item)| (self.collection.short(key), decode(key, &item.value)));
         Ok(Event::Reset(values.collect()))
+    }
+}
+
+/// Whether the page of `key` was read after the change at `revision`.
+fn is_listed(pages: &[(Option<Bytes>, Revision)], key: &Bytes, revision: Revision) -> bool {
+    let page = pages.iter().rfind(|(after, _)| after.as_ref().is_none_or(|after| after < key));
+    page.is_some_and(|(_, read_at)| revision <= *read_at)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_change_is_skipped_only_if_the_page_of_its_key_was_read_after_it() {
+        let pages = [(None, Revision(10)), (Some(Bytes::from("m")), Revision(14))];
+        let is_skipped =
+            |key: &'static str, revision| is_listed(&pages, &key.into(), Revision(revision));
+        assert!(!is_skipped("a", 11) && !is_skipped("m", 11));
+        assert!(is_skipped("n", 11) && is_skipped("z", 14) && !is_skipped("z", 15));
     }
 }

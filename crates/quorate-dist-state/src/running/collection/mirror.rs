@@ -60,7 +60,13 @@ where
 }
 
 impl<T> Cache<T> {
-    /// Returns whether the values have changed.
+    /// Whether a read has nothing to wait for.
+    fn is_settled(&self) -> bool {
+        self.values.is_some()
+            || self.error.as_ref().is_some_and(|error| error.kind() == ErrorKind::Rejected)
+    }
+
+    /// Returns whether readers must be woken.
     fn apply(&mut self, event: Result<Event<Result<T, Error>>, Error>) -> bool {
         let event = match event {
             Ok(event) => event,
@@ -69,7 +75,7 @@ impl<T> Cache<T> {
                     tracing::warn!(%error, "a mirror cannot follow its collection; retrying");
                 }
                 self.error = Some(error);
-                return false;
+                return self.values.is_none() && self.is_settled();
             }
         };
         self.error = None;
@@ -142,10 +148,9 @@ impl<T: Clone> Mirror<T> {
     }
 
     async fn read<R>(&self, read: impl FnOnce(&Values<T>) -> R) -> Result<R, Error> {
-        if self.cache.borrow().values.is_none() {
+        if !self.cache.borrow().is_settled() {
             // Without a listing, the error below says why.
-            let _ = timeout(self.wait, self.cache.clone().wait_for(|cache| cache.values.is_some()))
-                .await;
+            let _ = timeout(self.wait, self.cache.clone().wait_for(Cache::is_settled)).await;
         }
         let cache = self.cache.borrow();
         let cold = || Error::new(ErrorKind::Unavailable, "the mirror has no listing yet");

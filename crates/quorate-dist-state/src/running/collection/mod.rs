@@ -21,7 +21,8 @@ use super::{Error, ErrorKind, Link, State};
 /// A map from text keys to values of type `T`, in the shared state. It is cheap to clone.
 ///
 /// A value is stored as plain JSON at the prefix followed by its key, so other languages and `quoratectl` can read it.
-/// Every call ends by the deadline of the handle that created the collection. Writes are
+/// Calls need a tokio runtime, and have the timeout of the handle that created the collection; `list` has it for each
+/// page of 1,000 keys. Writes are
 /// [retried safely](State::with_retries): `Ok` means that a write took effect exactly once,
 /// [`Unknown`](ErrorKind::Unknown) at most once, and any other error not at all.
 ///
@@ -87,7 +88,8 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
             .collect()
     }
 
-    /// Sets `key` to `value`. It replaces any old value, also one that cannot be decoded.
+    /// Sets `key` to `value`. It replaces any old value, also one that cannot be decoded. JSON has no NaN or
+    /// infinity, so a value with such a number cannot be read back.
     ///
     /// # Errors
     ///
@@ -165,5 +167,32 @@ fn encode(key: &[u8], value: &impl Serialize) -> Result<Bytes, Error> {
 fn decode<T: DeserializeOwned>(key: &[u8], value: &[u8]) -> Result<T, Error> {
     // No call of a collection could reach a key that is not text.
     str::from_utf8(key).map_err(|error| Error::new(ErrorKind::Decode, error).at(key))?;
-    serde_json::from_slice(value).map_err(|error| Error::new(ErrorKind::Decode, error).at(key))
+    serde_json::from_slice(value)
+        .map_err(|error| Error::new(ErrorKind::Decode, without_value(&error)).at(key))
+}
+
+/// The message of `error` without the stored data that serde quotes, because errors are logged.
+fn without_value(error: &serde_json::Error) -> String {
+    let message = error.to_string();
+    if !error.is_data() || message.starts_with("missing field") {
+        return message;
+    }
+    match message.rsplit_once(", expected ") {
+        Some((_, expected)) => format!("expected {expected}"),
+        None => format!("invalid data at line {} column {}", error.line(), error.column()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_decoding_error_says_what_was_expected_but_not_what_is_stored() {
+        let error = decode::<u32>(b"pin/7", br#""secret""#).unwrap_err().to_string();
+        assert!(
+            error.contains("pin/7") && error.contains("expected u32") && !error.contains("secret"),
+            "{error}"
+        );
+    }
 }

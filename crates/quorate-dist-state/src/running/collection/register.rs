@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 use tokio::time::sleep;
 
 use super::{Collection, encode};
-use crate::running::changes::RETRY;
+use crate::running::changes::{POLL, RETRY};
 use crate::running::retries::has_session_ended;
 use crate::running::{Error, ErrorKind, Link, Session, State, WriteFailure as _};
 use crate::{Failure, Found, KeyChange, Query, ReadLevel, Rejection, Watched};
@@ -27,7 +27,8 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     ///
     /// # Errors
     ///
-    /// [`Rejected`](ErrorKind::Rejected), also if the node in this process has failed. Outages are retried and logged.
+    /// [`Rejected`](ErrorKind::Rejected), also if the node in this process has failed, and
+    /// [`LockLost`](ErrorKind::LockLost) in a fenced collection. Outages are retried and logged.
     ///
     /// # Cancel safety
     ///
@@ -37,17 +38,17 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
         key: &str,
         value: &T,
     ) -> impl Future<Output = Result<(), Error>> + Send + use<T, L> {
-        let (mut state, key) = (self.state.clone(), self.full(key));
+        let (mut state, key) = (self.state.clone().within(CALL_TIMEOUT), self.full(key));
         let value = encode(&key, value);
         async move {
             // A stopping node waits a moment for the withdrawal.
             state.link = state.link.delaying_stop(true);
             let (caller, result) = oneshot::channel();
             // The task outlives this future, so that it can still withdraw.
-            state
-                .link
-                .clone()
-                .spawn(Registration { state, key, value: value?, session: None }.run(caller));
+            state.link.clone().spawn(
+                Registration { state, key, value: value?, session: None, has_written: false }
+                    .run(caller),
+            );
             result.await.unwrap_or_else(|_| {
                 Err(Error::new(ErrorKind::Unavailable, "the runtime of the node has ended"))
             })
@@ -60,6 +61,8 @@ struct Registration<L> {
     key: Bytes,
     value: Bytes,
     session: Option<Session<L>>,
+    /// After its first write, a registration only restores a missing key, so that it does not replace a successor.
+    has_written: bool,
 }
 
 impl<L: Link> Registration<L> {
@@ -115,33 +118,32 @@ impl<L: Link> Registration<L> {
         }
     }
 
-    /// Writes the key, and returns when it must be written again.
+    /// Writes the key when that is due.
     async fn register(&mut self) -> Result<(), Error> {
+        if self.has_written {
+            self.deleted().await?;
+        }
         let session = match &mut self.session {
             Some(session) => &*session,
             none => none.insert(self.state.session(TTL).await.map_err(L::write_error)?),
         };
-        let entry = match session.keep(&self.key, self.value.clone()).await {
-            Ok(entry) => entry,
+        // The session is renewed from now on. If it expires anyway, the key is deleted.
+        match session.keep(&self.key, self.value.clone()).await {
+            Ok(_) => self.has_written = true,
             Err(error)
                 if has_session_ended::<L>(&error)
                     || error.failure() == Some(&Failure::Rejected(Rejection::SessionExpired)) =>
             {
                 self.session = None;
-                return Ok(());
             }
             Err(error) => return Err(L::write_error(error)),
-        };
-        tokio::select! {
-            biased;
-            () = entry.lost() => Ok(()),
-            deleted = self.deleted() => deleted,
         }
+        Ok(())
     }
 
     /// Returns when the key does not exist.
     async fn deleted(&self) -> Result<(), Error> {
-        if mutant!("registration-not-restored") || !self.state.link.sees_changes() {
+        if mutant!("registration-not-restored") {
             return std::future::pending().await;
         }
         loop {
@@ -154,12 +156,12 @@ impl<L: Link> Registration<L> {
             };
             let mut changes = self.state.changes(&self.key, revision);
             loop {
-                match changes.next().await.ok_or(ErrorKind::Unavailable)?? {
-                    Watched::Changed(KeyChange { key, value: None, .. }) if key == self.key => {
-                        return Ok(());
-                    }
-                    Watched::Changed(_) => {}
-                    Watched::Gap { .. } => break,
+                match changes.next().await.ok_or(ErrorKind::Unavailable)? {
+                    Ok(Watched::Changed(KeyChange { key, value, .. }))
+                        if key != self.key || value.is_some() => {}
+                    Ok(_) => break,
+                    // For example on a witness, which cannot watch.
+                    Err(_) => break sleep(POLL).await,
                 }
             }
         }
@@ -169,7 +171,7 @@ impl<L: Link> Registration<L> {
     async fn withdraw(&mut self) {
         let Some(session) = &self.session else { return };
         let close = || async { session.close().await.map_err(Into::into) };
-        if let Err(error) = quorate_lock::repeat(self.state.wait.min(TTL), close).await {
+        if let Err(error) = quorate_lock::repeat(CALL_TIMEOUT, close).await {
             tracing::warn!(key = ?self.key, %error, "could not withdraw a registration; it expires instead");
         }
         self.session = None;
@@ -177,4 +179,5 @@ impl<L: Link> Registration<L> {
 }
 
 const TTL: Duration = Duration::from_secs(10);
+const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 const CHECK_EVERY: Duration = Duration::from_millis(100);

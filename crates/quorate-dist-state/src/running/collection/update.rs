@@ -99,13 +99,20 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
                 if let Err(refusal) = change(&mut value) {
                     return Ok(Err(refusal));
                 }
-                current =
-                    match update.swap(revision(current.as_ref()), encode(&key, &value)?).await? {
-                        Swap::Done => return Ok(Ok(value)),
-                        Swap::Conflict(newer) => {
-                            update.after_conflict(newer, attempts, place.as_ref()).await?
-                        }
-                    };
+                // A value that cannot be read back, such as NaN, would fail all later calls.
+                let new = encode(&key, &value)?;
+                decode::<T>(&key, &new).map_err(|_| {
+                    Error::new(
+                        ErrorKind::Rejected,
+                        "the new value could not be read back from JSON",
+                    )
+                })?;
+                current = match update.swap(revision(current.as_ref()), new).await? {
+                    Swap::Done => return Ok(Ok(value)),
+                    Swap::Conflict(newer) => {
+                        update.after_conflict(newer, attempts, place.as_ref()).await?
+                    }
+                };
             }
         };
         let result: Result<_, Error> = run.instrument(span.clone()).await;

@@ -123,6 +123,14 @@ impl<S> Node<S> {
         StopDelay { inner: self.inner.clone(), _delays: delays }
     }
 
+    /// The option `api.drain_grace`, for a server that accepts connections for this long after
+    /// [`stopping`](Self::stopping). If the option is set and nothing asks for it, a stopping node logs a warning.
+    #[must_use]
+    pub fn drain_grace(&self) -> Duration {
+        self.inner.stop.honour_grace();
+        self.inner.config.api.drain_grace
+    }
+
     /// Returns when the node begins to stop, or has stopped by itself.
     pub fn stopping(&self) -> impl Future<Output = ()> + Send + 'static + use<S> {
         self.inner.stop.stopping()
@@ -144,10 +152,8 @@ pub(crate) async fn on_request(node: Node) {
         _ = stop.ended().wait() => return,
         () = stop.requested() => {}
     }
-    if stop.longest_delay() < config.api.drain_grace {
-        tracing::warn!(
-            "`api.drain_grace` has no effect: run your server with `Node::runner`, or use `Node::delay_stop`"
-        );
+    if !config.api.drain_grace.is_zero() && !stop.is_grace_honoured() {
+        tracing::warn!("`api.drain_grace` has no effect: run your server with `Node::runner`");
     }
     tokio::join!(drain(node.clone()), stop.servers_ended());
     stop.order();

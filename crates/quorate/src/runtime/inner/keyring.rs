@@ -32,7 +32,7 @@ struct StoredKeys {
 }
 
 /// A key of the keyring.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
 pub struct KeyStatus {
     /// The key's id. Derived from the key, so it is the same on every node; not secret.
     pub id: String,

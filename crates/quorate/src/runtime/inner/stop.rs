@@ -1,7 +1,7 @@
 //! [`Stop`]: how far the shutdown of a node has come.
 
 use std::future::Future;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use quorate_core::millis;
@@ -21,6 +21,8 @@ pub(crate) struct Stop {
     delays: watch::Sender<()>,
     /// The longest delay.
     delay_max_ms: AtomicU64,
+    /// Whether a server waits for `api.drain_grace` before it closes.
+    is_grace_honoured: AtomicBool,
     /// A graceful stop is requested.
     request: Notify,
     /// The node's loop ends.
@@ -38,6 +40,7 @@ impl Stop {
             begun: watch::Sender::default(),
             delays: watch::Sender::default(),
             delay_max_ms: AtomicU64::new(0),
+            is_grace_honoured: AtomicBool::new(false),
             request: Notify::new(),
             order: Notify::new(),
             left: Notify::new(),
@@ -93,13 +96,17 @@ impl Stop {
     }
 
     pub(crate) async fn servers_ended(&self) {
+        let delay_max = Duration::from_millis(self.delay_max_ms.load(Ordering::Relaxed));
         // An error means that a server does not finish.
-        let _ = timeout(self.longest_delay(), self.delays.closed()).await;
+        let _ = timeout(delay_max, self.delays.closed()).await;
     }
 
-    /// The longest time for which a server has asked to delay the stop.
-    pub(crate) fn longest_delay(&self) -> Duration {
-        Duration::from_millis(self.delay_max_ms.load(Ordering::Relaxed))
+    pub(crate) fn honour_grace(&self) {
+        self.is_grace_honoured.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_grace_honoured(&self) -> bool {
+        self.is_grace_honoured.load(Ordering::Relaxed)
     }
 
     pub(crate) fn request(&self) {

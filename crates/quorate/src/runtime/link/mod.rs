@@ -170,6 +170,13 @@ impl Link for Local {
     }
 
     fn changes(&self, prefix: Bytes, since: Seen) -> Changes {
+        if !self.inner.config.state.enabled {
+            return Changes::unsupported(
+                "the shared state is off: set `state.enabled`",
+                &prefix,
+                since,
+            );
+        }
         if !self.sees_changes() {
             return Changes::unsupported(
                 "a witness sees no changes: watch on a node with data",
@@ -180,11 +187,16 @@ impl Link for Local {
         Changes::new(self.watch(prefix, since), since)
     }
 
+    fn has_stopped(&self) -> bool {
+        self.inner.stop.ended().is_set()
+    }
+
     fn is_healthy(&self) -> bool {
         self.inner.health.is_ready()
     }
 
     fn drain_grace(&self) -> Duration {
+        self.inner.stop.honour_grace();
         self.inner.config.api.drain_grace
     }
 

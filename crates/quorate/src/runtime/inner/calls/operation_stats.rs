@@ -8,7 +8,7 @@ use quorate_core::Instant;
 use crate::{Answer, Request};
 
 /// The reads and writes of the shared state that a node was asked for.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize)]
 #[non_exhaustive]
 pub struct OperationStats {
     /// Reads.
@@ -20,7 +20,7 @@ pub struct OperationStats {
 }
 
 /// The outcomes of reads or writes.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize)]
 #[non_exhaustive]
 pub struct OperationKindStats {
     /// Successful ones.

@@ -13,7 +13,7 @@ use super::watch_buffer::{Changes, Reading};
 use crate::NodeMachine;
 
 /// How many locks are in use.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
 pub struct LockStats {
     /// The number of held locks.
     pub held: usize,
