@@ -112,7 +112,7 @@ pub(crate) fn lints() -> Run {
 }
 
 fn examples() -> Run {
-    cargo("examples in the documentation", &["test", "--doc"], PROJECT)
+    cargo("examples in the documentation", &["test", "--doc", "--no-fail-fast"], PROJECT)
 }
 
 pub(crate) fn rules() -> Run {

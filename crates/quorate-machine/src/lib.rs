@@ -8,7 +8,8 @@
 //!
 //! # Example
 //!
-//! The core of a driver: pass an input to the machine, and carry out the effects in order.
+//! The core of a driver: pass an input to the machine, and carry out the effects in order. A driver also calls
+//! `wake` when the `deadline` of the machine has come.
 //!
 //! ```toml
 //! [dependencies]
@@ -23,7 +24,6 @@
 //! fn step(node: &mut NodeMachine, now: Instant, input: NodeInput) {
 //!     let mut effects = Outbox::new();
 //!     node.handle(now, input, &mut effects);
-//!     node.flush(now, &mut effects);
 //!     for effect in effects.drain() {
 //!         match effect {
 //!             Effect::Persist { token, .. } => println!("sync the record, then report {token:?} as persisted"),
