@@ -114,7 +114,6 @@ impl<S: LockService + Clone + 'static> Job<S> {
         &self.lock
     }
 
-    #[cfg(feature = "cron")]
     pub(crate) fn name(&self) -> &str {
         self.lock.strip_prefix(PREFIX).unwrap_or_default()
     }

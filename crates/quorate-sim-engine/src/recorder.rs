@@ -52,7 +52,7 @@ impl Recorder {
 /// The longest message text in a record, in bytes.
 const TEXT_MAX: usize = 400;
 
-/// Truncates `text` to [`TEXT_MAX`] bytes.
+/// Truncates `text` to 400 bytes.
 pub fn shorten(mut text: String) -> String {
     if text.len() > TEXT_MAX {
         let end = (0..=TEXT_MAX).rev().find(|end| text.is_char_boundary(*end));
