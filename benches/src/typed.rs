@@ -103,7 +103,7 @@ async fn perform(
 ) -> anyhow::Result<()> {
     match call {
         Call::RawSet => {
-            drop(state.set(format!("product/{key}"), serde_json::to_vec(product)?).await?)
+            drop(state.set(format!("product/{key}"), serde_json::to_vec(product)?).await?);
         }
         Call::Set => products.set(key, product).await?,
         Call::RawGet => {
