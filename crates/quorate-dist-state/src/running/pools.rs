@@ -1,6 +1,7 @@
 //! [`Pools`]: what all handles of one link share.
 
 use std::collections::BTreeMap;
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,6 +19,10 @@ pub struct Pools {
     sessions: Mutex<Vec<PooledSession>>,
     queues: Mutex<BTreeMap<Bytes, Queue>>,
 }
+
+// No code of a caller runs under the mutexes, so a panic leaves the pools intact.
+impl UnwindSafe for Pools {}
+impl RefUnwindSafe for Pools {}
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct PooledSession {
