@@ -191,7 +191,7 @@ fn a_condition_that_never_becomes_true_is_reported() {
         }
     });
     let hunt = hunt.finally("april is paid", |bank| bank.payments.contains(&"april")).seeds(0..50);
-    let violation = hunt.found.expect("the first process is down for good").small.violation;
+    let violation = hunt.found.expect("the first process is down permanently").small.violation;
     assert_eq!(violation.invariant, "april is paid");
     assert!(violation.message.contains(r#"["march"]"#), "{violation}");
 }

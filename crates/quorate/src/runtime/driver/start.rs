@@ -279,12 +279,12 @@ fn open(
 /// The certificate of this node, if TLS is configured.
 fn peer_tls(config: &Config) -> Result<Option<PeerTls>, StartError> {
     let cluster = &config.cluster;
-    let (Some(authorities), Some(certificate), Some(key)) =
+    let (Some(ca), Some(certificate), Some(key)) =
         (&cluster.tls_ca, &cluster.tls_cert, &cluster.tls_key)
     else {
         return Ok(None);
     };
-    Ok(Some(PeerTls::load(authorities, certificate, key)?))
+    Ok(Some(PeerTls::load(ca, certificate, key)?))
 }
 
 /// How remote clients may use the cluster port; `None` if the shared state is disabled.

@@ -61,7 +61,7 @@ pub enum StartError {
     /// The journal cannot be written.
     #[error("the journal cannot be written")]
     Write(#[from] quorate_storage::WriteError),
-    /// The merged data cannot be opened.
+    /// The multi-master data cannot be opened.
     #[cfg(feature = "multi-master")]
     #[error(transparent)]
     Merged(#[from] quorate_multi_master::StartError),
