@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::{PATIENCE, spawn, wait_until};
+use crate::{PATIENCE, wait_until};
 
 /// A running browser. Dropping it ends the process.
 #[derive(Debug)]
@@ -48,7 +48,7 @@ impl Browser {
         let mut shell = Command::new("sh");
         shell.args(["-c", script]).arg(program).arg(directory.path());
         let process =
-            spawn(shell.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()))?;
+            shell.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
         let pipe = |name| directory.path().join(name);
         wait_until(PATIENCE, || (pipe("in").exists() && pipe("out").exists()).then_some(()))
             .ok_or_else(|| io::Error::new(io::ErrorKind::TimedOut, "the browser does not start"))?;

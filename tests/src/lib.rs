@@ -33,7 +33,7 @@ pub use load::{Load, LoadReport};
 pub use namespace::Namespace;
 pub use network::{DatagramFaults, Network, Traffic};
 pub use order_service::{OrderService, Orders, SERVE_ORDERS};
-pub use ports::{free_port, spawn};
+pub use ports::free_port;
 pub use process::{Daemon, binary, run_to_end};
 pub use raw_http::{RawHttp, Reply};
 pub use rcgen;

@@ -3,8 +3,6 @@
 use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::process::{Child, ChildStdout, Command, Stdio};
 
-use crate::spawn;
-
 /// A shell as root of its own user, mount and network namespaces. It ends when its standard input closes, so even
 /// a killed test leaves no mount and no network.
 #[derive(Debug)]
@@ -20,13 +18,12 @@ impl Namespace {
     ///
     /// If the system does not permit namespaces, or as [`run`](Self::run).
     pub fn new(script: &str) -> io::Result<Self> {
-        let mut shell = spawn(
-            Command::new("unshare")
-                .args(["--mount", "--net", "--map-root-user", "sh", "-e"])
-                .stdin(Stdio::piped())
-                .stdout(Stdio::piped())
-                .stderr(Stdio::piped()),
-        )?;
+        let mut shell = Command::new("unshare")
+            .args(["--mount", "--net", "--map-root-user", "sh", "-e"])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()?;
         let stdout = BufReader::new(shell.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?);
         let mut namespace = Self { shell, stdout };
         namespace.run(script)?;

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::time::Duration;
 
-use crate::{spawn, wait_until};
+use crate::wait_until;
 
 /// A running `quorated`, killed when dropped. Its log goes to a file.
 #[derive(Debug)]
@@ -60,7 +60,7 @@ impl Daemon {
             .stdin(Stdio::null())
             .stdout(file.try_clone()?)
             .stderr(file);
-        Ok(Self { child: spawn(&mut command)?, log: log.to_owned() })
+        Ok(Self { child: command.spawn()?, log: log.to_owned() })
     }
 
     /// The process id.
@@ -83,7 +83,7 @@ impl Daemon {
     /// Those of the operating system.
     pub fn signal(&self, name: &str) -> io::Result<()> {
         let mut kill = Command::new("kill");
-        let status = spawn(kill.arg(format!("-{name}")).arg(self.pid().to_string()))?.wait()?;
+        let status = kill.arg(format!("-{name}")).arg(self.pid().to_string()).status()?;
         if status.success() { Ok(()) } else { Err(io::Error::other("no such process")) }
     }
 
@@ -116,14 +116,13 @@ impl Drop for Daemon {
 ///
 /// Those of the operating system; `TimedOut` if `quorated` does not exit within 60 s.
 pub fn run_to_end(arguments: &[&str], environment: &[(&str, &str)]) -> io::Result<Output> {
-    let mut child = spawn(
-        Command::new(binary())
-            .args(arguments)
-            .envs(environment.iter().copied())
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped()),
-    )?;
+    let mut child = Command::new(binary())
+        .args(arguments)
+        .envs(environment.iter().copied())
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()?;
     let ended = wait_until(Duration::from_secs(60), || child.try_wait().ok().flatten()).is_some();
     if !ended {
         let _ = child.kill();

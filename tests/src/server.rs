@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 
 use tempfile::TempDir;
 
-use crate::{PATIENCE, free_port, skip, spawn, wait_until};
+use crate::{PATIENCE, free_port, skip, wait_until};
 
 /// An unprivileged account of every Linux system, for servers that refuse to run as root.
 const NOBODY: u32 = 65_534;
@@ -78,7 +78,7 @@ impl Server {
     ///
     /// If the system does not permit it.
     pub fn prepare(&self, line: &str) {
-        let status = spawn(&mut self.command(line)).and_then(|mut child| child.wait());
+        let status = self.command(line).status();
         assert!(status.is_ok_and(|status| status.success()), "{line}:\n{}", self.log());
     }
 
@@ -91,7 +91,7 @@ impl Server {
         let mut command = self.command(line);
         // A group of its own, so that signals reach all processes of the server.
         command.envs(environment.iter().map(|(name, value)| (name, value))).process_group(0);
-        self.processes.push(spawn(&mut command).expect("the server starts"));
+        self.processes.push(command.spawn().expect("the server starts"));
     }
 
     /// Sends a signal by its name for `kill` to all processes of the server.
@@ -103,8 +103,7 @@ impl Server {
         for process in &self.processes {
             let group = format!("-{}", process.id());
             let mut kill = Command::new("kill");
-            let sent =
-                spawn(kill.args([&format!("-{name}"), "--", &group])).and_then(|mut it| it.wait());
+            let sent = kill.args([&format!("-{name}"), "--", &group]).status();
             assert!(sent.is_ok(), "kill runs");
         }
     }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 
-use crate::{spawn, wait_until};
+use crate::wait_until;
 
 /// A named pipe for a command that opens it for writing, as in `exec 3> PIPE`. All processes that the command
 /// starts then hold it open, too.
@@ -30,7 +30,7 @@ impl Witness {
     pub fn new() -> io::Result<Self> {
         let directory = tempfile::tempdir()?;
         let path = directory.path().join("pipe");
-        spawn(Command::new("mkfifo").arg(&path))?.wait()?;
+        Command::new("mkfifo").arg(&path).status()?;
         let (sender, opened) = channel();
         let reader = thread::spawn(move || {
             let mut pipe = File::open(path)?;

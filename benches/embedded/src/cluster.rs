@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use quorate_bench_report::{cpu_seconds, memory_mib};
-use quorate_tests::{PATIENCE, free_port, now, spawn, wait_until};
+use quorate_tests::{PATIENCE, free_port, now, wait_until};
 use serde::de::DeserializeOwned;
 use tempfile::TempDir;
 
@@ -88,7 +88,7 @@ impl Cluster {
         command.arg("node").args(["--system", &self.system.to_string()]);
         command.args(["--number", &number.to_string(), "--ports", &self.ports]);
         command.arg("--directory").arg(directory);
-        let mut child = spawn(command.stdin(Stdio::piped()).stdout(Stdio::piped()))?;
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
         let orders = child.stdin.take().context("the node has no standard input")?;
         let output = child.stdout.take().context("the node has no standard output")?;
         let (pid, answers) = (child.id(), self.sender.clone());

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use quorate_tests::{Daemon, free_port, now, spawn};
+use quorate_tests::{Daemon, free_port, now};
 use tempfile::TempDir;
 use tokio::time::sleep;
 use tokio_postgres::Client;
@@ -148,7 +148,7 @@ impl Site {
         if site.directory.path().metadata().is_ok_and(|directory| directory.uid() == 0) {
             let place = site.directory.path().display().to_string();
             let mut chown = Command::new("chown");
-            let owned = spawn(chown.args([OWNER, &place])).and_then(|mut chown| chown.wait());
+            let owned = chown.args([OWNER, &place]).status();
             if !owned.is_ok_and(|status| status.success()) {
                 return Err(format!(
                     "PostgreSQL refuses to run as root, and there is no user `{OWNER}`"

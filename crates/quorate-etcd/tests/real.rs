@@ -10,7 +10,7 @@ use quorate_etcd::EtcdLocks;
 use quorate_etcd::api::{Connection, Done};
 use quorate_failover::{Failover, FailoverOptions, FailoverRole};
 use quorate_lock::check_lock_service;
-use quorate_tests::{free_port, skip, spawn};
+use quorate_tests::{free_port, skip};
 use tokio::time::Instant;
 use tonic::codegen::http::uri::PathAndQuery;
 
@@ -71,7 +71,7 @@ async fn start(directory: &Path, count: usize) -> Option<(Vec<Server>, EtcdLocks
             .args(["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer])
             .stdout(Stdio::null())
             .stderr(log);
-        let Ok(process) = spawn(&mut command) else {
+        let Ok(process) = command.spawn() else {
             skip(std::thread::current().name().unwrap_or_default(), "no etcd in the PATH");
             return None;
         };

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::{Command, ExitStatus, Output, Stdio};
 use std::{fs, io};
 
-use quorate_tests::{Client, Cluster, ClusterOptions, Load, PATIENCE, binary, spawn};
+use quorate_tests::{Client, Cluster, ClusterOptions, Load, PATIENCE, binary};
 use serde_json::{Value, json};
 
 /// Starts a cluster and waits until it is ready. Returns it and its leader.
@@ -64,7 +64,7 @@ pub(crate) fn transfer(cluster: &Cluster, client: &Client, to: usize) {
 pub(crate) fn ctl(arguments: &[&str]) -> (i32, String) {
     let mut command = Command::new(binary().with_file_name("quoratectl"));
     command.args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let child = spawn(&mut command).expect("run `cargo build --bin quoratectl` first");
+    let child = command.spawn().expect("run `cargo build --bin quoratectl` first");
     let Output { status, stdout, stderr } = child.wait_with_output().expect("the process exits");
     let message = [stdout, stderr].concat();
     (status.code().expect("it was not killed"), String::from_utf8_lossy(&message).into_owned())

@@ -5,7 +5,7 @@ use std::fs;
 use std::io::Write as _;
 use std::process::{Command, Stdio};
 
-use quorate_tests::{Cluster, PATIENCE, binary, say, spawn, wait_until};
+use quorate_tests::{Cluster, PATIENCE, binary, say, wait_until};
 use serde_json::json;
 
 use crate::common::{exit_of, sigterm, three_nodes};
@@ -77,7 +77,10 @@ fn run(cluster: &Cluster, arguments: &[String]) -> String {
     let mut quoratectl = Command::new(binary().with_file_name("quoratectl"));
     quoratectl.args(arguments.iter().map(|argument| argument.replace(usual, &directory)));
     quoratectl.env("QUORATE_API", api).stdin(Stdio::piped());
-    let mut child = spawn(quoratectl.stdout(Stdio::piped()).stderr(Stdio::piped()))
+    let mut child = quoratectl
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
         .expect("quoratectl is built");
     // `recover` asks for the name of the node. Other commands may have ended already.
     let _ = child.stdin.take().expect("it is piped").write_all(b"n1\n");

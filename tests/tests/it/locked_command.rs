@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use quorate_health::descendants;
-use quorate_tests::{Cluster, Daemon, PATIENCE, Witness, binary, skip, spawn, wait_until, watch};
+use quorate_tests::{Cluster, Daemon, PATIENCE, Witness, binary, skip, wait_until, watch};
 
 use crate::common::{single_node, three_nodes};
 
@@ -33,7 +33,7 @@ fn send(signal: &str, processes: &[u32]) {
 fn kill(signal: &str, ids: &[String]) {
     let mut kill = Command::new("kill");
     let kill = kill.arg(format!("-{signal}")).arg("--").args(ids);
-    assert!(spawn(kill).and_then(|mut it| it.wait()).is_ok_and(|it| it.success()), "{ids:?}");
+    assert!(kill.status().is_ok_and(|it| it.success()), "{ids:?}");
 }
 
 /// Starts `quoratectl` without a terminal, as service managers do, in a process group of its own.
@@ -192,7 +192,7 @@ fn a_key_in_the_terminal_reaches_each_process_once() {
         let mut script = Command::new("env");
         script.args(["--default-signal=INT,QUIT", "script", "-qec", &line, "/dev/null"]);
         script.stdin(Stdio::piped()).stdout(Stdio::piped());
-        let mut terminal = spawn(&mut script).expect("the package bsdutils has it");
+        let mut terminal = script.spawn().expect("the package bsdutils has it");
         let mut keyboard = terminal.stdin.take().expect("a pipe");
         let mut screen = BufReader::new(terminal.stdout.take().expect("a pipe")).lines();
         let mut shows = |text: &str| screen.any(|line| line.is_ok_and(|line| line.contains(text)));
@@ -221,7 +221,7 @@ fn a_command_that_lost_its_lock_has_failed_even_if_nobody_reads_messages() {
     drop(reader);
     let mut quoratectl = Command::new(binary().with_file_name("quoratectl"));
     quoratectl.args(["--api", &api, "lock", "x", "--ttl", "3", "--", "sh", "-c", &script]);
-    let mut locked = spawn(quoratectl.stderr(writer)).expect("it starts");
+    let mut locked = quoratectl.stderr(writer).spawn().expect("it starts");
     assert!(wait_until(PATIENCE, || runs.exists().then_some(())).is_some());
     cluster.kill(0);
     assert_eq!(locked.wait().expect("it ends").code(), Some(1));
@@ -236,8 +236,7 @@ fn a_command_of_another_user_is_named_if_it_cannot_be_stopped() {
     let open = |path: &Path, mode| fs::set_permissions(path, fs::Permissions::from_mode(mode));
     let sudo = directory.path().join("sudo");
     // In a process of its own: a file that this one has open for writing cannot be run.
-    let copied =
-        spawn(Command::new("cp").arg("/usr/bin/setpriv").arg(&sudo)).and_then(|mut it| it.wait());
+    let copied = Command::new("cp").arg("/usr/bin/setpriv").arg(&sudo).status();
     let copied = copied.and_then(|_| open(&sudo, 0o4755));
     open(directory.path(), 0o755).expect("it is ours");
     let sudo = sudo.display().to_string();
@@ -249,7 +248,7 @@ fn a_command_of_another_user_is_named_if_it_cannot_be_stopped() {
     };
     let quoratectl = binary().with_file_name("quoratectl").display().to_string();
     let works = |arguments: &[&str]| {
-        let ended = spawn(&mut as_nobody(arguments)).and_then(|it| it.wait_with_output());
+        let ended = as_nobody(arguments).spawn().and_then(|it| it.wait_with_output());
         ended.is_ok_and(|it| it.status.success())
     };
     if copied.is_err()
@@ -264,15 +263,17 @@ fn a_command_of_another_user_is_named_if_it_cannot_be_stopped() {
     let log = directory.path().join("log");
     let output = fs::File::create(&log).expect("a file");
     let mut locked = as_nobody(&lock);
-    let mut locked = spawn(locked.stderr(output.try_clone().expect("a file")).stdout(output))
+    let mut locked = locked
+        .stderr(output.try_clone().expect("a file"))
+        .stdout(output)
+        .spawn()
         .expect("it starts");
     let says = |text: &str| {
         let log = || fs::read_to_string(&log).unwrap_or_default();
         assert!(wait_until(PATIENCE, || log().contains(text).then_some(())).is_some(), "{}", log());
     };
     says("runs");
-    let status =
-        spawn(Command::new("kill").arg(locked.id().to_string())).and_then(|mut it| it.wait());
+    let status = Command::new("kill").arg(locked.id().to_string()).status();
     assert!(status.is_ok_and(|it| it.success()));
     says("sudo quoratectl lock");
     // The command ends by itself.

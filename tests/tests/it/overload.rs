@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use quorate_tests::{
-    Cluster, ClusterOptions, Outcome, PATIENCE, RawHttp, binary, skip, spawn, wait_until,
+    Cluster, ClusterOptions, Outcome, PATIENCE, RawHttp, binary, skip, wait_until,
 };
 use serde_json::json;
 
@@ -174,7 +174,7 @@ fn environment_variables_that_are_not_utf8_are_ignored() {
     let strange = OsStr::from_bytes(b"\xFF");
     let mut command = Command::new(binary());
     command.env("STRANGE", strange).stdout(Stdio::null()).stderr(Stdio::piped());
-    let output = spawn(&mut command).and_then(Child::wait_with_output).expect("the process runs");
+    let output = command.spawn().and_then(Child::wait_with_output).expect("the process runs");
     let message = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(64), "nothing is enabled: {message}");
 }
@@ -187,7 +187,7 @@ fn a_node_keeps_running_when_its_log_is_not_read() {
     command.args(["--bind", "127.0.0.1:0", "--api-bind", "127.0.0.1:0", "--data-dir"]);
     command.arg(directory.path()).env("QUORATE_LOG", "trace");
     let mut node =
-        spawn(command.stdout(Stdio::null()).stderr(Stdio::piped())).expect("the process runs");
+        command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().expect("the process runs");
     let mut log = BufReader::new(node.stderr.take().expect("it is piped")).lines();
     let address = log.find_map(|line| {
         let line = line.expect("it is text");

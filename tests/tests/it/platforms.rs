@@ -8,7 +8,7 @@ use std::os::unix::fs::{PermissionsExt as _, chown};
 use std::process::{Command, Stdio};
 
 use quorate_tests::{
-    Cluster, ClusterOptions, PATIENCE, SmallDisk, binary, free_port, run_to_end, skip, spawn,
+    Cluster, ClusterOptions, PATIENCE, SmallDisk, binary, free_port, run_to_end, skip,
 };
 
 use crate::common::ready_cluster;
@@ -74,7 +74,7 @@ fn a_node_names_the_parent_that_it_may_not_enter() {
     let mut node = Command::new("setpriv");
     node.args(["--bounding-set=-all", "--inh-caps=-all"]).arg(binary()).arg("--data-dir").arg(data);
     node.args(["--enable", "state", "--bind", &bind, "--api-bind", &api]).stderr(Stdio::piped());
-    let ended = spawn(&mut node).and_then(|node| node.wait_with_output()).expect("it ends");
+    let ended = node.spawn().and_then(|node| node.wait_with_output()).expect("it ends");
     let said = String::from_utf8_lossy(&ended.stderr);
     assert!(said.contains(&format!("`chmod a+x {}`", parent.display())), "{said}");
 }

@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 
-use quorate_tests::{PATIENCE, binary, skip, spawn, wait_until};
+use quorate_tests::{PATIENCE, binary, skip, wait_until};
 use tempfile::TempDir;
 
 /// A running systemd with the programs of this machine, its own `/etc`, `/var` and network. Dropping it ends all of
@@ -54,7 +54,7 @@ impl Systemd {
         command.args(["systemd.unit=basic.target", "systemd.firstboot=off"]);
         let log = File::create(at.join("log")).expect("it is writable");
         command.stdin(Stdio::null()).stderr(log.try_clone().expect("a handle")).stdout(log);
-        let container = spawn(&mut command).expect("it is installed");
+        let container = command.spawn().expect("it is installed");
         let mut systemd = Self { directory, container };
         let runs = wait_until(PATIENCE, || {
             let has_ended = systemd.container.try_wait().is_ok_and(|status| status.is_some());

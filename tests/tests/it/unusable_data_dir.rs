@@ -5,7 +5,7 @@ use std::os::unix::fs::{PermissionsExt as _, chown};
 use std::path::PathBuf;
 use std::process::Command;
 
-use quorate_tests::{ClusterOptions, PATIENCE, SmallDisk, binary, skip, spawn};
+use quorate_tests::{ClusterOptions, PATIENCE, SmallDisk, binary, skip};
 
 use crate::common::prepared;
 
@@ -130,8 +130,7 @@ fn a_node_names_the_path_that_it_cannot_use_and_starts_later() {
             // The command of the log line helps.
             Trouble::ForeignFile | Trouble::ForeignDirectory => {
                 let command = said.split('`').nth(1).expect("a command");
-                let ended =
-                    spawn(Command::new("sh").args(["-c", command])).and_then(|mut it| it.wait());
+                let ended = Command::new("sh").args(["-c", command]).status();
                 assert!(ended.is_ok_and(|status| status.success()), "{command}");
             }
             Trouble::NotMounted => chown(&base, Some(0), None).expect("we are root"),

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use quorate_core::Rng;
-use quorate_tests::{Client, Cluster, SmallDisk, binary, free_port, run_to_end, skip, spawn};
+use quorate_tests::{Client, Cluster, SmallDisk, binary, free_port, run_to_end, skip};
 use serde_json::Value;
 
 use crate::common::single_node;
@@ -35,7 +35,7 @@ fn ctl(arguments: &[&str], stdout: Stdio, limit: Option<u32>) -> Ended {
     command.args(["-c", "ulimit -c 0; ulimit -f $0 && exec \"$@\"", &limit]);
     command.arg(binary().with_file_name("quoratectl")).args(arguments);
     command.stdin(Stdio::null()).stdout(stdout).stderr(Stdio::piped());
-    let output = spawn(&mut command).and_then(|child| child.wait_with_output()).expect("it ends");
+    let output = command.spawn().and_then(|child| child.wait_with_output()).expect("it ends");
     let text = [output.stdout, output.stderr].concat();
     (output.status.code(), String::from_utf8_lossy(&text).into_owned())
 }
