@@ -76,12 +76,16 @@ mod search;
 mod watch;
 mod world;
 
+use std::any::Any;
 use std::fmt::{self, Debug};
+use std::marker::PhantomData;
 use std::ops::Range;
 use std::pin::Pin;
+use std::sync::Arc;
 
-use crate::{Hunt, Plan};
+use crate::{Boot, Hunt, Plan};
 pub use outcome::Outcome;
+use outside::{Calls, Outbox};
 pub use outside::{Me, Outside};
 
 /// Prepares the simulation of a service with 1 to 64 `processes`. `outside` creates the outside
@@ -98,52 +102,63 @@ where
     F: Fn(Me<S>) -> R + Send + 'static,
     R: Future<Output: Outcome> + Send + 'static,
 {
-    let service = move |me| -> Running {
-        let running = run(me);
-        Box::pin(async { running.await.failure() })
+    let service = move |boot: &Boot| -> (Running, Arc<dyn Outbox>) {
+        let (seat, seed, nodes, disk) = (boot.seat, boot.seed, boot.nodes, boot.disk.clone());
+        let calls = Arc::new(Calls::new());
+        let running = run(Me { seat, seed, nodes, disk, calls: Arc::clone(&calls) });
+        (Box::pin(async { running.await.failure() }), calls)
     };
-    let (outside, service) = (Box::new(outside), Box::new(service));
-    Simulation(Test {
+    let test = Test {
         processes,
-        outside,
-        service,
+        outside: Box::new(move || Box::new(outside())),
+        service: Box::new(service),
         always: Vec::new(),
         finally: Vec::new(),
         minimise_runs: 1_000,
-    })
+    };
+    Simulation(test, PhantomData)
 }
 
 /// A simulation of a service, with its conditions: see [`service()`].
 #[must_use = "call `seeds` to run the simulation"]
-pub struct Simulation<S>(Test<S>);
+pub struct Simulation<S>(Test, PhantomData<fn(&mut S)>);
 
-/// The parts of a simulation, with its conditions.
-struct Test<S> {
+/// The parts of a simulation. The type of the outside world is erased, so that the engine is compiled once, in this
+/// crate, instead of once per type in every test program.
+struct Test {
     processes: u8,
-    outside: Box<dyn Fn() -> S + Send>,
-    service: Start<S>,
-    always: Vec<Condition<S>>,
-    finally: Vec<Condition<S>>,
+    outside: Box<dyn Fn() -> Box<dyn Observed> + Send>,
+    service: Start,
+    always: Vec<Condition>,
+    finally: Vec<Condition>,
     minimise_runs: u64,
 }
 
+/// The outside world.
+trait Observed: Any + Debug {}
+impl<S: Any + Debug> Observed for S {}
+
 /// Starts the service of a process.
-type Start<S> = Box<dyn Fn(Me<S>) -> Running + Send>;
+type Start = Box<dyn Fn(&Boot) -> (Running, Arc<dyn Outbox>) + Send>;
 type Running = Pin<Box<dyn Future<Output = Option<String>> + Send>>;
 /// A condition and its text.
-type Condition<S> = (String, Box<dyn Fn(&S) -> bool + Send>);
+type Condition = (String, Box<dyn Fn(&dyn Any) -> bool + Send>);
+
+fn condition<S: 'static>(text: &str, holds: impl Fn(&S) -> bool + Send + 'static) -> Condition {
+    (text.to_owned(), Box::new(move |outside| outside.downcast_ref().is_some_and(&holds)))
+}
 
 impl<S: Debug + 'static> Simulation<S> {
     /// Adds a condition that must hold after every change of the outside world. Its text appears in
     /// the report.
     pub fn always(mut self, text: &str, holds: impl Fn(&S) -> bool + Send + 'static) -> Self {
-        self.0.always.push((text.to_owned(), Box::new(holds)));
+        self.0.always.push(condition(text, holds));
         self
     }
 
     /// Adds a condition that must become true after the last fault.
     pub fn finally(mut self, text: &str, holds: impl Fn(&S) -> bool + Send + 'static) -> Self {
-        self.0.finally.push((text.to_owned(), Box::new(holds)));
+        self.0.finally.push(condition(text, holds));
         self
     }
 
@@ -165,7 +180,7 @@ impl<S: Debug + 'static> Simulation<S> {
     #[must_use]
     pub fn seeds(self, seeds: Range<u64>) -> Hunt<()> {
         let processes = self.0.processes;
-        search::search(self.0, seeds, move |seed| plan::plan(seed, processes))
+        search::search(self.0, Box::new(seeds), Arc::new(move |seed| plan::plan(seed, processes)))
     }
 
     /// Runs the service once under the faults of `plan`: those of an earlier failure (`found.small.plan`), or
@@ -177,7 +192,11 @@ impl<S: Debug + 'static> Simulation<S> {
     #[must_use]
     pub fn plan(self, plan: Plan<()>) -> Hunt<()> {
         assert_eq!(plan.nodes, self.0.processes, "the plan is for another number of processes");
-        search::search(self.0, std::iter::once(plan.seed), move |_| plan.clone())
+        search::search(
+            self.0,
+            Box::new(std::iter::once(plan.seed)),
+            Arc::new(move |_| plan.clone()),
+        )
     }
 }
 

@@ -1,5 +1,6 @@
 //! [`Me`] and [`Outside`]: the interface of the simulation for a service.
 
+use std::any::Any;
 use std::fmt;
 use std::net::SocketAddr;
 use std::panic::Location;
@@ -109,8 +110,8 @@ impl<S: 'static> Outside<S> {
         let (calls, place) = (Arc::clone(&self.0), Location::caller());
         async move {
             let (answer, answered) = oneshot::channel();
-            let act = move |outside: &mut S| -> Answer {
-                let result = act(outside);
+            let act = move |outside: &mut dyn Any| -> Answer {
+                let result = act(typed(outside));
                 // If the caller is gone, its answer is lost.
                 Box::new(move || drop(answer.send(result)))
             };
@@ -137,21 +138,23 @@ impl<S> Outside<S> {
 const PORT: u16 = 7946;
 
 /// A call on its way to the outside world.
-pub(super) struct Call<S> {
+pub(super) struct Call {
     /// Where the service makes the call.
     pub(super) place: &'static Location<'static>,
-    pub(super) act: Box<dyn FnOnce(&mut S) -> Answer + Send>,
+    pub(super) act: Act,
 }
 
+type Act = Box<dyn FnOnce(&mut dyn Any) -> Answer + Send>;
+
 /// A message of [`Outside::tell`].
-pub(super) type Told<S> = Box<dyn FnOnce(&mut S) + Send>;
+type Told<S> = Box<dyn FnOnce(&mut S) + Send>;
 
 /// The answer to a call. The process runs it to receive the result.
 pub(super) type Answer = Box<dyn FnOnce() + Send>;
 
 /// The calls of one process.
 pub(super) struct Calls<S> {
-    sent: Mutex<Vec<Call<S>>>,
+    sent: Mutex<Vec<Call>>,
     told: Mutex<Vec<Told<S>>>,
     /// How many tasks of the process wait for an answer.
     waiting: AtomicUsize,
@@ -166,26 +169,44 @@ impl<S> Calls<S> {
         }
     }
 
-    fn send(&self, call: Call<S>) -> Waiting<'_> {
+    fn send(&self, call: Call) -> Waiting<'_> {
         self.sent.lock().unwrap_or_else(PoisonError::into_inner).push(call);
         self.waiting.fetch_add(1, Ordering::Relaxed);
         Waiting(&self.waiting)
     }
+}
 
+/// The simulator's side of [`Calls`].
+pub(super) trait Outbox: fmt::Debug {
     /// Removes the calls sent since the last time.
-    pub(super) fn take(&self) -> Vec<Call<S>> {
+    fn take(&self) -> Vec<Call>;
+
+    /// Delivers the messages of [`Outside::tell`] to `outside`. Returns whether there were any.
+    fn tell(&self, outside: &mut dyn Any) -> bool;
+
+    /// Whether a task waits for a response.
+    fn is_waiting(&self) -> bool;
+}
+
+impl<S: 'static> Outbox for Calls<S> {
+    fn take(&self) -> Vec<Call> {
         std::mem::take(&mut self.sent.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Removes the messages of [`Outside::tell`] since the last time.
-    pub(super) fn take_told(&self) -> Vec<Told<S>> {
-        std::mem::take(&mut self.told.lock().unwrap_or_else(PoisonError::into_inner))
+    fn tell(&self, outside: &mut dyn Any) -> bool {
+        let told = std::mem::take(&mut *self.told.lock().unwrap_or_else(PoisonError::into_inner));
+        let has_told = !told.is_empty();
+        told.into_iter().for_each(|act| act(typed(outside)));
+        has_told
     }
 
-    /// Whether a task waits for an answer.
-    pub(super) fn is_waiting(&self) -> bool {
+    fn is_waiting(&self) -> bool {
         self.waiting.load(Ordering::Relaxed) > 0
     }
+}
+
+fn typed<S: 'static>(outside: &mut dyn Any) -> &mut S {
+    outside.downcast_mut().expect("a simulation has one type of outside world")
 }
 
 /// Counts a task as waiting until it has its answer or gives up.
@@ -228,7 +249,7 @@ impl<S> fmt::Debug for Calls<S> {
     }
 }
 
-impl<S> fmt::Debug for Call<S> {
+impl fmt::Debug for Call {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Call").field("place", &self.place).finish_non_exhaustive()
     }

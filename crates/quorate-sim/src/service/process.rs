@@ -10,24 +10,24 @@ use quorate_core::Instant;
 use quorate_sim_engine::internal::shorten;
 use tokio::task::JoinHandle;
 
+use super::Start;
 use super::log::Log;
 use super::machine::Machine;
-use super::outside::{Answer, Call, Calls};
+use super::outside::{Answer, Call, Outbox};
 use super::paused_runtime::PausedRuntime;
 use super::watch::Watch;
-use super::{Me, Start};
 use crate::{Boot, Effects, Halt, Input, Program, Seat};
 
 /// A process from its start to its crash.
 #[derive(Debug)]
-pub(super) struct Process<S> {
+pub(super) struct Process {
     seat: Seat,
     /// The number of this process on its seat.
     life: u32,
     machine: Machine,
     /// The service and its runtime; `None` once it has ended.
     service: Option<(PausedRuntime, JoinHandle<Option<String>>)>,
-    pub(super) calls: Arc<Calls<S>>,
+    pub(super) calls: Arc<dyn Outbox>,
     deadline: Instant,
     end: Option<End>,
     /// The process that called the outside world last. Faults of a plan aim at it as the leader.
@@ -51,24 +51,23 @@ pub(super) enum End {
 /// late, as on a busy machine.
 const TICK: Duration = Duration::from_millis(5);
 
-impl<S: 'static> Process<S> {
+impl Process {
     pub(super) fn start(
         boot: &Boot,
-        start: &Start<S>,
+        start: &Start,
         active: Rc<Cell<Option<Seat>>>,
         watch: Arc<Watch>,
-        out: &mut Effects<Call<S>>,
+        out: &mut Effects<Call>,
     ) -> std::io::Result<Self> {
         let threads = Arc::clone(&watch);
         let runtime = PausedRuntime::new(boot.now, move || threads.thread_started())?;
-        let calls = Arc::new(Calls::new());
         let machine = Machine::new(boot);
-        let (seat, nodes, disk) = (boot.seat, boot.nodes, boot.disk.clone());
-        let me = Me { seat, seed: boot.seed, nodes, disk, calls: Arc::clone(&calls) };
-        let service = {
+        let (service, calls) = {
             let _context = runtime.runtime.enter();
-            tokio::spawn(start(me))
+            let (running, calls) = start(boot);
+            (tokio::spawn(running), calls)
         };
+        let seat = boot.seat;
         let (service, life, deadline, end) = (Some((runtime, service)), boot.life, boot.now, None);
         let log = Log::default();
         let mut process =
@@ -83,7 +82,7 @@ impl<S: 'static> Process<S> {
     }
 
     /// Runs the service until all its tasks wait.
-    fn run(&mut self, now: Instant, first: impl FnOnce(), out: &mut Effects<Call<S>>) {
+    fn run(&mut self, now: Instant, first: impl FnOnce(), out: &mut Effects<Call>) {
         let Some((runtime, service)) = &mut self.service else { return };
         let is_traced = self.watch.step(self.seat);
         let step = || runtime.run(now, first);
@@ -114,11 +113,11 @@ impl<S: 'static> Process<S> {
     }
 }
 
-impl<S: 'static> Program for Process<S> {
+impl Program for Process {
     type Request = Answer;
-    type Answer = Call<S>;
+    type Answer = Call;
 
-    fn input(&mut self, now: Instant, input: Input<'_, Answer>, out: &mut Effects<Call<S>>) {
+    fn input(&mut self, now: Instant, input: Input<'_, Answer>, out: &mut Effects<Call>) {
         match input {
             // Without a waiting task, the answer is for a former process or a dropped future.
             Input::Request { request, .. } if self.calls.is_waiting() => {
@@ -134,7 +133,7 @@ impl<S: 'static> Program for Process<S> {
         }
     }
 
-    fn wake(&mut self, now: Instant, out: &mut Effects<Call<S>>) {
+    fn wake(&mut self, now: Instant, out: &mut Effects<Call>) {
         self.run(now, || {}, out);
     }
 

@@ -1,7 +1,7 @@
 //! Runs the seeds in a thread of their own, and explains the first violation.
 
 use std::cell::Cell;
-use std::fmt::{Debug, Write as _};
+use std::fmt::Write as _;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, Once};
 use std::time::Duration;
@@ -22,10 +22,10 @@ const LOOK: Duration = Duration::from_secs(1);
 const LOOKS_MAX: u32 = 5;
 
 /// Runs the `plan` of each seed until a condition is violated.
-pub(super) fn search<S: Debug + 'static>(
-    test: Test<S>,
-    seeds: impl Iterator<Item = u64> + Send + 'static,
-    plan: impl Fn(u64) -> Plan<()> + Clone + Send + 'static,
+pub(super) fn search(
+    test: Test,
+    seeds: Box<dyn Iterator<Item = u64> + Send>,
+    plan: Arc<dyn Fn(u64) -> Plan<()> + Send + Sync>,
 ) -> Hunt<()> {
     let processes = test.processes;
     assert!((1..=Seat::COUNT_MAX).contains(&processes), "a simulation has 1 to 64 processes");
@@ -33,7 +33,8 @@ pub(super) fn search<S: Debug + 'static>(
     let (sender, result) = mpsc::channel();
     let worker = {
         let watch = Arc::clone(&watch);
-        let (mutant, plans) = (chosen_mutant(), seeds.map(plan.clone()));
+        let (mutant, plan) = (chosen_mutant(), Arc::clone(&plan));
+        let plans = seeds.map(move |seed| plan(seed));
         let work = move || {
             choose_mutant(mutant.as_deref());
             drop(sender.send(Runner { test: &test, watch: &watch }.hunt(plans)));
@@ -63,12 +64,12 @@ pub(super) fn search<S: Debug + 'static>(
 }
 
 /// Runs the plans of one simulation.
-struct Runner<'a, S> {
-    test: &'a Test<S>,
+struct Runner<'a> {
+    test: &'a Test,
     watch: &'a Arc<Watch>,
 }
 
-impl<'a, S: Debug + 'static> Runner<'a, S> {
+impl<'a> Runner<'a> {
     fn hunt(&self, plans: impl Iterator<Item = Plan<()>>) -> Hunt<()> {
         let mut hunt = Hunt::default();
         for whole in plans {
@@ -83,7 +84,7 @@ impl<'a, S: Debug + 'static> Runner<'a, S> {
         hunt
     }
 
-    fn sim<'p>(&self, plan: &'p Plan<()>) -> Sim<'p, ServiceWorld<'a, S>> {
+    fn sim<'p>(&self, plan: &'p Plan<()>) -> Sim<'p, ServiceWorld<'a>> {
         Sim::new(ServiceWorld::new(self.test, self.watch, plan), plan)
     }
 

@@ -2,35 +2,34 @@
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
-use std::fmt::Debug;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use quorate_core::Rng;
 use quorate_sim_engine::internal::{LocalClock, digest, random_majority, shorten};
 
-use super::Test;
 use super::outside::{Answer, Call};
 use super::paused_runtime::PausedRuntime;
 use super::process::{End, Process};
 use super::watch::Watch;
+use super::{Observed, Test};
 use crate::{
     Boot, BootRefused, Carrier, Context, Effects, Fault, Label, Latency, OperationOutcome, Plan,
     Seat, SeatSet, TraceKind, Violation, World,
 };
 
 /// The world of one run.
-pub(super) struct ServiceWorld<'a, S> {
-    test: &'a Test<S>,
+pub(super) struct ServiceWorld<'a> {
+    test: &'a Test,
     watch: &'a Arc<Watch>,
-    outside: S,
+    outside: Box<dyn Observed>,
     /// Gives the outside world its clock.
     runtime: PausedRuntime,
     /// The latency without a fault, and the faults that change it.
     latency: Latency,
     slow: Vec<Slow>,
     /// Calls and answers on their way, by the token of their timer.
-    travelling: BTreeMap<u64, Travelling<S>>,
+    travelling: BTreeMap<u64, Travelling>,
     calls: u64,
     arrived: u64,
     /// The number of the last process on each seat.
@@ -44,16 +43,16 @@ pub(super) struct ServiceWorld<'a, S> {
 }
 
 /// A call on its way to the outside world, or its answer on the way back.
-struct Travelling<S> {
+struct Travelling {
     call: u64,
     seat: Seat,
     /// The number of its process.
     life: u32,
-    what: Parcel<S>,
+    what: Parcel,
 }
 
-enum Parcel<S> {
-    Call(Call<S>),
+enum Parcel {
+    Call(Call),
     Answer(Answer),
 }
 
@@ -72,8 +71,8 @@ const MEETING: u64 = 1_000_000_000;
 /// The timer for the end of that time.
 const SETTLED: u64 = u64::MAX;
 
-impl<'a, S: Debug + 'static> ServiceWorld<'a, S> {
-    pub(super) fn new(test: &'a Test<S>, watch: &'a Arc<Watch>, plan: &Plan<()>) -> Self {
+impl<'a> ServiceWorld<'a> {
+    pub(super) fn new(test: &'a Test, watch: &'a Arc<Watch>, plan: &Plan<()>) -> Self {
         Self {
             test,
             watch,
@@ -95,7 +94,7 @@ impl<'a, S: Debug + 'static> ServiceWorld<'a, S> {
     }
 
     /// Sends a call or an answer on its way.
-    fn send(&mut self, travelling: Travelling<S>, cx: &mut Context<Answer>) {
+    fn send(&mut self, travelling: Travelling, cx: &mut Context<Answer>) {
         let is_call = matches!(travelling.what, Parcel::Call(_));
         let seat = travelling.seat;
         let is_slow = |slow: &&Slow| {
@@ -110,9 +109,9 @@ impl<'a, S: Debug + 'static> ServiceWorld<'a, S> {
     }
 
     /// A call takes effect.
-    fn arrive(&mut self, operation: u64, call: Call<S>, cx: &mut Context<Answer>) -> Answer {
+    fn arrive(&mut self, operation: u64, call: Call, cx: &mut Context<Answer>) -> Answer {
         let now = LocalClock::new().show(cx.time());
-        let answer = self.runtime.run(now, || (call.act)(&mut self.outside));
+        let answer = self.runtime.run(now, || (call.act)(&mut *self.outside));
         self.arrived += 1;
         let (order, outside) = (self.arrived, &self.outside);
         cx.note(|| TraceKind::TookEffect {
@@ -126,22 +125,22 @@ impl<'a, S: Debug + 'static> ServiceWorld<'a, S> {
 
     /// The first condition that is violated now.
     fn violated(&self) -> Option<Violation> {
-        let broken = self.test.always.iter().find(|(_, holds)| !holds(&self.outside));
+        let broken = self.test.always.iter().find(|(_, holds)| !holds(&*self.outside));
         broken.map(|(text, _)| Violation::new(text, format!("{:?}", self.outside)))
     }
 
     /// The first condition that does not hold at the end.
     fn missed(&self) -> Option<&str> {
-        let mut missed = self.test.finally.iter().filter(|(_, holds)| !holds(&self.outside));
+        let mut missed = self.test.finally.iter().filter(|(_, holds)| !holds(&*self.outside));
         missed.next().map(|(text, _)| text.as_str())
     }
 }
 
-impl<S: Debug + 'static> World for ServiceWorld<'_, S> {
-    type Program = Process<S>;
+impl World for ServiceWorld<'_> {
+    type Program = Process;
     type Operation = ();
 
-    fn boot(&mut self, boot: Boot, out: &mut Effects<Call<S>>) -> Result<Process<S>, BootRefused> {
+    fn boot(&mut self, boot: Boot, out: &mut Effects<Call>) -> Result<Process, BootRefused> {
         self.lives.insert(boot.seat, boot.life);
         let (active, watch) = (Rc::clone(&self.active), Arc::clone(self.watch));
         Process::start(&boot, &self.test.service, active, watch, out)
@@ -149,7 +148,7 @@ impl<S: Debug + 'static> World for ServiceWorld<'_, S> {
     }
 
     /// A call has left its process.
-    fn answered(&mut self, sender: u64, call: Call<S>, cx: &mut Context<Answer>) {
+    fn answered(&mut self, sender: u64, call: Call, cx: &mut Context<Answer>) {
         let (seat, life) = (Seat(sender as u8), (sender >> 8) as u32);
         self.active.set(Some(seat));
         self.calls += 1;
@@ -192,7 +191,7 @@ impl<S: Debug + 'static> World for ServiceWorld<'_, S> {
     fn stepped(
         &mut self,
         seat: Seat,
-        process: &mut Process<S>,
+        process: &mut Process,
         cx: &mut Context<Answer>,
     ) -> Result<(), Violation> {
         let all = SeatSet::first(self.processes);
@@ -203,9 +202,7 @@ impl<S: Debug + 'static> World for ServiceWorld<'_, S> {
         if let Some(End::Panicked(message)) = process.end() {
             return Err(Violation::new(Violation::PANIC, message));
         }
-        let told = process.calls.take_told();
-        if !told.is_empty() && self.found.is_none() {
-            told.into_iter().for_each(|act| act(&mut self.outside));
+        if self.found.is_none() && process.calls.tell(&mut *self.outside) {
             self.found = self.violated();
         }
         let found = self.watch.progress().threads().or_else(|| self.found.clone());
