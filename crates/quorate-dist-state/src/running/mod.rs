@@ -456,7 +456,7 @@ impl<L: Link> State<L> {
             }
             _ => None,
         };
-        let span = tracing::debug_span!("quorate.read", key = key(), outcome = Empty);
+        let span = tracing::debug_span!("quorate.read", key = key(), attempts = 1, outcome = Empty);
         let found = self.link.read(query, level, self.wait).instrument(span.clone()).await;
         span.record("outcome", if found.is_ok() { "ok" } else { "failed" });
         found

@@ -169,10 +169,11 @@ impl<L: Link> Runner<L> {
             second?.await;
             Err(RunnerError::Interrupted)
         };
+        let mut running = Running::default();
         tokio::select! {
             biased;
-            result = self.run_until(requested) => result,
-            interrupted = signals => interrupted,
+            result = self.run(requested, &mut running) => result,
+            interrupted = signals => running.error.map_or(interrupted, Err),
         }
     }
 
@@ -186,6 +187,10 @@ impl<L: Link> Runner<L> {
     ///
     /// Dropping the future aborts the tasks, and leaves the node running. A shutdown that has begun is not undone.
     pub async fn run_until(self, stop: impl Future + Send) -> Result<(), RunnerError> {
+        self.run(stop, &mut Running::default()).await
+    }
+
+    async fn run(self, stop: impl Future + Send, running: &mut Running) -> Result<(), RunnerError> {
         let Self { link, tasks, servers, grace, timeout: drain_timeout } = self;
         let grace = if servers.is_empty() {
             Duration::ZERO
@@ -194,7 +199,7 @@ impl<L: Link> Runner<L> {
         };
         // Also a node that is stopped from elsewhere waits for the tasks.
         let delay = link.delay_stop(grace.saturating_add(drain_timeout));
-        let mut running = Running::start(tasks);
+        running.start(tasks);
         tokio::select! {
             biased;
             () = running.until_failure() => {}
@@ -224,10 +229,11 @@ impl<L: Link> Runner<L> {
         };
         // If the node has failed, that is also why the tasks have.
         timeout(STOP_TIMEOUT, link.stop()).await.unwrap_or_else(late).map_err(RunnerError::Node)?;
-        running.error.map_or(Ok(()), Err)
+        running.error.take().map_or(Ok(()), Err)
     }
 }
 
+#[derive(Default)]
 struct Running {
     set: JoinSet<Result<(), BoxError>>,
     names: BTreeMap<Id, Task>,
@@ -236,17 +242,11 @@ struct Running {
 }
 
 impl Running {
-    fn start(tasks: Vec<(Task, BoxFuture<'static, Result<(), BoxError>>)>) -> Self {
-        let mut set = JoinSet::new();
-        let spawn = |(task, future): (Task, BoxFuture<'static, _>)| {
-            (
-                set.spawn(future.instrument(tracing::info_span!("quorate.task", name = task.name)))
-                    .id(),
-                task,
-            )
-        };
-        let names = tasks.into_iter().map(spawn).collect();
-        Self { set, names, error: None }
+    fn start(&mut self, tasks: Vec<(Task, BoxFuture<'static, Result<(), BoxError>>)>) {
+        for (task, future) in tasks {
+            let span = tracing::info_span!("quorate.task", name = task.name);
+            self.names.insert(self.set.spawn(future.instrument(span)).id(), task);
+        }
     }
 
     async fn until_failure(&mut self) {

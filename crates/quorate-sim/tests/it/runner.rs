@@ -9,6 +9,7 @@ use quorate_failover::{Failover, FailoverOptions};
 use tokio::time::{sleep, timeout};
 
 use crate::scene::{Actor, FOREVER, at, client_of, node, node_with, note, play};
+use crate::tricky_link::{Trick, Tricky};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -119,6 +120,22 @@ fn every_other_end_is_an_error_that_names_its_cause() {
             Ok(())
         });
         assert_eq!(notes.time("returned") / 1_000, if case == 3 { 20 } else { 2 }, "{cause}");
+    }
+}
+
+#[test]
+fn a_second_signal_ends_the_shutdown_and_hides_no_earlier_error() {
+    for (result, cause) in [(Ok(()), "a second signal"), (Err("no database"), "`task` failed")] {
+        let notes = play((1, 10), &[], move |me| async move {
+            let link = Tricky::new(node(&me).await?.state().link().clone(), Trick::LoseResponse);
+            let runner = State::over(link).runner().task("task", async move { result });
+            let runner = runner.task("stuck", std::future::pending::<io::Result<()>>());
+            let error = runner.run_until_signal().await.expect_err("it is no clean shutdown");
+            assert!(error.to_string().starts_with(cause), "{error}");
+            note(&me, "returned");
+            Ok(())
+        });
+        assert_eq!(notes.time("returned") / 1_000, 6, "{cause}");
     }
 }
 

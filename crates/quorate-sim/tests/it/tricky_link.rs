@@ -106,6 +106,11 @@ impl<L: Link> Link for Tricky<L> {
         self.link.spawn(task);
     }
 
+    /// A signal arrives every two seconds.
+    fn stop_signal(&self) -> std::io::Result<quorate_core::BoxFuture<'static, ()>> {
+        Ok(Box::pin(tokio::time::sleep(Duration::from_secs(2))))
+    }
+
     fn pools(&self) -> Option<&Pools> {
         self.link.pools()
     }
