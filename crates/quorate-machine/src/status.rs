@@ -11,12 +11,15 @@ use quorate_core::{
 use quorate_dist_state::Revision;
 use quorate_election::{BootstrapStatus, Role};
 use quorate_membership::{Counters, HealthDigest, Incarnation, State, Tags};
+use serde::Serialize;
 
 use crate::peers::Peers;
 use crate::raft::RaftReplica;
 
 /// The status of a node at one moment.
-#[derive(Debug, Clone, PartialEq, Eq)]
+///
+/// Its serialized form leaves out `neighbours`, `gossip` and `bootstrap`, which are diagnostics of the protocols.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct NodeStatus {
     /// The node.
     pub node: NodeId,
@@ -65,10 +68,13 @@ pub struct NodeStatus {
     /// How many entries each replica is behind; known to the leader only.
     pub lag: BTreeMap<NodeId, u64>,
     /// All nodes known by gossip, including this one.
+    #[serde(skip)]
     pub neighbours: Arc<BTreeMap<NodeId, PeerStatus>>,
     /// The state of gossip itself.
+    #[serde(skip)]
     pub gossip: GossipStatus,
     /// Whether the cluster exists, and if not, the reason why the bootstrap waits.
+    #[serde(skip)]
     pub bootstrap: BootstrapStatus,
     /// The format in force: see `docs/DEPLOY.md`.
     pub format: u32,
@@ -158,7 +164,8 @@ pub struct MemberChanges {
 
 /// The state of a node in its cluster, as shown to users. If several apply, the first in this order
 /// is shown.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
+#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum NodeState {
     /// The node leaves, or has left, on purpose.
     Leaving,

@@ -3,6 +3,7 @@
 
 mod backup;
 mod common;
+mod everyday;
 mod failover;
 #[cfg(feature = "health")]
 mod health;
