@@ -19,6 +19,8 @@ struct Reports {
     failed: BTreeSet<u64>,
     /// The longest list that anybody has seen.
     list: Vec<u64>,
+    /// The ids in that list.
+    listed: BTreeSet<u64>,
     has_forked: bool,
     has_mirror_gone_back: bool,
     /// The length of the list in the mirror of each process, and the instances that it knows. Instance 9 is withdrawn
@@ -30,6 +32,7 @@ impl Reports {
     fn saw(&mut self, list: Vec<u64>) {
         self.has_forked |= !list.starts_with(&self.list) && !self.list.starts_with(&list);
         if list.len() > self.list.len() {
+            self.listed.extend(&list[self.list.len()..]);
             self.list = list;
         }
     }
@@ -88,15 +91,12 @@ fn hunt(is_remote: bool, seeds: u64) -> Hunt<()> {
             false => work(&me, node.state()).await,
         }
     };
-    let is_unique = |list: &[u64]| list.iter().collect::<BTreeSet<_>>().len() == list.len();
     service(3, Reports::default, process)
-        .always("no update is applied twice", move |it| is_unique(&it.list))
+        .always("no update is applied twice", |it| it.listed.len() == it.list.len())
         .always("no acknowledged update is lost", |it| {
-            !it.has_forked && it.applied.iter().all(|id| it.list.contains(id))
+            !it.has_forked && it.applied.is_subset(&it.listed)
         })
-        .always("a failed update has no effect", |it| {
-            !it.list.iter().any(|id| it.failed.contains(id))
-        })
+        .always("a failed update has no effect", |it| it.failed.is_disjoint(&it.listed))
         .always("no mirror goes back in time", |it| !it.has_mirror_gone_back)
         .finally("two mirrors are up to date and know each other", |it| {
             let knows = |one: usize, other| {

@@ -84,6 +84,14 @@ impl<L: LockQueue> Link for Lossy<L> {
         if self.loses() { Err(Unanswered::Unknown("lost".to_owned())) } else { response }
     }
 
+    fn changes(&self, prefix: Bytes, since: Seen) -> running::Changes {
+        self.link.changes(prefix, since)
+    }
+
+    fn pools(&self) -> Option<&running::Pools> {
+        self.link.pools()
+    }
+
     fn seen(&self) -> Revision {
         self.link.seen()
     }

@@ -1,7 +1,8 @@
-//! Every public `async fn` of `State`, `Lock`, `Watch`, `Session` and `Failover`, over both links: dropped at each
-//! await point and at each moment in between, repeated after each lost response, and always in a spawned task.
-//! Afterwards nothing may be left waiting, held or skipped.
+//! Every public `async fn` of the state, its collections, locks, watches, sessions and failover, over both links:
+//! dropped at each await point and at each moment in between, repeated after each lost response, and always in a
+//! spawned task. Afterwards nothing may be left waiting, held or skipped.
 
+mod collections;
 mod lossy;
 mod rows;
 
@@ -158,7 +159,7 @@ async fn has_no_open_wait(client: &Client, now: quorate::Revision) -> bool {
 }
 
 fn check(is_remote: bool) {
-    let notes = play((1, if is_remote { 1_300 } else { 1_000 }), &[], move |me| async move {
+    let notes = play((1, if is_remote { 1_500 } else { 1_200 }), &[], move |me| async move {
         let node = scene::node(&me).await?;
         if me.index() == 1 {
             let (client, address) = (client_of(&me, 2).await?, &me.seeds()[2]);
@@ -191,6 +192,11 @@ fn the_table_has_a_row_for_every_public_async_fn() {
         ("Transaction", "quorate-dist-state/src/commands/transaction.rs"),
         ("Session", "quorate-dist-state/src/running/session.rs"),
         ("Session", "quorate-dist-state/src/running/entry.rs"),
+        ("Collection", "quorate-dist-state/src/running/collection/mod.rs"),
+        ("Collection", "quorate-dist-state/src/running/collection/update.rs"),
+        ("Events", "quorate-dist-state/src/running/collection/events.rs"),
+        ("Mirror", "quorate-dist-state/src/running/collection/mirror.rs"),
+        ("Changes", "quorate-dist-state/src/running/changes.rs"),
         ("Lock", "quorate-lock/src/lock.rs"),
         ("Watch", "quorate/src/runtime/link/watches.rs"),
         ("Watch", "quorate-client/src/watch.rs"),

@@ -17,13 +17,13 @@ use tokio::time::{sleep, timeout};
 use super::lossy::Lossy;
 use super::{TestLink, Trial};
 
-type Row<L> = (&'static str, fn(Trial<L>) -> BoxFuture<'static, ()>);
+pub(super) type Row<L> = (&'static str, fn(Trial<L>) -> BoxFuture<'static, ()>);
 
 /// Nothing may be left to expire, so this is longer than any trial.
 const TTL: Duration = Duration::from_secs(3_600);
 const WAIT: Duration = Duration::from_secs(5);
 /// When the other party acts.
-const SOON: Duration = Duration::from_millis(30);
+pub(super) const SOON: Duration = Duration::from_millis(30);
 
 /// Makes a call with the mishap of the trial. Repeats it if it was dropped or has failed.
 macro_rules! call {
@@ -41,8 +41,20 @@ macro_rules! rows {
     };
 }
 
+pub(super) use {call, rows};
+
 pub(super) fn table<L: TestLink>() -> Vec<Row<L>> {
-    [reads(), writes(), locks(), guards(), watches(), sessions(), failover()].concat()
+    [
+        reads(),
+        writes(),
+        locks(),
+        guards(),
+        watches(),
+        sessions(),
+        failover(),
+        super::collections::table(),
+    ]
+    .concat()
 }
 
 fn reads<L: TestLink>() -> Vec<Row<L>> {
@@ -370,7 +382,7 @@ fn failover<L: TestLink>() -> Vec<Row<L>> {
 }
 
 impl<L: TestLink> Trial<L> {
-    fn key(&self) -> String {
+    pub(super) fn key(&self) -> String {
         self.name.clone()
     }
 
@@ -379,7 +391,7 @@ impl<L: TestLink> Trial<L> {
     }
 
     /// How often the key was written since it was created.
-    async fn writes(&self) -> u64 {
+    pub(super) async fn writes(&self) -> u64 {
         self.node.state().get(self.key()).await.unwrap().map_or(0, |item| item.version)
     }
 
@@ -390,15 +402,15 @@ impl<L: TestLink> Trial<L> {
     }
 
     /// Changes four keys in a moment, the first three in one transaction. Returns them in that order.
-    fn write_soon(&self) -> Vec<String> {
+    pub(super) fn write_soon(&self) -> Vec<String> {
         let keys: Vec<String> = (0..4).map(|number| format!("{}/{number}", self.name)).collect();
         let (state, all) = (self.node.state(), keys.clone());
         tokio::spawn(async move {
             sleep(SOON / 3).await;
             let three =
-                all[..3].iter().fold(state.transaction(), |txn, key| txn.set(key.clone(), ""));
+                all[..3].iter().fold(state.transaction(), |txn, key| txn.set(key.clone(), "0"));
             assert!(three.commit().await.unwrap().succeeded);
-            state.set(all[3].clone(), "").await.unwrap();
+            state.set(all[3].clone(), "0").await.unwrap();
         });
         keys
     }
@@ -458,7 +470,7 @@ fn id(name: &str) -> NodeId {
     NodeId::new(name).unwrap()
 }
 
-fn key_of(change: Option<Watched>) -> String {
+pub(super) fn key_of(change: Option<Watched>) -> String {
     let Some(Watched::Changed(change)) = change else { panic!("{change:?}") };
     String::from_utf8_lossy(&change.key).into_owned()
 }
