@@ -1,8 +1,8 @@
-//! A bug of operators that give out addresses: each reads the next free address and assigns it, under a lease. If
-//! one is paused in between, the lease ends, and another operator gives out the same address.
-//! `cargo run --features simulator --example address_given_twice` finds this, and checks the mended version.
+//! Operators allocate addresses: each reads the next free address and assigns it while holding a lock. If one is
+//! paused in between, its lock expires and another operator allocates the same address.
+//! `cargo run --features simulator --example address_given_twice` finds this bug, then checks the fix.
 //!
-//! The mend: the first operator that records an address owns it. A lease is not needed.
+//! The fix needs no lock: the first operator to record an address with compare-and-swap owns it.
 //!
 //! In a project of your own, beside a checkout of quorate:
 //!
@@ -18,17 +18,17 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate::{Config, State};
-use quorate_sim::service::Me;
-use quorate_sim::{Hunt, service};
+use quorate_sim::service;
+use quorate_sim::service::{Me, Simulation};
 
 /// The machines, and how often each address was given out.
 type Given = BTreeMap<u32, u32>;
 
-async fn operator(me: Me<Given>, is_mended: bool) -> anyhow::Result<()> {
+async fn operator(me: Me<Given>, is_fixed: bool) -> anyhow::Result<()> {
     let node = me.node(Config::builder().enable_state().build()?).await?;
     let state = node.state().within(Duration::from_secs(30));
     loop {
-        let address = if is_mended { reserve(&state).await? } else { next(&state).await? };
+        let address = if is_fixed { reserve(&state).await? } else { next(&state).await? };
         me.outside().call(move |given| *given.entry(address).or_default() += 1).await;
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
@@ -39,7 +39,7 @@ async fn next(state: &State) -> anyhow::Result<u32> {
     let last = state.get("last").await?;
     let last =
         last.map_or(Ok(0), |last| std::str::from_utf8(&last.value).unwrap_or("").parse::<u32>())?;
-    state.set("last", (last + 1).to_string()).await?; // the lease may have ended
+    state.set("last", (last + 1).to_string()).await?; // the lock may have expired
     lease.release().await?;
     Ok(last + 1)
 }
@@ -54,13 +54,13 @@ async fn reserve(state: &State) -> anyhow::Result<u32> {
     anyhow::bail!("all addresses are taken")
 }
 
-pub(crate) fn hunt(is_mended: bool, seeds: u64) -> Hunt<()> {
-    service(3, Given::new, move |me| operator(me, is_mended))
+pub(crate) fn simulation(is_fixed: bool) -> Simulation<Given> {
+    service(3, Given::new, move |me| operator(me, is_fixed))
         .always("one machine for each address", |given| given.values().all(|times| *times == 1))
-        .seeds(0..seeds)
 }
 
-#[allow(dead_code, reason = "tests use `hunt`")]
+#[allow(dead_code, reason = "tests use `simulation`")]
 fn main() {
-    println!("{}\n\nmended: {}", hunt(false, 1_000), hunt(true, 1_000));
+    println!("{}\n", simulation(false).seeds(0..1_000));
+    println!("with the fix: {}", simulation(true).seeds(0..100));
 }

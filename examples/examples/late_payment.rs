@@ -1,9 +1,8 @@
-//! A bug of services that act under a lock: one looks whether a salary is paid, is paused, and pays. Meanwhile its
-//! lock has ended, and another instance has paid.
-//! `cargo run --features simulator --example late_payment` finds this, and checks the mended version.
+//! A service checks under a lock whether a salary has been paid, is paused, and then pays. Meanwhile its lock has
+//! expired and another instance has paid, too.
+//! `cargo run --features simulator --example late_payment` finds this bug, then checks the fix.
 //!
-//! The mend: the bank refuses calls with a lower token than it has seen. Each lock has a higher token than the one
-//! before.
+//! The fix is a fencing token: the bank rejects any call whose token is lower than one it has already seen.
 //!
 //! In a project of your own, beside a checkout of quorate:
 //!
@@ -18,11 +17,11 @@
 use std::time::Duration;
 
 use quorate::Config;
-use quorate_sim::service::Me;
-use quorate_sim::{Hunt, service};
+use quorate_sim::service;
+use quorate_sim::service::{Me, Simulation};
 
 #[derive(Debug, Default)]
-struct Bank {
+pub(crate) struct Bank {
     payments: u32,
     /// The highest token so far.
     token: u64,
@@ -36,12 +35,12 @@ impl Bank {
     }
 }
 
-async fn payroll(me: Me<Bank>, is_mended: bool) -> anyhow::Result<()> {
+async fn payroll(me: Me<Bank>, is_fixed: bool) -> anyhow::Result<()> {
     let node = me.node(Config::builder().enable_state().build()?).await?;
     let bank = me.outside();
     let state = node.state().within(Duration::from_secs(60));
     let lock = state.lock("salaries", Duration::from_secs(3)).await?;
-    let token = if is_mended { lock.token().0 } else { 0 };
+    let token = if is_fixed { lock.token().0 } else { 0 };
     let is_due = move |bank: &mut Bank| bank.admits(token) && bank.payments == 0;
     if bank.call(is_due).await {
         tokio::time::sleep(Duration::from_secs(1)).await; // prepares the payment
@@ -51,13 +50,13 @@ async fn payroll(me: Me<Bank>, is_mended: bool) -> anyhow::Result<()> {
     Ok(())
 }
 
-pub(crate) fn hunt(is_mended: bool, seeds: u64) -> Hunt<()> {
-    service(3, Bank::default, move |me| payroll(me, is_mended))
+pub(crate) fn simulation(is_fixed: bool) -> Simulation<Bank> {
+    service(3, Bank::default, move |me| payroll(me, is_fixed))
         .always("one salary", |bank| bank.payments <= 1)
-        .seeds(0..seeds)
 }
 
-#[allow(dead_code, reason = "tests use `hunt`")]
+#[allow(dead_code, reason = "tests use `simulation`")]
 fn main() {
-    println!("{}\n\nmended: {}", hunt(false, 1_000), hunt(true, 1_000));
+    println!("{}\n", simulation(false).seeds(0..1_000));
+    println!("with the fix: {}", simulation(true).seeds(0..100));
 }

@@ -1,8 +1,8 @@
-//! A bug of controllers: one of three is elected, and acts. It goes on when its leadership has ended, beside its
-//! successor.
-//! `cargo run --features simulator --example stale_controller` finds this, and checks the mended version.
+//! One of three controllers is elected. It keeps working after it has lost its lock, alongside its successor.
+//! `cargo run --features simulator --example stale_controller` finds this bug, then checks the fix.
 //!
-//! The mend: `run` drops the work when the lock is lost. Only an action that was under way may arrive late.
+//! The fix is `Lock::run`, which cancels the work when the lock is lost. Only an action that was already in flight
+//! can still arrive late.
 //!
 //! In a project of your own, beside a checkout of quorate:
 //!
@@ -17,11 +17,11 @@
 use std::time::Duration;
 
 use quorate::Config;
-use quorate_sim::service::{Me, Outside};
-use quorate_sim::{Hunt, service};
+use quorate_sim::service;
+use quorate_sim::service::{Me, Outside, Simulation};
 
 #[derive(Debug, Default)]
-struct Machine {
+pub(crate) struct Machine {
     /// The token of the newest controller.
     newest: u64,
     /// How many actions of earlier controllers arrived since.
@@ -37,12 +37,12 @@ impl Machine {
     }
 }
 
-async fn controller(me: Me<Machine>, is_mended: bool) -> anyhow::Result<()> {
+async fn controller(me: Me<Machine>, is_fixed: bool) -> anyhow::Result<()> {
     let node = me.node(Config::builder().enable_state().build()?).await?;
     let state = node.state().within(Duration::from_secs(60));
     let leads = state.lock("controller", Duration::from_secs(3)).await?;
     let act = |token| act(me.outside(), token);
-    if is_mended {
+    if is_fixed {
         leads.run(|leads| act(leads.token().0)).await;
     } else {
         act(leads.token().0).await;
@@ -57,13 +57,13 @@ async fn act(machine: Outside<Machine>, token: u64) {
     }
 }
 
-pub(crate) fn hunt(is_mended: bool, seeds: u64) -> Hunt<()> {
-    service(3, Machine::default, move |me| controller(me, is_mended))
+pub(crate) fn simulation(is_fixed: bool) -> Simulation<Machine> {
+    service(3, Machine::default, move |me| controller(me, is_fixed))
         .always("an earlier controller stops", |machine| machine.late <= 1)
-        .seeds(0..seeds)
 }
 
-#[allow(dead_code, reason = "tests use `hunt`")]
+#[allow(dead_code, reason = "tests use `simulation`")]
 fn main() {
-    println!("{}\n\nmended: {}", hunt(false, 1_000), hunt(true, 1_000));
+    println!("{}\n", simulation(false).seeds(0..1_000));
+    println!("with the fix: {}", simulation(true).seeds(0..100));
 }

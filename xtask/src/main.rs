@@ -6,6 +6,7 @@ mod cargo;
 mod check;
 mod demo;
 mod outside;
+mod rustc;
 mod suite;
 mod test;
 
@@ -34,6 +35,9 @@ Usage: cargo xtask <TASK> [OPTIONS]
 const USAGE: u8 = 64;
 
 fn main() -> ExitCode {
+    if let Some(code) = rustc::run_if_wrapper() {
+        return code;
+    }
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let Some((task, options)) = arguments.split_first() else {
         say(HELP);

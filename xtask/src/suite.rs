@@ -32,7 +32,9 @@ pub(crate) struct Finished {
 /// Builds all programs and tests, or those of one package. Calls `built` with each test program as soon as it
 /// exists. Returns whether the build succeeds.
 pub(crate) fn build(package: Option<&str>, built: impl FnMut(Run)) -> bool {
-    tests_built_by(Build::CHECKED.cargo("build", package), built)
+    let mut cargo = Build::CHECKED.cargo("build", package);
+    crate::rustc::wrap(&mut cargo);
+    tests_built_by(cargo, built)
 }
 
 fn tests_built_by(mut cargo: Command, built: impl FnMut(Run)) -> bool {
@@ -69,18 +71,19 @@ fn text_field<'a>(json: &'a str, name: &str) -> Option<&'a str> {
     rest.split_once('"').map(|(value, _)| value)
 }
 
-/// Runs the programs of `waiting` one after the other, and beside them those of `busy`. When `waiting` is done, two
-/// of `busy` run at a time, because few of them keep all processors busy until their end.
+/// Runs two of the `waiting` programs at a time, and beside them two `busy` ones. Those get a lower priority, so that
+/// they use only the CPU time that real servers and timers leave.
 pub(crate) fn run(waiting: Vec<Run>, busy: Vec<Run>) -> Vec<Finished> {
-    let busy = Mutex::new(busy.into_iter());
-    let next_busy = || busy.lock().unwrap_or_else(PoisonError::into_inner).next();
+    let busy = busy.into_iter().map(Run::at_low_priority).collect();
+    let queues = [waiting, busy].map(|runs: Vec<Run>| Mutex::new(runs.into_iter()));
+    let work = |queue: &Mutex<std::vec::IntoIter<Run>>| {
+        let next = || queue.lock().unwrap_or_else(PoisonError::into_inner).next();
+        std::iter::from_fn(next).map(Run::run).collect::<Vec<_>>()
+    };
     std::thread::scope(|scope| {
-        let beside =
-            scope.spawn(|| std::iter::from_fn(next_busy).map(Run::run).collect::<Vec<_>>());
-        let mut finished: Vec<_> =
-            waiting.into_iter().chain(std::iter::from_fn(next_busy)).map(Run::run).collect();
-        finished.extend(beside.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
-        finished
+        let workers = [0, 0, 1, 1].map(|index| &queues[index]).map(|it| scope.spawn(|| work(it)));
+        let results = workers.into_iter().map(|worker| worker.join());
+        results.flat_map(|it| it.unwrap_or_else(|panic| std::panic::resume_unwind(panic))).collect()
     })
 }
 
@@ -117,6 +120,14 @@ impl Run {
     pub(crate) fn filtered(mut self, arguments: &[&str]) -> Self {
         self.is_filtered = true;
         self.arguments.extend(arguments.iter().map(|&argument| argument.to_owned()));
+        self
+    }
+
+    fn at_low_priority(mut self) -> Self {
+        if cfg!(unix) {
+            let program = std::mem::replace(&mut self.program, "nice".into());
+            self.arguments.insert(0, program.to_string_lossy().into_owned());
+        }
         self
     }
 

@@ -18,10 +18,12 @@ Usage: cargo xtask test [--only TEXT]
 
 The output of each check is in target/test-logs. The output of failed checks is printed, too.";
 
-/// The tests of these packages mostly wait for real sockets, timers and processes. They run one after the other,
-/// beside the checks that use the processors. More of them at once starve the servers that they start.
+/// The tests of these packages mostly wait for real sockets, timers and processes.
 const REAL_TIME: &[&str] =
     &["tests", "quorate", "quorate-client", "quorate-etcd", "quorate-postgres", "quorate-tokio"];
+
+/// These begin first, so that none of them runs alone at the end.
+const LONGEST: &[&str] = &["tests/it", "quorate-sim/it", "quorate-sim-cluster/it"];
 
 /// A fixed number of seeds checks the same on every machine.
 const SEEDS: &str = "0..1000";
@@ -68,14 +70,16 @@ pub(crate) fn run(options: &[String]) -> ExitCode {
         return ExitCode::FAILURE;
     }
     say(&format!("built in {} s; logs are in {}", (now() - begun).as_secs(), logs().display()));
-    let (waiting, busy): (Vec<Run>, Vec<Run>) = tests.into_iter().partition(needs_real_time);
-    finished.extend(suite::run(waiting, others.into_iter().chain(busy).collect()));
+    others.extend(tests);
+    others.sort_by_key(|check| !LONGEST.contains(&check.name.as_str()));
+    let (waiting, busy) = others.into_iter().partition(needs_real_time);
+    finished.extend(suite::run(waiting, busy));
     print_summary(begun, &finished)
 }
 
 /// Whether `test` waits for real sockets, timers or processes.
 pub(crate) fn needs_real_time(test: &Run) -> bool {
-    REAL_TIME.iter().any(|package| test.is_of(package))
+    REAL_TIME.iter().any(|package| test.is_of(package)) || test.name == "demo"
 }
 
 /// Prints a summary and returns the exit code.

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use quorate::{Applied, Config, StateMachine};
-use quorate_sim::service::Me;
-use quorate_sim::{Hunt, service};
+use quorate_sim::service;
+use quorate_sim::service::{Me, Simulation};
 use serde::{Deserialize, Serialize};
 
 #[path = "../../../../examples/examples/address_given_twice.rs"]
@@ -16,35 +16,34 @@ mod late_payment;
 #[path = "../../../../examples/examples/stale_controller.rs"]
 mod stale_controller;
 
-/// The bug is found, and its mended version holds.
-fn check(hunt: impl Fn(bool, u64) -> Hunt<()>) {
-    let found = hunt(false, 1_000);
+/// The bug is found, and the fix holds.
+fn check<S: std::fmt::Debug + 'static>(simulation: impl Fn(bool) -> Simulation<S>) {
+    let found = simulation(false).minimise_runs(10).seeds(0..1_000);
     assert!(found.found.is_some(), "{found}");
     println!("{found}");
     let seeds = std::env::var("SEEDS").map_or(25, |seeds| seeds.parse().expect("a number"));
-    let held = hunt(true, seeds);
-    println!("mended: {held}");
+    let held = simulation(true).seeds(0..seeds);
     assert!(held.found.is_none(), "{held}");
 }
 
 #[test]
 fn an_address_that_was_given_twice_is_found() {
-    check(address_given_twice::hunt);
+    check(address_given_twice::simulation);
 }
 
 #[test]
 fn a_job_that_ran_twice_is_found() {
-    check(job_run_twice::hunt);
+    check(job_run_twice::simulation);
 }
 
 #[test]
 fn a_payment_after_the_end_of_its_lock_is_found() {
-    check(late_payment::hunt);
+    check(late_payment::simulation);
 }
 
 #[test]
 fn a_controller_that_goes_on_is_found() {
-    check(stale_controller::hunt);
+    check(stale_controller::simulation);
 }
 
 async fn write(me: Me<u32>) -> anyhow::Result<()> {
