@@ -15,6 +15,7 @@ use crate::comparison::Comparison;
 use crate::http::HttpConnection;
 use crate::load::{self, Connection as _, Work, histogram, key, value};
 use crate::machine_limits::MachineLimits;
+use crate::paused_process::PausedProcess;
 use crate::report::{self, WriteOutages, progress};
 use crate::system::{PutClient, System};
 
@@ -49,6 +50,9 @@ pub(crate) struct Bench {
     /// Number of kills per system.
     #[arg(long, value_name = "N", default_value_t = 200)]
     kills: u64,
+    /// Pause the leader with SIGSTOP instead of killing it. Its connections stay open, as if its host went silent.
+    #[arg(long)]
+    silent: bool,
     /// Number of clients before and during a kill; 0 for an idle cluster.
     #[arg(long, value_name = "N", default_value_t = 8)]
     clients: usize,
@@ -170,13 +174,22 @@ impl Bench {
         }
         sleep(MARGIN).await;
         let killed_at = now();
-        system.kill(leader);
+        let paused = if self.silent {
+            Some(PausedProcess::pause(system.pids()[leader])?)
+        } else {
+            system.kill(leader);
+            None
+        };
         let acknowledged =
             timeout(STOP_MAX, first_put(put_clients, Duration::from_millis(self.pace)));
         let until: Instant = acknowledged
             .await
             .map_err(|_| format!("{}: no put is acknowledged within {STOP_MAX:?}", system.name))?;
         drop(load);
+        if let Some(paused) = paused {
+            drop(paused);
+            system.kill(leader);
+        }
         system.restart(leader).await?;
         Ok(until - killed_at)
     }

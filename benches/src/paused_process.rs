@@ -3,7 +3,6 @@
 use std::process::Command;
 
 use quorate_bench_report::process_tree;
-use quorate_tests::spawn;
 
 /// Pauses all processes of a node with SIGSTOP, until the value is dropped.
 #[derive(Debug)]
@@ -18,7 +17,7 @@ impl PausedProcess {
     fn signal(&self, signal: &str) -> bool {
         let mut kill = Command::new("kill");
         kill.arg(signal).args(self.0.iter().map(u32::to_string));
-        spawn(&mut kill).and_then(|mut child| child.wait()).is_ok_and(|status| status.success())
+        kill.status().is_ok_and(|status| status.success())
     }
 }
 
@@ -40,7 +39,7 @@ mod tests {
     #[test]
     #[cfg(target_os = "linux")]
     fn a_paused_process_resumes_after_the_drop() {
-        let mut child = spawn(Command::new("sleep").arg("60")).expect("the process starts");
+        let mut child = Command::new("sleep").arg("60").spawn().expect("the process starts");
         let stopped = |wanted: bool| {
             let status = format!("/proc/{}/status", child.id());
             let is = || fs::read_to_string(&status).is_ok_and(|text| text.contains("T (stopped)"));
