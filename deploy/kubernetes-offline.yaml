@@ -1,4 +1,4 @@
-# A pod with the volume of the stopped node quorate-0, for quoratectl inspect, recover and restore. See docs/CONTAINERS.md.
+# A pod with the volume of the stopped node quorate-0, for quoratectl inspect, recover and restore. See docs/operations/containers.md.
 apiVersion: v1
 kind: Pod
 metadata: { name: quorate-offline }

@@ -1,5 +1,5 @@
 # Three nodes as a stateful set, with TLS on both ports and encrypted gossip. Replace the name of the image, make the
-# secrets as described in docs/CONTAINERS.md, then: kubectl apply -f deploy/kubernetes-tls.yaml
+# secrets as described in docs/operations/containers.md, then: kubectl apply -f deploy/kubernetes-tls.yaml
 apiVersion: v1
 kind: Service
 metadata: { name: quorate }

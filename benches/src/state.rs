@@ -32,7 +32,7 @@ use quorate_bench_report::say;
     verbatim_doc_comment,
     after_help = "\
 Examples:
-  cargo xtask bench state                              the figures of docs/MEASUREMENTS.md
+  cargo xtask bench state                              the figures of docs/reference/measurements.md
   cargo xtask bench state --clients 64 --loads put     one row
   cargo xtask bench state --beside old/quorated        compare with an earlier build
   cargo xtask bench state --alone --seconds 20         a long load, for profiling"

@@ -1,7 +1,7 @@
 //! A cluster of one node keeps a counter on disk. Run it twice: the counter rises.
 //! Run it: `cargo run --example single_node -- DIRECTORY`
 //!
-//! The cluster can grow later: `docs/TOPOLOGIES.md` says how. All nodes need `seeds` then.
+//! The cluster can grow later: `docs/operations/topologies.md` says how. All nodes need `seeds` then.
 //!
 //! In a project of your own, beside a checkout of quorate:
 //!

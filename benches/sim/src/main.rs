@@ -44,7 +44,7 @@ use subject::Subject;
     verbatim_doc_comment,
     after_help = "\
 Examples:
-  cargo xtask bench sim                           the figures of docs/MEASUREMENTS.md
+  cargo xtask bench sim                           the figures of docs/reference/measurements.md
   cargo xtask bench sim --every-ms 100            mostly idle nodes"
 )]
 struct Cli {

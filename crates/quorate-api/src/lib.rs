@@ -37,16 +37,16 @@
 //!
 //! # Not here
 //!
-//! The routes themselves are described in `docs/reference/HTTP.md`, the options in `docs/reference/OPTIONS.md`.
+//! The routes themselves are described in `docs/reference/http.md`, the options in `docs/reference/options.md`.
 
 /// Compiles the examples of the documentation.
 #[cfg(doctest)]
 mod documentation {
     #[doc = include_str!("../../../README.md")]
     struct Readme;
-    #[doc = include_str!("../../../docs/GETTING_STARTED.md")]
+    #[doc = include_str!("../../../docs/guides/embedding.md")]
     struct GettingStarted;
-    #[doc = include_str!("../../../docs/GUIDE_NAMES.md")]
+    #[doc = include_str!("../../../docs/reference/settings.md")]
     struct GuideNames;
 }
 

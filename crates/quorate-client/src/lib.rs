@@ -3,7 +3,7 @@
 //!
 //! A [`Client`] sends many calls at once over one connection to one node. If that node is gone,
 //! hangs or is partitioned, it connects to the next one. Every call ends by its deadline as
-//! successful, failed or unknown. `docs/CLIENTS.md` describes the protocol.
+//! successful, failed or unknown. `docs/guides/clients.md` describes the protocol.
 //!
 //! # Example
 //!
@@ -52,9 +52,9 @@
 //!
 //! Ongaro 2014, chapter 6 (clients of Raft). Brooker 2015 (pauses with jitter).
 
-/// Compiles the examples of `docs/CLIENTS.md`.
+/// Compiles the examples of `docs/guides/clients.md`.
 #[cfg(doctest)]
-#[doc = include_str!("../../../docs/CLIENTS.md")]
+#[doc = include_str!("../../../docs/guides/clients.md")]
 pub struct Clients;
 
 mod client;

@@ -67,7 +67,7 @@ pub(crate) struct Key {
     pub(crate) about: &'static str,
 }
 
-/// All options. `docs/reference/OPTIONS.md` has the same rows.
+/// All options. `docs/reference/options.md` has the same rows.
 pub(crate) static KEYS: LazyLock<Vec<Key>> =
     LazyLock::new(|| include_str!("options.txt").lines().map(Key::read).collect());
 

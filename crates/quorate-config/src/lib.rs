@@ -1,7 +1,7 @@
 //! The configuration of a quorate node, from code, a TOML file, environment variables and command-line flags.
 //!
 //! [`ConfigBuilder`] layers these sources and returns a validated [`Config`]. Every error names the option and its
-//! fix. `docs/CONFIG.md` lists all options. Services use this crate through `quorate::config`; depend on it
+//! fix. `docs/reference/options.md` lists all options. Services use this crate through `quorate::config`; depend on it
 //! directly to validate a configuration without the runtime.
 //!
 //! # Example

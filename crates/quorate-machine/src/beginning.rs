@@ -45,7 +45,7 @@ pub(crate) fn publish(own: Option<&NamedStateMachine>, tags: &mut Tags) {
     }
 }
 
-/// Starts the next format when this leader sees that all members read it: see `docs/DEPLOY.md`. Returns whether
+/// Starts the next format when this leader sees that all members read it: see `docs/operations/deploy.md`. Returns whether
 /// it did.
 pub(crate) fn begin_next_format(now: Instant, raft: &mut RaftReplica, peers: &Peers) -> bool {
     let before = raft.log().format();

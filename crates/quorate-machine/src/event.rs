@@ -269,7 +269,7 @@ impl NodeEvent {
                      again by itself"
                 } else {
                     "The node serves no reads, and joins again as soon as the others have a quorum \
-                     without it. See docs/RECOVERY.md"
+                     without it. See docs/operations/recovery.md"
                 };
                 let text = format!(
                     "the data of this node differed from that of a majority at log index {at}: \
@@ -281,7 +281,7 @@ impl NodeEvent {
                 let text = format!(
                     "the data of {peer} and this node differed at log index {at}. If a majority \
                      has equal data, the other node joins again by itself. Otherwise see \
-                     docs/RECOVERY.md"
+                     docs/operations/recovery.md"
                 );
                 (ERROR, "states_differ", text)
             }

@@ -54,7 +54,7 @@
 //!
 //! # Sources
 //!
-//! Ongaro 2014 for the composition of election and log; `docs/ARCHITECTURE.md` for how the parts fit together.
+//! Ongaro 2014 for the composition of election and log; `docs/internals/architecture.md` for how the parts fit together.
 
 mod applier;
 mod autopilot;

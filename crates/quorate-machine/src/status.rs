@@ -76,7 +76,7 @@ pub struct NodeStatus {
     /// Whether the cluster exists, and if not, the reason why the bootstrap waits.
     #[serde(skip)]
     pub bootstrap: BootstrapStatus,
-    /// The format in force: see `docs/DEPLOY.md`.
+    /// The format in force: see `docs/operations/deploy.md`.
     pub format: u32,
     /// The members that must be reachable with a current release before the next format begins, 3 or 4; empty
     /// in the newest format.

@@ -87,7 +87,7 @@
 
 /// Compiles the example of the documentation.
 #[cfg(all(doctest, feature = "tokio"))]
-#[doc = include_str!("../../../docs/MULTI_MASTER.md")]
+#[doc = include_str!("../../../docs/guides/multi-master.md")]
 struct Documentation;
 
 mod cell;

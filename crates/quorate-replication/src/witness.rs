@@ -1,5 +1,5 @@
 //! Witnesses: voters without data. Commit rule, the entries a witness may see, and data voters that
-//! lag. `docs/PROTOCOLS.md` explains why no write is lost.
+//! lag. `docs/internals/protocols.md` explains why no write is lost.
 //!
 //! - An entry is committed when a quorum has its id on disk *and* a majority of the data voters in
 //!   sync has its content ([`Configuration::stored_by_data_voters`]).

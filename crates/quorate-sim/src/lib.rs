@@ -8,7 +8,7 @@
 //! | a sans-I/O protocol | [`machine`] | |
 //! | a gossip protocol with thousands of nodes | `membership` | `crowd` |
 //!
-//! `docs/TESTING.md` shows how to test a service. The items in the root of this crate are the engine,
+//! `docs/guides/testing.md` shows how to test a service. The items in the root of this crate are the engine,
 //! [`quorate_sim_engine`], whose page describes plans, worlds and the invariants of the simulator.
 //!
 //! # Example
@@ -33,7 +33,7 @@
 //! in a replicated state machine.
 
 #[cfg(all(doctest, feature = "service"))]
-#[doc = include_str!("../../../docs/TESTING.md")]
+#[doc = include_str!("../../../docs/guides/testing.md")]
 struct Testing;
 
 #[cfg(feature = "cluster")]

@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 
 /// Whether a data directory lacks the room for another copy of its files, which the next snapshot may need, and
-/// for 100 MB of new entries. `docs/DEPLOY.md` names the space to provide.
+/// for 100 MB of new entries. `docs/operations/deploy.md` names the space to provide.
 ///
 /// # Errors
 ///

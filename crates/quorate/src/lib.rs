@@ -42,21 +42,21 @@
 /// Compiles the examples of the documentation.
 #[cfg(all(doctest, feature = "tokio"))]
 mod documentation {
-    #[doc = include_str!("../../../docs/FAILOVER.md")]
+    #[doc = include_str!("../../../docs/guides/failover.md")]
     struct Failover;
     #[cfg(feature = "health")]
-    #[doc = include_str!("../../../docs/HEALTH.md")]
+    #[doc = include_str!("../../../docs/guides/health.md")]
     struct Health;
     #[cfg(feature = "cron")]
-    #[doc = include_str!("../../../docs/JOBS.md")]
+    #[doc = include_str!("../../../docs/guides/jobs.md")]
     struct Jobs;
-    #[doc = include_str!("../../../docs/LEADERSHIP.md")]
+    #[doc = include_str!("../../../docs/guides/leadership.md")]
     struct Leadership;
-    #[doc = include_str!("../../../docs/LOCKS.md")]
+    #[doc = include_str!("../../../docs/guides/locks.md")]
     struct Locks;
-    #[doc = include_str!("../../../docs/OWN_STATE_MACHINE.md")]
+    #[doc = include_str!("../../../docs/guides/state-machine.md")]
     struct OwnStateMachine;
-    #[doc = include_str!("../../../docs/STATE.md")]
+    #[doc = include_str!("../../../docs/guides/state.md")]
     struct State;
 }
 

@@ -40,7 +40,7 @@ fn compare(page: &str, rows: Vec<String>, code: impl Iterator<Item = String>) {
 
 #[test]
 fn options_have_rows_with_their_defaults() {
-    let page = "docs/reference/OPTIONS.md";
+    let page = "docs/reference/options.md";
     let options: Vec<_> = Config::builder().build().unwrap().options().collect();
     compare(page, rows(page, "## By section"), options.iter().map(|it| it.name.to_owned()));
     let cell = |text: Option<String>| text.map_or_else(|| " ".to_owned(), |it| format!(" `{it}` "));
@@ -75,7 +75,7 @@ fn without_links(markdown: &str) -> String {
 
 #[test]
 fn routes_have_rows() {
-    let page = "docs/reference/HTTP.md";
+    let page = "docs/reference/http.md";
     let router = read("crates/quorate-api/src/routes.rs");
     let mut routes = Vec::new();
     for route in router.split(".route(\"").skip(1) {
@@ -91,7 +91,7 @@ fn routes_have_rows() {
 
 #[test]
 fn http_errors_have_rows() {
-    let page = "docs/reference/HTTP.md";
+    let page = "docs/reference/http.md";
     // The code has tuples such as `(503, "no_leader", ..)`.
     let code = |text: &str| {
         let (status, rest) = text.split_once(", \"")?;
@@ -104,7 +104,7 @@ fn http_errors_have_rows() {
 
 #[test]
 fn flags_have_rows() {
-    let page = "docs/reference/COMMANDS.md";
+    let page = "docs/reference/commands.md";
     for (heading, program) in [
         ("## quorated", "quorated"),
         ("### quoratectl inspect", "quoratectl"),
@@ -132,7 +132,7 @@ fn flags_have_rows() {
 
 #[test]
 fn tasks_have_rows() {
-    let page = "docs/reference/COMMANDS.md";
+    let page = "docs/reference/commands.md";
     let code = read("xtask/src/main.rs");
     let help = code.split("const HELP").nth(1).unwrap().split("\";").next().unwrap();
     let tasks = help.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
@@ -141,7 +141,7 @@ fn tasks_have_rows() {
 
 #[test]
 fn metrics_have_rows() {
-    let page = "docs/reference/METRICS.md";
+    let page = "docs/reference/metrics.md";
     // `/metrics` adds these endings to the names in the code.
     let base = |name: &str| {
         let ending = ["_total", "_info", "_seconds"].iter().find_map(|it| name.strip_suffix(it));
@@ -168,7 +168,7 @@ fn metrics_have_rows() {
 
 #[test]
 fn events_have_rows() {
-    let page = "docs/MONITORING.md";
+    let page = "docs/operations/monitoring.md";
     // The code has `(INFO, "founded", format!(..))`.
     let event = |text: &str| text.split_once("\", ").map(|(name, _)| name.to_owned());
     let code = read("crates/quorate-machine/src/event.rs");
@@ -181,7 +181,7 @@ fn events_have_rows() {
 
 #[test]
 fn exit_codes_have_rows() {
-    let page = "docs/DEPLOY.md";
+    let page = "docs/operations/deploy.md";
     let code = read("crates/quorate-node/src/exit.rs");
     let exits = code.lines().filter_map(|line| line.split_once(" = ")?.1.strip_suffix(','));
     compare(page, rows(page, "## Exit codes"), exits.chain(["0"]).map(str::to_owned));
@@ -189,7 +189,7 @@ fn exit_codes_have_rows() {
 
 #[test]
 fn limits_quote_the_code() {
-    let page = "docs/reference/LIMITS.md";
+    let page = "docs/reference/limits.md";
     let text = read(page);
     // The last cell of a row is [`NAME = VALUE`](../../FILE).
     for quote in text.split("| [`").skip(1) {

@@ -1,4 +1,4 @@
-//! The files of `docs/CONFIGURATIONS.md`: each runs as it is, and goes on as the page says when nodes die.
+//! The files of `docs/operations/configurations.md`: each runs as it is, and goes on as the page says when nodes die.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use crate::common::{prepared, terminate};
 
 /// The first block of a kind in the section `heading` of the page; `""` is the part above all sections.
 fn block(heading: &str) -> String {
-    let page = format!("{}/../docs/CONFIGURATIONS.md", env!("CARGO_MANIFEST_DIR"));
+    let page = format!("{}/../docs/operations/configurations.md", env!("CARGO_MANIFEST_DIR"));
     let page = std::fs::read_to_string(page).expect("the page exists");
     let mut sections = page.split("\n## ");
     let section = sections.find(|section| heading.is_empty() || section.starts_with(heading));

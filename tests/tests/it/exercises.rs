@@ -1,4 +1,4 @@
-//! An operator follows `docs/EXERCISES.md`: each command runs, and prints the output on the page.
+//! An operator follows `docs/operations/exercises.md`: each command runs, and prints the output on the page.
 
 use std::collections::VecDeque;
 use std::fs;
@@ -19,7 +19,7 @@ struct Exercise {
 }
 
 fn page() -> String {
-    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/EXERCISES.md");
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/operations/exercises.md");
     fs::read_to_string(file).expect("the page is there")
 }
 

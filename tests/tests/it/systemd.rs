@@ -1,4 +1,4 @@
-//! The unit of docs/DEPLOY.md in a real systemd, which runs in a container of its own.
+//! The unit of docs/operations/deploy.md in a real systemd, which runs in a container of its own.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -120,7 +120,7 @@ impl Drop for Systemd {
 
 #[test]
 fn systemd_starts_watches_and_stops_the_unit_of_the_documentation() {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/DEPLOY.md");
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/operations/deploy.md");
     let page = fs::read_to_string(page).expect("the page");
     let (_, unit) = page.split_once("```ini\n").expect("a unit");
     let (unit, _) = unit.split_once("```").expect("its end");

@@ -33,7 +33,7 @@ impl Trouble {
         Self::FileInItsPlace,
     ];
 
-    /// The exit code, and a part of the last log line. The unit of `docs/DEPLOY.md` restarts the node after
+    /// The exit code, and a part of the last log line. The unit of `docs/operations/deploy.md` restarts the node after
     /// 70, and not after 64.
     const fn wanted(self) -> (i32, &'static str) {
         match self {

@@ -85,7 +85,7 @@ fn open_journal(data_dir: &Path, me: &NodeId) -> Result<(Journal, Recovered), St
     tracing::error!(
         %damage, directory = %data_dir.display(),
         "the journal of merged data was damaged. Its files are kept under names that begin with \
-         `aside-`, and this master continues with what it can read of them; see docs/RECOVERY.md"
+         `aside-`, and this master continues with what it can read of them; see docs/operations/recovery.md"
     );
     Journal::put_aside(&mut *disk, identity, damage)?;
     Ok(Journal::open(disk, JournalOptions::default())?)

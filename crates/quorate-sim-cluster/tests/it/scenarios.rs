@@ -75,7 +75,7 @@ fn random_scenarios_inject_all_faults_of_their_kind() {
 
 #[test]
 fn the_documentation_lists_every_scenario_and_its_plan_passes() {
-    const PAGE: &str = include_str!("../../../../docs/SIMULATOR.md");
+    const PAGE: &str = include_str!("../../../../docs/internals/simulator.md");
     for scenario in scenarios() {
         assert!(PAGE.contains(&format!("`{}`", scenario.name)), "{}", scenario.name);
     }

@@ -33,7 +33,7 @@
 //!
 //! The bank can prevent this: it pays only if it has not recorded the payment, in one call.
 //!
-//! [`Me::node`] starts the node of a process. `docs/TESTING.md` begins with such a service.
+//! [`Me::node`] starts the node of a process. `docs/guides/testing.md` begins with such a service.
 //!
 //! # What is simulated
 //!

@@ -1,4 +1,4 @@
-//! What `docs/STATE.md` promises about collections, over both links.
+//! What `docs/guides/state.md` promises about collections, over both links.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

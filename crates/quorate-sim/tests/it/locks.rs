@@ -1,4 +1,4 @@
-//! What `docs/LOCKS.md` promises to holders and waiters, with literal times.
+//! What `docs/guides/locks.md` promises to holders and waiters, with literal times.
 
 use std::time::Duration;
 

@@ -28,7 +28,7 @@ pub enum OfflineError {
     /// The data has a state machine that this program does not have.
     #[error(
         "the data has the state machine `{}` of a program of yours, and only that program can read it: call \
-         `quorate::offline` there, as docs/OWN_STATE_MACHINE.md shows",
+         `quorate::offline` there, as docs/guides/state-machine.md shows",
         .0.theirs
     )]
     StateMachine(OtherStateMachine),

@@ -145,9 +145,10 @@ fn manifest(folder: &Path, broken: &mut Vec<String>) {
     }
 }
 
-/// In the picture at the top of `docs/ARCHITECTURE.md`, each crate must depend only on crates in lower rows.
+/// In the picture at the top of `docs/internals/architecture.md`, each crate must depend only on crates in lower rows.
 fn picture(crates: &[PathBuf], broken: &mut Vec<String>) {
-    let text = fs::read_to_string(root().join("docs/ARCHITECTURE.md")).unwrap_or_default();
+    let text =
+        fs::read_to_string(root().join("docs/internals/architecture.md")).unwrap_or_default();
     let picture = text.split("```").nth(1).unwrap_or_default();
     let rows: Vec<Vec<&str>> =
         picture.lines().map(|line| line.split([' ', ':', ',']).collect()).collect();
@@ -158,7 +159,7 @@ fn picture(crates: &[PathBuf], broken: &mut Vec<String>) {
     for folder in crates {
         let name = name_of(folder);
         let Some(row) = row_of(&name) else {
-            broken.push(format!("the picture in docs/ARCHITECTURE.md lacks {name}"));
+            broken.push(format!("the picture in docs/internals/architecture.md lacks {name}"));
             continue;
         };
         let text = fs::read_to_string(folder.join("Cargo.toml")).unwrap_or_default();
@@ -167,17 +168,18 @@ fn picture(crates: &[PathBuf], broken: &mut Vec<String>) {
         for needed in needs.into_iter().flat_map(toml::Table::keys) {
             if needed.starts_with("quorate") && row_of(needed).is_none_or(|below| below <= row) {
                 broken.push(format!(
-                    "{name} needs {needed}, which is not below it in the picture in docs/ARCHITECTURE.md"
+                    "{name} needs {needed}, which is not below it in the picture in docs/internals/architecture.md"
                 ));
             }
         }
     }
 }
 
-/// In the tables of `docs/ARCHITECTURE.md`, a file and the functions after it must exist. A path begins in `crates`
+/// In the tables of `docs/internals/architecture.md`, a file and the functions after it must exist. A path begins in `crates`
 /// or in the directory of the path before it.
 fn code_map(broken: &mut Vec<String>) {
-    let text = fs::read_to_string(root().join("docs/ARCHITECTURE.md")).unwrap_or_default();
+    let text =
+        fs::read_to_string(root().join("docs/internals/architecture.md")).unwrap_or_default();
     let (_, map) = text.split_once("## Code map").unwrap_or_default();
     let mut found = 0;
     for row in map.lines().take_while(|line| !line.starts_with("## ")) {
@@ -195,12 +197,12 @@ fn code_map(broken: &mut Vec<String>) {
             let is_missing = is_function && !source.contains(&format!("fn {name}"));
             if is_missing || (is_file && source.is_empty()) {
                 let file = file.display();
-                broken.push(format!("docs/ARCHITECTURE.md: {file} has no `{name}`"));
+                broken.push(format!("docs/internals/architecture.md: {file} has no `{name}`"));
             }
         }
     }
     if found == 0 {
-        broken.push("docs/ARCHITECTURE.md has no code map".to_owned());
+        broken.push("docs/internals/architecture.md has no code map".to_owned());
     }
 }
 

@@ -54,7 +54,7 @@ impl Inspect {
             )),
             Some(_) => Err(CommandError::Failed(
                 "the data directory is damaged: keep it. At its next start the node sets the damaged \
-                 files aside, or logs why the cluster needs them; see docs/RECOVERY.md"
+                 files aside, or logs why the cluster needs them; see docs/operations/recovery.md"
                     .to_owned(),
             )),
         }

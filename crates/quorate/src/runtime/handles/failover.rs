@@ -11,7 +11,7 @@ use crate::runtime::inner::Inner;
 use crate::runtime::link::{Local, State};
 use crate::{ConfigError, NodeEvent};
 
-/// Failover: one of the nodes is the primary. `docs/FAILOVER.md` has examples.
+/// Failover: one of the nodes is the primary. `docs/guides/failover.md` has examples.
 pub type Failover = quorate_failover::Failover<State>;
 
 impl<S> Node<S> {

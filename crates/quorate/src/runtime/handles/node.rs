@@ -107,7 +107,7 @@ impl<S> Node<S> {
     }
 
     /// A job that runs on one node only, over the shared state. Call it on every node; the node that holds
-    /// the job's lock runs it. `docs/JOBS.md` has examples.
+    /// the job's lock runs it. `docs/guides/jobs.md` has examples.
     pub fn job(&self, name: impl AsRef<str>) -> Job<State> {
         self.state().job(name)
     }
