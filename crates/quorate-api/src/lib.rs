@@ -1,5 +1,10 @@
-//! The HTTP API of a quorate node, for every program that embeds one: dashboard, metrics, probes, and the routes
-//! that `quoratectl` uses. `quorated` serves the same.
+//! The HTTP API of a quorate node: a dashboard, Prometheus metrics, liveness and readiness probes, and the routes that
+//! `quoratectl` calls.
+//!
+//! The `quorate` crate contains no HTTP server. Add this crate next to it to give an embedded node the same API that
+//! `quorated` serves. [`start`] starts the node together with a server for the API.
+//!
+//! # Example
 //!
 //! ```toml
 //! [dependencies]
@@ -21,9 +26,9 @@
 //! }
 //! ```
 //!
-//! # In a web server that the program has already
+//! # Using your own web server
 //!
-//! [`router`] returns the same routes for [axum], below any path:
+//! If your service already runs an [axum] server, [`router`] returns the same routes for you to mount under any path:
 //!
 //! ```no_run
 //! # fn run(node: quorate::Node, shop: axum::Router) -> Result<(), quorate_api::NoToken> {
@@ -32,14 +37,12 @@
 //! # }
 //! ```
 //!
-//! Set `api.advertise` to the address of this server with the path, such as `10.0.0.1:3000/cluster`, so that
-//! other nodes link to it. `quoratectl --api 10.0.0.1:3000/cluster status` then works, too.
+//! Set `api.advertise` to the server's address including that path, such as `10.0.0.1:3000/cluster`, so that other
+//! nodes can link to it. `quoratectl` takes the same address: `quoratectl --api 10.0.0.1:3000/cluster status`.
 //!
-//! # Not here
-//!
-//! The routes themselves are described in `docs/reference/http.md`, the options in `docs/reference/options.md`.
+//! `docs/reference/http.md` describes the routes, and `docs/reference/options.md` the options.
 
-/// Compiles the examples of the documentation.
+/// Compiles the examples in the manual.
 #[cfg(doctest)]
 mod documentation {
     #[doc = include_str!("../../../README.md")]
@@ -110,18 +113,19 @@ pub use self::server::{Server, start};
 use self::app::App;
 use self::checked::Api;
 
-/// The routes of the API, for an [axum] server of the program.
+/// Returns the API routes, for mounting in your own [axum] server.
 ///
-/// `nest_service` serves them below a path, also with a slash at its end. The routes check tokens, web pages and
-/// sizes themselves.
+/// Use `nest_service` to serve them under a path, with or without a trailing slash. The routes do their own checks of
+/// tokens, cross-origin requests and request sizes.
 ///
 /// # Errors
 ///
-/// [`NoToken`] if `api.token` is not set: other machines may reach the server. `api.insecure` permits it.
+/// Returns [`NoToken`] if `api.token` is not set, because other machines may be able to reach your server. Set
+/// `api.insecure` to serve the routes without a token.
 ///
 /// # Panics
 ///
-/// Outside of a tokio runtime.
+/// Panics if called outside a tokio runtime.
 pub fn router<S>(node: &Node<S>) -> Result<Router, NoToken> {
     let config = &node.config().api;
     if config.token.is_none() && !config.insecure {

@@ -1,9 +1,12 @@
-//! The client of a quorate cluster: reads, writes and sessions from outside the cluster, over the
-//! cluster port.
+//! A remote client for a quorate cluster, with linearizable reads and writes, typed collections, watches, locks and
+//! jobs.
 //!
-//! A [`Client`] sends many calls at once over one connection to one node. If that node is gone,
-//! hangs or is partitioned, it connects to the next one. Every call ends by its deadline as
-//! successful, failed or unknown. `docs/guides/clients.md` describes the protocol.
+//! Depend on this crate instead of `quorate` when a process needs the cluster's state but shouldn't be a member, such
+//! as a short-lived worker or a command-line tool. A client needs no disk and doesn't vote.
+//!
+//! A [`Client`] multiplexes concurrent calls over one connection to the cluster port of one node. If that node crashes,
+//! hangs or is partitioned from the leader, the client connects to the next one. Every call returns by its deadline,
+//! with success, failure or an unknown outcome.
 //!
 //! # Example
 //!
@@ -27,32 +30,46 @@
 //! }
 //! ```
 //!
+//! # A tour of the API
+//!
+//! - [`Client`] is the same `State` handle that an embedded node returns, so it has the same methods. They are
+//!   documented on [`quorate_dist_state::running::State`]. Use a [`ClientBuilder`] to set the cluster name, a token or
+//!   TLS.
+//! - [`Collection`] stores serde values under a key prefix, and retries its writes safely. A [`Mirror`] is a local
+//!   cache of a collection, and a [`Watch`] reports the raw changes under a prefix.
+//! - [`Lock`] is the guard of a distributed lock. It renews itself and carries a [`FencingToken`].
+//! - [`Session`] makes raw writes idempotent, so that they can be retried after a lost response.
+//! - [`Runner`] runs your servers and background tasks, and shuts them down gracefully.
+//! - Collections return [`Error`]. The raw calls return [`ReadError`] and [`WriteError`], which convert into it.
+//!
+//! `docs/guides/clients.md` has more examples, and describes the protocol.
+//!
 //! # Invariants
 //!
-//! - **A1** A call that is reported as failed had no effect and will have none, including its
-//!   earlier attempts.
-//! - **A2** The client sends a write once. It repeats the write only with a session's sequence
-//!   number, or after the node has reported that nothing happened.
-//! - **A3** Every call ends by its deadline, even if no node answers or reads a byte.
-//! - **A4** A client talks to one cluster: that of the first node that accepted it. A node without
-//!   a cluster refuses clients.
-//! - **A5** A client without the token learns nothing, and no output shows the token.
-//! - **A6** The memory that clients can use in a node is bounded. Beyond the limit, calls fail as
-//!   overloaded.
-//! - **A7** Invalid bytes cost a node only their connection and one count in its statistics.
-//! - **A8** A client leaves a node that hangs or has no leader. It dials one node at a time with
-//!   growing pauses, regardless of the number of waiting calls.
+//! - **A1** A call that is reported as failed had no effect and never will. This includes its earlier attempts.
+//! - **A2** The client sends a write once. It retries the write only with a session's sequence number, or after the
+//!   node has reported that nothing happened.
+//! - **A3** Every call returns by its deadline, even if no node responds or reads a single byte.
+//! - **A4** A client talks to one cluster only: that of the first node that accepted it. A node that has no cluster
+//!   refuses clients.
+//! - **A5** A client without the token learns nothing, and the token appears in no output.
+//! - **A6** The memory that clients can use on a node is bounded. Beyond the limit, calls fail as overloaded.
+//! - **A7** Invalid bytes cost a node only the connection that carried them and one count in its statistics.
+//! - **A8** A client abandons a node that hangs or has no leader. It dials one node at a time with increasing backoff,
+//!   however many calls are waiting.
 //! - **A9** Clients can send only the calls in [`quorate_dist_state::ClientCall`].
 //!
-//! # Not part of this crate
+//! # Out of scope
 //!
-//! The server side (`quorate`, `quorate-tokio`) and certificates of clients: they show a token.
+//! The server side is in `quorate` and `quorate-tokio`. Client certificates are not supported; clients authenticate
+//! with a token.
 //!
 //! # Sources
 //!
-//! Ongaro 2014, chapter 6 (clients of Raft). Brooker 2015 (pauses with jitter).
+//! - Ongaro 2014, chapter 6: client interaction in Raft.
+//! - Brooker 2015: exponential backoff with jitter.
 
-/// Compiles the examples of `docs/guides/clients.md`.
+/// Compiles the examples in `docs/guides/clients.md`.
 #[cfg(doctest)]
 #[doc = include_str!("../../../docs/guides/clients.md")]
 pub struct Clients;

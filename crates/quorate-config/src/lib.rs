@@ -1,8 +1,11 @@
-//! The configuration of a quorate node, from code, a TOML file, environment variables and command-line flags.
+//! Configuration for a quorate node, from code, a TOML file, environment variables and command-line flags.
 //!
-//! [`ConfigBuilder`] layers these sources and returns a validated [`Config`]. Every error names the option and its
-//! fix. `docs/reference/options.md` lists all options. Services use this crate through `quorate::config`; depend on it
-//! directly to validate a configuration without the runtime.
+//! [`ConfigBuilder`] layers these sources, with each one overriding those before it, and returns a validated
+//! [`Config`]. An error names the option at fault and says how to fix it. `docs/reference/options.md` lists all
+//! options.
+//!
+//! Services use this crate through `quorate::config`. Depend on it directly only to validate a configuration without
+//! pulling in the runtime.
 //!
 //! # Example
 //!

@@ -1,16 +1,16 @@
-//! A linearizable key-value store as a deterministic state machine over a replicated log.
+//! quorate's shared state: a linearizable key-value store with transactions, watches, sessions and locks.
 //!
-//! All replicas apply the same commands in log order, and so have the same state and give the same
-//! answers. Each change of a key increases the *revision* of the whole store by one.
+//! The crate has two layers. [`Store`] is the deterministic state machine that every replica runs on top of the Raft
+//! log. The `running` module (feature `tokio`) is the async API that applications call.
 //!
-//! Client sessions make retries safe. If a client lost an answer, it sends the command again with
-//! the same session and number. The store keeps its answers as part of the replicated state. So it
-//! repeats the first answer instead of applying the command twice.
-//!
-//! An image (snapshot) shares its memory with the store, so the cost of taking one does not depend
-//! on the number of keys.
+//! Applications normally get that API through `quorate` or `quorate-client`. Depend on this crate directly to write
+//! code that works with both, to implement a `Link`, or to run the store on a replicated log of your own.
 //!
 //! # Example
+//!
+//! Sessions make retries idempotent. A client that missed a response sends the command again with the same session and
+//! sequence number. Responses are part of the replicated state, so the store returns the original one instead of
+//! applying the command twice:
 //!
 //! ```toml
 //! [dependencies]
@@ -30,55 +30,75 @@
 //!     let tag = Some(Tag { session, seq: 1, acked: 0 });
 //!     let put = Command { tag, op: Op::Set { key: "color".into(), value: "blue".into() } };
 //!     let first = store.apply(at(2), put.clone());
-//!     assert_eq!(store.apply(at(3), put), first); // the retry gets the first answer
+//!     assert_eq!(store.apply(at(3), put), first); // the retry gets the original response
 //!     assert_eq!(store.get(b"color").unwrap().version, 1);
 //! }
 //! ```
 //!
+//! # A tour of the API
+//!
+//! The application API is in `running`:
+//!
+//! - `State<L>` is the handle for reads, writes, transactions, watches, locks and jobs.
+//! - `Link` is the trait through which a `State` reaches the cluster. `quorate::State` uses the node in the same
+//!   process, and `quorate_client::Client` uses the network. A function that takes a `State<impl Link>` accepts both.
+//! - `State::collection` returns a `Collection`, which stores serde values as JSON under a key prefix. It has atomic
+//!   updates, safe retries and typed watches, and a `Mirror` caches it locally.
+//! - `Error` is the error type of collections. Its `ErrorKind` tells you whether a write may have taken effect.
+//!
+//! The state machine is in the crate root:
+//!
+//! - [`Store`] applies a [`Command`] and returns a [`Reply`]; [`Op`] lists the operations. Replicas apply the same
+//!   commands in log order, so they reach the same state and give the same responses.
+//! - An [`Item`] is a value with its metadata. As in etcd, each change increments the [`Revision`] of the whole store.
+//! - An [`Image`] is a snapshot. It shares memory with the store, so the cost of taking one doesn't depend on the
+//!   number of keys.
+//!
 //! # Invariants
 //!
-//! - **K1** Commands are applied one after another. Answers and reads are equal to those of a plain
-//!   sorted map. Together with the log, this makes the store linearizable.
-//! - **K5** Equal commands give equal states, answers and digests. Different states have different
-//!   digests, except with a probability of 2^-64.
-//! - **K6** A session id is never used again. A session stays open for at least its time to live
-//!   after its last use. Commands of an ended session have no effect, and their outcome is reported
-//!   as unknown.
-//! - **K7** A store restored from an image has the same state as the original store, and gives the
-//!   same answers to later commands and retries. Later commands do not change an image.
-//! - **K8** The revision increases by one with each command that changes a key or is applied to the
-//!   state machine of the program, and never otherwise.
-//!   All changes of a transaction have one revision. `version` is the number of writes to a key since
-//!   its creation.
-//! - **K9** A key that was written with [`Op::Keep`] exists until its session ends, unless a later command
-//!   deletes the key or makes it permanent. It is deleted in the entry that ends the session.
+//! A *ticket* is a place in the queue of a lock. The holder's ticket is its fencing token.
+//!
+//! - **K1** Commands are applied one at a time. Responses and reads equal those of a plain sorted map. Together with
+//!   the log, this makes the store linearizable.
+//! - **K5** Equal commands produce equal states, responses and digests. Different states have different digests, except
+//!   with a probability of 2^-64.
+//! - **K6** A session ID is never reused. A session stays open for at least its TTL after its last use. Commands of a
+//!   session that has ended have no effect, and their outcome is reported as unknown.
+//! - **K7** A store restored from an image has the same state as the original, and gives the same responses to later
+//!   commands and retries. Later commands do not change an image.
+//! - **K8** The revision increases by one with each command that changes a key or is applied to the application's state
+//!   machine, and never otherwise. All changes of a transaction share one revision. `version` is the number of writes
+//!   to a key since it was created.
+//! - **K9** A key written with [`Op::Keep`] exists until its session ends, unless a later command deletes the key or
+//!   makes it permanent. It is deleted in the entry that ends the session.
 //! - **L1** Each ticket of a lock is higher than all earlier tickets of all locks.
-//! - **L3** The first ticket of a lock holds it, and no other.
-//! - **L4** A lock does not expire within its time to live after it was acquired or extended. From format 4
-//!   on this holds for each call of an owner: the lock lasts until the last of its calls has ended.
-//! - **L8** Waiting tickets get the lock in the order of their arrival.
-//! - **L9** A ticket is refused if its owner would wait for itself through other owners.
-//! - **L10** When a ticket expires or is released, the next one holds the lock from that moment, and
-//!   must be extended within [`CLAIM`]. From format 4 on, this time begins with the entry that gave the turn.
-//! - **X1** A tagged command takes effect at most once. A retry with the same tag and operation
-//!   gets the first answer, or the error that the outcome is unknown.
-//! - **X2** A number that is used again for another operation is refused and changes no key.
-//! - **X3** A refused command does not use up its number.
-//! - **X7** The memory for sessions is limited by [`Limits`] and [`SEQ_WINDOW`]. A command beyond a
-//!   limit changes nothing, and its error names the limit.
-//! - **X11** A resubmitted rolled-back command takes effect at most once, however often it is
-//!   resubmitted. It has no effect if its original entry was committed.
+//! - **L3** The first ticket of a lock holds it, and no other ticket does.
+//! - **L4** A lock does not expire within its TTL after it was acquired or extended. From format 4 on, this holds for
+//!   each call of an owner: the lock lasts until the last of the owner's calls has ended.
+//! - **L8** Waiting tickets get the lock in the order in which they arrived.
+//! - **L9** A ticket is refused if it would deadlock: if its owner would wait for itself through other owners.
+//! - **L10** When a ticket expires or is released, the next one holds the lock from that moment, and must be extended
+//!   within [`CLAIM`]. From format 4 on, this period starts with the entry that gave the ticket its turn.
+//! - **X1** A tagged command takes effect at most once. A retry with the same tag and operation gets the original
+//!   response, or an error saying that the outcome is unknown.
+//! - **X2** A sequence number that is reused for a different operation is refused, and no key changes.
+//! - **X3** A refused command does not use up its sequence number.
+//! - **X7** The memory for sessions is bounded by [`Limits`] and [`SEQ_WINDOW`]. A command that exceeds a limit changes
+//!   nothing, and its error names the limit.
+//! - **X11** A rolled-back command that is resubmitted takes effect at most once, however often it is resubmitted. It
+//!   has no effect if its original entry was committed.
 //!
-//! # Not here
+//! # Out of scope
 //!
-//! The encoding (`quorate-wire`; the types here implement `serde`), the log (`quorate-replication`)
-//! and the consistency of reads (`quorate`). There are no watches or
-//! reads at an old revision.
+//! The store keeps only the current value of each key, so you can't read at an old revision. The log is in
+//! `quorate-replication`, and `quorate-machine` enforces the consistency level of reads. Commands implement the `serde`
+//! traits, and `quorate-wire` encodes them.
 //!
 //! # Sources
 //!
-//! Ongaro 2014, section 6.3 (sessions, exactly once); Lee et al. 2015, RIFL (deletion of
-//! acknowledged answers); the data model of etcd 3 (revision, create and mod revision, version).
+//! - Ongaro 2014, section 6.3: sessions and exactly-once semantics.
+//! - Lee et al. 2015 (RIFL): discarding acknowledged responses.
+//! - The etcd 3 data model: revision, create and mod revision, and version.
 
 mod answer;
 mod applied_commands;

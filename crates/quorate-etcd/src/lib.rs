@@ -1,7 +1,8 @@
-//! Runs quorate's jobs and failover over an existing etcd cluster.
+//! An etcd backend for quorate's distributed locks, singleton jobs and failover.
 //!
-//! [`EtcdLocks`] is a [`LockService`](quorate_core::LockService). Use it if a service has etcd already
-//! and needs no shared state of its own.
+//! [`EtcdLocks`] implements [`LockService`](quorate_core::LockService) with etcd leases. Use it with `quorate-lock` or
+//! `quorate-failover`, instead of embedding `quorate`, if you already operate etcd and your service doesn't need
+//! quorate's shared state.
 //!
 //! # Example
 //!
@@ -25,18 +26,20 @@
 //! }
 //! ```
 //!
-//! Failover keeps the role through an election of etcd, which may take 2 s with its default options. So
-//! another node replaces a failed primary after about 10 s, not 1.5 s.
+//! Failover is slower over etcd than in a quorate cluster. The primary has to keep its role through an etcd leader
+//! election, which can take 2 s with etcd's default settings, so a failed primary is replaced after about 10 s instead
+//! of 1.5 s.
 //!
-//! # Not here
+//! # Out of scope
 //!
-//! Writes that depend on a lock: etcd cannot refuse the writes of a holder that was paused. Pass the
-//! token of the lock along, and let the other system refuse lower ones. TLS and passwords of etcd are
-//! not supported.
+//! This backend has no fenced writes, so it can't stop a holder that was paused from writing after its lock has
+//! expired. Pass the lock's fencing token to the system that you write to, and have that system reject lower tokens.
+//!
+//! TLS and password authentication for etcd are not supported.
 //!
 //! # Sources
 //!
-//! etcd's API reference: messages `etcdserverpb` of version 3.
+//! The etcd API reference: the `etcdserverpb` messages of version 3.
 
 pub mod api;
 mod locks;

@@ -1,8 +1,12 @@
-//! Failover: one node of several is the primary, and another one replaces it within seconds.
+//! Lease-based failover: one of several nodes acts as the primary, and another takes over within seconds if it fails.
 //!
-//! The primary is the holder of one lock, so two primaries are as impossible as two holders of a lock.
-//! Each node runs an [`Agent`]. It extends the lock while its program acts, or waits for its turn. The
-//! agents share a [`Record`] beside the lock, with the home of the role, an order and the last changes.
+//! The primary is whichever node holds a particular lock, so the lock's mutual exclusion is what prevents split brain.
+//! Each node runs an [`Agent`], which renews the lock while its application is the primary and otherwise waits for its
+//! turn. Next to the lock, the agents share a [`Record`] with the home node for failback, any pending order to move the
+//! role, and the recent history.
+//!
+//! An embedded node offers all this as `Node::failover`. Depend on this crate directly to run failover over another
+//! [`LockService`](quorate_core::LockService), such as `quorate-client`, `quorate-postgres` or `quorate-etcd`.
 //!
 //! # Example
 //!
@@ -28,13 +32,13 @@
 //!     let failover = Failover::start(MemoryLocks::new(), NodeId::new("a")?, options)?;
 //!     let primary = failover.primary().await?; // returns when it is this node's turn
 //!     println!("the primary of epoch {} until {:?}", primary.token(), primary.until());
-//!     primary.release().await?; // the next primary can begin
+//!     primary.release().await?; // lets the next primary take over
 //!     Ok(())
 //! }
 //! ```
 //!
-//! `examples/examples/primary.rs` does the same with the locks of a quorate cluster. Without the feature `tokio`, the crate
-//! is only the state machine:
+//! `examples/examples/primary.rs` does the same with the locks of a quorate cluster. Without the `tokio` feature, the
+//! crate provides only the sans-I/O state machine, which you drive yourself:
 //!
 //! ```
 //! use quorate_core::{Instant, Machine, NodeId, Outbox};
@@ -45,28 +49,31 @@
 //! let mut agent = Agent::new(AgentConfig { node, life, role, priority: 100, policy }, Instant::ZERO);
 //! let mut out = Outbox::new();
 //! agent.wake(Instant::ZERO, &mut out);
-//! assert!(matches!(out.as_slice(), [Output::Look { .. }])); // a driver asks the lock service
+//! assert!(matches!(out.as_slice(), [Output::Look { .. }])); // a driver queries the lock service
 //! # Ok::<(), quorate_core::InvalidNodeId>(())
 //! ```
 //!
 //! # Invariants
 //!
-//! - **P1** At no moment do two programs act as primary while clocks differ by less than 20 %. A stopped
-//!   process is excepted until its timers run.
-//! - **P2** Each epoch has one primary, and epochs rise.
+//! An *epoch* is one primary's time in the role, and is numbered by its fencing token.
+//!
+//! - **P1** Two applications never act as primary at the same time, as long as their clock rates differ by less than
+//!   20%. A suspended process is exempt until its timers run.
+//! - **P2** Each epoch has one primary, and epochs increase.
 //! - **P3** A standby never becomes primary.
-//! - **P4** While failover is manual or paused, the role moves only by order.
-//! - **P5** When faults have ended, a program acts, and the role does not move without end.
-//! - **P6** If the lock service is silent for less than
-//!   [`tolerated_silence`](FailoverPolicy::tolerated_silence), the role stays.
+//! - **P4** While failover is manual or paused, the role moves only on an explicit order.
+//! - **P5** Once faults have stopped, some application acts as primary, and the role does not keep moving forever.
+//! - **P6** The role does not move if the lock service is unresponsive for less than
+//!   [`tolerated_silence`](FailoverPolicy::tolerated_silence).
 //!
-//! # Not here
+//! # Out of scope
 //!
-//! Locks (`quorate-lock`), and the checks that decide whether a node is healthy (`quorate-health`).
+//! Lock guards are in `quorate-lock`, and the checks that decide whether a node is healthy are in `quorate-health`.
 //!
 //! # Sources
 //!
-//! Gray and Cheriton 1989 (leases); Burrows 2006 (a primary chosen by a lock, in Chubby).
+//! - Gray and Cheriton 1989: leases.
+//! - Burrows 2006: electing a primary with a lock, in Chubby.
 
 mod agent;
 mod config;

@@ -1,10 +1,11 @@
-//! Health checks that act: the status of each component of a service, answers for probes, and
-//! automatic recovery.
+//! Health checks for the components of a service, with liveness and readiness probes and automatic recovery.
 //!
-//! A [`Monitor`] schedules the checks and derives a status from their results. It is a state machine
-//! without I/O: results and the time go in, and instructions come out. With the feature
-//! `tokio`, `Health::start` runs checks of databases, queues, disks, HTTP servers and commands, and
-//! closures with any client.
+//! With the `tokio` feature, `Health::start` runs periodic checks of databases, message queues, disks, HTTP servers and
+//! commands, as well as closures that can use any client library. Underneath, a sans-I/O [`Monitor`] schedules the
+//! checks and derives each component's status from their results.
+//!
+//! The crate needs no cluster, so any service can depend on it directly. If you embed a node, use `Node::health` from
+//! `quorate` instead, which also publishes the status to the other nodes.
 //!
 //! # Example
 //!
@@ -29,36 +30,37 @@
 //!     health.add(Check::disk("data", "/var/lib").free_at_least(1 << 30));
 //!     assert_eq!(health.overall().total_components, 3);
 //!     let (ready, text) = health.answer(Probe::Ready); // for any web framework
-//!     assert!(!ready, "{text}"); // the database is not checked yet
+//!     assert!(!ready, "{text}"); // the database has not been checked yet
 //! }
 //! ```
 //!
-//! `examples/examples/restart_a_child.rs` restarts a process that has crashed.
+//! `examples/examples/restart_a_child.rs` restarts a child process when it crashes.
 //!
 //! # Invariants
 //!
-//! - **H1** A component becomes unhealthy only after the set number of failures in a row, and
-//!   healthy only after the set number of successes in a row.
-//! - **H2** A check has at most one run at a time. Only the result of the run in progress counts.
-//! - **H3** Without a result for three intervals, the status of a component is unknown.
-//! - **H4** An unhealthy critical component makes the service unhealthy, an unknown critical
-//!   component makes it unknown, and any other trouble makes it degraded.
-//! - **H5** A component is recovered only while it is unhealthy, by one recovery at a time, and at
-//!   most 3 times in 10 minutes. Components with the same command share these limits.
-//! - **H6** Only a component that is marked `alive` can make the process restart.
-//! - **H7** (with `tokio`) A check that hangs fails by its timeout and delays no other check.
-//! - **H8** (with `tokio`) A command ends with everything that it started, also when this process is killed. Only a
-//!   successful recovery may leave processes in the background. A process that `setsid` has separated goes on, too.
+//! - **H1** A component becomes unhealthy only after the configured number of consecutive failures, and healthy only
+//!   after the configured number of consecutive successes.
+//! - **H2** A check has at most one run in progress, and only the result of that run counts.
+//! - **H3** After three intervals without a result, a component's status is unknown.
+//! - **H4** An unhealthy critical component makes the service unhealthy, an unknown critical component makes it
+//!   unknown, and any other problem makes it degraded.
+//! - **H5** A component is recovered only while it is unhealthy, by one recovery at a time, and at most 3 times in 10
+//!   minutes. Components with the same recovery command share these limits.
+//! - **H6** Only a component that is marked `alive` can cause the process to be restarted.
+//! - **H7** (with `tokio`) A check that hangs fails at its timeout and delays no other check.
+//! - **H8** (with `tokio`) When a command ends, so does everything that it started, even if this process is killed.
+//!   Only a successful recovery may leave processes in the background. A process that has detached with `setsid` also
+//!   keeps running.
 //!
-//! # Not here
+//! # Out of scope
 //!
-//! HTTP routes (`quorate-node`), the health of a node in gossip (`quorate`), and the choice of a
-//! primary.
+//! `quorate-api` serves the probes over HTTP, `quorate` gossips a node's health to its peers, and `quorate-failover`
+//! chooses a primary.
 //!
 //! # Sources
 //!
-//! The thresholds in a row are the defaults of `haproxy` (`fall 3`, `rise 2`). The checks of servers follow
-//! the documents of their protocols; each file in `running/servers` names its own.
+//! The default thresholds are those of `haproxy` (`fall 3`, `rise 2`). The server checks follow each protocol's
+//! documentation, which is cited in the files under `running/servers`.
 
 mod component;
 mod monitor;
@@ -71,7 +73,7 @@ mod status;
 
 pub use monitor::{Input, Monitor, Output, Run};
 pub use overall::{ComponentHealth, Overall, Probe, overall_status};
-/// For `quoratectl lock`, which ends its command in the same way.
+/// Exported for `quoratectl lock`, which terminates its command in the same way.
 #[cfg(feature = "tokio")]
 #[doc(hidden)]
 pub use running::descendants;

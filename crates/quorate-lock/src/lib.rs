@@ -1,8 +1,13 @@
-//! Locks that extend themselves, and jobs that run on one node only.
+//! Self-renewing distributed locks with fencing tokens, and jobs that run on one node at a time.
 //!
-//! Everything here works over any [`LockService`](quorate_core::LockService): the shared state of
-//! quorate, its client, or another store. [`MemoryLocks`] is a service within one process, for tests
-//! and for programs that run only once.
+//! A [`Lock`] is the guard of a held lock, whose lease is renewed in the background until you release or drop it. A
+//! [`Job`] uses a lock to run work on one node, continuously, periodically or (with the `cron` feature) on a cron
+//! schedule. If that node fails, another takes over.
+//!
+//! Both work over any [`LockService`](quorate_core::LockService). `quorate` and `quorate-client` already provide them
+//! for a quorate cluster, so depend on this crate directly to use another backend, such as `quorate-postgres` or
+//! `quorate-etcd`. [`MemoryLocks`] is an in-process backend for tests and single-instance deployments, and
+//! [`check_lock_service`] is a conformance suite for a backend of your own.
 //!
 //! # Example
 //!
@@ -27,7 +32,7 @@
 //!     });
 //!     tokio::select! {
 //!         ended = job => ended?,
-//!         () = done.notified() => {} // ends the job, because its future is dropped
+//!         () = done.notified() => {} // dropping the future stops the job
 //!     }
 //!     Ok(())
 //! }
@@ -37,20 +42,22 @@
 //!
 //! # Invariants
 //!
-//! - **Z1** A holder relies on a lock for at most 0.8 of its time to live since the moment before the
-//!   last confirmed acquire or extension was sent.
+//! - **Z1** A holder relies on a lock for at most 0.8 of its TTL, counted from just before it sent the last acquire or
+//!   extension that was acknowledged.
 //! - **Z2** A dropped [`Lock`] is released, even if the service does not respond at first.
-//! - **Z3** A job runs only under its lock. When the lock is lost, its future is dropped.
-//! - **Z4** A run that did not end is repeated, and one that ended is not repeated within its period.
-//! - **Z5** Each due time of a calendar has one run that succeeds. A later attempt repeats no recorded step.
+//! - **Z3** A job runs only while it holds its lock. When the lock is lost, the job's future is dropped.
+//! - **Z4** A run that did not finish is repeated, and one that finished is not repeated within its period.
+//! - **Z5** Each due time of a cron schedule has one successful run. A later attempt repeats no recorded step.
 //!
-//! # Not here
+//! # Out of scope
 //!
-//! The queue of a lock (`quorate-dist-state`) and the choice of a primary (`quorate-failover`).
+//! Queueing the waiters of a lock is up to the lock service; `quorate-dist-state` does it for a quorate cluster. To
+//! choose a primary, use `quorate-failover`.
 //!
 //! # Sources
 //!
-//! Gray and Cheriton 1989 (leases); Burrows 2006 (Chubby: sequencers, which are fencing tokens).
+//! - Gray and Cheriton 1989: leases.
+//! - Burrows 2006: Chubby's sequencers, which are fencing tokens.
 
 #[cfg(feature = "cron")]
 mod calendar;

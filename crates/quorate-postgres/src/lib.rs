@@ -1,9 +1,12 @@
-//! Jobs, locks and failover for a service with a PostgreSQL database.
+//! A PostgreSQL backend for quorate's locks, jobs and failover, with fencing tokens that the database enforces.
 //!
-//! - **The fence** lets the database refuse the transactions of a process that has lost its lock. A process that was
-//!   paused does not know that another one has its lock, and writes on. No lock service can prevent that, but the
-//!   database can: each transaction shows the token of its lock, and fails if the database has seen a higher one.
-//! - [`PostgresLocks`] keeps the locks themselves in the database, so that a service needs no cluster of its own.
+//! The crate has two parts, which you can use together or separately:
+//!
+//! - [`PostgresLocks`] stores the locks in the database. Use it with `quorate-lock` or `quorate-failover`, instead of
+//!   embedding `quorate`, if your service already has PostgreSQL and needs no cluster of its own.
+//! - [`Fence`] makes the database reject the transactions of a process that has lost its lock. A process that was
+//!   paused doesn't know that its lock has expired, and keeps writing. No lock service can prevent that, but the
+//!   database can: each transaction presents its fencing token, and fails if the database has seen a higher one.
 //!
 //! # Example
 //!
@@ -29,7 +32,7 @@
 //!         let (mut database, connection) = tokio_postgres::connect(url, NoTls).await?;
 //!         tokio::spawn(connection);
 //!         let transaction = database.transaction().await?;
-//!         run.fence(&transaction).await?; // first of all
+//!         run.fence(&transaction).await?; // must come first in the transaction
 //!         transaction.execute("UPDATE months SET paid = true", &[]).await?;
 //!         Ok(transaction.commit().await?)
 //!     })
@@ -38,29 +41,30 @@
 //! }
 //! ```
 //!
-//! Each guard of a lock has the fence: that of `state.lock` and `state.exclusively`, a run of a job, and the role of a
-//! primary. With another client, such as `sqlx`, run [`FENCE`] with the two [`arguments`] of the lock.
+//! You can fence with any lock guard: one from `state.lock` or `state.exclusively`, the run of a job, or the role of a
+//! primary. With another database client, such as `sqlx`, execute [`FENCE`] with the lock's two [`arguments`].
 //!
 //! # Invariants
 //!
-//! - **B1** After the first fenced transaction of a holder, no transaction of an earlier holder takes effect.
-//! - **B2** An earlier holder that stands still inside of a transaction does not block a later one for ever.
-//! - **B3** At most one process relies on a lock. This does not depend on the time of day of any computer.
+//! - **B1** After a holder's first fenced transaction, no transaction of an earlier holder takes effect.
+//! - **B2** An earlier holder that stalls inside a transaction does not block a later holder forever.
+//! - **B3** At most one process relies on a lock. This does not depend on any machine's wall clock.
 //!
-//! For B2 the first transaction of a new holder ends the connections with open transactions of earlier ones, if they
-//! have the same role. `SET quorate.old_holder = 'wait'` lets it wait for them instead.
+//! To guarantee B2, the first transaction of a new holder terminates the connections on which earlier holders have open
+//! transactions, provided that they use the same database role. With `SET quorate.old_holder = 'wait'`, it waits for
+//! them instead.
 //!
-//! For B3 a holder gives signs of life, and another process takes the lock after it has seen none for the whole time
-//! to live. Waiting processes look four times per second.
+//! To guarantee B3, the holder sends heartbeats, and another process takes the lock only after it has seen none for a
+//! full TTL. Waiting processes poll four times per second.
 //!
-//! # Not here
+//! # Out of scope
 //!
-//! Transactions without a fence. Locks that survive the loss of the database's newest transactions: if a standby server
-//! may take over, let PostgreSQL [commit on both][synchronous].
+//! Transactions that don't call the fence aren't protected. Locks also don't survive the loss of the database's most
+//! recent transactions, so if a standby server can take over, configure [synchronous replication][synchronous].
 //!
 //! # Sources
 //!
-//! PostgreSQL's manual, "Explicit Locking": row locks, and advisory locks with two numbers.
+//! The PostgreSQL manual, "Explicit Locking": row locks, and advisory locks with two keys.
 //!
 //! [synchronous]: https://www.postgresql.org/docs/current/warm-standby.html#SYNCHRONOUS-REPLICATION
 
@@ -72,15 +76,16 @@ mod session;
 pub use fence::{FENCE, Fence, FenceError, arguments};
 pub use locks::PostgresLocks;
 
-/// Creates the tables and the function of this crate, or keeps them. Run it once, as the owner of the other tables.
+/// The SQL script that creates this crate's tables and functions. It is idempotent. Run it once, as the role that owns
+/// your other tables.
 pub const SETUP: &str = include_str!("setup.sql");
 
-/// A name as the tables have it. PostgreSQL stores no zeros, which the names of jobs contain.
+/// Escapes a name for storage. Job names contain NUL bytes, which PostgreSQL can't store in text.
 fn stored(name: &str) -> String {
     name.replace('\\', r"\\").replace('\0', r"\0")
 }
 
-/// PostgreSQL has signed numbers only.
+/// Converts with saturation, because PostgreSQL has only signed integers.
 fn number(number: u64) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
 }

@@ -1,9 +1,12 @@
-//! High availability for a Rust service, inside its own process: a cluster with one elected leader,
-//! and a shared key-value state that survives the loss of any minority of its nodes.
+//! High availability that runs inside your Rust service, with no separate coordination cluster to operate.
 //!
-//! `Node` (feature `tokio`, on by default) is a running node with sockets, a disk and a clock. It
-//! drives [`NodeMachine`], which composes quorate's protocols without any I/O. The simulator runs
-//! the same machine.
+//! Each process of your service embeds a node. The nodes discover each other and detect failures with SWIM gossip, and
+//! use Raft to elect a leader and replicate a linearizable key-value store. On top of that store, quorate provides
+//! typed collections, watches, distributed locks with fencing tokens, singleton jobs and primary failover. With the
+//! default settings, an acknowledged write survives the loss of any minority of the voters.
+//!
+//! This is the crate that most services depend on. Add `quorate-api` for the HTTP API, dashboard and metrics, and use
+//! `quorate-client` in processes that need the cluster's state without being members.
 //!
 //! # Example
 //!
@@ -22,24 +25,61 @@
 //! #[tokio::main]
 //! async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //!     let config = Config::builder().data_dir("data").enable_state().build()?;
-//!     let node = Node::builder(config).start().await?; // creates a cluster of one node
-//!     let written = node.state().set("greeting", "hello").await?;
-//!     println!("held on disk by {:?}", written.acked);
+//!     let node = Node::builder(config).start().await?; // creates a single-node cluster
+//!     let stock = node.state().collection::<u32>("stock/");
+//!     stock.set("apples", &50).await?;
+//!     let left = stock.update("apples", |left| *left -= 1).await?; // an atomic read-modify-write
+//!     println!("{left} apples left");
 //!     node.shutdown().await;
 //!     Ok(())
 //! }
 //! ```
 //!
-//! `README.md` has a cluster of three nodes, and `examples/examples/` has programs to copy.
+//! This runs a single node. `README.md` starts a cluster of three, `docs/tutorial.md` builds a service step by step,
+//! and `examples/examples/` has complete programs to copy.
+//!
+//! # A tour of the API
+//!
+//! Build a [`Config`], pass it to `Node::builder`, and start the node. Everything else is reached through the `Node`:
+//!
+//! - `node.state()` returns `State`, the handle to the key-value store. It reads and writes bytes, and offers
+//!   compare-and-swap, [`Transaction`]s and watches. You can use it on any node; requests are forwarded to the leader.
+//! - `state.collection::<T>(prefix)` returns a `Collection` of serde values, with atomic updates and safe retries. A
+//!   `Mirror` caches a collection locally, and `Collection::register` publishes a value for service discovery.
+//! - `state.lock(name, ttl)` returns a `Lock` guard that renews itself and carries a [`FencingToken`].
+//! - `node.job(name)` returns a `Job`, which runs on one node at a time. `node.failover()` returns `Failover`, which
+//!   makes one node the primary and replaces it when it fails.
+//! - `node.machine()` accesses your own replicated [`StateMachine`], if you passed one to the builder.
+//! - `node.cluster()` lists and changes the members. `node.leadership()`, `node.status()` and `node.events()` let you
+//!   observe the node.
+//! - `node.runner()` runs your servers and background tasks, and shuts them down before the node.
+//!
+//! Every write ends in one of three ways: it succeeded, it failed and had no effect, or its outcome is *unknown*, for
+//! example because it timed out during a network partition. Collections report the last case as `ErrorKind::Unknown`.
+//!
+//! The [`config`] module has all options, [`status`] has the types for monitoring, and `offline` inspects and repairs
+//! the data directory of a stopped node. [`machine`] exposes the node as a sans-I/O state machine, which is the code
+//! that both `Node` and the simulator (`quorate-sim`) drive.
+//!
+//! # Cargo features
+//!
+//! | Feature | Enables |
+//! |---|---|
+//! | `tokio` (default) | `Node` and its handles. Without it, you get only the configuration and the sans-I/O node. |
+//! | `cron` | `Job::cron`: jobs on a cron schedule |
+//! | `health` | `Node::health`: health checks for databases, queues and disks |
+//! | `multi-master` | `Node::merged`: CRDTs that stay writable during a network partition |
+//! | `axum` | returning `Error` from an axum handler |
+//! | `srv` | DNS SRV names as seeds |
 //!
 //! # Invariants
 //!
-//! - **X22** A node sends nothing after its disk lease is over, because another node may use the
-//!   disk from then on (`DiskLease`).
+//! - **X22** A node sends nothing after its disk lease (`DiskLease`) has expired, because another node may use the disk
+//!   from then on.
 //!
-//! The invariants of the protocols are in the crates that implement them. HTTP is in `quorate-api`.
+//! The invariants of each protocol are listed in the crate that implements it.
 
-/// Compiles the examples of the documentation.
+/// Compiles the examples in the manual.
 #[cfg(all(doctest, feature = "tokio"))]
 mod documentation {
     #[doc = include_str!("../../../docs/guides/failover.md")]
@@ -63,12 +103,12 @@ mod documentation {
 pub mod config;
 mod deprecated;
 pub mod machine;
-/// Jobs at times of the calendar: see [`Job::cron`].
+/// Jobs that run on a cron schedule; see [`Job::cron`].
 #[cfg(feature = "cron")]
 pub mod jobs {
     pub use quorate_lock::{Missed, Run, RunError, Scheduled};
 }
-/// Data that several masters write at once: see [`Node::merged`].
+/// Multi-master data (CRDTs) that every data node can write; see [`Node::merged`].
 #[cfg(feature = "multi-master")]
 pub mod merged {
     pub use quorate_multi_master::{
@@ -81,7 +121,7 @@ pub mod offline;
 mod runtime;
 pub mod status;
 
-// For services that run a node.
+// What a service needs to run a node.
 #[doc(inline)]
 pub use config::{Config, ConfigBuilder, ConfigError, Preset, ReplicationMode, Strategy, Timing};
 #[doc(inline)]
@@ -121,6 +161,6 @@ pub use runtime::{
     Transferred, Watch, WriteError,
 };
 
-// The paths that these had before the modules existed.
+// Keeps the root paths of these items working for existing programs.
 #[doc(hidden)]
 pub use {config::*, deprecated::*, machine::*, status::*};
