@@ -1,9 +1,10 @@
-//! Simulates clusters of quorate nodes under the faults of a plan, with clients, and checks quorate's invariants
-//! after every event.
+//! Deterministic simulation of whole quorate clusters, which checks quorate's own invariants after every event.
 //!
-//! The nodes run the production code: [`quorate_machine::NodeMachine`], the wire codec and the journal. Only network,
-//! disk, clock and clients are simulated. `cargo xtask sim` is the command line of this crate, and
-//! `quorate_sim::cluster` re-exports it.
+//! The nodes run the production code: [`quorate_machine::NodeMachine`], the wire codec and the write-ahead log. Only
+//! the network, disks, clocks and clients are simulated, with the faults of a plan injected into them.
+//!
+//! This crate tests quorate itself. Run it with `cargo xtask sim`, or through its re-export in `quorate_sim::cluster`.
+//! To test your own service, use `quorate-sim`.
 //!
 //! # Example
 //!

@@ -1,16 +1,18 @@
-//! Deterministic simulation testing: runs whole clusters on a simulated network, disk and clock,
-//! from one seed, on one thread.
+//! A deterministic simulation engine that runs whole clusters on a simulated network, disk and clock, on one thread and
+//! from one seed.
 //!
-//! A run takes events from a queue in order of simulated time. Each node is a [`Program`]: it
-//! receives messages as bytes, time as a number, and a disk that may lose unsynced writes in a
-//! crash. A [`Plan`] is the list of injected faults and client operations. [`Swarm`] draws a plan
-//! from a seed; a plan can be saved to a file, minimised and run again. A [`World`] starts the
-//! programs and checks the invariants after every event. [`exhaust`] is a model checker: it visits
-//! every state of a small world.
+//! The engine knows nothing about any particular protocol. Most users depend on `quorate-sim`, which re-exports it and
+//! adds simulations of services and replicated state machines.
 //!
-//! [`machine`] makes a world from any `Machine` in a few lines. [`hunt()`] runs plans until an
-//! invariant is violated. [`Minimiser`] shrinks the failing plan, [`Sim::with_trace`] records its
-//! run, and [`Timeline`] renders the trace as an HTML page.
+//! A run processes events from a queue in order of simulated time. Each node is a [`Program`], which receives messages
+//! as bytes and time as a number, and has a disk that may lose unsynced writes in a crash. A [`World`] starts the
+//! programs and checks the invariants after every event; [`machine`] builds one from any `Machine` in a few lines. A
+//! [`Plan`] lists the faults and client operations to inject. [`Swarm`] generates a plan from a seed, and you can save
+//! a plan to a file and replay it.
+//!
+//! [`hunt()`] runs plans until an invariant is violated. [`Minimiser`] then shrinks the failing plan,
+//! [`Sim::with_trace`] records its run, and [`Timeline`] renders the trace as an HTML page. For small worlds,
+//! [`exhaust`] is a model checker that visits every state.
 //!
 //! # Example
 //!
@@ -46,27 +48,24 @@
 //! }
 //! ```
 //!
-//! `examples/examples/simulate_machine.rs` finds a bug in a protocol, and `examples/examples/simulate_state_machine.rs` one
-//! in a replicated state machine.
+//! `examples/examples/simulate_machine.rs` finds a bug in a protocol, and `examples/examples/simulate_state_machine.rs`
+//! finds one in a replicated state machine.
 //!
 //! # Invariants
 //!
-//! - **Y1** Equal plans make equal runs, event for event, in every build and process.
-//! - **Y2** A plan that is written as text and read back makes the same run.
+//! - **Y1** Equal plans produce equal runs, event for event, in every build and process.
+//! - **Y2** A plan that is written as text and read back produces the same run.
 //! - **Y3** A crash may lose unsynced writes, but never synced ones.
 //! - **Y4** No message crosses a partition while the partition lasts.
-//! - **Y5** A node's clock never goes back. A node is never woken before its clock shows its
-//!   deadline.
+//! - **Y5** A node's clock never goes backwards. A node is never woken before its clock reaches its deadline.
 //! - **Y6** Recording a trace does not change the run.
 //! - **Y7** A minimised plan violates the same invariant as the original plan.
 //!
-//! The engine knows no protocol. `quorate-sim` re-exports it, and adds the simulation of services and of replicated
-//! state machines.
-//!
 //! # Sources
 //!
-//! `FoundationDB`'s simulator (Zhou et al. 2021); swarm testing (Groce et al. 2012); delta
-//! debugging (Zeller and Hildebrandt 2002).
+//! - Zhou et al. 2021: the FoundationDB simulator.
+//! - Groce et al. 2012: swarm testing.
+//! - Zeller and Hildebrandt 2002: delta debugging.
 
 mod clock;
 mod context;
@@ -115,7 +114,7 @@ pub use trace_event::{
 };
 pub use world::{Answer, Boot, BootRefused, Halt, Input, Program, Request, Violation, World};
 
-/// What the other simulator crates need beyond the public API. Not covered by semantic versioning.
+/// Internals used by the other simulator crates. Not covered by semantic versioning.
 #[doc(hidden)]
 pub mod internal {
     pub use crate::clock::LocalClock;

@@ -1,13 +1,12 @@
-//! Membership at scale: simulates thousands of gossiping nodes in one thread, from one seed.
+//! Deterministic simulation of gossip membership with thousands of nodes, on one thread and from one seed.
 //!
-//! The general engine (`quorate-sim-engine`) runs complete nodes and is too slow for thousands of
-//! them. A [`MembershipSim`] runs only the membership protocol, with its real packet format.
-//! Packets can be late, lost, duplicated or replayed; nodes can crash, stall, move or be
-//! partitioned. The simulation counts wrong beliefs continuously, so the question "does every node
-//! know?" is cheap.
+//! The general engine, `quorate-sim-engine`, runs complete nodes and is too slow at that scale. A [`MembershipSim`]
+//! runs only the membership protocol, with its real packet format. Packets can be delayed, lost, duplicated or
+//! replayed, and nodes can crash, stall, change address or be partitioned. The simulation keeps a running count of
+//! wrong beliefs about members, so it is cheap to check whether all views have converged.
 //!
-//! Other protocols can run in the same network if they implement [`Gossiper`]; a benchmark compares
-//! them with [`Member`], quorate's membership protocol.
+//! [`Member`] is quorate's SWIM implementation. Implement [`Gossiper`] to run another protocol on the same network, as
+//! the benchmarks do for comparison. `quorate-sim` re-exports this crate as `quorate_sim::membership`.
 //!
 //! # Example
 //!

@@ -1,22 +1,9 @@
-//! Bounded model checking: explores every reachable state of a few nodes with the shipped
-//! protocols.
+//! Bounded model checking of quorate's Raft implementation: explores every reachable state of a small cluster.
 //!
-//! In an election each node is a shipped [`Voter`](quorate_election::Voter). In the replication it is
-//! the shipped [`Consensus`](quorate_replication::Consensus) of a voter and a log, as in
-//! `NodeMachine`. Their environment is as hostile as the bounds permit:
-//!
-//! - **Messages** arrive in any order, late, twice or never ([`Delivery`]). Equal messages in
-//!   flight between two nodes count as one.
-//! - **Disks** sync records in order, after any delay. A crash keeps any prefix of the unsynced
-//!   records.
-//! - **Crashes** happen between two steps, and between any two effects of a step.
-//! - **Clocks** of different nodes are independent ([`Pace`]).
-//! - **Symmetry**: states that differ only in the names of the nodes are explored once.
-//!
-//! Not covered: anything beyond the [`Bounds`]; snapshots, reads and configuration changes; several
-//! inputs before one flush of the log. In the replication also: crashes during an election, and
-//! candidates that ask more than one voter. A random timeout has one value instead of all possible
-//! ones; with [`Pace::Leaps`] that makes no difference.
+//! The models run the production code rather than a separate specification. In the election model, each node is a
+//! [`Voter`](quorate_election::Voter). In the replication model, it is a [`Consensus`](quorate_replication::Consensus)
+//! of a voter and a log, as in `NodeMachine`. This crate tests quorate itself, and `quorate_sim::cluster` re-exports
+//! it. To model check a protocol of your own, use `quorate_sim::exhaust`.
 //!
 //! # Example
 //!
@@ -34,6 +21,25 @@
 //!     assert!(report.found.complete, "{report}");
 //! }
 //! ```
+//!
+//! # What is explored
+//!
+//! The environment is as hostile as the bounds allow:
+//!
+//! - **Messages** arrive in any order, late, twice or never ([`Delivery`]). Identical messages in flight between two
+//!   nodes count as one.
+//! - **Disks** sync records in order, after any delay. A crash keeps any prefix of the unsynced records.
+//! - **Crashes** happen between two steps, and between any two effects of a step.
+//! - **Clocks** on different nodes are independent ([`Pace`]).
+//!
+//! States that differ only in the names of the nodes are explored once (symmetry reduction).
+//!
+//! # Out of scope
+//!
+//! The models don't cover anything beyond the [`Bounds`], nor snapshots, reads, configuration changes, or several
+//! inputs before one flush of the log. The replication model also leaves out crashes during an election, and candidates
+//! that request votes from more than one voter. A randomised timeout takes one value instead of all possible ones,
+//! which makes no difference with [`Pace::Leaps`].
 
 mod election;
 mod election_node;
@@ -55,9 +61,9 @@ use self::replication::Replication;
 /// The part of the protocols to explore.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Scope {
-    /// Elections: only voters.
+    /// Leader election, with voters only.
     Election,
-    /// Replication: logs with their voters.
+    /// Log replication, with a log and a voter on each node.
     Replication,
 }
 
@@ -78,10 +84,9 @@ pub enum Delivery {
 /// How the clock of a node moves between two events. Each node has its own clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Pace {
-    /// The clock stands still or leaps past every deadline. So each timeout may fire at any moment.
+    /// The clock either stands still or leaps past every deadline, so any timeout may fire at any moment.
     Leaps,
-    /// The clock may also move to the next deadline only, so that some timeouts are over and others
-    /// are not.
+    /// The clock may also advance to just the next deadline, so that some timeouts have expired and others have not.
     Steps,
 }
 
@@ -94,11 +99,11 @@ pub struct Bounds {
     pub terms: u8,
     /// The number of crashes. After each crash the node restarts from its disk.
     pub crashes: u8,
-    /// How often a clock moves, over all nodes.
+    /// How many times a clock advances, in total across all nodes.
     pub leaps: u8,
-    /// How many commands clients propose. Elections have none.
+    /// How many commands clients propose. The election model has none.
     pub proposals: u8,
-    /// How often, per term, a leader may start over with a peer that has an unexpected log.
+    /// How many times per term a leader may restart replication to a peer whose log isn't what it expected.
     pub attempts: u8,
     /// How the network delivers messages.
     pub post: Delivery,
@@ -113,8 +118,8 @@ pub struct Bounds {
 }
 
 impl Bounds {
-    /// Bounds for a test of a few seconds: one crash, and in the replication only the entry with
-    /// which each leader begins.
+    /// Returns bounds that take a few seconds to explore: one crash and, for replication, only the entry that each
+    /// leader appends at the start of its term.
     #[must_use]
     pub const fn small(scope: Scope) -> Self {
         match scope {
@@ -135,8 +140,8 @@ impl Bounds {
         }
     }
 
-    /// Bounds for one to three minutes and a gigabyte of memory: one event more than in the small
-    /// ones.
+    /// Returns bounds with one more event than [`small`](Self::small). They take one to three minutes and a gigabyte
+    /// of memory to explore.
     #[must_use]
     pub const fn large(scope: Scope) -> Self {
         let small = Self::small(scope);
@@ -197,7 +202,7 @@ impl fmt::Display for ExhaustReport {
 ///
 /// # Panics
 ///
-/// If `bounds` has more than 5 nodes or terms, or no node.
+/// Panics if `bounds` has no nodes, or more than 5 nodes or terms.
 pub fn exhaust(scope: Scope, bounds: Bounds, progress: impl FnMut(&Counts)) -> ExhaustReport {
     let fits = (1..=NODES_MAX).contains(&usize::from(bounds.nodes))
         && usize::from(bounds.terms) < TERMS_MAX;
@@ -242,7 +247,7 @@ fn describe_step(seat: u8, node_step: NodeStep, packet: impl Fn(u32) -> String) 
     }
 }
 
-/// The most nodes.
+/// The maximum number of nodes.
 const NODES_MAX: usize = 5;
 /// The highest term plus one.
 const TERMS_MAX: usize = 6;

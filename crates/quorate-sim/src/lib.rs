@@ -1,15 +1,18 @@
-//! Deterministic simulation testing: runs your service or protocol on a simulated network, disk and clock, from one
-//! seed, on one thread. A failure comes with a minimal plan of faults that reproduces it.
+//! Deterministic simulation testing for services and distributed protocols.
 //!
-//! | To test | use | with the feature |
+//! The simulator runs your code on a simulated network, disk and clock, on a single thread, and injects crashes, pauses
+//! and network partitions. One seed determines the whole run, so a failure can be replayed, and is reported with a
+//! minimal plan of the faults that cause it.
+//!
+//! Add this crate as a dev-dependency. It compiles test switches into the other quorate crates, which don't belong in a
+//! production build. Where to start depends on what you want to test:
+//!
+//! | To test | Use | Feature |
 //! |---|---|---|
-//! | a service written for tokio, with its nodes | `service()` | `service` |
+//! | a tokio service with its quorate nodes | `service()` | `service` |
 //! | a replicated state machine | `cluster::state_machine` | `cluster` |
 //! | a sans-I/O protocol | [`machine`] | |
 //! | a gossip protocol with thousands of nodes | `membership` | `crowd` |
-//!
-//! `docs/guides/testing.md` shows how to test a service. The items in the root of this crate are the engine,
-//! [`quorate_sim_engine`], whose page describes plans, worlds and the invariants of the simulator.
 //!
 //! # Example
 //!
@@ -22,15 +25,26 @@
 //! use quorate_sim::{Plan, Swarm};
 //!
 //! fn main() {
-//!     // The faults that seed 7 injects, on every machine and in every run.
+//!     // The faults that seed 7 injects, the same on every machine and in every run.
 //!     let plan: Plan<()> = Swarm::default().plan(7);
 //!     assert_eq!(plan, Swarm::default().plan(7));
 //!     println!("{:#?}", plan.faults);
 //! }
 //! ```
 //!
-//! `examples/examples/simulate_machine.rs` finds a bug in a protocol, and `examples/examples/simulate_state_machine.rs` one
-//! in a replicated state machine.
+//! `docs/guides/testing.md` shows how to test a service. `examples/examples/simulate_machine.rs` finds a bug in a
+//! protocol, and `examples/examples/simulate_state_machine.rs` finds one in a replicated state machine.
+//!
+//! # A tour of the API
+//!
+//! The crate root re-exports the engine, [`quorate_sim_engine`], whose page lists the simulator's invariants.
+//!
+//! - A [`Plan`] lists the [`Fault`]s and client operations of one run. [`Swarm`] generates a plan from a seed.
+//! - A [`World`] starts a [`Program`] on each node and checks your invariants, and [`Sim`] runs it under a plan. The
+//!   entry points in the table set these up for you.
+//! - [`hunt()`] runs plans until an invariant is violated, and returns a [`Hunt`]. If there was a violation, that
+//!   contains a [`Found`] with the plan as reduced by the [`Minimiser`].
+//! - [`Timeline`] renders a run as an HTML page.
 
 #[cfg(all(doctest, feature = "service"))]
 #[doc = include_str!("../../../docs/guides/testing.md")]
@@ -42,7 +56,7 @@ pub mod cluster;
 #[doc(hidden)]
 #[deprecated(note = "renamed to `membership`")]
 pub mod crowd;
-/// Simulates the gossip of thousands of nodes: see [`quorate_sim_gossip`].
+/// Simulates the gossip of thousands of nodes; see [`quorate_sim_gossip`].
 #[cfg(feature = "crowd")]
 pub mod membership {
     pub use quorate_sim_gossip::*;

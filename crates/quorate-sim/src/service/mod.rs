@@ -1,13 +1,13 @@
-//! Simulates a service that is written for tokio: several processes with their nodes of quorate, and the
-//! outside world, such as a bank or a database.
+//! Simulates a tokio service: several processes with their quorate nodes, and the outside world that they talk to, such
+//! as a bank or a database.
 //!
-//! Each process runs the same code that `main` runs, in a runtime of its own. Processes crash, pause, are cut
-//! off from one another and wait for slow answers, as a seed decides. Your conditions are checked after every
-//! change of the outside world.
+//! Each process runs the same code as your `main`, in its own runtime. Depending on the seed, processes crash, pause,
+//! are partitioned from each other, or wait for slow responses. The simulator checks your conditions after every change
+//! to the outside world.
 //!
 //! # Example
 //!
-//! A process pays a salary and then records the payment. If it crashes in between, it pays again:
+//! This process pays a salary and then records the payment. If it crashes in between, it pays again after the restart:
 //!
 //! ```
 //! use quorate_sim::service::Outside;
@@ -31,39 +31,41 @@
 //! println!("{found}"); // the seed, the fault that matters, and a timeline
 //! ```
 //!
-//! The bank can prevent this: it pays only if it has not recorded the payment, in one call.
+//! The fix is to make the payment idempotent: in a single call, the bank pays only if it hasn't recorded the payment
+//! yet.
 //!
-//! [`Me::node`] starts the node of a process. `docs/guides/testing.md` begins with such a service.
+//! To give a process a quorate node, call [`Me::node`]. `docs/guides/testing.md` starts with such a service.
 //!
 //! # What is simulated
 //!
-//! - **Calls of the outside world** take time in both directions: see [`Outside::call`].
-//! - **Nodes** run as in your program, with locks, jobs, watches and failover, and so do remote clients
-//!   ([`Me::seeds`]). Only the sockets and the disk below them are replaced. The processes of a run are the
-//!   first members of one cluster.
-//! - **Crashes** end a process at any moment. It starts again with nothing in its memory. If the machine lost
-//!   power, its node loses the writes that were not synced. A service that returns an error starts again after
-//!   one second, as under a supervisor.
-//! - **Pauses** stop a process, but not the time. Clocks run up to 5 % too fast or too slow.
-//! - **Cuts** keep nodes from reaching one another. A process that is cut off still reaches the outside world.
-//! - **Stops**: a process gets the signal that [`Node::run_until_signal`](quorate::Node::run_until_signal) waits
-//!   for, and 200 ms to end.
-//! - **At the end** all faults stop in a majority of the processes. The others may stay down. Then the
-//!   conditions of [`Simulation::finally`] must become true within 30 s.
+//! - **Calls to the outside world** have latency in both directions; see [`Outside::call`].
+//! - **Nodes** run as they do in production, including locks, jobs, watches and failover, and so do remote clients
+//!   ([`Me::seeds`]). Only the sockets and the disk underneath are replaced. The processes of a run are the initial
+//!   members of one cluster.
+//! - **Crashes** kill a process at any moment, and it restarts with empty memory. After a power loss, its node also
+//!   loses any unsynced writes. A service that returns an error is restarted after one second, as a supervisor would
+//!   do.
+//! - **Pauses** suspend a process while time moves on. Clocks run up to 5% fast or slow.
+//! - **Network partitions** keep nodes from reaching each other. A partitioned process can still reach the outside
+//!   world.
+//! - **Graceful shutdowns** send a process the signal that [`Node::run_until_signal`](quorate::Node::run_until_signal)
+//!   waits for, and give it 200 ms to exit.
 //!
-//! # Repeatable runs
+//! At the end of a run, all faults stop on a majority of the processes, while the others may stay down. The conditions
+//! of [`Simulation::finally`] must then become true within 30 s.
 //!
-//! A run depends on its seed only, as long as the service depends on nothing else. Each failing
-//! seed runs twice. If the runs differ, the report says so. Usual causes: the order of a `HashMap`,
-//! `select!` without `biased`, `std::time` in place of `tokio::time`, and random numbers without
-//! [`Me::seed`].
+//! # Reproducible runs
+//!
+//! A run depends only on its seed, as long as your service is deterministic too. The simulator runs each failing seed
+//! twice, and reports it if the two runs differ. The usual causes are the iteration order of a `HashMap`, `select!`
+//! without `biased`, `std::time` instead of `tokio::time`, and random numbers that aren't seeded from [`Me::seed`].
 //!
 //! Runs are five times as fast with `[profile.dev.package.tokio] opt-level = 2` in your `Cargo.toml`.
 //!
-//! # Not here
+//! # Out of scope
 //!
-//! Threads (`spawn_blocking`, `tokio::fs`), sockets and files of the service itself, and TLS. The outside world
-//! takes their place.
+//! The simulator doesn't cover TLS, threads (`spawn_blocking`, `tokio::fs`), or your service's own sockets and files.
+//! Model those as part of the outside world instead.
 
 mod log;
 mod machine;
@@ -88,8 +90,9 @@ pub use outcome::Outcome;
 use outside::{Calls, Outbox};
 pub use outside::{Me, Outside};
 
-/// Prepares the simulation of a service with 1 to 64 `processes`. `outside` creates the outside
-/// world. Each process calls `run` when it starts, as `main` does.
+/// Sets up the simulation of a service with 1 to 64 `processes`.
+///
+/// `outside` creates the outside world. `run` takes the place of `main`, and is called each time a process starts.
 ///
 /// See [the module](mod@crate::service) for an example.
 pub fn service<S, F, R>(
@@ -119,7 +122,7 @@ where
     Simulation(test, PhantomData)
 }
 
-/// A simulation of a service, with its conditions: see [`service()`].
+/// A simulation of a service and the conditions that it must meet; see [`service()`].
 #[must_use = "call `seeds` to run the simulation"]
 pub struct Simulation<S>(Test, PhantomData<fn(&mut S)>);
 
@@ -141,7 +144,7 @@ impl<S: Any + Debug> Observed for S {}
 /// Starts the service of a process.
 type Start = Box<dyn Fn(&Boot) -> (Running, Arc<dyn Outbox>) + Send>;
 type Running = Pin<Box<dyn Future<Output = Option<String>> + Send>>;
-/// A condition and its text.
+/// A condition and its description.
 type Condition = (String, Box<dyn Fn(&dyn Any) -> bool + Send>);
 
 fn condition<S: 'static>(text: &str, holds: impl Fn(&S) -> bool + Send + 'static) -> Condition {
@@ -149,8 +152,7 @@ fn condition<S: 'static>(text: &str, holds: impl Fn(&S) -> bool + Send + 'static
 }
 
 impl<S: Debug + 'static> Simulation<S> {
-    /// Adds a condition that must hold after every change of the outside world. Its text appears in
-    /// the report.
+    /// Adds a condition that must hold after every change to the outside world. `text` describes it in the report.
     pub fn always(mut self, text: &str, holds: impl Fn(&S) -> bool + Send + 'static) -> Self {
         self.0.always.push(condition(text, holds));
         self
@@ -162,33 +164,33 @@ impl<S: Debug + 'static> Simulation<S> {
         self
     }
 
-    /// Limits the runs that are spent on minimising a failure; the default is 1,000. Minimising takes most of the
+    /// Limits the number of runs spent on minimising a failure. The default is 1,000. Minimising takes most of the
     /// time, so a test that only expects to find a failure is much faster with 0.
     pub const fn minimise_runs(mut self, runs: u64) -> Self {
         self.0.minimise_runs = runs;
         self
     }
 
-    /// Runs the service once for each seed, until a condition is violated. Then reduces that run
-    /// to the faults that matter.
+    /// Runs the service once for each seed, until a condition is violated, and then minimises the failing run to the
+    /// faults that matter.
     ///
     /// A service that panics violates the condition `panic`.
     ///
     /// # Panics
     ///
-    /// If the simulation has no process or more than 64, or if no thread can be started.
+    /// Panics if the simulation has no processes or more than 64, or if a thread can't be spawned.
     #[must_use]
     pub fn seeds(self, seeds: Range<u64>) -> Hunt<()> {
         let processes = self.0.processes;
         search::search(self.0, Box::new(seeds), Arc::new(move |seed| plan::plan(seed, processes)))
     }
 
-    /// Runs the service once under the faults of `plan`: those of an earlier failure (`found.small.plan`), or
-    /// faults that you have chosen.
+    /// Runs the service once under the faults of `plan`. Use it to replay an earlier failure (`found.small.plan`), or
+    /// to inject faults of your choice.
     ///
     /// # Panics
     ///
-    /// As [`seeds`](Self::seeds), and if the plan is for another number of processes.
+    /// Panics in the same cases as [`seeds`](Self::seeds), and if the plan is for a different number of processes.
     #[must_use]
     pub fn plan(self, plan: Plan<()>) -> Hunt<()> {
         assert_eq!(plan.nodes, self.0.processes, "the plan is for another number of processes");
