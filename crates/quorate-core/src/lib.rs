@@ -1,8 +1,12 @@
-//! The types that all quorate crates share: ids, terms, log entries, configurations and quorums.
+//! The types and traits that all quorate crates share: IDs, Raft terms and log entries, cluster configurations, and
+//! quorum arithmetic.
 //!
-//! Each protocol of quorate is a [`Machine`]: it takes an input and the time, and returns outputs
-//! as plain data that a driver carries out. This crate has that trait, the ids in messages, the
-//! arithmetic of majorities, and the traits that users implement, such as [`RawStateMachine`].
+//! quorate's protocols are sans-I/O. Each is a [`Machine`] that takes an input and the current time, and returns its
+//! outputs as plain data for a driver to carry out. The protocol crates don't depend on each other; they meet through
+//! the types defined here.
+//!
+//! `quorate` re-exports what a service needs. Depend on this crate directly when you use a protocol crate on its own,
+//! or to implement one of the extension traits: [`LockService`], [`Disk`], [`MasterSource`] or [`RawStateMachine`].
 //!
 //! # Example
 //!
@@ -17,7 +21,7 @@
 //! fn main() -> Result<(), Box<dyn std::error::Error>> {
 //!     let [a, b, c] = [NodeId::new("a")?, NodeId::new("b")?, NodeId::new("c")?];
 //!     let config = Configuration::of_voters([a, b, c.clone()]);
-//!     let granted = |id: &NodeId| (*id != c).then_some(true); // `c` has not answered
+//!     let granted = |id: &NodeId| (*id != c).then_some(true); // `c` has not responded
 //!     assert_eq!(config.vote_result(granted), VoteResult::Won);
 //!     Ok(())
 //! }
@@ -25,24 +29,25 @@
 //!
 //! # Invariants
 //!
-//! - **Q1** Two quorums of one configuration always share a voter; while a change is joint, a
-//!   quorum holds a majority of both halves.
+//! - **Q1** Any two quorums of one configuration share a voter. During joint consensus, a quorum contains a majority of
+//!   both the old and the new voters.
 //! - **Q2** The committed index is the highest index that a quorum has reached.
-//! - **Q3** A [`LeadershipProof`] exists only if a quorum of the configuration in the leader's own
-//!   log voted for it, and no counted voter had a later last entry than the leader.
+//! - **Q3** A [`LeadershipProof`] exists only if a quorum of the configuration in the leader's own log voted for it,
+//!   and no counted voter had a later last entry than the leader.
 //! - **Q4** A [`CurrentTerm`] never decreases.
-//! - **Q5** A [`PersistBarrier`] passes an effect on only after the record that it depends on is
-//!   durable, and keeps the order of the effects.
+//! - **Q5** A [`PersistBarrier`] releases an effect only after the record that it depends on is durable, and preserves
+//!   the order of effects.
 //!
-//! # Not here
+//! # Out of scope
 //!
-//! Encoding (`quorate-wire`), files (`quorate-storage`), sockets and clocks (`quorate-tokio`), and
-//! the protocols themselves.
+//! This crate implements no protocol. Encoding is in `quorate-wire`, files are in `quorate-storage`, and sockets and
+//! timers are in `quorate-tokio`.
 //!
 //! # Sources
 //!
-//! Ongaro and Ousterhout 2014 (terms, log matching); Ongaro 2014, section 4.3 (joint consensus);
-//! Blackman and Vigna 2018 (the generator behind [`Rng`]).
+//! - Ongaro and Ousterhout 2014: terms and log matching.
+//! - Ongaro 2014, section 4.3: joint consensus.
+//! - Blackman and Vigna 2018: the generator behind [`Rng`].
 
 mod address;
 mod bare;
@@ -123,15 +128,15 @@ pub use vote_count::{CurrentTerm, LeadershipProof, VoteCertificate, VoteCount};
 #[cfg(feature = "boot-clock")]
 pub use wall_clock_and_entropy::{entropy, since_1970};
 
-/// Whether this build contains switches for tests: seeded bugs, rare branches or a simulated clock. They are off
-/// until a test turns them on, but a shipped program should not contain them.
+/// Whether this build contains test switches: seeded bugs, forced rare branches or a simulated clock. They stay off
+/// until a test turns them on, but a production build should not contain them.
 pub const HAS_FAULT_SWITCHES: bool =
     cfg!(any(feature = "mutants", feature = "rare", feature = "simulated"));
 
-/// `true` only in a build with feature `mutants` in which the named seeded bug was chosen.
+/// Evaluates to `true` only if the `mutants` feature is enabled and the named seeded bug is selected.
 ///
-/// A seeded bug is a wrong line that the simulator must detect. Without the feature, this is the
-/// constant `false`, so that the optimiser removes the wrong branch.
+/// A seeded bug is a deliberate mistake that the simulator must detect. Without the feature, the macro expands to the
+/// constant `false`, so the optimiser removes the faulty branch.
 #[cfg(not(feature = "mutants"))]
 #[macro_export]
 macro_rules! mutant {
@@ -140,7 +145,7 @@ macro_rules! mutant {
     };
 }
 
-/// `true` only in a build with feature `mutants` in which the named seeded bug was chosen.
+/// Evaluates to `true` only if the `mutants` feature is enabled and the named seeded bug is selected.
 #[cfg(feature = "mutants")]
 #[macro_export]
 macro_rules! mutant {

@@ -1,17 +1,12 @@
-//! Leader election: elects at most one leader per term among nodes that may crash, stall or be
-//! partitioned.
+//! Raft leader election with pre-vote, check-quorum, priorities and leadership transfer.
 //!
-//! A voter that misses its leader first asks all voters for a pre-vote, then for a vote. The votes
-//! of a quorum make it the leader. A voter grants one vote per term, durably, and two quorums share
-//! a voter, so a term has at most one leader. A leader without a quorum steps down.
+//! The protocol elects at most one leader per term among nodes that may crash, stall or be partitioned. A voter that
+//! stops hearing from its leader first runs a pre-vote and then a real election, and becomes leader with the votes of a
+//! quorum. Each voter durably grants one vote per term, and any two quorums overlap, so two nodes can't win the same
+//! term. A leader that loses contact with its quorum steps down.
 //!
-//! - [`Voter`] is the election on top of a log, which it borrows in each step.
-//! - [`StandaloneElection`] is the election without a log.
-//! - [`Bootstrap`] decides the first members of a cluster, once.
-//! - [`RollbackCheck`] detects at the start of a node that its disk was restored from an old copy.
-//! - [`TransferPolicy`] decides when a leader transfers leadership to a better voter.
-//!
-//! All are state machines without I/O: inputs and the time go in, outputs come out.
+//! Depend on this crate instead of `quorate` if you only need a leader among a fixed set of voters, without replicated
+//! data. With the `tokio` feature, `Election::start` runs the election with its own sockets and data directory.
 //!
 //! # Example
 //!
@@ -34,7 +29,7 @@
 //! async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //!     let votes = tempfile::tempdir()?; // in production, a directory that survives a reboot
 //!     let me = NodeId::new("a")?;
-//!     // A voter that is alone needs no address.
+//!     // A single voter needs no address.
 //!     let options = Options::new("shop", me.clone(), votes.path()).voters([(me, "")]);
 //!     let election = Election::start(options).await?;
 //!     let leader = election.changed(None).await; // waits for the first leader
@@ -44,49 +39,58 @@
 //! }
 //! ```
 //!
-//! `examples/examples/elect_a_leader.rs` has three voters, and one of them replaces a leader that stops. Without the
-//! feature `tokio` the crate consists of the state machines alone.
+//! `examples/examples/elect_a_leader.rs` runs three voters and shows a new leader taking over.
 //!
-//! # Use your own transport
+//! # Using your own transport
 //!
-//! Carry out the outputs in their order. E1 and E3 depend on one rule: a message that follows an
-//! [`Output::Persist`], in the same step or in a later one, may leave the node only when that
-//! ballot is durable. Messages that may [overtake](Output::Send) the ballot are excepted.
-//! [`quorate_core::PersistBarrier`] holds messages back accordingly.
+//! Without the `tokio` feature, the crate consists of sans-I/O state machines, which take inputs and the current time
+//! and return outputs:
 //!
-//! After a crash, a node must start with its last durable ballot. A node that lost its ballot must
-//! not vote again under the same name.
+//! - [`Voter`] runs the election on top of a log, which it borrows for each step.
+//! - [`StandaloneElection`] runs it without a log.
+//! - [`Bootstrap`] agrees, once, on the initial members of a cluster.
+//! - [`RollbackCheck`] detects at startup that a node's disk was restored from an old copy.
+//! - [`TransferPolicy`] decides when a leader should hand over to a better voter.
+//!
+//! Your driver must carry out the outputs in order, and E1 and E3 below depend on one more rule: a message that follows
+//! an [`Output::Persist`], in the same step or a later one, may leave the node only once that ballot is durable. The
+//! only exceptions are messages that are allowed to [overtake](Output::Send) the ballot.
+//! [`quorate_core::PersistBarrier`] implements this rule for you.
+//!
+//! After a crash, a node must restart with its last durable ballot. A node that has lost its ballot must never vote
+//! again under the same name.
 //!
 //! # Invariants
 //!
 //! - **E1** A term has at most one leader.
-//! - **E3** A voter grants at most one candidate per term, also across crashes. A vote is durable
-//!   before it is sent, and a candidate's vote for itself is durable before it is counted.
+//! - **E3** A voter votes for at most one candidate per term, even across crashes. A vote is durable before it is sent,
+//!   and a candidate's vote for itself is durable before it is counted.
 //! - **E4** The leader has every committed entry.
 //! - **E5** Terms never decrease across restarts.
 //! - **E6** A leader has the votes of a quorum of the configuration in its own log.
-//! - **E7** Witnesses, learners and observers never lead. A voter of priority 0 leads only while no
-//!   reachable electable voter has an equally new log.
-//! - **E9** Leadership moves to the healthy voter of the highest priority, by at most one transfer.
+//! - **E7** Witnesses, learners and observers never lead. A voter with priority 0 leads only while no reachable,
+//!   electable voter has an equally up-to-date log.
+//! - **E9** Leadership moves to the healthy voter with the highest priority, in at most one transfer.
 //! - **E10** A node that returns from a partition does not depose a working leader.
-//! - **E11** A leader without contact to a quorum steps down within an election timeout.
-//! - **E12** Nodes that share a seed list decide at most one first configuration.
-//! - **X10** A node with a disk restored from an old copy takes no part in elections or
-//!   replication once a peer reports that it remembers more than the disk holds.
+//! - **E11** A leader that has no contact with a quorum steps down within an election timeout.
+//! - **E12** Nodes that share a seed list decide on at most one initial configuration.
+//! - **X10** A node whose disk was restored from an old copy takes no part in elections or replication once a peer
+//!   reports that it remembers more than the disk holds.
 //!
-//! # Not part of this crate
+//! # Out of scope
 //!
-//! Sockets, timers and files (`quorate-tokio`, `quorate-storage`), the log (`quorate-replication`)
-//! and failure detection (`quorate-membership`).
+//! Log replication is in `quorate-replication`, and failure detection is in `quorate-membership`. Sockets, timers and
+//! files come from `quorate-tokio` and `quorate-storage`.
 //!
 //! # Sources
 //!
-//! Ongaro and Ousterhout 2014, sections 5.2 and 5.4.1. Ongaro 2014, sections 3.10 (leadership
-//! transfer), 4.2.3 (disruptive servers), 6.2 (a leader without a quorum) and 9.6 (pre-vote).
-//! Lamport 2001 (single-decree Paxos, for the bootstrap).
+//! - Ongaro and Ousterhout 2014, sections 5.2 and 5.4.1.
+//! - Ongaro 2014, sections 3.10 (leadership transfer), 4.2.3 (disruptive servers), 6.2 (a leader without a quorum) and
+//!   9.6 (pre-vote).
+//! - Lamport 2001: single-decree Paxos, used for the bootstrap.
 //!
-//! One deviation: pre-vote messages carry the sender's current term, not that of its campaign, so
-//! that no receiver mistakes a proposed term for a reached one.
+//! This crate deviates in one point: a pre-vote message carries the sender's current term rather than the term that it
+//! would campaign in, so a receiver can't mistake a proposed term for one that was reached.
 
 mod bootstrap;
 mod campaign;

@@ -1,15 +1,16 @@
-//! A quorate node without I/O: [`NodeMachine`] combines membership (SWIM), election and replication (Raft) and the
-//! shared state into one deterministic state machine.
+//! A complete quorate node as a sans-I/O state machine.
 //!
-//! It takes a [`NodeInput`] and the current time, and returns [`Effect`]s: messages to send, records to persist and
-//! responses to deliver. The crate `quorate` drives it with sockets, a disk and a clock, and the simulator drives the
-//! same code with simulated ones. Depend on this crate only to write a driver of your own; `quorate::machine`
-//! re-exports it.
+//! [`NodeMachine`] combines SWIM membership, Raft election and replication, and the shared state into one deterministic
+//! state machine. It takes a [`NodeInput`] and the current time, and returns [`Effect`]s: messages to send, records to
+//! persist and responses to deliver.
+//!
+//! `quorate` drives it with real sockets, a disk and a clock, and the simulator drives the same code with simulated
+//! ones. Depend on this crate only to write a driver of your own. It is also re-exported as `quorate::machine`.
 //!
 //! # Example
 //!
-//! The core of a driver: pass an input to the machine, and carry out the effects in order. A driver also calls
-//! `wake` when the `deadline` of the machine has come.
+//! At its core, a driver passes an input to the machine and carries out the effects in order. It must also call `wake`
+//! when the machine's `deadline` is reached.
 //!
 //! ```toml
 //! [dependencies]
@@ -41,20 +42,20 @@
 //!
 //! # Invariants
 //!
-//! - **F1** Every request ends as ok, failed or unknown, by its deadline.
-//! - **F2** A request that was answered `failed` has no effect, then or later.
+//! - **F1** Every request ends as ok, failed or unknown by its deadline.
+//! - **F2** A request that was reported as `failed` has no effect, then or later.
 //! - **F3** A message that depends on a record leaves the node only after the record is durable.
 //! - **F4** Each committed entry is applied once, in order.
-//! - **S9** Messages of a member count only from the disk that the configuration names for it. From
-//!   any other disk its votes, acknowledgements and heartbeats are ignored, and it never campaigns.
-//! - **X15** With a single voter, a write is confirmed only when a replica holds it, too, as long
-//!   as a replica keeps up. So the loss of either disk loses no confirmed write that two disks
-//!   could hold.
-//! - **X23** Format 3 begins only when each member of the configuration has shown that it reads it.
+//! - **S9** A member's messages count only if they come from the disk that the configuration names for it. With any
+//!   other disk, its votes, acknowledgements and heartbeats are ignored, and it never campaigns.
+//! - **X15** With a single voter, a write is acknowledged only once a replica holds it too, as long as a replica keeps
+//!   up. Losing either disk therefore loses no acknowledged write that two disks could hold.
+//! - **X23** Format 3 is enabled only after every member of the configuration has shown that it can read it.
 //!
 //! # Sources
 //!
-//! Ongaro 2014 for the composition of election and log; `docs/internals/architecture.md` for how the parts fit together.
+//! Ongaro 2014 describes how election and log replication fit together. `docs/internals/architecture.md` covers the
+//! rest of the node.
 
 mod applier;
 mod autopilot;
@@ -103,7 +104,7 @@ pub use setup::{AutopilotConfig, NodeError, NodeSetup};
 pub use state_machine::NamedStateMachine;
 pub use status::{GossipStatus, MemberChanges, NodeState, NodeStatus, PeerStatus};
 
-/// What the runtime and the offline tools of `quorate` need beyond the public API. Not covered by semantic versioning.
+/// Internals used by the runtime and the offline tools of `quorate`. Not covered by semantic versioning.
 #[doc(hidden)]
 pub mod internal {
     pub use crate::applier::Applier;

@@ -1,12 +1,9 @@
-//! SWIM gossip membership and failure detection: which nodes are in the cluster, at which address,
-//! and which of them answer.
+//! Cluster membership and failure detection using SWIM gossip, with Lifeguard extensions.
 //!
-//! Each node probes one member at a time and asks other members for an indirect ping when the
-//! target is silent. Membership updates are piggybacked on the packets that are sent anyway. A
-//! silent member becomes *unreachable* at once; it can refute that. It becomes *dead* only after
-//! the suspicion timeout, so a short pause does not remove it from the cluster. Updates about a
-//! member are totally ordered, so all views converge, in any order of delivery. A node contacts its
-//! seeds and its lost peers for as long as it runs, so that partitions merge again.
+//! The protocol tells each node which nodes are in the cluster, at which addresses, and which of them are responding.
+//! Depend on this crate instead of `quorate` if that eventually consistent view is all you need, with no leader or
+//! replicated state. With the `tokio` feature, `Membership::start` runs a node with its own sockets. Without it,
+//! [`Membership`] is a sans-I/O state machine that you drive yourself.
 //!
 //! # Example
 //!
@@ -35,42 +32,49 @@
 //! }
 //! ```
 //!
-//! `examples/examples/membership_two_processes.rs` does the same in two processes. Without the feature `tokio` the crate
-//! consists of the state machine [`Membership`] alone.
+//! `examples/examples/membership_two_processes.rs` does the same across two processes.
+//!
+//! # How it works
+//!
+//! Each node probes one member at a time, and asks other members to ping the target indirectly if it doesn't respond. A
+//! silent member is immediately marked *unreachable*, which it can refute. It is declared *dead* only after the
+//! suspicion timeout, so a short pause doesn't remove it from the cluster.
+//!
+//! Membership updates are piggybacked on the protocol's regular packets. Updates about a member are totally ordered, so
+//! all views converge whatever the order of delivery. A node keeps contacting its seeds and lost peers for as long as
+//! it runs, which lets the sides of a network partition merge again.
 //!
 //! # Invariants
 //!
-//! - **M1** The incarnation of a member never decreases in a view.
-//! - **M2** A view marks a member dead only after it suspected the member for the minimum suspicion
-//!   time. A member that leaves is marked left at once.
+//! - **M1** A member's incarnation never decreases in a view.
+//! - **M2** A view marks a member dead only after suspecting it for the minimum suspicion time. A member that leaves is
+//!   marked as left immediately.
 //! - **M3** A dead member returns only with a higher incarnation.
-//! - **M4** Packets of another cluster are rejected.
-//! - **M5** Every packet fits into one datagram without IP fragmentation.
-//! - **M6** Every live node detects every crash, in a small cluster within three seconds.
-//! - **M7** No live member is declared dead at up to 10 % packet loss, if no pause exceeds half a
-//!   second.
+//! - **M4** Packets from another cluster are rejected.
+//! - **M5** Every packet fits in one datagram without IP fragmentation.
+//! - **M6** Every live node detects every crash; in a small cluster, within three seconds.
+//! - **M7** No live member is declared dead at up to 10% packet loss, provided that no pause exceeds half a second.
 //! - **M8** Views converge after a partition heals.
-//! - **M9** Partitions with a common seed merge.
-//! - **M13** A node that belongs to no cluster takes a boot epoch above that of its ended
-//!   predecessor. A member of a cluster never does.
+//! - **M9** Partitions that share a seed merge.
+//! - **M13** A node that belongs to no cluster takes a boot epoch above that of its terminated predecessor. A member of
+//!   a cluster never does.
 //! - **M10** (with `tokio`) A subscriber that lags learns how many events it missed.
-//! - **M11** (with `tokio`) A restarted node rejoins through the peers it knew, even if all its
-//!   seeds are gone.
-//! - **M12** (with `tokio`) Without keys, a node listens beyond loopback only with
-//!   `insecure(true)`.
+//! - **M11** (with `tokio`) A restarted node rejoins through the peers it knew, even if all its seeds are gone.
+//! - **M12** (with `tokio`) Without keys, a node listens beyond loopback only with `insecure(true)`.
 //!
-//! # Not here
+//! # Out of scope
 //!
-//! Sockets, clocks and name resolution (`quorate-tokio`), encoding (`quorate-wire`), leader
-//! election (`quorate-election`), quorums (`quorate-replication`).
+//! Leader election is in `quorate-election`, and quorum-based replication is in `quorate-replication`. Sockets, clocks
+//! and name resolution come from `quorate-tokio`, and encoding from `quorate-wire`.
 //!
 //! # Sources
 //!
-//! Das, Gupta and Motivala 2002 (SWIM: probing, suspicion, piggybacked dissemination); Dadgar,
-//! Phillips and Currey 2018 (Lifeguard: local health, suspicions attached to pings). Differences: a
-//! node accepts a reported death only after it suspected the member itself for the minimum time; a
-//! node that receives no packets keeps its suspicions to itself; anti-entropy starts when view
-//! hashes differ, not at random.
+//! - Das, Gupta and Motivala 2002 (SWIM): probing, suspicion and piggybacked dissemination.
+//! - Dadgar, Phillips and Currey 2018 (Lifeguard): local health, and suspicions attached to pings.
+//!
+//! This crate differs in three ways. A node accepts a reported death only after suspecting the member itself for the
+//! minimum time. A node that receives no packets keeps its suspicions to itself. Anti-entropy starts when view hashes
+//! differ, rather than at random.
 
 mod admission;
 mod anti_entropy;

@@ -1,15 +1,20 @@
-//! Registers, counters and sets that several masters write at once, as a sans-I/O machine.
+//! Multi-master replication with CRDTs: registers, counters and sets that stay writable during a network partition.
 //!
-//! Every master takes writes at any time, also while it is cut off from the others. The masters
-//! exchange their writes and merge them. Once they are connected again, all have the same data:
+//! Every master accepts writes at any time. The masters exchange and merge their writes in the background, and converge
+//! on the same data once they can reach each other:
 //!
-//! - A register keeps the latest write. A hybrid clock orders the writes: wall-clock time, but later
-//!   than everything that the writer had seen. A clock that was wrong decides only until the next write.
+//! - A register keeps the latest write (last writer wins). Writes are ordered by a hybrid logical clock, which follows
+//!   wall-clock time but is always later than anything the writer has seen. An incorrect clock therefore decides the
+//!   value only until the next write.
 //! - A counter keeps the sum of all additions.
 //! - A set keeps the latest insertion or removal of each element.
 //!
-//! Two masters can both take a write that only one of them should. For "exactly one", use a lock or
-//! the replicated log instead.
+//! The price is eventual consistency: two masters can both accept a write that only one of them should. When exactly
+//! one must win, use a lock or the replicated log instead.
+//!
+//! An embedded node offers this data as `Node::merged`. Depend on this crate directly if you want CRDTs without a Raft
+//! cluster. With the `tokio` feature, `MultiMaster::start` runs a master with its own sockets and journal. Without it,
+//! [`MultiMaster`] is a sans-I/O state machine that you drive yourself.
 //!
 //! # Example
 //!
@@ -32,7 +37,7 @@
 //! async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //!     let journal = tempfile::tempdir()?; // in production, a directory that survives a reboot
 //!     let me = NodeId::new("a")?;
-//!     // A master that is alone needs no address.
+//!     // A single master needs no address.
 //!     let options = Options::new("shop", me.clone(), journal.path()).masters([(me, "")]);
 //!     let merged = MultiMaster::start(options).await?;
 //!     merged.add("visits", 2).await?;
@@ -42,50 +47,47 @@
 //! }
 //! ```
 //!
-//! `crates/quorate-multi-master/examples/two_regions.rs` has five masters in two regions that are cut apart. Without the
-//! feature `tokio` the crate consists of the state machine alone.
+//! `crates/quorate-multi-master/examples/two_regions.rs` runs five masters in two regions and partitions them.
+//!
+//! # How it works
+//!
+//! Each start of a process is a new [`Actor`], which numbers its writes. A master sends its peers a [`VersionVector`]
+//! with the highest number per actor that it has on disk. A peer that is missing writes requests them in parts, and
+//! counts them as received only after the last part. Messages between two masters arrive in order and without gaps;
+//! otherwise, the exchange resumes after the last part that arrived.
+//!
+//! A master can therefore hold writes that it hasn't counted. If no other master offers them any more, it renumbers
+//! them as its own so that they still spread. It does the same with the readable writes of a damaged journal.
+//!
+//! A deletion leaves a tombstone, which a master discards once every master it has ever known has the deletion on disk.
+//! A disk restored from an old copy lacks such deletions. Its master detects this and takes a peer's complete data, but
+//! keeps any writes that the peer has never seen, because they may have been acknowledged to a client.
 //!
 //! # Invariants
 //!
 //! - **G1** The order and repetition of merges do not change the result.
-//! - **G2** A master has each write that it claims to have, or a later one under the same key.
-//! - **G3** All masters are equal soon after the last fault.
-//! - **G4** A confirmed write is lost only with all disks that had it, or replaced by a later write.
-//! - **G5** A write replaces everything that its master had seen, also if clocks are wrong.
-//! - **G6** A deleted value does not return after its deletion was forgotten, also if an old copy of
-//!   a disk returns.
+//! - **G2** A master has every write that it claims to have, or a later one under the same key.
+//! - **G3** All masters converge soon after the last fault.
+//! - **G4** An acknowledged write is lost only if all disks that had it are lost, or a later write replaces it.
+//! - **G5** A write replaces everything that its master had seen, even if clocks are wrong.
+//! - **G6** A deleted value does not reappear after its tombstone was discarded, even if an old copy of a disk returns.
 //! - **G7** If two writers had not seen each other's value, the value that was lost is reported.
-//! - **G8** A refused write changes nothing. A write that was not confirmed in time has an unknown
-//!   outcome and is reported as such.
-//! - **G9** A clock that was wrong decides nothing between writes of masters that have seen its stamps.
+//! - **G8** A refused write changes nothing. A write that was not acknowledged in time has an unknown outcome, and is
+//!   reported as such.
+//! - **G9** A clock that was wrong decides nothing between the writes of masters that have seen its timestamps.
 //!
-//! # How it works
+//! # Out of scope
 //!
-//! Each start of a process is an [`Actor`], which numbers its writes. A master tells its peers the
-//! highest number per actor that it has on its disk. A peer that lacks something requests it, in
-//! parts, and counts the writes only after the last part. Messages between two masters arrive in
-//! order and without gaps, or the exchange continues after the last part.
-//!
-//! A master may thus have writes that it does not count. If no other master offers them any longer, it
-//! numbers them as its own, so that they spread. The same happens with the readable writes of a damaged
-//! journal.
-//!
-//! A deletion leaves a mark, which a master forgets when every master that it ever knew has the
-//! deletion on its disk. A disk that was restored from an old copy lacks such deletions. Its master
-//! notices that and takes the complete data of a peer. It keeps the writes that the peer has never
-//! seen, because a client may have a confirmation for them.
-//!
-//! # Not here
-//!
-//! All data is in memory. A removed master counts as known for ever, so deletions that it lacks are
-//! never forgotten.
+//! All data must fit in memory. A removed master counts as known forever, so the tombstones of deletions that it never
+//! received are never discarded.
 //!
 //! # Sources
 //!
-//! Shapiro et al. 2011, "A comprehensive study of convergent and commutative replicated data types";
-//! Kulkarni et al. 2014, "Logical physical clocks"; Preguiça et al. 2010, "Dotted version vectors".
+//! - Shapiro et al. 2011, "A comprehensive study of convergent and commutative replicated data types".
+//! - Kulkarni et al. 2014, "Logical physical clocks".
+//! - Preguiça et al. 2010, "Dotted version vectors".
 
-/// Compiles the example of the documentation.
+/// Compiles the example in the manual.
 #[cfg(all(doctest, feature = "tokio"))]
 #[doc = include_str!("../../../docs/guides/multi-master.md")]
 struct Documentation;

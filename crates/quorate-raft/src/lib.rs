@@ -1,8 +1,11 @@
-//! Replicates a state machine of your own with an elected leader: it takes one `impl`.
+//! Replicates your own state machine with Raft.
 //!
-//! With the feature `tokio`, `Raft::start` runs it on sockets and a journal. A whole node of the crate
-//! `quorate` runs the same type beside its key-value store. There any node takes commands, retries count
-//! once, and members are found and replaced automatically.
+//! Implement one trait, [`StateMachine`], and `Raft::start` (feature `tokio`) provides the rest: leader election, log
+//! replication, networking and a write-ahead log.
+//!
+//! Depend on this crate instead of `quorate` if you want Raft alone, and are prepared to manage the members and send
+//! commands to the leader yourself. A full `quorate` node runs the same trait next to its key-value store. There, any
+//! node accepts commands, retries are deduplicated, and members are discovered and replaced automatically.
 //!
 //! # Example
 //!
@@ -38,7 +41,7 @@
 //! async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //!     let journal = tempfile::tempdir()?; // in production, a directory that survives a reboot
 //!     let me = NodeId::new("a")?;
-//!     // A node that is alone needs no address.
+//!     // A single node needs no address.
 //!     let options = Options::new("shop", me.clone(), journal.path()).bootstrap([(me, "")]);
 //!     let stock = Raft::start(options, Stock { left: 100 }).await?;
 //!     stock.wait_for_leader().await;
@@ -49,14 +52,14 @@
 //! }
 //! ```
 //!
-//! `examples/examples/raft.rs` has three nodes, and one of them replaces a leader that stops.
+//! `examples/examples/raft.rs` runs three nodes and shows a new leader taking over.
 //!
-//! # How it is built
+//! # How it works
 //!
-//! [`Elected`] makes the voter of `quorate-election` the
-//! [`Leadership`](quorate_replication::Leadership) of a log.
-//! [`Consensus`](quorate_replication::Consensus) connects both, here, in a whole node and in the
-//! simulator. Its invariants are those of the two crates.
+//! The algorithm itself is in two other crates, `quorate-election` and `quorate-replication`, and their invariants
+//! apply here. [`Elected`] adapts the election's voter to the log's [`Leadership`](quorate_replication::Leadership)
+//! trait, and [`Consensus`](quorate_replication::Consensus) connects the two. A full node and the simulator use the
+//! same combination.
 
 mod elected;
 mod encoded_state_machine;
@@ -72,6 +75,6 @@ pub use quorate_election::Config as ElectionConfig;
 pub use running::{ApplyError, Options, Raft};
 pub use state_machine::{StateMachine, decode, encode};
 
-/// The errors and the end of a node.
+/// The errors of a running node, and the reason why it stopped.
 #[cfg(feature = "tokio")]
 pub use quorate_replication::{End, ProposeError, ReadError, StartError};

@@ -1,14 +1,15 @@
-//! The replicated log of Raft as a sans-I/O machine: replication, commit, compaction, snapshots and
-//! membership changes.
+//! Raft log replication as a sans-I/O state machine, with compaction, snapshots, joint consensus, and read-index and
+//! lease reads.
 //!
-//! The leader appends commands, writes them to its own disk and sends them to its followers in
-//! parallel, with many appends in flight. An entry is committed when a quorum has it on disk. Every
-//! node applies the committed entries in log order. The election is not part of this crate. Its
-//! result is a [`LeadershipProof`](quorate_core::LeadershipProof), the right to lead one term. The
-//! right ends when the node's [`CurrentTerm`](quorate_core::CurrentTerm) passes that term.
+//! The leader appends commands, and writes them to its own disk while it pipelines them to its followers. An entry is
+//! committed once a quorum has it on disk, and every node applies the committed entries in log order.
 //!
-//! With feature `tokio`, `Replicated::start` runs the log with sockets and a journal, under a
-//! master that you name. `NodeId`, `RawStateMachine` and `FixedMaster` are in `quorate-core`.
+//! This crate doesn't elect the leader. It accepts a [`LeadershipProof`](quorate_core::LeadershipProof), the right to
+//! lead one term, which lapses when the node's [`CurrentTerm`](quorate_core::CurrentTerm) moves past that term. For
+//! complete Raft, use `quorate-raft` or `quorate`. Depend on this crate directly to drive the log ([`Replicator`])
+//! yourself, or when something outside the cluster, such as an operator or a lock service, names the leader. For the
+//! latter, `Replicated::start` (feature `tokio`) runs the log with its own sockets and journal; the `NodeId`,
+//! `RawStateMachine` and `FixedMaster` that you need for it are in `quorate-core`.
 //!
 //! # Example
 //!
@@ -32,69 +33,66 @@
 //! }
 //! ```
 //!
-//! `examples/examples/replicate_under_a_named_master.rs` replicates a state on three nodes with `Replicated::start`.
+//! `examples/examples/replicate_under_a_named_master.rs` uses `Replicated::start` to replicate a state across three
+//! nodes.
 //!
 //! # Invariants
 //!
-//! - **R1** Two logs that hold an entry with the same index and term are equal up to that entry.
+//! - **R1** Two logs that hold an entry with the same index and term are identical up to that entry.
 //! - **R2** A leader's log holds every entry that was committed before its term.
 //! - **R3** Two nodes never commit different entries at the same index.
 //! - **R4** An acknowledged write survives crashes, partitions and the loss of unsynced data.
-//! - **R5** The commit index never falls, and committed entries are never truncated. After a
-//!   restart the commit index is at least the last one on disk.
-//! - **R6** Every node commits each entry once and in order. An installed snapshot stands for all
-//!   entries up to its last one.
-//! - **R10** A reported replica position is never ahead of the replica. Soon after the last write
-//!   both are equal.
-//! - **R11** Before a node truncates commands, it writes them to its disk as rolled-back writes. A
-//!   write that was reported to be on this disk can therefore be found there.
-//! - **X8** A write that is reported as [`Strong`](ConsistencyLevel::Strong) is on the disk of
-//!   every data voter and replica of the configuration at its index, except the members that a
-//!   committed change has removed since.
-//! - **X9** The reported outcome of a write is true for its index and term. A write is reported as
-//!   committed or overwritten only when that is final.
-//! - **X12** Where a witness votes, committed entries are on the disks of a majority of the data
-//!   voters in sync. A committed entry names the data voters that are left out.
-//! - **X13** A witness is sent neither commands nor state. Data nodes and witnesses refuse messages
-//!   meant for the other kind.
-//! - **X14** A learner becomes a voter only when it holds nearly all committed entries, some of
-//!   them of the leader's term. Otherwise commits would wait for it.
-//! - **X20** If the state of a replica differs from the state that a quorum computed from the same
-//!   log, the replica finds that in the log and reports it.
-//! - **X21** After a resumed transfer, even from another leader, a snapshot equals the snapshot of
-//!   one leader to the last byte.
-//! - **S8** A configuration counts from its append. Voters change through a joint configuration,
-//!   one change at a time, and only after the leader has committed an entry of its term. Any leader
-//!   leaves a joint configuration. A leader without a vote in the new configuration steps down when
-//!   that configuration is committed.
-//! - **E2** At most one leader may serve lease reads at any moment, and none after a later leader
-//!   has committed an entry, as long as the clocks drift apart by no more than the bound. A lease
-//!   begins when the leader appends a *marker*, an empty entry of its term, and counts once the
-//!   marker is committed. A new leader commits nothing until the same time has passed since it
-//!   received the last marker. In format 2 the last entry of any kind counts.
+//! - **R5** The commit index never decreases, and committed entries are never truncated. After a restart, the commit
+//!   index is at least the last one on disk.
+//! - **R6** Every node commits each entry once and in order. An installed snapshot stands in for all entries up to its
+//!   last one.
+//! - **R10** A replica's reported position is never ahead of its actual one. Soon after the last write, the two are
+//!   equal.
+//! - **R11** Before a node truncates commands, it saves them to its disk as rolled-back writes. A write that was
+//!   reported to be on this disk can therefore be found there.
+//! - **X8** A write that is reported as [`Strong`](ConsistencyLevel::Strong) is on the disk of every data voter and
+//!   replica of the configuration at its index, except for members that a committed change has since removed.
+//! - **X9** The reported outcome of a write is true for its index and term. A write is reported as committed or
+//!   overwritten only once that is final.
+//! - **X12** Where a witness votes, committed entries are on the disks of a majority of the in-sync data voters. A
+//!   committed entry names the data voters that are left out.
+//! - **X13** A witness is sent neither commands nor state. Data nodes and witnesses refuse messages meant for the other
+//!   kind.
+//! - **X14** A learner becomes a voter only when it holds nearly all committed entries, including some from the
+//!   leader's term. Otherwise, commits would have to wait for it.
+//! - **X20** If a replica's state differs from the state that a quorum computed from the same log, the replica detects
+//!   this from the log and reports it.
+//! - **X21** After a resumed transfer, even one resumed from another leader, a snapshot is byte-for-byte identical to
+//!   the snapshot of a single leader.
+//! - **S8** A configuration takes effect when it is appended. Voters change through a joint configuration, one change
+//!   at a time, and only after the leader has committed an entry of its term. Any leader leaves a joint configuration.
+//!   A leader that has no vote in the new configuration steps down when that configuration is committed.
+//! - **E2** At most one leader may serve lease reads at any moment, and none after a later leader has committed an
+//!   entry, as long as clock drift stays within the bound. A lease begins when the leader appends a *marker*, an empty
+//!   entry of its term, and is valid once the marker is committed. A new leader commits nothing until the same duration
+//!   has passed since it received the last marker. In format 2, the last entry of any kind counts.
 //!
-//! Where a source outside of the cluster names the master ([`Mastership`]), for any sequence of
-//! names:
+//! When a source outside the cluster names the master ([`Mastership`]), the following hold for any sequence of names:
 //!
 //! - **X16** A voter promises a term to one node, and the promise is durable before it is sent.
-//! - **X17** A promise counts only for a node with a log at least as long as the voter's. A
-//!   master therefore holds every committed entry.
+//! - **X17** A promise counts only for a node whose log is at least as long as the voter's. A master therefore holds
+//!   every committed entry.
 //! - **X18** A master has the promises of a quorum of the configuration in its own log.
-//! - **X19** When all nodes are given the same voter as master, that voter leads soon. Until then
-//!   the previous leader serves.
+//! - **X19** When all nodes are given the same voter as master, that voter soon leads. Until then, the previous leader
+//!   keeps serving.
 //!
-//! # Outside of this crate
+//! # Out of scope
 //!
-//! Elections (`quorate-election`), files (`quorate-storage`), sockets (`quorate-tokio`), and the
-//! state machine. The log has no heartbeats: an idle leader sends nothing.
+//! Elections are in `quorate-election`, files in `quorate-storage` and sockets in `quorate-tokio`. You supply the state
+//! machine. The log has no heartbeats of its own, so an idle leader sends nothing.
 //!
 //! # Sources
 //!
-//! Ongaro and Ousterhout 2014, sections 5.3, 5.4 and 7 (log, commit, compaction); Ongaro 2014,
-//! sections 3.10 (leadership transfer), 4.3 (joint consensus), 6.4 (read index) and 10.2 (writing
-//! to the leader's disk in parallel). The table of terms that finds a divergence in one round trip
-//! follows the leader epochs of Kafka (KIP-101, KIP-279). Lease reads follow `LeaseGuard` (arXiv
-//! 2512.15659).
+//! - Ongaro and Ousterhout 2014, sections 5.3, 5.4 and 7: the log, commitment and compaction.
+//! - Ongaro 2014, sections 3.10 (leadership transfer), 4.3 (joint consensus), 6.4 (read index) and 10.2 (writing to the
+//!   leader's disk in parallel).
+//! - Kafka's leader epochs (KIP-101, KIP-279): the table of terms that finds where two logs diverge in one round trip.
+//! - `LeaseGuard` (arXiv 2512.15659): lease reads.
 
 mod checksum;
 mod config;

@@ -1,14 +1,16 @@
-//! The durable storage of a node: a write-ahead journal with group commit, and snapshot files.
+//! Durable storage for a Raft node: a checksummed write-ahead log with group commit, and snapshot files.
 //!
-//! A [`Journal`] stores ballots and log entries in one order and makes a whole batch durable with
-//! one fdatasync. Segments are filled with zeros ahead of their use and recycled, so that a sync
-//! writes data and no metadata. A record's checksum covers its position in the journal, and each
-//! record says which records before it were durable. A start can therefore tell a torn write,
-//! which was never confirmed, from damage to a confirmed record.
+//! The write-ahead log, [`Journal`], stores ballots and log entries in a single sequence, and makes a whole batch
+//! durable with one `fdatasync`. Segments are zero-filled in advance and recycled, so a sync writes data but no
+//! metadata. Each record's checksum covers its position in the journal, and each record states which earlier records
+//! were already durable. Recovery can therefore tell a torn write, which was never acknowledged, from corruption of an
+//! acknowledged record.
 //!
-//! The journal works on any [`Disk`](quorate_core::Disk): [`FileDisk`] is a directory of the file
-//! system, [`SimDisk`] injects faults, [`CellDisk`] keeps all files in one remote value that
-//! supports compare-and-swap.
+//! The journal runs on any [`Disk`](quorate_core::Disk). [`FileDisk`] is a directory in the file system, [`SimDisk`]
+//! injects faults for tests, and [`CellDisk`] keeps all files in one remote value that supports compare-and-swap.
+//!
+//! `quorate` manages its own storage. Depend on this crate directly if you write a driver for the sans-I/O protocols,
+//! or want to test your own storage code against [`SimDisk`].
 //!
 //! # Example
 //!
@@ -37,45 +39,42 @@
 //!
 //! # Invariants
 //!
-//! - **J1** A record that was synced survives every crash.
-//! - **J2** A start recovers the state after some prefix of the written records.
-//! - **J3** A torn tail is cut off and reported. If a record before it is damaged, the start is
-//!   refused and nothing is changed.
+//! - **J1** A synced record survives every crash.
+//! - **J2** Recovery restores the state after some prefix of the written records.
+//! - **J3** A torn tail is truncated and reported. If a record before it is damaged, the journal refuses to open and
+//!   changes nothing.
 //! - **J4** Old records in a recycled segment are never read again.
-//! - **J5** After a failed write or sync the journal accepts nothing more.
-//! - **J6** The state that a start returns is durable, even if part of it was only in the page
-//!   cache.
-//! - **J7** A full disk loses no accepted record and does not prevent a start.
+//! - **J5** After a failed write or sync, the journal accepts nothing more.
+//! - **J6** The state that recovery returns is durable, even if part of it was only in the page cache.
+//! - **J7** A full disk loses no accepted record and does not prevent the journal from opening.
 //! - **J8** [`Journal::replace`] is atomic. [`Journal::examine`] changes nothing.
 //! - **J9** Rolled-back entries are durable before the record that removes them from the log.
-//! - **J10** A damaged journal is put aside as a whole and never deleted by this crate. After a
-//!   crash at any moment the next start finds the old journal, or an empty one that knows its
-//!   cluster.
-//! - **J11** Large snapshots and files for segments are written in pieces, and a record waits for
-//!   one piece at most. A snapshot is complete before the log has grown by its size. Its entries
-//!   stay until its mark is durable.
-//! - **J12** The next owner of a cell finds everything that a [`CellDisk`] has synced, even if
-//!   answers were lost. From then on every sync of the previous owner fails.
-//! - **J13** A cell that does not hold the complete state of a disk is refused and not changed.
-//! - **J14** A record of format 3 is always in a segment with format 3 in its head. An older
-//!   release then refuses the journal as an unknown format. Otherwise it would take the record for
-//!   damage and put the journal aside.
-//! - **J15** A disk on which a backup is being restored is refused until it has the whole state.
+//! - **J10** A damaged journal is moved aside as a whole, and this crate never deletes it. After a crash at any moment,
+//!   the next start finds either the old journal or an empty one that knows its cluster.
+//! - **J11** Large snapshots and segment files are written in pieces, and a record waits for at most one piece. A
+//!   snapshot is complete before the log has grown by the snapshot's size. Its entries are kept until its mark is
+//!   durable.
+//! - **J12** The next owner of a cell finds everything that a [`CellDisk`] has synced, even if responses were lost.
+//!   From then on, every sync by the previous owner fails.
+//! - **J13** A cell that does not hold the complete state of a disk is refused and left unchanged.
+//! - **J14** A format 3 record is always in a segment whose header says format 3, so an older release refuses the
+//!   journal as an unknown format. Otherwise, it would mistake the record for damage and move the journal aside.
+//! - **J15** A disk onto which a backup is being restored is refused until it holds the whole state.
 //!
-//! One limit remains: damage in the very last batch looks like a torn write, because no later
-//! record proves that the batch was durable. [`Journal::mark_durable`] writes that proof.
+//! One limitation remains: damage in the very last batch looks like a torn write, because no later record proves that
+//! the batch was durable. [`Journal::mark_durable`] writes that proof.
 //!
-//! # Not here
+//! # Out of scope
 //!
-//! The thread that calls fdatasync (`quorate-tokio`), the meaning of the records
-//! (`quorate-election`, `quorate-replication`), their encoding (`quorate-wire`).
+//! The journal's calls block; `quorate-tokio` runs them on a thread of their own. `quorate-election` and
+//! `quorate-replication` define what the records mean, and `quorate-wire` encodes them.
 //!
 //! # Sources
 //!
-//! Rebello et al. 2020, "Can applications recover from fsync failures?" (why a failed sync ends the
-//! journal and a start rewrites the tail); Alagappan et al. 2018, "Protocol-aware recovery for
-//! consensus-based storage" (crash and corruption told apart); Pillai et al. 2014, "All file
-//! systems are not created equal" (which writes and names a crash may lose).
+//! - Rebello et al. 2020, "Can applications recover from fsync failures?": why a failed sync is fatal to the journal,
+//!   and why recovery rewrites the tail.
+//! - Alagappan et al. 2018, "Protocol-aware recovery for consensus-based storage": telling crashes from corruption.
+//! - Pillai et al. 2014, "All file systems are not created equal": which writes and file names a crash may lose.
 
 mod aside;
 mod background;

@@ -1,8 +1,11 @@
-//! TLS for the ports of a node, with certificates from files that may change at any time.
+//! TLS for the ports of a quorate node, with certificates that are reloaded when their files change.
 //!
-//! [`PeerTls`] protects connections between nodes: both sides show a certificate of one authority.
-//! [`ServerTls`] protects the HTTP API, and [`connect`] is for clients, which know only the authority.
-//! [`Stream`] is a connection with or without TLS, so that the code above it is the same for both.
+//! [`PeerTls`] provides mutual TLS between nodes: both sides present a certificate from the same certificate authority
+//! (CA). [`ServerTls`] protects the HTTP API, and [`connect`] is for clients, which only know the CA. [`Stream`] is a
+//! connection with or without TLS, so the code above it is the same in both cases.
+//!
+//! A service enables TLS in its `quorate` configuration, and doesn't need this crate. Depend on it directly only if you
+//! build your own transport or tools.
 //!
 //! # Example
 //!
@@ -27,19 +30,18 @@
 //!
 //! # Invariants
 //!
-//! - **C1** A connection counts as one of a peer only if both sides have shown a valid certificate of
-//!   the authority.
-//! - **C2** Changed files count for the next connection. Files that cannot be used change nothing.
+//! - **C1** A connection counts as a peer connection only if both sides have presented a valid certificate from the CA.
+//! - **C2** Changed files apply to the next connection. Files that cannot be used change nothing.
 //!
-//! # Not here
+//! # Out of scope
 //!
-//! Certificates do not contain node ids, and host names in them do not count between nodes: every
-//! holder of a certificate of the authority is trusted like a node. Datagrams are not covered; a
-//! keyring (`quorate-tokio`) seals them.
+//! Certificates don't contain node IDs, and their host names aren't verified between nodes, so anyone who holds a
+//! certificate from the CA is trusted as a node. TLS doesn't cover UDP datagrams; the keyring in `quorate-tokio`
+//! encrypts those.
 //!
 //! # Sources
 //!
-//! RFC 8446 (TLS 1.3). The cryptography is that of `rustls` and `ring`.
+//! RFC 8446 (TLS 1.3). The cryptography comes from `rustls` and `ring`.
 
 #[cfg(quorate_without_tls)]
 mod absent;
@@ -73,11 +75,11 @@ pub use stream::SimulatedStream;
 pub use stream::Stream;
 pub use validity::Validity;
 
-/// The certificates of the authorities in a file, in the format DER, for other users of `rustls`.
+/// Reads the CA certificates in a PEM file and returns them in DER format, for use with `rustls`.
 ///
 /// # Errors
 ///
-/// [`TlsError`].
+/// Returns [`TlsError`] if the file can't be read or holds no valid certificates.
 #[cfg(not(quorate_without_tls))]
 pub fn authorities(
     file: impl AsRef<std::path::Path>,
@@ -85,7 +87,7 @@ pub fn authorities(
     files::Pem::read(file.as_ref())?.chain()
 }
 
-/// The cryptography of all connections, for other users of `rustls`.
+/// Returns the crypto provider that all of quorate's connections use, for use with `rustls`.
 #[cfg(not(quorate_without_tls))]
 #[must_use]
 #[expect(

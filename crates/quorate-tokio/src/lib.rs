@@ -1,10 +1,13 @@
-//! Runs quorate's state machines on tokio: event loop, TCP and UDP transport, storage thread,
-//! clock.
+//! The tokio driver for quorate's sans-I/O state machines: an event loop, a TCP and UDP transport, a storage thread and
+//! a clock.
 //!
-//! Each protocol is a [`Machine`](quorate_core::Machine), which neither reads a clock nor waits.
-//! This crate does both and knows no protocol. [`drive`] and [`run`] run a machine, [`Transport`] carries
-//! encoded messages between nodes, [`StorageThread`] makes records durable, and [`BootClock`]
-//! measures time. None of them blocks the task of the machine.
+//! Each protocol is a [`Machine`](quorate_core::Machine), which never reads a clock or waits for I/O. This crate does
+//! both on its behalf, without knowing the protocol. [`drive`] and [`run`] run a machine, [`Transport`] carries encoded
+//! messages between nodes, [`StorageThread`] makes records durable, and [`BootClock`] measures time. None of them
+//! blocks the machine's task.
+//!
+//! `quorate` and the `tokio` features of the protocol crates already include this driver. Depend on it directly to run
+//! a `Machine` of your own.
 //!
 //! # Example
 //!
@@ -43,33 +46,33 @@
 //! # Invariants
 //!
 //! - **T1** A token is reported only after its record is durable.
-//! - **T2** After a disk error nothing more is reported.
-//! - **T3** Invalid bytes on the TCP or UDP port end only the connection that carried them.
+//! - **T2** After a disk error, nothing more is reported.
+//! - **T3** Invalid bytes on the TCP or UDP port close only the connection that carried them.
 //! - **T4** The memory for messages from peers and for messages to peers is bounded.
-//! - **T5** A message is delivered unchanged, at most once, in the order of its lane, with the node
-//!   id from the sender's handshake. Or it is lost.
-//! - **T6** A node of another cluster, or with an id that is in use, is refused with the reason.
-//! - **T7** A machine sees time that never goes back, every deadline, and all inputs in order.
-//! - **T8** With a keyring only packets that were sealed for this cluster are accepted, unless
-//!   plain packets are allowed explicitly.
-//! - **T9** The answer to a packet on a stream goes back on the same stream.
-//! - **T10** Each name lookup ends in time, and the number of concurrent lookups is limited.
-//! - **T11** After a crash a file in a [`StateDir`] holds the old value or the new one. Damage is
-//!   reported.
-//! - **T12** A client is accepted by its token and cluster. A client that does not read is
-//!   disconnected, and the memory for all clients together is bounded.
-//! - **T13** With TLS only a node with a certificate of the cluster's authority can send messages and
-//!   packets over TCP. Clients have no certificate, so they need a token.
+//! - **T5** A message is either lost, or delivered unchanged, at most once, in the order of its lane, and with the node
+//!   ID from the sender's handshake.
+//! - **T6** A node from another cluster, or with an ID that is already in use, is refused and told why.
+//! - **T7** A machine sees time that never goes backwards, every deadline, and all inputs in order.
+//! - **T8** With a keyring, only packets that were sealed for this cluster are accepted, unless plaintext packets are
+//!   explicitly allowed.
+//! - **T9** The response to a packet on a stream goes back on the same stream.
+//! - **T10** Each name lookup finishes in time, and the number of concurrent lookups is limited.
+//! - **T11** After a crash, a file in a [`StateDir`] holds either the old value or the new one. Damage is reported.
+//! - **T12** A client is accepted based on its token and cluster. A client that does not read is disconnected, and the
+//!   total memory for all clients is bounded.
+//! - **T13** With TLS, only a node with a certificate from the cluster's CA can send messages and packets over TCP.
+//!   Clients have no certificate, so they need a token.
 //!
-//! # Not here
+//! # Out of scope
 //!
-//! The meaning of messages (the protocol crates), their encoding (`quorate-wire`), files
-//! (`quorate-storage`), the complete node (`quorate`), HTTP (`quorate-node`).
+//! The protocol crates define what messages mean, and `quorate-wire` encodes them. The write-ahead log is in
+//! `quorate-storage`, the complete node in `quorate`, and the HTTP API in `quorate-api`.
 //!
 //! # Sources
 //!
-//! Hagmann 1987 (group commit); Ongaro 2014, section 10.2.1 (writing to the disk while messages
-//! travel); Rebello et al. 2020 (a failed fsync is final).
+//! - Hagmann 1987: group commit.
+//! - Ongaro 2014, section 10.2.1: writing to disk while messages are in flight.
+//! - Rebello et al. 2020: a failed fsync is final.
 
 mod blocking;
 mod boxed;

@@ -1,12 +1,14 @@
-//! Encodes and decodes the messages between nodes and clients: frames, handshakes and versions.
+//! quorate's wire format: framing, handshakes and version negotiation for connections between nodes and from clients.
 //!
-//! A message is encoded with bincode and sent in a frame with a magic number, version, kind,
-//! feature bits, cluster, length and checksum. A node opens a connection with a [`Hello`]. The
-//! other node answers it (see [`negotiate`]) with a [`Welcome`], or with a [`Refusal`] that names
-//! the fix. A client opens its connection with a [`ClientHello`].
+//! A message is encoded with bincode and sent in a frame, whose header holds a magic number, version, kind, feature
+//! bits, cluster tag, length and checksum. A node opens a connection with a [`Hello`]. Its peer responds (see
+//! [`negotiate`]) with a [`Welcome`], or with a [`Refusal`] that says what to fix. A client opens its connection with a
+//! [`ClientHello`].
 //!
-//! The input is untrusted. Memory is allocated only for bytes that have arrived, never for a length
-//! that a message claims.
+//! All input is treated as untrusted. Memory is allocated only for bytes that have arrived, never for a length that a
+//! message claims.
+//!
+//! Services don't use this crate directly. Depend on it if you write your own transport or client.
 //!
 //! # Example
 //!
@@ -32,20 +34,21 @@
 //!
 //! # Invariants
 //!
-//! - **W1** Decoding any bytes never panics, and memory is proportional to the length of the input.
+//! - **W1** Decoding arbitrary bytes never panics, and uses memory proportional to the length of the input.
 //! - **W2** An encoded value decodes to an equal value, wherever the stream is split.
-//! - **W3** Versions N and N+1 work together: they use the highest version that both support.
+//! - **W3** Versions N and N+1 interoperate, using the highest version that both support.
 //! - **W4** The encoding of all frames, handshakes and journal records never changes.
 //!
-//! # Not here
+//! # Out of scope
 //!
-//! Sockets and timeouts (`quorate-tokio`), files (`quorate-storage`), encryption, and the messages
-//! themselves (the protocol crates).
+//! The protocol crates define the messages themselves. Sockets and timeouts are in `quorate-tokio`, files in
+//! `quorate-storage`, and encryption in `quorate-tls` and `quorate-tokio`.
 //!
 //! # Sources
 //!
-//! The bincode 2 format (little-endian, variable-length integers); RFC 3720, appendix B.4
-//! (CRC32C); hashicorp/memberlist for negotiating a range of versions.
+//! - The bincode 2 format: little-endian, with variable-length integers.
+//! - RFC 3720, appendix B.4: CRC32C.
+//! - hashicorp/memberlist: negotiating a range of versions.
 
 mod client;
 mod codec;
