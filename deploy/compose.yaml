@@ -1,9 +1,9 @@
-# Three nodes on one machine, to try quorate. In the checkout: docker compose -f deploy/compose.yaml up
+# Three nodes on one machine, to try quorate. From the repository root: docker compose -f deploy/compose.yaml up
 x-node: &node
   build: { context: .., dockerfile: deploy/Containerfile }
   image: quorate
   restart: on-failure
-  # A stopping node finishes requests for up to 15 s, and then needs time for its disk.
+  # A stopping node drains requests for up to 15 s, and then needs time to flush its disk.
   stop_grace_period: 45s
   healthcheck: { test: [CMD, quoratectl, probe], interval: 5s, start_period: 5m }
   environment:
@@ -11,7 +11,7 @@ x-node: &node
     CLUSTER_SEED_NODES: n1,n2,n3
     CLUSTER_ADDRESS: 0.0.0.0
     FAILOVER_ENABLED: "true"
-    # Only the containers of this file reach these ports, and this machine reaches the API.
+    # Only the containers in this file can reach these ports; the host can also reach the API.
     CLUSTER_INSECURE: "true"
     QUORATE__API__ADDRESS: 0.0.0.0
     QUORATE__API__INSECURE: "true"

@@ -1,4 +1,4 @@
-# Three nodes as a stateful set, with TLS on both ports and encrypted gossip. Replace the name of the image, make the
+# Three nodes as a StatefulSet, with TLS on both ports and encrypted gossip. Replace the image name, create the
 # secrets as described in docs/operations/containers.md, then: kubectl apply -f deploy/kubernetes-tls.yaml
 apiVersion: v1
 kind: Service
@@ -12,7 +12,7 @@ spec:
     - { name: cluster, port: 7946 }
     - { name: api, port: 8080 }
 ---
-# For clients: https://quorate-api:8080 leads to a node that is ready.
+# For clients: https://quorate-api:8080 routes to a ready node.
 apiVersion: v1
 kind: Service
 metadata: { name: quorate-api }
@@ -34,10 +34,10 @@ spec:
     metadata: { labels: { app: quorate } }
     spec:
       terminationGracePeriodSeconds: 45
-      # The variables of the services in this namespace are no settings of quorate.
+      # Keep quorate from reading the variables of this namespace's services as settings.
       enableServiceLinks: false
       securityContext: { runAsUser: 10001, fsGroup: 10001, runAsNonRoot: true, seccompProfile: { type: RuntimeDefault } }
-      # Not all on one machine, if there are others.
+      # Spread the pods over machines where possible.
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -56,7 +56,7 @@ spec:
             - --seeds=quorate-0.quorate,quorate-1.quorate,quorate-2.quorate
           env:
             - { name: POD, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
-            # Not the name of the pod: DNS may lead to the old address for some time after a restart.
+            # Not the pod's name: DNS may return the old address for a while after a restart.
             - { name: IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
             - { name: QUORATE__CLUSTER__TLS_CA, value: /tls/ca.crt }
             - { name: QUORATE__CLUSTER__TLS_CERT, value: /tls/tls.crt }

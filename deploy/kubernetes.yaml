@@ -1,4 +1,4 @@
-# Three nodes as a stateful set. Replace the name of the image, then: kubectl apply -f deploy/kubernetes.yaml
+# Three nodes as a StatefulSet. Replace the image name, then: kubectl apply -f deploy/kubernetes.yaml
 apiVersion: v1
 kind: Service
 metadata: { name: quorate }
@@ -11,7 +11,7 @@ spec:
     - { name: cluster, port: 7946 }
     - { name: api, port: 8080 }
 ---
-# For clients: http://quorate-api:8080 leads to a node that is ready.
+# For clients: http://quorate-api:8080 routes to a ready node.
 apiVersion: v1
 kind: Service
 metadata: { name: quorate-api }
@@ -33,10 +33,10 @@ spec:
     metadata: { labels: { app: quorate } }
     spec:
       terminationGracePeriodSeconds: 45
-      # The variables of the services in this namespace are no settings of quorate.
+      # Keep quorate from reading the variables of this namespace's services as settings.
       enableServiceLinks: false
       securityContext: { runAsUser: 10001, fsGroup: 10001, runAsNonRoot: true, seccompProfile: { type: RuntimeDefault } }
-      # Not all on one machine, if there are others.
+      # Spread the pods over machines where possible.
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -57,7 +57,7 @@ spec:
             - --insecure-api
           env:
             - { name: POD, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
-            # Not the name of the pod: DNS may lead to the old address for some time after a restart.
+            # Not the pod's name: DNS may return the old address for a while after a restart.
             - { name: IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
           startupProbe: { httpGet: { path: /livez, port: 8080 }, periodSeconds: 2, failureThreshold: 150 }
           livenessProbe: { httpGet: { path: /livez, port: 8080 }, failureThreshold: 6 }

@@ -1,4 +1,4 @@
-//! Ten tasks on three nodes raise one counter with `update`. No step is lost, and none counts twice.
+//! Ten tasks on three nodes increment one counter with `update`. No increment is lost, and none counts twice.
 //! Run it: `cargo run --example counter`
 //!
 //! In a project of your own, beside a checkout of quorate:

@@ -1,4 +1,4 @@
-//! Three processes sell from one stock. Kill the leader: the others go on, and each sale counts once.
+//! Three processes sell from one stock. Kill the leader: the others continue, and each sale counts once.
 //!
 //! ```sh
 //! export CLUSTER_SEED_NODES=127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003

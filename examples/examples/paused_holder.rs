@@ -1,4 +1,4 @@
-//! A holder that is paused loses its lock without noticing. Its late write is refused.
+//! A lock expires while its holder is paused. Fencing rejects the late write.
 //! Run it: `cargo run --example paused_holder`
 //!
 //! In a project of your own, beside a checkout of quorate:

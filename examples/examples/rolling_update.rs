@@ -1,7 +1,7 @@
-//! Two machines run a service. It is updated, one machine after the other, and its clients see no error.
+//! Two machines run a service. It is updated one machine at a time, and its clients see no errors.
 //!
-//! Only the primary takes orders. The other machine answers `not here`, and the client asks again at the
-//! primary. A witness gives the third vote, so that the service goes on while one machine restarts:
+//! Only the primary takes orders. The other machine responds `not here`, and the client retries at the
+//! primary. A witness provides the third vote, so the service stays available while one machine restarts:
 //!
 //! ```sh
 //! export CLUSTER_SEED_NODES=127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003 HA_MIN_NODES=2

@@ -1,4 +1,4 @@
-//! A cluster of one node keeps a counter on disk. Run it twice: the counter rises.
+//! A cluster of one node keeps a counter on disk. Run it twice: the counter increases.
 //! Run it: `cargo run --example single_node -- DIRECTORY`
 //!
 //! The cluster can grow later: `docs/operations/topologies.md` says how. All nodes need `seeds` then.

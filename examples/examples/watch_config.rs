@@ -1,4 +1,4 @@
-//! A program that follows its configuration.
+//! A program that watches its configuration for changes.
 //! Run it: `cargo run --example watch_config`
 //!
 //! In a project of your own, beside a checkout of quorate:
