@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 /// The size of every value, in bytes.
 pub(crate) const VALUE_BYTES: usize = 256;
 
-/// The time to live of locks: longer than a measurement, because nothing extends them.
+/// The TTL of locks: longer than a measurement, because nothing extends them.
 pub(crate) const LOCK_TTL: Duration = Duration::from_secs(600);
 
 /// The kind of requests.

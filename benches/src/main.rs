@@ -87,7 +87,7 @@ fn main() -> ExitCode {
     }
     let Cli { bench } = Cli::parse();
     // One thread runs the clients of all systems, so that the servers have the other cores. The
-    // report contains the processor time of the clients.
+    // report contains the CPU time of the clients.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let ended = runtime.map_err(|error| error.to_string()).and_then(|runtime| {
         runtime.block_on(async {

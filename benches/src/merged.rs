@@ -1,4 +1,4 @@
-//! `bench merged`: the cost of merged data that was written and deleted, and of masters without work.
+//! `bench merged`: the cost of multi-master data that was written and deleted, and of masters without work.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -13,7 +13,7 @@ use quorate_multi_master::{Merged, MultiMaster, Options};
 use quorate_tests::{Network, free_port, now};
 use tokio::task::JoinSet;
 
-/// The cost of merged data that was written and deleted, and of masters without work
+/// The cost of multi-master data that was written and deleted, and of masters without work
 ///
 /// Two masters run in this process, with a journal each in a new directory. First they are equal and idle.
 /// Then one of them writes keys with values of 16 bytes and deletes them.

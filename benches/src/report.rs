@@ -71,7 +71,7 @@ pub(crate) fn describe_load(work: Work, clients: usize) -> String {
     format!("{what}, {clients} {}", if clients == 1 { "client" } else { "clients" })
 }
 
-/// Prints throughput and latency, and then memory and processor time.
+/// Prints throughput and latency, and then memory and CPU time.
 pub(crate) fn print(rows: &[Row]) {
     let mut table = table(&[
         "load",
@@ -111,14 +111,14 @@ pub(crate) fn print(rows: &[Row]) {
     print_costs(rows);
 }
 
-/// Prints memory and processor time.
+/// Prints memory and CPU time.
 fn print_costs(rows: &[Row]) {
     let mut table = table(&[
         "load",
         "system",
         "waited for",
         "memory of the largest node",
-        "processor time per answer: nodes",
+        "CPU time per response: nodes",
         "clients",
     ]);
     for row in rows {

@@ -27,9 +27,9 @@ enum Kind {
 /// The result of one measurement.
 pub(crate) struct Measured {
     pub(crate) sample: Sample,
-    /// The processor time of all nodes together, in microseconds per answer.
+    /// The CPU time of all nodes together, in microseconds per response.
     pub(crate) nodes_cpu: f64,
-    /// The processor time of the clients, in microseconds per answer.
+    /// The CPU time of the clients, in microseconds per response.
     pub(crate) clients_cpu: f64,
     /// The memory of the largest node, in MiB.
     pub(crate) memory_mib: f64,
@@ -250,7 +250,7 @@ pub(crate) async fn measure<C: Connection>(
     let (nodes_before, own_before) = (nodes_cpu(), own_cpu());
     let sample =
         load::run(connections, (load.work, load.keys), (load.warm_up, load.measured)).await?;
-    // The processor time includes the warm-up, so the number of answers must include it, too.
+    // The CPU time includes the warm-up, so the number of answers must include it, too.
     let answers = sample.per_second * (load.warm_up + load.measured).as_secs_f64();
     let per_answer = |seconds: f64| seconds * 1e6 / answers.max(1.0);
     Ok(Measured {

@@ -15,7 +15,7 @@ pub struct Authority(CertifiedIssuer<'static, KeyPair>);
 /// The files of a node in PEM format.
 #[derive(Debug, Clone)]
 pub struct Certificates {
-    /// The certificate of the authority.
+    /// The CA certificate.
     pub ca: PathBuf,
     /// A certificate for `localhost` and `127.0.0.1`.
     pub cert: PathBuf,
@@ -24,7 +24,7 @@ pub struct Certificates {
 }
 
 impl Authority {
-    /// A new authority.
+    /// A new CA.
     ///
     /// # Panics
     ///
@@ -39,7 +39,7 @@ impl Authority {
         Self(CertifiedIssuer::self_signed(parameters, key).expect("a certificate"))
     }
 
-    /// The certificate of the authority in the format PEM.
+    /// The CA certificate in PEM format.
     #[must_use]
     pub fn pem(&self) -> String {
         self.0.pem()

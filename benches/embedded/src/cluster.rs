@@ -24,7 +24,7 @@ const NODES: usize = 3;
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Measured {
     pub(crate) sample: Sample,
-    /// The processor time per answer in the process of the leader, in microseconds.
+    /// The CPU time per response in the process of the leader, in microseconds.
     pub(crate) leader_cpu: f64,
     /// That of all nodes together.
     pub(crate) nodes_cpu: f64,

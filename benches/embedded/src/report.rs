@@ -34,7 +34,7 @@ pub(crate) fn print(rows: &[Row]) {
         "per second",
         "p50",
         "p99",
-        "processor time per answer: leader",
+        "CPU time per response: leader",
         "all nodes",
     ]);
     for (at, load) in LOADS.iter().enumerate() {

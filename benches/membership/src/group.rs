@@ -97,7 +97,7 @@ impl<'a> Group<'a> {
         self.per_node_second(count) * 3_600.0
     }
 
-    /// The processor time of the protocol and its codec, in microseconds per node-second.
+    /// The CPU time of the protocol and its codec, in microseconds per node-second.
     pub(crate) fn cpu(&self) -> f64 {
         let nanos = self.outcomes.iter().map(|outcome| {
             let tally = &outcome.figures.tally;

@@ -1,4 +1,4 @@
-//! Measures the processor time of a simulated node.
+//! Measures the CPU time of a simulated node.
 
 #![expect(clippy::disallowed_methods, reason = "a benchmark reads clocks")]
 

@@ -1,14 +1,14 @@
-//! Processor time and memory of processes, from `/proc`.
+//! CPU time and memory of processes, from `/proc`.
 
 use std::fs;
 
-/// The processor time of a process so far, in seconds; zero without `/proc`.
+/// The CPU time of a process so far, in seconds; zero without `/proc`.
 #[must_use]
 pub fn cpu_seconds(pid: u32) -> f64 {
     CpuTimes::of(pid).map_or(0.0, |times| times.own as f64 / TICKS_PER_SECOND)
 }
 
-/// The processor time of a node so far, in seconds, including running and ended child processes.
+/// The CPU time of a node so far, in seconds, including running and ended child processes.
 #[must_use]
 pub fn node_cpu_seconds(pid: u32) -> f64 {
     let mut process_tree = process_tree(pid);
@@ -49,7 +49,7 @@ pub fn process_tree(pid: u32) -> Vec<u32> {
     process_tree
 }
 
-/// The parent and the processor times of a process, in ticks.
+/// The parent and the CPU times of a process, in ticks.
 #[derive(Debug, PartialEq, Eq)]
 struct CpuTimes {
     parent: u32,

@@ -28,7 +28,7 @@ use subject::Subject;
 /// The same exchange runs in each simulator: five nodes send each other pings of 64 bytes, as
 /// frames of quorate-wire, and answer with pongs. A message takes 1 ms on average, and 1 % are
 /// lost. The nodes count received messages and expired timers as events. Further work of a
-/// simulator does not count. The time is the processor time of one thread.
+/// simulator does not count. The time is the CPU time of one thread.
 ///
 /// The simulators run in turn, for several rounds, so that other activity of the machine affects
 /// all of them. Ratios compare measurements of the same round. The table shows their median,

@@ -13,7 +13,7 @@ use crate::subject::Subject;
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Measured {
     pub(crate) events: u64,
-    /// Processor time.
+    /// CPU time.
     pub(crate) cpu: Duration,
     /// Simulated time.
     pub(crate) simulated: Duration,
@@ -28,12 +28,12 @@ impl Measured {
         self.events as f64 / self.cpu.as_secs_f64()
     }
 
-    /// The processor time per event, in nanoseconds.
+    /// The CPU time per event, in nanoseconds.
     pub(crate) fn event_nanos(&self) -> f64 {
         self.cpu.as_nanos() as f64 / self.events as f64
     }
 
-    /// Simulated seconds per second of processor time.
+    /// Simulated seconds per second of CPU time.
     pub(crate) fn pace(&self) -> f64 {
         self.simulated.as_secs_f64() / self.cpu.as_secs_f64()
     }
@@ -65,7 +65,7 @@ pub(crate) fn in_a_process(
     serde_json::from_slice(&output.stdout).map_err(|error| format!("{}: {error}", subject.name()))
 }
 
-/// The processor time of this process so far. It comes directly from the kernel, because madsim
+/// The CPU time of this process so far. It comes directly from the kernel, because madsim
 /// replaces the clock of the C library.
 pub(crate) fn cpu_time() -> Duration {
     let time = clock_gettime(ClockId::ProcessCPUTime);

@@ -18,7 +18,7 @@ impl Row {
         spread(self.rounds.iter().map(what))[1]
     }
 
-    /// The ratio of the processor time per event to that of the other row: minimum, median and
+    /// The ratio of the CPU time per event to that of the other row: minimum, median and
     /// maximum over the rounds.
     fn over(&self, other: &Self) -> [f64; 3] {
         let pairs = self.rounds.iter().zip(&other.rounds);

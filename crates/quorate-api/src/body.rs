@@ -59,8 +59,9 @@ where
     let mut bytes = BytesMut::new();
     let mut size = 0;
     while let Some(frame) = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await {
-        let frame = frame
-            .map_err(|error| Problem::bad_request(app, format!("the body ends early: {error}")))?;
+        let frame = frame.map_err(|error| {
+            Problem::bad_request(app, format!("the body is truncated: {error}"))
+        })?;
         // Trailers are ignored.
         let Ok(data) = frame.into_data() else { continue };
         size += data.len();
@@ -77,7 +78,7 @@ where
     if size > BODY_MAX {
         return Err(Problem::too_large(
             app,
-            format!("a request body has at most {BODY_MAX} bytes"),
+            format!("a request body may have at most {BODY_MAX} bytes"),
         ));
     }
     let room = room.ok_or_else(|| Problem::of_failure(app, &Failure::Overloaded))?;
@@ -132,7 +133,10 @@ pub(super) fn unreadable(app: &App, detail: String) -> Problem {
 fn closest_field(rest: &str) -> Option<String> {
     let (unknown, expected) = rest.split_once('`')?;
     if unknown.starts_with("ttl") && expected.contains("`session`") {
-        return Some("a key ends with a `session`: POST /v1/sessions opens one".to_owned());
+        return Some(
+            "to make a key expire, attach it to a `session`: POST /v1/sessions opens one"
+                .to_owned(),
+        );
     }
     let fields = expected.split('`').skip(1).step_by(2);
     fields

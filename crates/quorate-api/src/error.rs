@@ -28,7 +28,7 @@ pub enum StartError {
 /// Any client that reaches the server of the program could change everything.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "without a token, everybody who reaches this server could read and change everything: set api.token, or \
+    "without a token, anyone who can reach this server could read and change everything: set api.token, or \
      set api.insecure to accept that in a network that you trust"
 )]
 pub struct NoToken;

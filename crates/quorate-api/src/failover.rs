@@ -1,4 +1,4 @@
-//! `/v1/failover`: the primary, and moves of its role by order. `/primary` and `/secondary`: probes.
+//! `/v1/failover`: the primary, and manual moves of its role. `/primary` and `/secondary`: probes.
 
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -121,7 +121,7 @@ fn problem(app: &App, error: &FailoverError) -> Problem {
     match error {
         FailoverError::NotRunning(error) => not_running(app, error),
         FailoverError::Unknown { .. } => {
-            Problem::new(app, (504, "deadline", "no answer in time"), Outcome::Unknown, detail)
+            Problem::new(app, (504, "deadline", "no response in time"), Outcome::Unknown, detail)
         }
         _ => {
             let what = (409, "conflict", "the role did not move");

@@ -53,7 +53,7 @@ metric_set! {
         bytes_sent: Family<Class, Counter> = "quorate_membership_sent_bytes",
         /// packets received, by whether their sender knows the same members as this node
         views: Family<Agreement, Counter> = "quorate_membership_views",
-        /// share of recent pings to a member without an answer
+        /// share of recent pings to a member without a response
         loss: Family<Peer, Float> = "quorate_membership_loss_ratio",
         /// time since a member became suspected; absent if it is not suspected
         suspected: Family<Peer, Float> = "quorate_membership_suspected" in Seconds,

@@ -66,7 +66,7 @@ impl Consistency {
     ) -> Result<ReadLevel, Problem> {
         let wrong = |detail: &str| Err(Problem::bad_request(app, detail));
         if max_entries.is_some() && self != Self::Bounded {
-            return wrong("`max_entries` goes with `consistency=bounded`");
+            return wrong("`max_entries` requires `consistency=bounded`");
         }
         match (self, max_age_ms, session) {
             (Self::Bounded, Some(max_age_ms), None) => {
@@ -80,8 +80,8 @@ impl Consistency {
                 "`consistency=session` takes `session`, the highest `meta.revision` that you have \
                  received, and no `max_age_ms`",
             ),
-            (_, Some(_), _) => wrong("`max_age_ms` goes with `consistency=bounded`"),
-            (_, _, Some(_)) => wrong("`session` goes with `consistency=session`"),
+            (_, Some(_), _) => wrong("`max_age_ms` requires `consistency=bounded`"),
+            (_, _, Some(_)) => wrong("`session` requires `consistency=session`"),
             (Self::Linearizable, ..) => Ok(ReadLevel::Linearizable),
             (Self::Local, ..) => Ok(ReadLevel::Local),
             (Self::Lease, ..) => Ok(ReadLevel::Lease),

@@ -52,7 +52,7 @@ pub(super) async fn transfer(
         Err(TransferError::Failed(failure)) => Err(Problem::of_failure(&app, &failure)),
         Err(TransferError::Unknown(unknown)) => Err(Problem::of_unknown_outcome(&app, &unknown)
             .with_hint(Some(
-                "check `meta.leader`, and repeat the request if it is not the wanted node"
+                "check `meta.leader`, and repeat the request if it is not the node you chose"
                     .to_owned(),
             ))),
         Err(error) => Err(Problem::internal(&app, error.to_string())),

@@ -11,7 +11,7 @@ metric_set! {
     pub(super) struct LockMetrics {
         /// held locks
         held: Gauge = "quorate_locks_held",
-        /// callers that wait for a lock
+        /// callers waiting for a lock
         waiters: Gauge = "quorate_lock_waiters",
         /// time that callers at this node have waited for locks
         waited: Gauge<f64, AtomicU64> = "quorate_lock_waited_seconds",

@@ -1,4 +1,4 @@
-//! `/v1/locks`: locks with a time to live.
+//! `/v1/locks`: locks with a TTL.
 
 use std::time::Duration;
 
@@ -37,7 +37,7 @@ struct AcquiredBody {
     fencing_token: u64,
     /// The former name of `fencing_token`.
     lock_id: u64,
-    /// Less than `ttl_ms` if the owner holds the lock already, for a shorter time to live.
+    /// Less than `ttl_ms` if the owner holds the lock already, for a shorter TTL.
     expires_in_ms: u64,
 }
 

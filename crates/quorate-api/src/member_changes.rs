@@ -94,7 +94,7 @@ pub(super) async fn add(
         }
         (None, None, Some(known)) => known,
         _ => {
-            let detail = format!("{id} does not run: start it, or give its `address` and `port`");
+            let detail = format!("{id} is not running: start it, or give its `address` and `port`");
             return Err(Problem::bad_request(&app, detail));
         }
     };

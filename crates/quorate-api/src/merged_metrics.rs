@@ -1,4 +1,4 @@
-//! Metrics of merged data.
+//! Metrics of multi-master data.
 
 use std::sync::atomic::AtomicU64;
 
@@ -9,11 +9,11 @@ use super::metric_set::metric_set;
 
 metric_set! {
     pub(super) struct MergedMetrics {
-        /// writes of merged data that the slowest reachable master lacks
+        /// multi-master writes that the slowest reachable master lacks
         lag: Gauge = "quorate_merged_lag_writes",
-        /// masters of merged data that this node cannot reach
+        /// masters that this node cannot reach
         unreachable: Gauge = "quorate_merged_unreachable_masters",
-        /// how far the latest merged write is ahead of the clock of this node
+        /// how far the latest multi-master write is ahead of this node's clock
         clock_ahead: Gauge<f64, AtomicU64> = "quorate_merged_clock_ahead_seconds",
     }
 }

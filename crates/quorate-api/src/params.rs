@@ -102,7 +102,7 @@ pub(super) fn refuse_conditions(app: &App, headers: &HeaderMap) -> Result<(), Pr
     let Some(name) = conditions.iter().find(|name| headers.contains_key(*name)) else {
         return Ok(());
     };
-    let hint = "POST /v1/kv/KEY/cas writes on a condition".to_owned();
+    let hint = "POST /v1/kv/KEY/cas does a conditional write".to_owned();
     Err(Problem::bad_request(app, format!("{name}: writes do not support it"))
         .with_hint(Some(hint)))
 }
@@ -120,7 +120,9 @@ pub(super) fn tag(app: &App, headers: &HeaderMap) -> Result<Option<Tag>, Problem
             Ok(Some(Tag { session: SessionId(session), seq, acked }))
         }
         (Some(_), Some(_)) => Err(Problem::bad_request(app, "Quorate-Seq counts from 1")),
-        _ => Err(Problem::bad_request(app, "Quorate-Session and Quorate-Seq go together")),
+        _ => {
+            Err(Problem::bad_request(app, "Quorate-Session and Quorate-Seq must be sent together"))
+        }
     }
 }
 

@@ -44,7 +44,7 @@ pub(super) async fn started(State(app): State<App>) -> Probe {
     verdict(!app.node.status().configuration.is_empty(), "started", "no cluster yet")
 }
 
-/// `/merged`: the node takes writes of merged data, also without a leader.
+/// `/merged`: the node takes writes of multi-master data, also without a leader.
 pub(super) async fn merged(State(app): State<App>) -> Probe {
     if app.node.merged().is_none() {
         return verdict(false, "", "this node has no merged data");

@@ -158,14 +158,14 @@ impl Problem {
         Self::failed(app, (503, "feature_disabled", "the feature is disabled"), detail)
     }
 
-    /// The node has no merged data.
+    /// The node has no multi-master data.
     pub(super) fn not_merged(app: &App) -> Self {
-        let detail = "this node has no merged data: set `replication.mode` to `multi_master`";
+        let detail = "this node has no multi-master data: set `replication.mode` to `multi_master`";
         let what = (503, "feature_disabled", "the feature is disabled");
         Self::failed(app, what, detail.to_owned())
     }
 
-    /// A write of merged data that was not confirmed.
+    /// A write of multi-master data that was not confirmed.
     pub(super) fn of_merged(app: &App, error: &merged::WriteError) -> Self {
         use merged::WriteError as Error;
         let detail = error.to_string();
@@ -179,7 +179,7 @@ impl Problem {
             }
             Error::TooLarge { .. } => Self::too_large(app, detail),
             Error::Name { .. } | Error::Overflow => Self::bad_request(app, detail),
-            _ => Self::new(app, (504, "deadline", "no answer in time"), Outcome::Unknown, detail),
+            _ => Self::new(app, (504, "deadline", "no response in time"), Outcome::Unknown, detail),
         }
     }
 
@@ -211,7 +211,8 @@ impl Problem {
     /// This node is not the leader, and the client forbids forwarding.
     pub(super) fn not_here(app: &App) -> Self {
         let detail = "this node is not the leader, and the request forbids forwarding".to_owned();
-        let mut problem = Self::failed(app, (421, "not_here", "ask the leader"), detail);
+        let mut problem =
+            Self::failed(app, (421, "not_here", "send the request to the leader"), detail);
         problem.0.leader_api = problem.0.meta.leader_api().map(str::to_owned);
         problem
     }
@@ -318,11 +319,11 @@ impl Problem {
         match error {
             LockError::Failed(failure) => Self::of_failure(app, failure),
             LockError::Deadlock { .. } => {
-                Self::failed(app, (409, "deadlock", "waiting would be a deadlock"), detail)
+                Self::failed(app, (409, "deadlock", "waiting would deadlock"), detail)
             }
             LockError::Disabled => Self::disabled(app),
             LockError::Reserved => Self::bad_request(app, detail),
-            _ => Self::new(app, (504, "deadline", "no answer in time"), Outcome::Unknown, detail),
+            _ => Self::new(app, (504, "deadline", "no response in time"), Outcome::Unknown, detail),
         }
     }
 
@@ -421,7 +422,7 @@ impl Problem {
     /// A request that may have had an effect.
     pub(super) fn of_unknown_outcome(app: &App, unknown: &UnknownOutcome) -> Self {
         let what = match unknown {
-            UnknownOutcome::Deadline => (504, "deadline", "no answer in time"),
+            UnknownOutcome::Deadline => (504, "deadline", "no response in time"),
             UnknownOutcome::Deposed { .. } => (504, "deposed", "the leader changed"),
             UnknownOutcome::ForwardLost => (504, "forward_lost", "the leader was lost"),
             UnknownOutcome::TransferPending => {
@@ -429,7 +430,7 @@ impl Problem {
             }
             UnknownOutcome::Stopping => (503, "stopping", "stopping"),
             UnknownOutcome::Session(Rejection::SeqForgotten) => {
-                (409, "seq_forgotten", "the answer is no longer stored")
+                (409, "seq_forgotten", "the response is no longer stored")
             }
             UnknownOutcome::Indeterminate { .. } => {
                 (504, "indeterminate", "the level was not reached in time")

@@ -91,7 +91,7 @@ fn probe<H: Handler<T, App>, T: 'static>(handler: H) -> MethodRouter<App> {
 async fn unknown_path(State(app): State<App>, request: Request) -> Problem {
     let path = request.uri().path();
     if PLANNED_ROUTES.iter().any(|part| path.strip_prefix(part).is_some_and(is_part)) {
-        let sessions = "POST /v1/sessions opens a session, with which keys end";
+        let sessions = "POST /v1/sessions opens a session; its keys expire with it";
         let hint = (path == "/v1/leases").then_some(sessions);
         return Problem::not_implemented(&app, path).with_hint(hint.map(str::to_owned));
     }

@@ -17,7 +17,7 @@ use super::meta::ok;
 use super::params::path;
 use super::problem::Problem;
 
-/// The longest time to live that a client may request.
+/// The longest TTL that a client may request.
 const TTL_MAX: Duration = Duration::from_secs(24 * 3_600);
 
 #[derive(Debug, Deserialize)]
@@ -29,7 +29,7 @@ struct OpenBody {
 #[derive(Debug, Serialize)]
 struct SessionBody {
     session: u64,
-    /// The granted time to live. The state machine has its own limits.
+    /// The granted TTL. The state machine has its own limits.
     ttl_ms: u64,
     remaining_ms: u64,
 }
@@ -54,7 +54,7 @@ pub(super) async fn open(
     open_or_renew(&app, &headers, Op::OpenSession { ttl_ms }).await
 }
 
-/// Opens a session or renews it. Its time to live starts again.
+/// Opens a session or renews it. Its TTL starts again.
 async fn open_or_renew(app: &App, headers: &HeaderMap, op: Op) -> Result<Response, Problem> {
     match write(app, headers, op, None).await?.reply {
         Reply::Session { session, ttl_ms } => {

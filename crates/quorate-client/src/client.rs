@@ -76,7 +76,7 @@ impl ClientBuilder {
         self
     }
 
-    /// Uses TLS, and accepts the nodes that have a certificate of an authority in this PEM file: the
+    /// Uses TLS, and accepts the nodes that have a certificate from a CA in this PEM file: the
     /// option `cluster.tls_ca` of the nodes. The client also needs a [`token`](Self::token). The file
     /// is read for each connection.
     pub fn tls_ca(mut self, file: impl Into<PathBuf>) -> Self {

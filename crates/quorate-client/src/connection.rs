@@ -513,7 +513,7 @@ impl fmt::Debug for Connection {
     }
 }
 
-/// Connects to a node, with TLS if there are authorities.
+/// Connects to a node, with TLS if CAs are configured.
 async fn connect(address: &str, tls_ca: Option<&Path>) -> Result<Stream, DialError> {
     #[cfg(feature = "simulated")]
     if let Ok(address) = address.parse()

@@ -48,7 +48,7 @@ pub enum ReadError {
     #[error(transparent)]
     Failed(Failure),
     /// No node answered before the deadline.
-    #[error("no node answered in time")]
+    #[error("no node responded in time")]
     Late,
     /// The read was never sent.
     #[error(transparent)]
@@ -85,19 +85,19 @@ pub enum DialError {
     #[error("{0}")]
     Io(io::ErrorKind),
     /// The node has not answered yet.
-    #[error("the node has not answered yet")]
+    #[error("the node has not responded yet")]
     NoAnswer,
     /// The node refused this client.
     #[error(transparent)]
     Refused(ClientRefusal),
     /// The node uses TLS, and this client does not.
-    #[error("the cluster port uses TLS: name its authority with `ClientBuilder::tls_ca`")]
+    #[error("the cluster port uses TLS: pass its CA certificate to `ClientBuilder::tls_ca`")]
     NeedsTls,
-    /// The certificate of the node or the file of its authority was refused, or the node has no TLS.
-    #[error("no connection with TLS: {0}")]
+    /// The certificate of the node or its CA file was refused, or the node has no TLS.
+    #[error("the TLS connection failed: {0}")]
     Tls(String),
     /// No quorate node of a compatible version listens at this address.
-    #[error("this is no quorate cluster port, or one of an incompatible version")]
+    #[error("this is not a quorate cluster port, or its version is incompatible")]
     NoNode,
 }
 

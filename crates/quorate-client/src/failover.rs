@@ -19,7 +19,7 @@ pub(crate) struct Failover {
     addresses: Vec<String>,
     /// The hello to the first node.
     hello: ClientHello,
-    /// The file of the authorities, for TLS.
+    /// The CA file, for TLS.
     tls_ca: Option<PathBuf>,
     current: watch::Sender<Current>,
     /// The number of successive failures to connect to a node or to use it.

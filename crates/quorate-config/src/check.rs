@@ -143,7 +143,7 @@ impl Config {
     fn check_arbiter(&self) -> Result<(), ConfigError> {
         let missing = |key, fix| Err(ConfigError::Missing { key, fix });
         match (&self.arbiter.key, self.arbiter.seeds.is_empty()) {
-            (None, false) => missing("arbiter.key", "name a key for this arbiter alone"),
+            (None, false) => missing("arbiter.key", "name a key that only this arbiter uses"),
             (Some(_), true) => {
                 missing("arbiter.seeds", "name cluster ports of the cluster that has the key")
             }

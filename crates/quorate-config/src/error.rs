@@ -62,7 +62,7 @@ pub enum ConfigError {
         timeout_min: Duration,
     },
     /// The allowed clock drift is above its limit.
-    #[error("election.drift = {0} is more than 500000 millionths: give at most that")]
+    #[error("election.drift = {0} is more than 500000 ppm: give at most that")]
     Drift(u32),
     /// A key of the keyring is invalid.
     #[error("key {position} of cluster.keyring: {why}")]
@@ -90,8 +90,8 @@ pub enum ConfigError {
     },
     /// No HTTP header can carry a token with such a character, so each request would be refused.
     #[error(
-        "{key} has a line break or another control character inside: give one token, as from \
-         `openssl rand -hex 32`"
+        "{key} contains a line break or another control character: give one token, as from `openssl rand \
+         -hex 32`"
     )]
     ApiTokenLines {
         /// The option.
@@ -121,8 +121,8 @@ pub enum ConfigError {
     },
     /// Peers could not call back to this address.
     #[error(
-        "peers cannot connect to cluster.address {address}: set cluster.advertise to the host:port \
-         under which they reach this node"
+        "peers cannot connect to cluster.address {address}: set cluster.advertise to the host:port at \
+         which they reach this node"
     )]
     NoAdvertise {
         /// The address.
@@ -130,8 +130,8 @@ pub enum ConfigError {
     },
     /// Peers that connect to this address reach themselves.
     #[error(
-        "peers cannot connect to this node at cluster.advertise {advertise}, which is their own machine: set it \
-         to the host:port under which they reach this node"
+        "peers cannot connect to this node at cluster.advertise {advertise}, which is their own machine: \
+         set it to the host:port at which they reach this node"
     )]
     WrongAdvertise {
         /// The advertised address.
@@ -161,8 +161,8 @@ pub enum ConfigError {
     },
     /// Clients could not connect to this address.
     #[error(
-        "clients cannot connect to api.address {address}: set api.advertise to the host:port under \
-         which they reach the API of this node"
+        "clients cannot connect to api.address {address}: set api.advertise to the host:port at which they \
+         reach the API of this node"
     )]
     NoApiAdvertise {
         /// The address.

@@ -55,7 +55,7 @@ mod tests {
             ("postgres://app:secret@127.0.0.1/shop", "`postgres`: a check has the form NAME="),
             ("redis://:a=secret@127.0.0.1?critical=true", "`redis`: a check has the form NAME="),
             ("secret@127.0.0.1=redis://127.0.0.1:x", "write host:port"),
-            ("[\"db=postgres://app:secret@127.0.0.1\"", "write a list of texts"),
+            ("[\"db=postgres://app:secret@127.0.0.1\"", "write a list of strings"),
             ("db=redis://127.0.0.1\ndb=nats://127.0.0.1", "`db`: another check has this name"),
         ] {
             let error = build(checks).unwrap_err().to_string();

@@ -145,7 +145,7 @@ impl Layers {
                 Some(meant) => tracing::warn!("{variable} is ignored: quorate reads {meant}"),
                 None => tracing::info!(
                     variable,
-                    "this environment variable is none of quorate, and is ignored"
+                    "this environment variable is unknown to quorate, and is ignored"
                 ),
             }
         }
@@ -201,8 +201,8 @@ impl Layers {
                     && find(secret).is_some()
                 {
                     let text = format!(
-                        "{variable} is no option. Give the content of the file in {}, or {secret} in a configuration \
-                         file",
+                        "{variable} is not an option. Give the content of the file in {}, or {secret} in a \
+                         configuration file",
                         variable.trim_end_matches("_FILE")
                     );
                     return Err(ConfigError::Syntax(text));
@@ -307,7 +307,7 @@ fn unreadable(text: &str, error: &toml::de::Error) -> ConfigError {
     ConfigError::Syntax(format!("line {line}: {}; {QUOTES}", error.message()))
 }
 
-const QUOTES: &str = "write texts as \"text\", and switches as true or false";
+const QUOTES: &str = "write strings as \"text\", and booleans as true or false";
 
 /// The value of an option from the text of a variable, a flag or a quoted value.
 fn value_of(key: &Key, text: &str) -> Result<Value, ConfigError> {
@@ -350,7 +350,7 @@ fn value_of(key: &Key, text: &str) -> Result<Value, ConfigError> {
             let file = toml::from_str::<toml::Table>(&format!("list = {text}"));
             let list = file.ok().and_then(|mut file| file.remove("list"));
             list.filter(is_text)
-                .ok_or_else(|| wrong("a list of texts, or one text in each line"))?
+                .ok_or_else(|| wrong("a list of strings, or one string per line"))?
         }
         Shape::Lines => {
             let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
@@ -512,7 +512,7 @@ mod tests {
         assert!(
             value("health.checks", "", &[("QUORATE__HEALTH__CHECKS", "[1]")])
                 .unwrap_err()
-                .contains("list of texts")
+                .contains("list of strings")
         );
         for file in [
             "election.stabilisation = 7",

@@ -68,7 +68,7 @@ impl Config {
                 value => format!(" [default: {value}]"),
             };
             let form = match key.shape {
-                Shape::List => ". Separate several by commas",
+                Shape::List => ". Separate multiple values with commas",
                 Shape::Lines => ". Repeat the flag for more",
                 _ => "",
             };

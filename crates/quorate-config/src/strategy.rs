@@ -78,7 +78,7 @@ impl fmt::Display for Preset {
 pub enum Strategy {
     /// One node is the primary, and another one replaces it: failover with master-slave replication.
     ActivePassive,
-    /// Each data node takes writes of merged data, and none is the primary.
+    /// Each data node takes writes of multi-master data, and none is the primary.
     ActiveActive,
 }
 

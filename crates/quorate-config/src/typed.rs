@@ -254,7 +254,7 @@ pub enum ReplicationMode {
     /// One leader takes all writes, and the others follow its log.
     #[default]
     MasterSlave,
-    /// In addition, each data node takes writes of merged data, also while it is cut off.
+    /// In addition, each data node takes writes of multi-master data, also while it is cut off.
     MultiMaster,
 }
 
@@ -442,7 +442,7 @@ pub struct FailoverConfig {
     pub enabled: bool,
     /// The part that this node takes: primary, secondary or standby. Default secondary.
     pub role: FailoverRole,
-    /// Whether this node may take over by itself. Default on. Off: the role moves only by order.
+    /// Whether this node may take over by itself. Default on. Off: failover is manual.
     pub auto_failover_enabled: bool,
     /// The number of intervals without a sign of life after which the primary is replaced. Default 3.
     pub failure_threshold: u32,

@@ -73,13 +73,13 @@ pub enum ChangeRefused {
     #[error("the leader is changing; try again in a moment")]
     NotReady,
     /// The node is not a member.
-    #[error("`{id}` is no member; `GET /v1/members` lists the members")]
+    #[error("`{id}` is not a member; `GET /v1/members` lists the members")]
     UnknownNode {
         /// The node.
         id: NodeId,
     },
     /// The node is a member already.
-    #[error("`{id}` is a member already, as {kind:?}")]
+    #[error("`{id}` is already a member, as {kind:?}")]
     AlreadyMember {
         /// The member.
         id: NodeId,
@@ -147,13 +147,13 @@ pub enum ChangeRefused {
     #[error("the change names no member; name the members to change")]
     Empty,
     /// The address does not have the form `host:port`.
-    #[error("`{address}` is no address: use `host:port`, with IPv6 addresses in brackets")]
+    #[error("`{address}` is not an address: use `host:port`, with IPv6 addresses in brackets")]
     BadAddress {
         /// The requested address, shortened.
         address: String,
     },
     /// The disk of the member is this disk already.
-    #[error("`{id}` is a member on disk {disk} already")]
+    #[error("`{id}` is already a member on disk {disk}")]
     SameDisk {
         /// The member.
         id: NodeId,
@@ -436,11 +436,11 @@ mod tests {
             (Change::Add { id: voter.clone(), member: learner() }, "already"),
             (at("h"), "use `host:port`"),
             (at(&"h".repeat(1_000)), "use `host:port`"),
-            (Change::Promote { ids: [unknown.clone()].into() }, "no member"),
+            (Change::Promote { ids: [unknown.clone()].into() }, "is not a member"),
             (Change::Promote { ids: [voter.clone()].into() }, "only a learner"),
             (Change::Promote { ids: BTreeSet::new() }, "names no member"),
-            (Change::Remove { id: unknown.clone(), may_return: true }, "no member"),
-            (Change::Replace { old: voter, new: unknown, may_return: true }, "no member"),
+            (Change::Remove { id: unknown.clone(), may_return: true }, "is not a member"),
+            (Change::Replace { old: voter, new: unknown, may_return: true }, "is not a member"),
         ] {
             let refused = abc().after(&change).unwrap_err().to_string();
             assert!(refused.contains(why), "{change:?}: {refused}");

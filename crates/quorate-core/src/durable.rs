@@ -18,7 +18,7 @@ pub enum Durability {
     #[default]
     Fsync,
     /// When the operating system has the entries in its cache. They survive a crash of the process,
-    /// but not a loss of power: after that, the node counts as a node that lost its disk. Votes and
+    /// but not a power loss: after that, the node counts as a node that lost its disk. Votes and
     /// bootstrap promises are always on disk.
     Memory,
 }

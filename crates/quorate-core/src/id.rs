@@ -43,7 +43,7 @@ impl Visitor<'_> for NameVisitor {
 
 /// The text is not a valid [`NodeId`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` is no node id: use 1 to 64 of the characters A-Z a-z 0-9 . _ -")]
+#[error("`{0}` is not a valid node id: use 1 to 64 of the characters A-Z a-z 0-9 . _ -")]
 pub struct InvalidNodeId(String);
 
 impl NodeId {

@@ -27,7 +27,7 @@ impl fmt::Display for FencingToken {
 #[non_exhaustive]
 pub enum Unanswered {
     /// The call may have taken effect, or may still do so. Try again.
-    #[error("the lock service did not answer: {0}")]
+    #[error("the lock service did not respond: {0}")]
     Unknown(String),
     /// The service refuses every call until its configuration is changed.
     #[error("{0}")]
@@ -49,7 +49,7 @@ pub type Asked<'a, T> = BoxFuture<'a, Result<T, Unanswered>>;
 pub trait LockService: Send + Sync {
     /// Acquires the lock `name` for `ttl`, if it is free. The answer is its ticket, or `None` if
     /// another owner holds the lock. If `owner` holds it already, the answer is the same ticket, the lock is
-    /// not extended, and its first time to live stays: use another owner for another `ttl`.
+    /// not extended, and its first TTL stays: use another owner for another `ttl`.
     fn try_lock<'a>(
         &'a self,
         name: &'a str,
@@ -57,7 +57,7 @@ pub trait LockService: Send + Sync {
         ttl: Duration,
     ) -> Asked<'a, Option<FencingToken>>;
 
-    /// Starts the time to live of the lock again. The answer is `false` if `ticket` no longer holds it.
+    /// Starts the TTL of the lock again. The answer is `false` if `ticket` no longer holds it.
     fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, bool>;
 
     /// Releases the lock. If `ticket` does not hold it, nothing changes.

@@ -86,7 +86,7 @@ impl Answer {
             Self::Failed(failure) => Err(NotDone::Failed(failure)),
             Self::Unknown(outcome) => Err(NotDone::Unknown(outcome)),
             answer => pick(answer).ok_or_else(|| {
-                tracing::error!("a request got the answer of another request: this is a bug");
+                tracing::error!("a request got the response to another request: this is a bug");
                 NotDone::Unknown(UnknownOutcome::Stopping)
             }),
         }

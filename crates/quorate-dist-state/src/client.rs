@@ -124,7 +124,7 @@ pub enum WaitCall {
         name: String,
         /// The owner. The same owner gets the same ticket again.
         owner: String,
-        /// The time to live of the lock, in milliseconds.
+        /// The TTL of the lock, in milliseconds.
         ttl_ms: u64,
         /// How long to wait for the lock, in milliseconds.
         wait_ms: u64,
@@ -153,7 +153,7 @@ pub enum WaitCall {
         owner: String,
         /// The number of the call. Each try has the next one. 0 for calls that get only a ticket.
         call: u64,
-        /// The time to live of the lock, in milliseconds.
+        /// The TTL of the lock, in milliseconds.
         ttl_ms: u64,
         /// How long to wait for the lock, in milliseconds.
         wait_ms: u64,

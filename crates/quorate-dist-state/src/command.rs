@@ -133,11 +133,11 @@ pub enum Op {
     },
     /// Opens a session.
     OpenSession {
-        /// The time to live after the last use, in cluster time. The store adjusts it to the range
+        /// The TTL after the last use, in cluster time. The store adjusts it to the range
         /// in [`Limits`](crate::Limits) and returns the granted value.
         ttl_ms: u64,
     },
-    /// Keeps a session open: its time to live starts again.
+    /// Keeps a session open: its TTL starts again.
     KeepAlive {
         /// The session.
         session: SessionId,

@@ -16,10 +16,10 @@ pub enum Failure {
     )]
     NoLeader,
     /// The leader could not confirm its leadership until the deadline. Only reads fail like this.
-    #[error("no majority answered in time")]
+    #[error("no majority responded in time")]
     NoQuorum,
     /// The asked node does not lead, or no longer; ask again.
-    #[error("this node does not lead")]
+    #[error("this node is not the leader")]
     NotLeading,
     /// Too many requests are open.
     #[error("overloaded: too much is waiting for the log; try again later")]
@@ -43,7 +43,7 @@ pub enum Failure {
     )]
     NoTransferTarget,
     /// Leadership is being transferred to another target than the requested one.
-    #[error("leadership is being transferred already; ask again in a moment")]
+    #[error("a leadership transfer is already in progress; try again in a moment")]
     TransferInProgress,
     /// The target did not catch up within an election timeout. The leader keeps leading.
     #[error("the transfer target did not catch up in time, so the leader keeps leading")]
@@ -63,7 +63,7 @@ pub enum Failure {
         level: ConsistencyLevel,
     },
     /// The state of the asked node did not reach the required revision in time.
-    #[error("this node did not catch up in time: ask another node, or the leader")]
+    #[error("this node did not catch up in time: query another node, or the leader")]
     Behind,
     /// A member runs a release that has no locks and transactions.
     #[error(
@@ -106,26 +106,26 @@ impl From<&Failure> for Unanswered {
 #[non_exhaustive]
 pub enum UnknownOutcome {
     /// The deadline passed after the write was proposed.
-    #[error("the deadline passed while the write was under way")]
+    #[error("the deadline passed while the write was in flight")]
     Deadline,
     /// The leader lost its leadership after it had proposed the write.
-    #[error("the leader was deposed while the write was under way")]
+    #[error("the leader was deposed while the write was in flight")]
     Deposed {
         /// The entry of the write. Ask the next leader for its state.
         at: Option<LogId>,
     },
     /// The connection to the leader broke after the request was sent.
-    #[error("the connection to the leader was lost while the write was under way")]
+    #[error("the connection to the leader was lost while the write was in flight")]
     ForwardLost,
     /// The node stopped after the write was proposed.
-    #[error("the node stopped while the write was under way")]
+    #[error("the node stopped while the write was in flight")]
     Stopping,
     /// The session is gone, so nothing shows whether the write took effect.
     #[error("the session is gone, so nothing shows whether the write took effect: {0}")]
     Session(Rejection),
     /// The write is in the leader's log, but did not reach the requested level before the deadline.
     /// It is not rolled back: wait on, or ask for its state.
-    #[error("{log_id} did not reach {wanted} in time; not confirmed by: {}", listed(missing))]
+    #[error("{log_id} did not reach {wanted} in time; not acknowledged by: {}", listed(missing))]
     Indeterminate {
         /// The entry of the write.
         log_id: LogId,

@@ -71,7 +71,7 @@ impl Image {
             acked.is_some_and(|acked| *seq > acked && *seq - acked <= SEQ_WINDOW)
         };
         if !self.answers.keys().all(has_session) {
-            return wrong("an answer belongs to no session");
+            return wrong("a response belongs to no session");
         }
         Ok(())
     }

@@ -32,9 +32,9 @@ pub struct Limits {
     pub value_bytes_max: u64,
     /// The largest number of open sessions. Default: 100,000.
     pub sessions_max: u64,
-    /// The shortest time to live of a session. Default: 1 s.
+    /// The shortest TTL of a session. Default: 1 s.
     pub session_ttl_ms_min: u64,
-    /// The longest time to live of a session. Default: 24 h.
+    /// The longest TTL of a session. Default: 24 h.
     pub session_ttl_ms_max: u64,
     /// The total size of the values in stored answers, over all sessions. An answer beyond the
     /// limit is returned but not stored, so a retry gets [`Rejection::SeqForgotten`]. Default: 64
@@ -177,7 +177,7 @@ impl Limits {
         at_most(LimitKind::Value, value.len(), self.value_bytes_max)
     }
 
-    /// The time to live for a session that requested `ttl_ms`.
+    /// The TTL for a session that requested `ttl_ms`.
     pub(crate) const fn granted_ttl_ms(&self, ttl_ms: u64) -> u64 {
         // Not `clamp`, because it panics if the minimum is above the maximum.
         let (min, max) = (self.session_ttl_ms_min, self.session_ttl_ms_max);

@@ -23,7 +23,7 @@ pub enum LockError {
     TimedOut,
     /// Each of these owners would wait for the next one, and the last one for the first one. Release
     /// a lock first: to try again cannot help.
-    #[error("waiting would be a deadlock of {}", owners.join(", "))]
+    #[error("waiting would cause a deadlock of {}", owners.join(", "))]
     Deadlock {
         /// The owners; the first one is the caller.
         owners: Vec<String>,
@@ -34,9 +34,9 @@ pub enum LockError {
     /// The cluster refused the call, or could not answer it.
     #[error(transparent)]
     Failed(Failure),
-    /// The caller may have a place in the queue. It leaves the queue after the time to live of the
+    /// The caller may have a place in the queue. It leaves the queue after the TTL of the
     /// lock at the latest.
-    #[error("no answer within {waited:?}: the lock may be taken until its time to live is over")]
+    #[error("no response within {waited:?}: the lock may be held until its TTL expires")]
     Unknown {
         /// The time that the call waited.
         waited: Duration,

@@ -22,7 +22,7 @@ pub enum LockOp {
         /// How long the ticket may wait for the lock; 0 to refuse the command if the lock is held.
         wait_ms: u64,
     },
-    /// Starts the time to live of call 0 again, if its ticket holds the lock. If the ticket never had a call 0, this
+    /// Starts the TTL of call 0 again, if its ticket holds the lock. If the ticket never had a call 0, this
     /// extends all its calls.
     Extend {
         /// The name of the lock.
@@ -54,7 +54,7 @@ pub enum LockOp {
         /// How long the call may wait for the lock; 0 to refuse the command if another owner holds the lock.
         wait_ms: u64,
     },
-    /// Starts the time to live of one call again, if its ticket holds the lock. Releases before format 4
+    /// Starts the TTL of one call again, if its ticket holds the lock. Releases before format 4
     /// cannot read it.
     ExtendCall {
         /// The name of the lock.

@@ -14,10 +14,10 @@ use crate::keys::size;
 use crate::ticket_calls::{Call, CallId, CallImage, Calls, ENDED};
 use crate::{LockOp, LockReply, Rejection, sorted};
 
-/// The shortest time to live of a lock, in milliseconds.
+/// The shortest TTL of a lock, in milliseconds.
 pub const LOCK_TTL_MS_MIN: u64 = 100;
 
-/// The longest time to live of a lock, and the longest wait for one, in milliseconds: 24 hours.
+/// The longest TTL of a lock, and the longest wait for one, in milliseconds: 24 hours.
 pub const LOCK_TTL_MS_MAX: u64 = 24 * 60 * 60 * 1_000;
 
 /// The largest number of tickets, of holders and waiters together.
@@ -26,7 +26,7 @@ pub const TICKETS_MAX: usize = 100_000;
 /// The largest number of calls that share a ticket.
 pub const CALLS_MAX: usize = 1_024;
 
-/// A waiter that becomes the holder must extend the lock within this time, also if its time to live
+/// A waiter that becomes the holder must extend the lock within this time, also if its TTL
 /// is shorter: first it must learn that it holds the lock.
 pub const CLAIM: Duration = Duration::from_secs(10);
 
@@ -35,7 +35,7 @@ pub const CLAIM: Duration = Duration::from_secs(10);
 pub struct Place {
     /// The owner.
     pub owner: Bytes,
-    /// The longest time to live of its calls.
+    /// The longest TTL of its calls.
     pub ttl_ms: u64,
     /// The ticket expires at this time, with the last of its calls.
     pub until: ClusterTime,
@@ -243,7 +243,7 @@ impl Locks {
             LockOp::AcquireCall { name, owner, call, ttl_ms, wait_ms } => {
                 let acquire = Acquire { name, owner, call, ttl_ms, wait_ms };
                 match self.ticket_of(&acquire.owner, &acquire.name) {
-                    // The time to live stays, so the owner does not know how long the lock lasts.
+                    // The TTL stays, so the owner does not know how long the lock lasts.
                     Some(ticket) if format < 4 => Ok(LockReply::Acquired { ticket, holds: false }),
                     Some(ticket) => self.join(at.time, ticket, acquire),
                     None => self.acquire(at, acquire),
@@ -314,8 +314,8 @@ impl Locks {
                 return Err(Rejection::TooManyLocks { limit: CALLS_MAX as u64 });
             }
         }
-        // A repetition may ask for another time to live, and an earlier answer may still count. Also, several callers
-        // use call 0: each of them can rely on the time to live that it asked for.
+        // A repetition may ask for another TTL, and an earlier answer may still count. Also, several callers
+        // use call 0: each of them can rely on the TTL that it asked for.
         let ttl_ms = known.map_or(0, |known| known.ttl_ms).max(ttl_ms);
         let waits_until = now + Duration::from_millis(wait_ms);
         let until = known.map_or(waits_until, |known| known.until.max(waits_until));
@@ -337,7 +337,7 @@ impl Locks {
         if has_room { Ok(()) } else { Err(Rejection::TooManyLocks { limit: TICKETS_MAX as u64 }) }
     }
 
-    /// Starts the time to live of a call again. Returns whether it holds the lock.
+    /// Starts the TTL of a call again. Returns whether it holds the lock.
     fn extend(&mut self, now: ClusterTime, id: &CallId) -> bool {
         let call = self.calls.get(id).filter(|_| self.is_held_by(&id.0, id.1));
         let Some(call) = call else { return false };

@@ -44,7 +44,7 @@ pub enum Reply {
     Session {
         /// The session.
         session: SessionId,
-        /// The time to live after the last use.
+        /// The TTL after the last use.
         ttl_ms: u64,
     },
     /// The answer to [`Op::CloseSession`](crate::Op::CloseSession).
@@ -90,7 +90,7 @@ pub enum LockReply {
     Acquired {
         /// The ticket.
         ticket: FencingToken,
-        /// Whether it holds the lock since this command, for its time to live. Otherwise it waits, or the owner
+        /// Whether it holds the lock since this command, for its TTL. Otherwise it waits, or the owner
         /// had it before with [`LockOp::Acquire`](crate::LockOp::Acquire): extend it before you rely on it.
         holds: bool,
     },
@@ -235,12 +235,12 @@ pub enum Rejection {
     BadTag,
     /// The session was closed, has expired or never existed. It is unknown whether an earlier try
     /// was applied.
-    #[error("the session is not open: it is unknown whether an earlier try was applied")]
+    #[error("the session is not open: it is unknown whether an earlier attempt was applied")]
     SessionExpired,
     /// The answer to this number was acknowledged and deleted, or was too large to store. It is
     /// unknown whether an earlier try was applied.
     #[error(
-        "the answer to this number is deleted: it is unknown whether an earlier try was applied"
+        "the response for this sequence number was discarded: it is unknown whether an earlier attempt was applied"
     )]
     SeqForgotten,
     /// The number was used for another command.
@@ -248,8 +248,8 @@ pub enum Rejection {
     SeqReused,
     /// The number is too far above the highest acknowledged number.
     #[error(
-        "the number is more than {SEQ_WINDOW} above {acked}, the highest acknowledged number: \
-         acknowledge earlier answers first"
+        "the number is more than {SEQ_WINDOW} above {acked}, the highest acknowledged number: acknowledge \
+         earlier responses first"
     )]
     SeqTooFar {
         /// The highest acknowledged number.
@@ -273,10 +273,10 @@ pub enum Rejection {
         /// The limit.
         limit: u64,
     },
-    /// The time to live of the lock, or the time to wait for it, is out of range.
+    /// The TTL of the lock, or the time to wait for it, is out of range.
     #[error(
-        "the time to live of a lock must be {LOCK_TTL_MS_MIN} ms to {LOCK_TTL_MS_MAX} ms, and the \
-         time to wait for it at most {LOCK_TTL_MS_MAX} ms"
+        "the TTL of a lock must be {LOCK_TTL_MS_MIN} ms to {LOCK_TTL_MS_MAX} ms, and the time to wait for \
+         it at most {LOCK_TTL_MS_MAX} ms"
     )]
     LockTime,
     /// The lock of the caller is not held any more, and never will be under this ticket.
@@ -292,7 +292,7 @@ pub enum Rejection {
     #[error("the name is reserved: use one that does not begin with `\\0quorate/`")]
     Reserved,
     /// The session would have too many keys.
-    #[error("{limit} keys end with this session, which is the limit: open another session")]
+    #[error("{limit} keys are attached to this session, which is the limit: open another session")]
     TooManySessionKeys {
         /// The limit.
         limit: u64,

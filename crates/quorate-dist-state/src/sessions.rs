@@ -1,4 +1,4 @@
-//! Client sessions: they expire after their time to live, and make retries safe until then.
+//! Client sessions: they expire after their TTL, and make retries safe until then.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::{Limits, Rejection, Reply, SEQ_WINDOW, SessionId, Tag};
 /// An open session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Session {
-    /// The minimum time to live after the last use, in cluster time.
+    /// The minimum TTL after the last use, in cluster time.
     pub ttl_ms: u64,
     /// The session expires at this time.
     ///
@@ -26,7 +26,7 @@ pub struct Session {
 impl Session {
     /// Extends the session after a use at `now`.
     fn touch(&mut self, now: ClusterTime) {
-        // The deadline moves in steps of 1/16 of the time to live. So most uses of a busy session
+        // The deadline moves in steps of 1/16 of the TTL. So most uses of a busy session
         // change neither the deadline nor the index of deadlines.
         let ttl = Duration::from_millis(self.ttl_ms);
         if now + ttl > self.deadline {

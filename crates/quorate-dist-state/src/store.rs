@@ -523,8 +523,8 @@ impl Store {
     /// The sessions for which a leader proposes the next [`Op::ExpireSessions`], `since_election` after it was
     /// elected. Returns also whether more sessions are due. O(log sessions + due).
     ///
-    /// The clients of a session could not use it while there was no leader. So each session has its whole time
-    /// to live after the election. At most [`SESSION_KEYS_MAX`] keys end with these sessions.
+    /// The clients of a session could not use it while there was no leader. So each session has its whole TTL
+    /// after the election. At most [`SESSION_KEYS_MAX`] keys expire with these sessions.
     #[must_use]
     pub fn sessions_to_end(
         &self,

@@ -130,7 +130,8 @@ impl Connection {
 
 /// The endpoint at `url`, which must ask for plain HTTP: without TLS, tonic speaks plain text to any scheme.
 fn plain_endpoint(url: &str) -> Result<Endpoint, String> {
-    let wrong = |why: &str| format!("`{url}` is no address such as http://10.0.0.1:2379: {why}");
+    let wrong =
+        |why: &str| format!("`{url}` is not an address such as http://10.0.0.1:2379: {why}");
     let endpoint = endpoint(url.to_owned()).map_err(|error| wrong(&error.to_string()))?;
     match endpoint.uri().scheme_str() {
         Some("http") => Ok(endpoint),
@@ -370,7 +371,7 @@ pub struct OperationAnswer {
 /// Creates a lease.
 #[derive(Clone, PartialEq, Message)]
 pub struct LeaseGrant {
-    /// The time to live in seconds.
+    /// The TTL in seconds.
     #[prost(int64, tag = "1")]
     pub ttl: i64,
 }
@@ -381,7 +382,7 @@ pub struct LeaseAnswer {
     /// The lease.
     #[prost(int64, tag = "2")]
     pub id: i64,
-    /// The time to live in seconds; 0 if the lease has expired.
+    /// The TTL in seconds; 0 if the lease has expired.
     #[prost(int64, tag = "3")]
     pub ttl: i64,
 }

@@ -238,13 +238,13 @@ fn txn(compare: Compare, then: Request, otherwise: Option<Request>) -> Txn {
 /// The next answer of a stream.
 async fn next<A>(answers: &mut Streaming<A>) -> Result<A, String> {
     let answer = answers.message().await.map_err(|status| format!("etcd: {status}"))?;
-    answer.ok_or_else(|| "etcd ended its answers".to_owned())
+    answer.ok_or_else(|| "etcd closed the response stream".to_owned())
 }
 
 async fn within<T>(call: impl Future<Output = Result<T, String>>) -> Result<T, Unanswered> {
     match tokio::time::timeout(ANSWER_WITHIN, call).await {
         Ok(answer) => answer.map_err(Unanswered::Unknown),
-        Err(_) => Err(Unanswered::Unknown("etcd did not answer in time".to_owned())),
+        Err(_) => Err(Unanswered::Unknown("etcd did not respond in time".to_owned())),
     }
 }
 

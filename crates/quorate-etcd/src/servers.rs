@@ -30,7 +30,7 @@ impl Servers {
         let connections: Vec<Connection> =
             urls.map(|url| Connection::lazy(&url)).collect::<Result<_, _>>()?;
         if connections.is_empty() {
-            return Err("name at least one server of etcd".to_owned());
+            return Err("name at least one etcd server".to_owned());
         }
         Ok(Self(Arc::new(Shared { connections, current: AtomicUsize::new(0) })))
     }

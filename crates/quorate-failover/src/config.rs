@@ -27,7 +27,7 @@ pub enum FailoverMode {
     /// A node takes over when the primary fails.
     #[default]
     Automatic,
-    /// The role moves only by order of an operator.
+    /// Only an operator moves the role.
     Manual,
     /// A mode of a later release.
     #[serde(other)]

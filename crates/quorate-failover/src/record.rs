@@ -23,7 +23,7 @@ pub struct Record {
     pub home: Option<NodeId>,
     /// The next move, until it is carried out or too old.
     pub order: Option<Order>,
-    /// Whether the role moves only by order of an operator.
+    /// Whether automatic failover is paused, so that only an operator moves the role.
     pub paused: bool,
     /// The nodes that can become primary.
     pub candidates: BTreeMap<NodeId, Candidate>,
@@ -126,7 +126,7 @@ impl Record {
         self.order = Some(Order { to, kind, reason, is_automatic: false, id: version, later });
     }
 
-    /// Lets the role move only by order, until [`resume`](Self::resume).
+    /// Pauses automatic failover until [`resume`](Self::resume).
     pub const fn pause(&mut self) {
         self.paused = true;
     }

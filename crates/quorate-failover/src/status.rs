@@ -120,13 +120,13 @@ impl Agent {
                 FailoverState::FailingOver
             };
             let own = if self.is_overdue() {
-                "; the program of this node has lost the role and does not stop"
+                "; the program of this node has lost the role but has not stopped"
             } else {
                 ""
             };
             let text = format!(
-                "no node is ready to become primary: start a program that waits for the role on a \
-                 healthy node that is no standby{own}"
+                "no node is ready to become primary: start a program that waits for the role on a healthy \
+                 node that is not a standby{own}"
             );
             return (state, state == FailoverState::Failed, text);
         };
@@ -176,8 +176,8 @@ fn with_primary_text(view: &View, primary: &NodeId) -> String {
     }
 }
 
-const CUT_OFF: &str = "this node is cut off: the lock service does not answer, so the primary is not \
-                       known; check the network and whether a majority of the cluster runs";
+const CUT_OFF: &str = "this node may be partitioned: the lock service is not responding, so the primary is \
+                       unknown; check the network and whether a majority of the cluster is running";
 
 #[cfg(test)]
 mod tests {

@@ -15,7 +15,7 @@ use crate::panics::{backoff, catch};
 use crate::renewal::{refresh, repeat};
 
 /// A job that several nodes offer to run, and one of them runs. If that node dies, another one takes
-/// over within the time to live of the job's lock.
+/// over within the TTL of the job's lock.
 #[derive(Debug)]
 #[must_use = "a job runs only after `run` was called"]
 pub struct Job<S> {
@@ -97,7 +97,10 @@ impl<S: LockService + Clone + 'static> Job<S> {
             tracing::info!(lock = self.lock, token = %lock.token(), "this node runs the job");
             tokio::select! {
                 biased;
-                () = lock.lost(), if !mutant!("job-outlives-lock") => tracing::warn!(lock = self.lock, "lost the lock of the job"),
+                () = lock.lost(), if !mutant!("job-outlives-lock") => tracing::warn!(lock = self.lock, "lost \
+                                                                                                        the \
+                                                                                                        job's \
+                                                                                                        lock"),
                 () = work.repeat(&self, &lock) => {}
             }
         }
@@ -193,7 +196,7 @@ impl<S: LockService + Clone + 'static> Job<S> {
             lock = self.lock,
             panic,
             ?wait,
-            "a run of the job failed, and is tried again"
+            "a run of the job failed and will be retried"
         );
         Some(wait)
     }
@@ -211,7 +214,7 @@ impl<S: LockService + Clone + 'static> Job<S> {
             if !pause(lock, RETRY).await {
                 tracing::warn!(
                     lock = self.lock,
-                    "a run that ended is not recorded: it will be repeated"
+                    "a finished run was not recorded: it will be repeated"
                 );
                 return;
             }
@@ -240,7 +243,7 @@ impl<S: LockService + Clone + 'static> Job<S> {
                 }
                 Err(error @ (Unanswered::Stopped | Unanswered::Refused(_))) => return Err(error),
                 Err(error) => {
-                    tracing::debug!(%error, lock = self.lock, "could not ask for the lock of the job");
+                    tracing::debug!(%error, lock = self.lock, "could not request the job's lock");
                     in_doubt_since = Some(sent);
                 }
             }
@@ -315,7 +318,7 @@ pub(crate) fn wall_clock_ms() -> u64 {
 /// The locks and the records of jobs have names that users cannot take.
 const PREFIX: &str = "\0quorate/job/";
 
-/// The default time to live of a job's lock.
+/// The default TTL of a job's lock.
 const TTL: Duration = Duration::from_secs(10);
 
 /// The pause before a job without a period runs again.

@@ -61,7 +61,7 @@ struct Known {
 /// Why a change is not in the store.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum LedgerError {
-    #[error("another node has the job by now")]
+    #[error("another node has taken over the job")]
     Moved,
     #[error("the store refuses the record of the job: {0}")]
     Refused(String),

@@ -97,7 +97,7 @@ where
 {
     async fn repeat(&mut self, job: &Job<S>, lock: &Arc<Lock<S>>) {
         if let Err(error) = self.follow(job, lock).await {
-            tracing::error!(job = job.name(), %error, "this node gives the job up for a while");
+            tracing::error!(job = job.name(), %error, "this node is giving up the job for a while");
             pause(lock, backoff(5)).await;
         }
     }
@@ -196,7 +196,7 @@ impl<F> ByCalendar<F> {
             attempt,
             error,
             ?wait,
-            "a run of the job failed, and is tried again"
+            "a run of the job failed and will be retried"
         );
         ledger
             .change(|record| record.run.iter_mut().for_each(|run| run.error = Some(error.clone())))

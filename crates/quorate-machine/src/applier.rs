@@ -292,7 +292,7 @@ impl Applier {
                     }
                     Err(error) if self.store.format() >= 3 => {
                         let text = format!(
-                            "the command at {} is of a newer release: upgrade this node ({error})",
+                            "the command at {} is from a newer release: upgrade this node ({error})",
                             entry.id
                         );
                         return Err(RestoreError(text).into());

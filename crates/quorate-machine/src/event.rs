@@ -206,13 +206,13 @@ impl NodeEvent {
                 (INFO, "primary_changed", format!("{to} is primary: {reason}"))
             }
             Self::BecameLeader { term } => {
-                (INFO, "became_leader", format!("this node leads, in term {term}"))
+                (INFO, "became_leader", format!("this node is the leader in term {term}"))
             }
             Self::BecameFollower { term, leader: Some(leader) } => {
-                (INFO, "became_follower", format!("{leader} leads, in term {term}"))
+                (INFO, "became_follower", format!("{leader} is the leader in term {term}"))
             }
             Self::BecameFollower { leader: None, .. } => {
-                (INFO, "became_follower", "this node waits for a leader".to_owned())
+                (INFO, "became_follower", "this node is waiting for a leader".to_owned())
             }
             Self::HandingOver { to, why } => {
                 let text = format!("leadership moves to {to}, because {}", reason(*why));
@@ -225,11 +225,11 @@ impl NodeEvent {
                 (INFO, "not_handed_over", format!("{to} did not take over the leadership"))
             }
             Self::QuorumLost => {
-                let text = "this node reaches no majority of the voters";
+                let text = "this node cannot reach a majority of the voters";
                 (INFO, "quorum_lost", text.to_owned())
             }
             Self::QuorumRegained => {
-                let text = "this node reaches a majority of the voters again";
+                let text = "this node can reach a majority of the voters again";
                 (INFO, "quorum_regained", text.to_owned())
             }
             Self::Founded { cluster } => {
@@ -286,7 +286,7 @@ impl NodeEvent {
                 (ERROR, "states_differ", text)
             }
             Self::Distrusted { peer, why } => {
-                (ERROR, "distrusted", format!("{peer} breaks the protocol: {why}"))
+                (ERROR, "distrusted", format!("{peer} violated the protocol: {why}"))
             }
             Self::Rejected { id, writes } => {
                 let text = format!(
@@ -331,7 +331,7 @@ fn describe_member(event: &MemberEvent) -> (Level, &'static str, String) {
     match event {
         MemberEvent::Joined { id } => (Level::INFO, "member_joined", format!("{id} joined")),
         MemberEvent::Unreachable { id } => {
-            (Level::INFO, "member_unreachable", format!("{id} does not answer"))
+            (Level::INFO, "member_unreachable", format!("{id} is not responding"))
         }
         MemberEvent::Reachable { id } => {
             (Level::INFO, "member_reachable", format!("{id} answers again"))
@@ -345,7 +345,7 @@ fn describe_member(event: &MemberEvent) -> (Level, &'static str, String) {
             (Level::INFO, "member_restarted", format!("{id} restarted"))
         }
         MemberEvent::SeedListsDiffer { id, .. } => {
-            let text = format!("{id} has another list of seeds: make the lists equal");
+            let text = format!("{id} has another list of seeds: use the same list on all nodes");
             (Level::WARN, "seed_lists_differ", text)
         }
         MemberEvent::Updated { id } => {
@@ -395,8 +395,7 @@ fn describe_packet(event: &MemberEvent) -> (Level, &'static str, String) {
         }
         MemberEvent::OtherVersion { from, theirs } => {
             let text = format!(
-                "the node at {from} uses the unknown version {theirs} of gossip: upgrade the older \
-                 node"
+                "the node at {from} uses unknown gossip version {theirs}: upgrade the older node"
             );
             (Level::WARN, "other_version", text)
         }
@@ -418,6 +417,6 @@ const fn reason(why: TransferReason) -> &'static str {
         TransferReason::Stopping => "this node stops",
         TransferReason::Preferred => "it has a higher priority",
         TransferReason::Moved => "it has this node's vote",
-        TransferReason::Unwell => "this node is unwell",
+        TransferReason::Unwell => "this node is unhealthy",
     }
 }

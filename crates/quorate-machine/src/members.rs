@@ -119,7 +119,7 @@ impl<'a> Members<'a> {
     }
 
     /// Live nodes of this cluster that are not members, with their disks. Excludes nodes that were
-    /// removed for good.
+    /// removed permanently.
     pub(crate) fn nonmembers(self) -> impl Iterator<Item = (&'a NodeId, &'a Info, DiskId)> {
         let configuration = self.configuration();
         self.membership.members().filter_map(move |(id, peer)| {

@@ -683,7 +683,7 @@ impl NodeMachine {
 
     /// Whether the disk was restored from an old copy or its state diverged, but the configuration
     /// names no disk for this node ([`DiskLossRisk::UnnamedDisk`](quorate_core::DiskLossRisk::UnnamedDisk)),
-    /// so it cannot rejoin by itself. The driver must stop the node for good and report the reason.
+    /// so it cannot rejoin by itself. The driver must stop the node permanently and report the reason.
     #[must_use]
     pub const fn is_stranded(&self) -> bool {
         self.raft.disk_trust().is_stranded()

@@ -43,13 +43,13 @@ impl NamedStateMachine {
             ));
         }
         let state = self.encode().map_err(|error| {
-            format!("the first state of `{}` cannot be encoded: {error}", self.name)
+            format!("the initial state of `{}` cannot be encoded: {error}", self.name)
         })?;
         let max = Limits::default().value_bytes_max;
         if state.len() as u64 > max {
             return Err(format!(
-                "the first state of `{}` has {} bytes, and the limit is {max}: begin with a small one and fill \
-                 it with commands",
+                "the initial state of `{}` has {} bytes, and the limit is {max}: begin with a small one \
+                 and fill it with commands",
                 self.name,
                 state.len()
             ));

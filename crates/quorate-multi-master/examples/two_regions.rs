@@ -1,4 +1,4 @@
-//! Two regions take writes while they are cut apart, and have the same data soon after they are
+//! Two regions take writes while they are partitioned, and have the same data soon after they are
 //! connected again.
 //!
 //! Run it: `cargo run -p quorate-multi-master --features tokio --example two_regions -- DIRECTORY`
@@ -135,7 +135,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let (at_east, at_west) = tokio::join!(write(east), write(west));
     at_east.and(at_west)?;
     println!(
-        "cut apart: {} visits in the east, {} in the west",
+        "partitioned: {} visits in the east, {} in the west",
         east.count("visits"),
         west.count("visits")
     );

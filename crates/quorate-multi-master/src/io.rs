@@ -179,7 +179,7 @@ pub enum WriteError {
     /// The write stands and spreads, but too few masters have confirmed it in time. Repeating an
     /// addition counts it twice.
     #[error(
-        "written, but only {disks} of {needed} masters have confirmed it in time; do not repeat an addition"
+        "written, but only {disks} of {needed} masters acknowledged it in time; do not repeat an addition"
     )]
     Indeterminate {
         /// How many masters have confirmed the write.
@@ -204,19 +204,19 @@ pub enum WriteError {
         max: usize,
     },
     /// The part of this master would leave the range of 64 bits.
-    #[error("nothing was written: the counter would leave the range of a 64-bit number")]
+    #[error("nothing was written: the counter would overflow 64 bits")]
     Overflow,
     /// Too many writes wait for other masters. Try again later.
-    #[error("nothing was written: {waiting} writes wait for other masters; try again later")]
+    #[error("nothing was written: {waiting} writes are waiting for other masters; try again later")]
     Busy {
         /// The number of waiting writes.
         waiting: usize,
     },
     /// Unknown outcome: the disk has not confirmed the write in time. The write may still happen.
-    #[error("the disk has not confirmed the write in time: it may still happen")]
+    #[error("the disk did not complete the write in time: it may still take effect")]
     Late,
     /// Unknown outcome: this master has ended, and the write may have happened.
-    #[error("this master has ended: the outcome is unknown")]
+    #[error("this master has stopped: the outcome is unknown")]
     Ended,
 }
 

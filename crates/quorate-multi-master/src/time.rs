@@ -7,7 +7,7 @@ use quorate_core::mutant;
 /// When a write was made. Of two writes under one key, the one with the later time stays.
 ///
 /// A clock that is years ahead must not decide for years. The next write therefore passes the rank of
-/// the wrong time, and takes its stamp from the right clock again. From then on the rank is equal on all
+/// the wrong time, and takes its stamp from the correct clock again. From then on the rank is equal on all
 /// masters, and the stamps decide.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub(crate) struct Time {

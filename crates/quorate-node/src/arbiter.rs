@@ -184,7 +184,7 @@ impl KeyOwner {
         } else if self.version > 0 {
             tracing::error!(
                 place = self.place,
-                "another process has taken over this arbiter; this process stops"
+                "another process has taken over this arbiter; this process is exiting"
             );
             self.lease.set_end(Instant::ZERO);
         }

@@ -85,7 +85,7 @@ fn restart_process(log: WorkerGuard) -> ExitCode {
     let again = |program| Command::new(program).args(std::env::args_os().skip(1)).exec();
     let error = std::env::current_exe().map_or_else(|error| error, |path| again(replaced(path)));
     let _ =
-        writeln!(std::io::stderr(), "quorated cannot restart itself: {error}; start it by hand");
+        writeln!(std::io::stderr(), "quorated cannot restart itself: {error}; start it manually");
     Exit::Internal.into()
 }
 
@@ -219,7 +219,7 @@ async fn serve(config: quorate::Config, drain: Duration) -> Result<End, (Exit, S
 
 /// Waits for the end of a stopping node.
 async fn ended(node: &Node, patience: Duration) -> Result<StopReason, (Exit, String)> {
-    let text = "the disk does not finish the last writes; acknowledged writes are stored";
+    let text = "the disk has not finished the last writes; acknowledged writes are stored";
     let ended = tokio::time::timeout(patience, node.stopped()).await;
     ended.map_err(|_| (Exit::Internal, text.to_owned()))
 }

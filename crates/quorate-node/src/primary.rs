@@ -16,7 +16,7 @@ pub(crate) async fn hold(node: &Node) {
                 drop(primary);
             }
             Err(Unanswered::Stopped) => return,
-            Err(error) => return tracing::error!(%error, "failover does not run"),
+            Err(error) => return tracing::error!(%error, "failover is not running"),
         }
     }
 }

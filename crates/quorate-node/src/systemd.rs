@@ -58,7 +58,7 @@ fn pause(longest: Duration) -> Duration {
     watchdog_enabled().map_or(longest, |within| longest.min(within / 3))
 }
 
-/// Reports that the process ends for good.
+/// Reports that the process is exiting permanently.
 pub(crate) fn stopping() {
     tell(&[NotifyState::Stopping]);
 }

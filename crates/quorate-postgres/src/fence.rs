@@ -15,8 +15,8 @@ pub const FENCE: &str = "SELECT quorate_fence($1, $2)";
 pub enum FenceError {
     /// Another process has the lock by now. End the work.
     #[error(
-        "another process has the lock by now, so the database refuses this one. If the locks have moved to another \
-         store, delete the row of the lock in `quorate_fences`"
+        "another process now holds the lock, so the database refuses this one. If the locks have moved to \
+         another store, delete the row of the lock in `quorate_fences`"
     )]
     Lost,
     /// The database reported another error.

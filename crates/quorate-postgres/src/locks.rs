@@ -39,7 +39,7 @@ struct Held {
     owner: String,
     token: i64,
     beat: i64,
-    /// The holder has been silent for the whole time to live.
+    /// The holder has been silent for the whole TTL.
     is_over: bool,
 }
 
@@ -107,7 +107,7 @@ impl PostgresLocks {
         ttl: Duration,
     ) -> Result<Option<FencingToken>, Unanswered> {
         if owner.contains('\0') {
-            let text = "PostgreSQL cannot store an owner with a zero in its name";
+            let text = "PostgreSQL cannot store an owner with a NUL byte in its name";
             return Err(Unanswered::Refused(text.to_owned()));
         }
         let mut held = self.held(name).await?;

@@ -107,7 +107,7 @@ impl Session {
             answer
         };
         timeout(ANSWER_WITHIN, answer).await.unwrap_or_else(|_| {
-            Err(Unanswered::Unknown("PostgreSQL did not answer in time".to_owned()))
+            Err(Unanswered::Unknown("PostgreSQL did not respond in time".to_owned()))
         })
     }
 
@@ -151,7 +151,7 @@ where
         let error = match timeout(within, server.connect(tls.clone())).await {
             Ok(Ok(connected)) => return Ok(connected),
             Ok(Err(error)) => unanswered(&name(server), &error),
-            Err(_) => Unanswered::Unknown(format!("PostgreSQL{} does not answer", name(server))),
+            Err(_) => Unanswered::Unknown(format!("PostgreSQL{} is not responding", name(server))),
         };
         first_error.get_or_insert(error);
     }

@@ -224,10 +224,10 @@ pub enum Output {
 #[non_exhaustive]
 pub enum ProposeRefused {
     /// Another node leads, or no node does.
-    #[error("this node does not lead; ask the leader")]
+    #[error("this node is not the leader; send the request to the leader")]
     NotLeading,
     /// A leadership transfer is under way. Try again when it is over.
-    #[error("a leadership transfer is under way; try again in a moment")]
+    #[error("a leadership transfer is in progress; try again in a moment")]
     LeadershipTransfer,
     /// Too many entries wait for their commit, or for the leader's own disk. Try again later.
     #[error("too many uncommitted entries; try again later")]
@@ -244,9 +244,9 @@ pub enum Distrust {
     /// The peer has another entry at an index that is committed here, and wanted to replace this
     /// node's.
     #[error(
-        "its entry at {at} differs from the committed one here: one of the two disks lost confirmed \
-         writes. Stop both nodes, find the data directory with the highest commit index \
-         (`quoratectl inspect`), and continue the cluster from it"
+        "its entry at {at} differs from the committed one here: one of the two disks lost acknowledged \
+         writes. Stop both nodes, find the data directory with the highest commit index (`quoratectl \
+         inspect`), and continue the cluster from it"
     )]
     CommittedDiffers {
         /// The index.

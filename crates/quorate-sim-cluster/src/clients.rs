@@ -532,7 +532,7 @@ impl Clients {
         {
             cx.mark("a strong write was confirmed");
             if *reached != ConsistencyLevel::Strong {
-                let message = format!("the strong write {at} was confirmed as {reached} only");
+                let message = format!("the strong write {at} was acknowledged as {reached} only");
                 return Err(Violation::new("X8", message));
             }
         }

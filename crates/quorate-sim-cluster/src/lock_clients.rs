@@ -25,10 +25,10 @@ pub(crate) const FIRST_LOCK_ID: u64 = 1 << 56;
 const NUMBERS: u64 = 1 << 24;
 const MILLISECOND: u64 = 1_000_000;
 
-/// The time to live of each lock, by its number. The last one is longer than the time that a waiter
+/// The TTL of each lock, by its number. The last one is longer than the time that a waiter
 /// has to claim its lock.
 const TTLS_MS: [u64; 4] = [300, 1_000, 3_000, 40_000];
-/// After the faults end, only locks with a shorter time to live must be free in time.
+/// After the faults end, only locks with a shorter TTL must be free in time.
 const TTL_MS_OF_FINAL: u64 = 10_000;
 /// How long the last client of each lock waits for it: longer than the calm phase.
 const FINAL_WAIT_MS: u32 = 300_000;
@@ -411,14 +411,14 @@ impl LockClient {
         })
     }
 
-    /// The client relies on the lock for 0.8 of its time to live, by its own clock.
+    /// The client relies on the lock for 0.8 of its TTL, by its own clock.
     fn relies_since(&mut self, since: u64, checks: &mut Checks, now: u64) -> Result<(), Violation> {
         self.since = Some(since);
         let until = since + self.lasts(self.ttl / 5 * 4);
         checks.relies_on_lock(self.held(), (now, until))
     }
 
-    /// What a holder does next: it extends its lock at a third of its time to live.
+    /// What a holder does next: it extends its lock at a third of its TTL.
     const fn next_use(&mut self, now: u64) -> Step {
         let Some(since) = self.since else { return Step::Extend };
         if now - since >= self.lasts(self.ttl / 3) {

@@ -28,7 +28,10 @@ const WORDS: &[(&str, &str)] = &[
     ),
     ("R2", "A committed entry is in the log of every later leader."),
     ("R3", "All nodes commit the same entry at each index."),
-    ("R4", "A committed entry, and a write confirmed to a client, is on the disks of a majority."),
+    (
+        "R4",
+        "A committed entry, and a write acknowledged to a client, is on the disks of a majority.",
+    ),
     ("R5", "A node never loses entries that it knows to be committed, also after a restart."),
     ("R6", "Every entry is applied once and in order. A snapshot never replaces a newer state."),
     ("R7", "Nodes that have received the same updates have the same state."),
@@ -37,7 +40,8 @@ const WORDS: &[(&str, &str)] = &[
     ("R10", "The reported replication lag is the real lag."),
     (
         "R11",
-        "A write confirmed as eventual is never lost without a trace: the node that held it still has it, committed it, or reports it as rolled back.",
+        "A write acknowledged as eventual is never lost without a trace: the node that held it still has \
+         it, committed it, or reports it as rolled back.",
     ),
     (
         "K1",
@@ -58,7 +62,10 @@ const WORDS: &[(&str, &str)] = &[
         "Two clients never rely on one lock at the same time, as long as clocks differ by less than 20 %.",
     ),
     ("L4", "A client that relies on a lock holds it, as long as clocks differ by less than 20 %."),
-    ("L7", "A client whose release was confirmed never holds the lock with the same ticket later."),
+    (
+        "L7",
+        "A client whose release was acknowledged never holds the lock with the same ticket later.",
+    ),
     ("L10", "Soon after the faults end, a new client gets each lock."),
     ("M1", "A node never replaces its information about a member by older information."),
     ("M2", "A member is declared dead only after its suspicion timeout."),
@@ -68,7 +75,7 @@ const WORDS: &[(&str, &str)] = &[
     ("M6", "All live nodes detect a crashed member in time."),
     ("M7", "A live member is never declared dead while the network is mostly healthy."),
     ("M8", "After the faults end, all nodes have the same gossip view."),
-    ("M9", "Separated parts of the cluster find each other again through a common seed."),
+    ("M9", "Partitioned parts of the cluster find each other again through a common seed."),
     (
         "S9",
         "Votes and acknowledgements of a member count only from the disk that the members name for it.",
@@ -83,7 +90,7 @@ const WORDS: &[(&str, &str)] = &[
     ),
     (
         "X8",
-        "A write that is confirmed as strong is on the disk of every voter and replica that must hold it.",
+        "A write that is acknowledged as strong is on the disk of every voter and replica that must hold it.",
     ),
     ("X9", "The reported status of a write is true."),
     (

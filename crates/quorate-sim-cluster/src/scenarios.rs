@@ -112,7 +112,7 @@ const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "leader-crash",
         story: "The leader is killed every five seconds.",
-        shows: "a write is confirmed again within two seconds of each crash",
+        shows: "a write is acknowledged again within two seconds of each crash",
         awaits: None,
         nodes: 5,
         kind: Kind::Told { tell: leader_crash, fits: is_plain, check: fails_over_soon },
@@ -159,8 +159,8 @@ const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "geo",
-        story: "Three zones with 40 to 80 ms latency; one is cut off for ten seconds.",
-        shows: "a write is confirmed again within six seconds of a leader's loss",
+        story: "Three zones with 40 to 80 ms latency; one is partitioned for ten seconds.",
+        shows: "a write is acknowledged again within six seconds of a leader's loss",
         awaits: None,
         nodes: 5,
         kind: Kind::Told { tell: geo, fits: spans_regions, check: fails_over_in_time },
@@ -168,14 +168,14 @@ const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "disaster-recovery",
         story: "All nodes lose power at once; later a majority of them, one after the other.",
-        shows: "all confirmed writes survive, and new writes succeed",
+        shows: "all acknowledged writes survive, and new writes succeed",
         awaits: None,
         nodes: 5,
         kind: Kind::Told { tell: disaster, fits: is_plain, check: recovers },
     },
     Scenario {
         name: "multi-master",
-        story: "Several nodes take writes while they cannot reach one another.",
+        story: "Several nodes accept writes during a network partition.",
         shows: "all nodes reach the same state, and no write is lost",
         awaits: Some("multi-master replication"),
         nodes: 5,

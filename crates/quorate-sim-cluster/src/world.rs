@@ -80,7 +80,7 @@ const CHANGE_ID: u64 = 1 << 60;
 const LIN_STEPS: u64 = 300_000;
 
 impl Cluster {
-    /// L10: a lock that no client got since the faults ended. A member that is down for good and ran
+    /// L10: a lock that no client got since the faults ended. A member that is permanently down and ran
     /// the oldest release keeps the cluster in format 2, which has no locks.
     fn missing_lock(&self) -> Option<&bytes::Bytes> {
         self.lock_clients.missing().filter(|_| self.checks.has_begun_format_3())
@@ -578,7 +578,7 @@ impl World for Cluster {
             .map(ToString::to_string)
             .collect();
         let message = match final_checks.written {
-            None => "no write was confirmed in the calm phase".to_owned(),
+            None => "no write was acknowledged in the calm phase".to_owned(),
             Some(at) if !missing.is_empty() => {
                 format!("the final write {at} did not reach {missing:?}")
             }

@@ -101,7 +101,7 @@ struct DirectoryLock(File);
 
 impl Drop for DirectoryLock {
     fn drop(&mut self) {
-        // After an error, the lock ends with the last copy of the file.
+        // After an error, the lock is released with the last copy of the file.
         let _ = self.0.unlock();
     }
 }

@@ -114,7 +114,7 @@ impl Journal {
         &self.opened
     }
 
-    /// Whether a disk failure closed the journal for good.
+    /// Whether a disk failure closed the journal permanently.
     #[must_use]
     pub const fn is_poisoned(&self) -> bool {
         self.poisoned
@@ -191,7 +191,7 @@ impl Journal {
         })
     }
 
-    /// Runs `act` unless an earlier call failed for good, and remembers whether this one did.
+    /// Runs `act` unless an earlier call failed permanently, and remembers whether this one did.
     pub(crate) fn guarded<T: Default>(
         &mut self,
         act: impl FnOnce(&mut Self) -> Result<T, WriteError>,

@@ -16,14 +16,14 @@ pub enum TlsError {
         source: io::Error,
     },
     /// The file is not in the format PEM, or contains something else.
-    #[error("{} has no {wanted} in the format PEM, which begins with `-----BEGIN`", file.display())]
+    #[error("{} has no {wanted} in PEM format, which begins with `-----BEGIN`", file.display())]
     Content {
         /// The file.
         file: PathBuf,
         /// `certificate` or `private key`.
         wanted: &'static str,
     },
-    /// The certificate and its key do not fit together, or the authority does not confirm them.
+    /// The certificate and its key do not fit together, or the CA did not sign the certificate.
     #[error("{} cannot be used: {why}", file.display())]
     Certificate {
         /// The file of the certificate.
@@ -43,8 +43,8 @@ impl TlsError {
         why: &(impl std::error::Error + 'static),
     ) -> Self {
         let fix = crate::fix(why).unwrap_or(
-            "It needs the key of the same pair, and between nodes a signature of the configured \
-             authority for server and client use",
+            "It needs the key of the same pair, and between nodes a signature from the configured \
+             certificate authority for server and client use",
         );
         Self::Certificate { file: file.to_owned(), why: format!("{why}. {fix}") }
     }
@@ -53,7 +53,7 @@ impl TlsError {
 /// The reason why TLS ended a connection, as a name for counters:
 ///
 /// - `no_tls`: the other side does not use TLS.
-/// - `bad_certificate`: its certificate has expired, or another authority signed it.
+/// - `bad_certificate`: its certificate has expired, or another CA signed it.
 /// - `certificate_refused`: the other side refused our certificate.
 /// - `bad_tls`: another error of the protocol.
 ///

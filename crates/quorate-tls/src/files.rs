@@ -38,7 +38,7 @@ impl Pem {
         }
     }
 
-    /// A certificate, and the intermediate ones up to its authority.
+    /// A certificate, and the intermediate ones up to its CA.
     pub(crate) fn chain(&self) -> Result<Vec<CertificateDer<'static>>, TlsError> {
         let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&self.bytes).collect();
         chain.ok().filter(|chain| !chain.is_empty()).ok_or_else(|| self.has_no("certificate"))
@@ -55,7 +55,7 @@ impl Pem {
         }
     }
 
-    /// The certificates as authorities.
+    /// The certificates as trusted CAs.
     pub(crate) fn authorities(&self) -> Result<Arc<RootCertStore>, TlsError> {
         let mut roots = RootCertStore::empty();
         for certificate in self.chain()? {

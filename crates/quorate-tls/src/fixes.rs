@@ -31,8 +31,8 @@ fn of(error: &rustls::Error) -> Option<&'static str> {
     match error {
         rustls::Error::InvalidCertificate(why) => of_certificate(why),
         rustls::Error::InconsistentKeys(_) => Some(
-            "The private key belongs to another certificate. The file must begin with the certificate of this \
-             key; those of its authorities follow",
+            "The private key belongs to another certificate. The file must begin with the certificate of \
+             this key; its CA certificates follow",
         ),
         rustls::Error::InvalidMessage(_) => Some("The other side does not speak TLS"),
         _ => None,
@@ -45,10 +45,10 @@ fn of_certificate(why: &Refused) -> Option<&'static str> {
         Refused::NotValidYet | Refused::NotValidYetContext { .. } => {
             "Correct the clock of this machine, or wait"
         }
-        // A new authority with the name of the old one causes a bad signature.
+        // A new CA with the name of the old one causes a bad signature.
         Refused::UnknownIssuer | Refused::BadSignature => {
-            "Name the file of the authority that signed it, and append the certificates between the two to that \
-             of the node"
+            "Pass the certificate of the CA that signed it, and append any intermediate certificates to \
+             the node's certificate"
         }
         Refused::NotValidForName | Refused::NotValidForNameContext { .. } => {
             "Use a host name that the certificate contains, or make one with \
@@ -59,8 +59,8 @@ fn of_certificate(why: &Refused) -> Option<&'static str> {
         }
         Refused::Other(OtherError(why)) => match why.downcast_ref()? {
             webpki::Error::CaUsedAsEndEntity => {
-                "This certificate is that of an authority, as `openssl req -x509` makes it. Add \
-                 `-addext basicConstraints=critical,CA:FALSE`, or let the authority sign another one"
+                "This is a CA certificate, which `openssl req -x509` creates by default. Add `-addext \
+                 basicConstraints=critical,CA:FALSE`, or have the CA sign another one"
             }
             webpki::Error::UnsupportedCertVersion => {
                 "The certificate has version 1, as `openssl x509 -req` makes it without extensions. Add \
@@ -78,16 +78,16 @@ pub(crate) fn of_content(bytes: &[u8], wanted: &str) -> Option<&'static str> {
     let has = |wanted: &str| bytes.windows(wanted.len()).any(|part| part == wanted.as_bytes());
     let (has_certificate, has_key) = (has("BEGIN CERTIFICATE"), has("PRIVATE KEY-----"));
     Some(if bytes.starts_with(&DER) && is_pkcs12(bytes) {
-        "it is in the format PKCS#12. Convert it with `openssl pkcs12 -nodes -in FILE -out NEW`, and name the new file \
-         for the certificate and for the private key"
+        "it is in PKCS#12 format. Convert it with `openssl pkcs12 -nodes -in FILE -out NEW`, and name the \
+         new file for the certificate and for the private key"
     } else if bytes.starts_with(&DER) {
-        "it is in the format DER. Convert it with `openssl x509 -inform der -in FILE -out NEW`, or a key \
-         with `openssl pkey`"
+        "it is in DER format. Convert it with `openssl x509 -inform der -in FILE -out NEW`, or a key with \
+         `openssl pkey`"
     } else if wanted == "certificate" && has_key && !has_certificate {
         "it has a private key and no certificate: exchange the two files if they are swapped"
     } else if has("ENCRYPTED") {
-        "the private key has a password, which nobody types at a start. Remove it with \
-         `openssl pkey -in FILE -out NEW`"
+        "the private key has a password, which cannot be entered at startup. Remove it with `openssl pkey \
+         -in FILE -out NEW`"
     } else if wanted == "private key" && has_certificate && !has_key {
         "it has a certificate and no private key: exchange the two files if they are swapped"
     } else {
@@ -157,7 +157,7 @@ TA==";
                     fs::write(&theirs.ca, Authority::create().pem()).unwrap();
                     theirs
                 },
-                "the authority that signed it",
+                "the CA that signed it",
             ),
             (
                 "another key",
@@ -279,7 +279,7 @@ TA==";
                     replace(&files.cert, |_| String::new());
                     files
                 },
-                "no certificate in the format PEM",
+                "no certificate in PEM format",
             ),
         ];
         for (name, make, expected) in cases {

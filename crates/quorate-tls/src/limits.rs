@@ -17,7 +17,7 @@ pub(crate) fn of_chain(chain: &[CertificateDer<'_>]) -> Option<Validity> {
 }
 
 /// The check of a certificate names its limits when the time of the check lies outside of them. It looks at
-/// the time first, so that no authority is necessary.
+/// the time first, so that no CA is necessary.
 fn of(certificate: &CertificateDer<'_>) -> Option<Validity> {
     let certificate = ParsedCertificate::try_from(certificate).ok()?;
     let algorithms = provider().signature_verification_algorithms.all;

@@ -25,8 +25,8 @@ pub struct PeerTls(Arc<FromFiles<Sides>>);
 type Sides = (Arc<ServerConfig>, Arc<ClientConfig>);
 
 impl PeerTls {
-    /// Reads the authorities of the cluster, and the certificate and the private key of this node.
-    /// The authorities must accept the certificate.
+    /// Reads the CA certificates of the cluster, and the certificate and the private key of this node.
+    /// The CAs must accept the certificate.
     ///
     /// # Errors
     ///
@@ -80,7 +80,7 @@ impl PeerTls {
     }
 }
 
-/// Performs the handshake of a client, which knows the authorities of the cluster and has no
+/// Performs the handshake of a client, which knows the CAs of the cluster and has no
 /// certificate. Reads the file each time.
 ///
 /// # Errors

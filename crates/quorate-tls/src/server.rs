@@ -17,7 +17,7 @@ use crate::{TlsError, Validity, provider};
 pub struct ServerTls(Arc<FromFiles<Arc<ServerConfig>>>);
 
 impl ServerTls {
-    /// Reads a certificate, with the intermediate ones up to its authority, and its private key.
+    /// Reads a certificate, with the intermediate ones up to its CA, and its private key.
     ///
     /// # Errors
     ///

@@ -11,7 +11,7 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
-/// Accepts every valid server certificate of the authorities, whatever host it names. Nodes change
+/// Accepts every valid server certificate from the CAs, whatever host it names. Nodes change
 /// their addresses, and in a container they do not know them when their certificate is made.
 #[derive(Debug)]
 pub(crate) struct SignedBy {

@@ -79,7 +79,7 @@ pub enum StorageError {
 
 /// The thread has ended and reported the reason. The record is not written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the storage thread has ended; stop the node")]
+#[error("the storage thread has exited; stop the node")]
 pub struct StorageEnded;
 
 /// Counters and the current state of the storage thread.

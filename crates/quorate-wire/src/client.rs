@@ -90,7 +90,7 @@ pub enum ClientRefusal {
         theirs: ClusterId,
     },
     /// The node has not joined a cluster yet.
-    #[error("the node is in no cluster yet: use another node, or retry later")]
+    #[error("the node has not joined a cluster yet: use another node, or retry later")]
     NoCluster,
     /// All client connections of the node are in use.
     #[error(

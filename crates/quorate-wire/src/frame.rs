@@ -273,7 +273,7 @@ pub fn decode_frame(
 #[non_exhaustive]
 pub enum FrameError {
     /// The magic number is wrong.
-    #[error("not a frame of quorate: another program connects to the cluster port")]
+    #[error("not a quorate frame: another program connects to the cluster port")]
     BadMagic,
     /// The bytes are a record of TLS.
     #[error("the other side uses TLS, and this side does not: use it on both sides")]

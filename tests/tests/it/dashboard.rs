@@ -50,7 +50,7 @@ fn an_open_page_shows_a_killed_leader_and_moves_the_primary() {
 
     let dead = cluster.id(leader).to_owned();
     cluster.kill(leader);
-    browser.wait_for(&format!("{dead} does not answer")).expect("the page shows the dead node");
+    browser.wait_for(&format!("{dead} is not responding")).expect("the page shows the dead node");
     browser.wait_for(&format!("Start {dead} again")).expect("the page says what to do");
     cluster.start_node(leader).expect("the node starts");
     browser.wait_for("All is well").expect("the page shows the healthy cluster again");

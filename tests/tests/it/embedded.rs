@@ -29,7 +29,7 @@ fn check_operation(api: &str) {
     client.put_with_retry("color", "blue");
     let status = quoratectl(api, &["status"]);
     let text = String::from_utf8_lossy(&status.stdout);
-    assert!(status.status.success() && text.contains("n1 leads"), "{text}");
+    assert!(status.status.success() && text.contains("n1 is the leader"), "{text}");
     let writes = client.metric("quorate_state_operations_total", r#"kind="write",outcome="ok""#);
     assert!(writes >= Some(1.0), "{writes:?}");
     let directory = tempfile::tempdir().expect("a directory");
@@ -45,7 +45,7 @@ fn check_dashboard(url: &str) {
         return skip("the dashboard of an embedded node", "no Chromium or Chrome is installed");
     };
     let mut browser = Browser::open(&program, url).expect("the browser starts");
-    browser.wait_for("n1 leads").expect("the page shows the node");
+    browser.wait_for("n1 is the leader").expect("the page shows the node");
 }
 
 #[tokio::test(flavor = "multi_thread")]

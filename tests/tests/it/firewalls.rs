@@ -32,19 +32,19 @@ const REPAIR: &str = "
 /// The status at one node: its first word, and a part of its text.
 type Says = (&'static str, &'static str);
 
-const CUT_OFF: Says = ("DOWN", "repair the network of");
-const UDP: Says = ("WARNING", "let UDP through");
+const CUT_OFF: Says = ("DOWN", "fix the network of");
+const UDP: Says = ("WARNING", "allow UDP to the cluster port");
 const WELL: Says = ("OK", "All is well");
 
 /// A fault, and the status of `n1`, `n2` and `n3` during it. `n1` leads when it begins.
 const FAULTS: [(&str, [Says; 3]); 9] = [
     (
         "ip link set cable1 down",
-        [CUT_OFF, ("WARNING", "n1 does not answer"), ("WARNING", "n1 does not answer")],
+        [CUT_OFF, ("WARNING", "n1 is not responding"), ("WARNING", "n1 is not responding")],
     ),
     (
         "ip link set cable2 down",
-        [("WARNING", "n2 does not answer"), CUT_OFF, ("WARNING", "n2 does not answer")],
+        [("WARNING", "n2 is not responding"), CUT_OFF, ("WARNING", "n2 is not responding")],
     ),
     // The leader sends, and hears nothing.
     (
@@ -61,7 +61,7 @@ const FAULTS: [(&str, [Says; 3]); 9] = [
         "ip -n n2 rule add pref 1 iif eth0 ipproto tcp blackhole",
         [
             ("WARNING", "cannot connect to it at 10.0.0.2:7946"),
-            ("DOWN", "let TCP and UDP through"),
+            ("DOWN", "allow TCP and UDP between"),
             ("WARNING", "cannot connect to it at 10.0.0.2:7946"),
         ],
     ),
@@ -82,9 +82,9 @@ const FAULTS: [(&str, [Says; 3]); 9] = [
     (
         "ip -n n2 rule add pref 1 iif eth0 from 10.0.0.3 blackhole",
         [
-            ("WARNING", "`n2` and `n3` run, but cannot connect"),
-            ("WARNING", "`n3` runs, but"),
-            ("WARNING", "`n2` runs, but"),
+            ("WARNING", "`n2` and `n3` are running, but cannot connect"),
+            ("WARNING", "`n3` is running, but"),
+            ("WARNING", "`n2` is running, but"),
         ],
     ),
 ];

@@ -74,7 +74,10 @@ fn invalid_requests_get_a_problem_and_keep_the_connection() {
             let reply = refused(method, "/v1/kv/k", &head, r#"{"value":"v"}"#);
             assert_eq!(reply.problem(), failed(400, "bad_request"), "{method} {condition}");
             let hint = &reply.json()["hint"];
-            assert_eq!(hint, "POST /v1/kv/KEY/cas writes on a condition", "{method} {condition}");
+            assert_eq!(
+                hint, "POST /v1/kv/KEY/cas does a conditional write",
+                "{method} {condition}"
+            );
         }
     }
     let unknown: &[(&str, &str, &str, &str)] = &[
@@ -313,7 +316,7 @@ fn sessions_report_their_ttl_and_the_outcome_of_retries() {
     let mut post = |method: &str, target: &str, head: &str, body: &str| {
         wire.call(method, target, head, body.as_bytes()).expect(target)
     };
-    // The answer has the granted time to live, not the requested one.
+    // The answer has the granted TTL, not the requested one.
     let short = post("POST", "/v1/sessions", "", r#"{"ttl_ms":1}"#).json();
     assert_eq!(short["ttl_ms"], 1_000, "{short}");
     let opened = post("POST", "/v1/sessions", "", r#"{"ttl_ms":60000}"#).json();

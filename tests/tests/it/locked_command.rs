@@ -69,7 +69,7 @@ fn a_locked_command_outlives_its_node_and_is_stopped_with_its_lock_held() {
     let client = cluster.client(other);
     let is_held =
         || client.call("GET", "/v1/locks/x", None).is_some_and(|(status, _)| status == 200);
-    // Longer than the time to live of the lock.
+    // Longer than the TTL of the lock.
     watch(Duration::from_secs(5), || assert!(locked.is_running(), "{}", locked.log()));
     assert!(!Path::new(&file("told")).exists() && is_held(), "{}", locked.log());
 

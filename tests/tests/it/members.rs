@@ -96,7 +96,7 @@ fn a_witness_waits_at_the_leader(cluster: &Cluster, witness: usize) {
     let watched = cluster.client(witness).call("GET", "/v1/watch?prefix=a", None);
     let (_, answer) = watched.expect("it would be silent for ever");
     assert!(
-        answer["detail"].as_str().is_some_and(|it| it.contains("ask another node")),
+        answer["detail"].as_str().is_some_and(|it| it.contains("query another node")),
         "{answer}"
     );
 }

@@ -1,4 +1,4 @@
-//! Merged data of real processes: both sides of a partition take writes, and converge.
+//! Multi-master data of real processes: both sides of a partition take writes, and converge.
 
 use std::thread;
 use std::time::Duration;
@@ -26,7 +26,7 @@ fn five_masters() -> Cluster {
         };
         cluster.until(reaches_all);
     }
-    // The last nodes may join the shared state later than the merged data.
+    // The last nodes may join the shared state later than the multi-master data.
     cluster.ready();
     cluster
 }
@@ -64,7 +64,7 @@ fn five_masters_are_equal_soon_after_a_partition() {
         let (status, answer) = add(&west.clone().within(Duration::from_millis(200)), "quorum")?;
         (status == 503 && answer["code"] == "no_quorum").then_some(())
     });
-    // Without a leader, the node still serves merged data, so load balancers send clients there.
+    // Without a leader, the node still serves multi-master data, so load balancers send clients there.
     let has_no_leader = || west.leader().is_none().then_some(());
     cluster.until(has_no_leader);
     for probe in ["/readyz", "/merged"] {

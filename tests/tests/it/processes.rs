@@ -313,11 +313,15 @@ fn a_node_without_reachable_seeds_logs_the_reason() {
     // The system refuses this name without asking a name server.
     let seeds = [cluster.cluster_address(1), "no..where:7946"].join(",");
     cluster.start_node_with(0, &["--seeds".to_owned(), seeds]).expect("the process starts");
-    let error = "a name has no address now";
+    let error = "a host name did not resolve";
     let heard = wait_until(PATIENCE, || cluster.log(0).contains(error).then(|| cluster.log(0)));
     assert!(heard.is_some_and(|log| log.contains("no..where:7946")), "{}", cluster.log(0));
     // The node repeats the lookup, but logs the error once. It also logs why it has no cluster yet.
-    let why = ["n1 is in no cluster yet", "waiting for seeds: 0 of 2 answer", "no..where:7946"];
+    let why = [
+        "n1 has not joined a cluster yet",
+        "waiting for seeds: 0 of 2 are responding",
+        "no..where:7946",
+    ];
     let tells = |line: &str| why.iter().all(|part| line.contains(part));
     let heard = wait_until(PATIENCE, || cluster.log(0).lines().any(tells).then_some(()));
     assert!(heard.is_some(), "{}", cluster.log(0));
@@ -525,7 +529,7 @@ fn an_operator_is_told_that_a_firewall_drops_datagrams() {
     assert_eq!(is_told(), Some(false));
     cluster.network().set_faults(DatagramFaults::bad(100, Duration::ZERO));
     cluster.until(|| {
-        let is_logged = cluster.logs().contains("let UDP through");
+        let is_logged = cluster.logs().contains("allow UDP to the cluster port");
         is_told().filter(|told| *told && is_logged)
     });
 }

@@ -36,7 +36,7 @@ fn an_operator_sees_a_dead_node_and_what_to_do() {
     let well =
         wait_until(PATIENCE, || Some(operator.ask(&["status"])).filter(|it| it.1 == Some(0)));
     let (text, _) = well.unwrap_or_else(|| panic!("{:?}", operator.ask(&["status"])));
-    let leads = format!("  {} leads. 3 of 3 voters answer", cluster.id(leader));
+    let leads = format!("  {} is the leader. 3 of 3 voters are reachable", cluster.id(leader));
     assert!(text.starts_with("OK: All is well\n") && text.contains(&leads), "{text}");
     assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
 
@@ -256,10 +256,10 @@ fn an_error_names_its_cause() {
     let half = "HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\nquorate backup 1\n";
     let refused = "HTTP/1.1 401 Unauthorized\r\nContent-Length: 0\r\n\r\n";
     for (answer, variable, value, wanted) in [
-        (half, "QUORATE_TOKEN", "", "the answer ended early"),
+        (half, "QUORATE_TOKEN", "", "the response was cut short"),
         (refused, "QUORATE_TOKEN", "", "set QUORATE_TOKEN"),
         (refused, "QUORATE_TOKEN", "0123456789abcdef", "set QUORATE_TOKEN"),
-        ("", "QUORATE_TOKEN", "Schlüssel", "a letter beyond ASCII"),
+        ("", "QUORATE_TOKEN", "Schlüssel", "a non-ASCII character"),
         // The proxy does not speak TLS, and no request reaches the node.
         (refused, "HTTP_PROXY", "https://", "through the proxy https://127.0.0.1"),
     ] {
@@ -290,7 +290,7 @@ fn of_many_members_status_lists_those_with_problems() {
         json!({"node_id": format!("n{n}"), "state": state, "address": "10.0.0.1", "port": 7946})
     };
     let members: Vec<Value> = (1..=50).map(member).collect();
-    let summary = json!({"level": "warning", "title": "n17 does not answer"});
+    let summary = json!({"level": "warning", "title": "n17 is not responding"});
     let answers = [json!({"summary": summary, "is_healthy": true}), json!({"members": members})];
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let operator = Operator { api: listener.local_addr().expect("an address").to_string() };
@@ -304,8 +304,8 @@ fn of_many_members_status_lists_those_with_problems() {
         }
     });
     let (text, code) = operator.ask(&["status"]);
-    assert!(text.starts_with("WARNING: n17 does not answer\n") && code == Some(1), "{text}");
-    assert!(text.contains("\nn17 ") && text.contains("49 of 50 members are well"), "{text}");
+    assert!(text.starts_with("WARNING: n17 is not responding\n") && code == Some(1), "{text}");
+    assert!(text.contains("\nn17 ") && text.contains("49 of 50 members are healthy"), "{text}");
     assert!(!text.contains("n18"), "{text}");
 }
 
@@ -318,7 +318,7 @@ fn one_node_shows_its_health_and_events_and_warns_of_a_pause() {
             wait_until(PATIENCE, || operator.ask(arguments).0.contains(wanted).then_some(()));
         assert!(found.is_some(), "{arguments:?} lacks {wanted}: {:?}", operator.ask(arguments));
     };
-    asks(&["events"], "this node leads, in term 1");
+    asks(&["events"], "this node is the leader in term 1");
     asks(&["health"], "COMPONENT");
     asks(&["failover"], "n1 is primary");
     asks(&["events"], "n1 is primary");

@@ -49,7 +49,7 @@ fn a_cluster_with_tls_survives_its_leader_and_new_certificates() {
     cluster.start_node(leader).expect("the node restarts");
     cluster.ready();
 
-    // An unusable file changes nothing, and another authority replaces all certificates.
+    // An unusable file changes nothing, and another CA replaces all certificates.
     fs::write(&files.cert, "none").expect("the file is writable");
     wait_logged(&cluster, &[0, 1, 2], "cannot use the new certificates", 1);
     cluster.client(other).put_with_retry("k", "third");

@@ -74,7 +74,7 @@ impl Place {
     }
 
     /// Removes the cause of the failure.
-    fn mend(&mut self) {
+    fn repair(&mut self) {
         match self.end {
             End::Killed(_) => {}
             End::NoFolder => fs::create_dir(&self.path).expect("a directory"),
@@ -120,7 +120,7 @@ fn a_backup_is_whole_or_missing() {
         if end == End::FullDisk {
             assert_eq!(place.path.read_dir().expect("a directory").count(), 0, "it stays full");
         }
-        place.mend();
+        place.repair();
         let (code, said) = ctl(&backup, Stdio::piped(), None);
         assert_eq!(code, Some(0), "{end:?}: {said}");
         let whole = fs::read(&file).expect("the backup");
@@ -179,7 +179,7 @@ fn a_data_directory_is_restored_or_refused() {
             let (code, said) = refused(&data);
             assert!(code == Some(65) && said.contains("restore it again"), "{end:?}: {said}");
         }
-        place.mend();
+        place.repair();
         let (code, said) = ctl(&restore, Stdio::piped(), None);
         assert_eq!(code, Some(0), "{end:?}: {said}");
         let bytes = inspect(&data)["log"]["snapshot"]["bytes"].as_u64();

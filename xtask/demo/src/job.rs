@@ -19,7 +19,7 @@ pub(crate) fn work(addresses: Vec<String>) -> ExitCode {
     let runtime = tokio::runtime::Runtime::new().map_err(|error| error.to_string());
     let ended = runtime.and_then(|runtime| runtime.block_on(run(addresses)));
     if let Err(error) = ended {
-        say(&format!("the job ended: {error}"));
+        say(&format!("the job exited: {error}"));
     }
     ExitCode::FAILURE
 }
@@ -65,6 +65,6 @@ pub(crate) fn moves(cluster: &Cluster, client: &Client) -> Result<Duration, Stri
     runner.kill().map_err(|error| error.to_string())?;
     let killed = now();
     wait_until(PATIENCE, || runs_in().filter(|other| *other != first))
-        .ok_or("the job does not move")?;
+        .ok_or("the job did not move to another node")?;
     Ok(now() - killed)
 }

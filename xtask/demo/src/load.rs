@@ -31,9 +31,9 @@ struct Shared {
 #[derive(Default)]
 struct Record {
     history: History<String, Access<String>, Answer<String>>,
-    /// The begin and the end of each confirmed write.
+    /// The start and end of each acknowledged write.
     writes: Vec<(Instant, Instant)>,
-    /// The keys below [`ONCE`] with a confirmed write.
+    /// The keys below [`ONCE`] with an acknowledged write.
     once: BTreeSet<String>,
     counts: Counts,
 }

@@ -86,12 +86,12 @@ async fn main() -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    report.note("Three processes on this machine become one cluster. Ctrl-C ends them.\n");
+    report.note("Three processes on this machine form one cluster. Ctrl-C stops them.\n");
     let shown = tokio::select! {
         shown = story::show(&mut cluster, &report, options.kills) => shown,
         _ = tokio::signal::ctrl_c() => {
             cluster.end();
-            say("\nStopped: the processes have ended, and their data is deleted.");
+            say("\nStopped: the processes have exited, and their data is deleted.");
             return ExitCode::from(130);
         }
     };
@@ -99,7 +99,7 @@ async fn main() -> ExitCode {
         report.failed(error);
         report.failed(&cluster.logs());
     }
-    say(if report.is_good() { "\nNo confirmed write was lost." } else { "\nA check failed." });
+    say(if report.is_good() { "\nNo acknowledged write was lost." } else { "\nA check failed." });
     if options.keep {
         say(&cluster.keep());
     } else {
@@ -110,6 +110,6 @@ async fn main() -> ExitCode {
 }
 
 const NEXT: &str = "
-And now?
+Next steps:
   cargo xtask demo --keep   leaves the cluster running, with a dashboard
-  README.md                 begins a cluster of your own";
+  README.md                 shows how to start your own cluster";

@@ -1,4 +1,4 @@
-//! The role of the primary: killed and replaced, then moved by order.
+//! The role of the primary: killed and replaced, then moved manually.
 
 use std::time::Duration;
 

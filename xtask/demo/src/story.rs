@@ -57,7 +57,7 @@ pub(crate) async fn show(cluster: &mut Cluster, report: &Report, kills: u32) -> 
         let killed = Instant::now();
         let next = cluster.named(&reader, key, &id).await?;
         let (next, gap) = (&cluster.nodes[next].id, text(killed.elapsed()));
-        report.found(&format!("kill -9 {id}, {role}: {next} goes on after {gap}"));
+        report.found(&format!("kill -9 {id}, {role}: {next} takes over after {gap}"));
         cluster.start(old)?;
         cluster.ready(&reader).await?;
     }
@@ -67,18 +67,19 @@ pub(crate) async fn show(cluster: &mut Cluster, report: &Report, kills: u32) -> 
     cluster.stop(old)?;
     let next = cluster.named(&reader, PRIMARY, &id).await?;
     let (next, gap) = (&cluster.nodes[next].id, text(asked.elapsed()));
-    report.found(&format!("planned stop of {id}, the primary: {next} goes on after {gap}"));
+    report.found(&format!("planned stop of {id}, the primary: {next} takes over after {gap}"));
     cluster.start(old)?;
     cluster.ready(&reader).await?;
 
     let checked = load.finish(&reader).await?;
     let counts = checked.counts;
     report.found(&format!(
-        "{} operations succeeded, {} failed without effect.\nThe outcome of {} is unknown: a node died before it answered",
+        "{} operations succeeded, {} failed without effect.\nThe outcome of {} is unknown: a node died before it responded",
         counts.ok, counts.failed, counts.unknown
     ));
     let (there, all) = (checked.once - checked.missing, checked.once);
-    report.check(there == all, &format!("{there} of {all} keys that were written once are there"));
+    report
+        .check(there == all, &format!("{there} of {all} keys that were written once are present"));
     match checked.verdict {
         Verdict::Linearizable(_) => {
             report.found("all clients saw one order of the other operations\n(their history is linearizable)");

@@ -9,9 +9,9 @@ use super::{Link, Session, State, WriteFailure as _, unexpected};
 use crate::{IntoKey, Op, Reply, SessionId, UnknownOutcome};
 
 /// A key that [`Session::keep`] wrote. The session is renewed until its handle and all its entries are dropped. The
-/// key is deleted when the session is closed, or its time to live after this process has died.
+/// key is deleted when the session is closed, or its TTL after this process has died.
 #[derive(Debug, Clone)]
-#[must_use = "the key ends when the session is no longer renewed"]
+#[must_use = "the key expires when the session is no longer renewed"]
 pub struct Entry {
     lease: watch::Receiver<Lease>,
 }
@@ -28,7 +28,7 @@ impl Entry {
 }
 
 impl<L: Link> Session<L> {
-    /// Sets `key` to `value`, as [`State::set`] does, until the session ends: when it is closed, or its time to live
+    /// Sets `key` to `value`, as [`State::set`] does, until the session ends: when it is closed, or its TTL
     /// after this process has died. [Watches](State::watch) report the end. A later write of the key by another
     /// call makes it permanent.
     ///

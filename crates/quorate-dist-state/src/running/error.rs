@@ -82,8 +82,10 @@ impl ErrorKind {
     const fn describe(self) -> (&'static str, u16, &'static str) {
         match self {
             Self::NotFound => ("not_found", 404, "the key does not exist"),
-            Self::AlreadyExists => ("already_exists", 409, "the key exists already"),
-            Self::Contended => ("contended", 409, "other callers were faster until the deadline"),
+            Self::AlreadyExists => ("already_exists", 409, "the key already exists"),
+            Self::Contended => {
+                ("contended", 409, "concurrent updates kept conflicting until the deadline")
+            }
             Self::LockLost => ("lock_lost", 409, "the lock is no longer held"),
             Self::Decode => ("decode", 500, "the stored value cannot be decoded"),
             Self::Rejected => ("rejected", 500, "the request was rejected"),

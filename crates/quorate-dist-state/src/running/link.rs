@@ -193,7 +193,7 @@ pub struct TakeLock {
     pub name: String,
     /// The owner; `None` for one that has no other calls.
     pub owner: Option<Arc<str>>,
-    /// The time to live of the lock.
+    /// The TTL of the lock.
     pub ttl: Duration,
     /// How long the caller waits for the lock.
     pub wait: Duration,
@@ -211,7 +211,7 @@ pub struct TakenLock {
     pub call: u64,
     /// The lock lasts for `ttl` from then on, at least.
     pub since: Instant,
-    /// The time to live. Before format 4 it is shorter than in the call if the owner had the lock already.
+    /// The TTL. Before format 4 it is shorter than in the call if the owner had the lock already.
     pub ttl: Duration,
 }
 

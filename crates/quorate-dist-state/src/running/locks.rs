@@ -82,7 +82,7 @@ impl<L: Link> State<L> {
 
     /// Acquires the lock `name` for `ttl`, and waits for it up to `timeout`. Returns its id, or `None`
     /// if others held it all the time, or if the [`owner`](Self::owner) of this handle holds it for a
-    /// shorter time to live. It does not extend the lock: prefer [`lock`](Self::lock).
+    /// shorter TTL. It does not extend the lock: prefer [`lock`](Self::lock).
     ///
     /// # Errors
     ///
@@ -105,7 +105,7 @@ impl<L: Link> State<L> {
     }
 
     /// As [`acquire_lock`](Self::acquire_lock), but an [`owner`](Self::owner) that holds the lock for a
-    /// shorter time to live gets it, too. Returns the id, and how long the lock lasts.
+    /// shorter TTL gets it, too. Returns the id, and how long the lock lasts.
     ///
     /// # Errors
     ///
@@ -323,5 +323,5 @@ pub fn new_call() -> u64 {
     (entropy() << 8).max(1 << 8)
 }
 
-/// The time to live of the lock in [`State::exclusively`].
+/// The TTL of the lock in [`State::exclusively`].
 const EXCLUSIVE_TTL: Duration = Duration::from_secs(10);

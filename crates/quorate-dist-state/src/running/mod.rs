@@ -467,7 +467,7 @@ impl<L: CopyState> State<L> {
     /// A backup of the shared state, with its locks and sessions, as it was at one moment. It contains
     /// every write acknowledged before the call. Writes go on meanwhile.
     ///
-    /// Merged data is not included.
+    /// Multi-master data is not included.
     ///
     /// # Errors
     ///

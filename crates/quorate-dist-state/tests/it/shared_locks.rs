@@ -157,7 +157,7 @@ fn the_number_of_calls_that_share_a_ticket_is_limited() {
 struct Place {
     ticket: u64,
     owner: &'static str,
-    /// The time to live and the end of each call.
+    /// The TTL and the end of each call.
     calls: BTreeMap<u64, (u64, u64)>,
     /// Whether one of the calls was call 0.
     had_0: bool,
@@ -257,7 +257,7 @@ fn steps() -> impl Strategy<Value = Vec<(u64, Step)>> {
 
 proptest! {
     /// L1 to L10 in format 4: the store does the same as a plain queue, also after a restore. No two owners rely
-    /// on the lock at the same time, if each call counts with its own time to live from its command on.
+    /// on the lock at the same time, if each call counts with its own TTL from its command on.
     #[test]
     fn shared_locks_do_the_same_as_a_plain_queue(steps in steps()) {
         let (mut locks, mut reference) = (Locks::in_format_4(), Reference::default());

@@ -146,7 +146,10 @@ impl fmt::Display for BootstrapStatus {
                 "looking for a cluster to join: a node with seeds and min_nodes = 1 creates none",
             ),
             Self::WaitingForSeeds { heard, listed } => {
-                write!(f, "waiting for seeds: {heard} of {listed} answer, a majority is needed")
+                write!(
+                    f,
+                    "waiting for seeds: {heard} of {listed} are responding, a majority is needed"
+                )
             }
             Self::WaitingForNodes { seen, min_nodes } => {
                 write!(f, "waiting for nodes: {seen} of {min_nodes} are found")
@@ -274,8 +277,8 @@ impl Bootstrap {
         self.discovery.cluster.filter(|cluster| !self.accepted_cluster(*cluster))
     }
 
-    /// Whether `cluster` is the proposal that this node has accepted. Its proposer may be gone for
-    /// good, so this node continues until it knows that the proposal was chosen.
+    /// Whether `cluster` is the proposal that this node has accepted. Its proposer may be gone
+    /// permanently, so this node continues until it knows that the proposal was chosen.
     fn accepted_cluster(&self, cluster: ClusterId) -> bool {
         self.pledge.accepted.as_ref().is_some_and(|(_, proposal)| proposal.cluster == cluster)
     }

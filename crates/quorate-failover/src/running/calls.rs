@@ -137,7 +137,7 @@ async fn within<T>(
     time: Duration,
     answer: impl Future<Output = Result<T, Unanswered>>,
 ) -> Result<T, Unanswered> {
-    let late = |_| Err(Unanswered::Unknown(format!("no answer within {time:?}")));
+    let late = |_| Err(Unanswered::Unknown(format!("no response within {time:?}")));
     tokio::time::timeout(time, answer).await.unwrap_or_else(late)
 }
 
@@ -147,7 +147,7 @@ fn parse(text: &[u8]) -> Result<Record, Unanswered> {
 
 fn unreadable(error: &serde_json::Error) -> Unanswered {
     Unanswered::Refused(format!(
-        "the record of failover is damaged or from a later release: update this node ({error})"
+        "the failover record is damaged or from a later release: upgrade this node ({error})"
     ))
 }
 

@@ -167,7 +167,7 @@ impl<S: LockService + Clone + 'static> Failover<S> {
                 biased;
                 // The role is lost, or the program has given it up.
                 _ = is_ending.wait_for(|_| false), if !mutant!("program-outlives-role") => {}
-                outcome = work(guard) => tracing::info!(?outcome, "the program of the primary has ended"),
+                outcome = work(guard) => tracing::info!(?outcome, "the primary's task has exited"),
             }
             let has_returned = !*is_ending.borrow();
             // A program that fails at once on every node must not keep the role moving.

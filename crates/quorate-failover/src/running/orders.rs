@@ -1,4 +1,4 @@
-//! Moves of the role by order of an operator.
+//! Manual moves of the role.
 
 use std::time::Duration;
 
@@ -44,9 +44,7 @@ pub enum MoveError {
     NotRunning(#[from] Unanswered),
     /// The role may still move: ask for the status. Name the node if you repeat the order, because without
     /// a node it may move the role once more.
-    #[error(
-        "the outcome is unknown after {waited:?}: ask for the status before you repeat the order ({cause})"
-    )]
+    #[error("the outcome is unknown after {waited:?}: check the status before you retry ({cause})")]
     Unknown {
         /// How long the call has waited.
         waited: Duration,
@@ -107,7 +105,7 @@ impl<S: LockService + Clone + 'static> Failover<S> {
         self.move_role(Some(home), ChangeKind::Failback, reason).await
     }
 
-    /// Lets the role move only by order, until [`resume`](Self::resume).
+    /// Pauses automatic failover until [`resume`](Self::resume).
     ///
     /// # Errors
     ///
@@ -248,7 +246,7 @@ impl<S: LockService + Clone + 'static> Failover<S> {
                     }
                     tokio::time::sleep(self.lease / 30).await;
                 }
-                Err(_) => "the lock service does not answer".clone_into(&mut cause),
+                Err(_) => "the lock service is not responding".clone_into(&mut cause),
             }
         }
         Err(MoveError::Unknown { waited: self.patience(), cause })

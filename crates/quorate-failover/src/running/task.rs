@@ -181,7 +181,7 @@ impl<S: LockService + Clone + 'static> Task<S> {
         };
         let text = error.to_string();
         if matches!(error, Unanswered::Refused(_)) && self.trouble.as_ref() != Some(&text) {
-            tracing::warn!(%error, "failover does not work");
+            tracing::warn!(%error, "failover is not working");
         }
         self.trouble = Some(text);
         if error == Unanswered::Stopped && !self.is_stopping {
@@ -227,7 +227,7 @@ impl<S: LockService + Clone + 'static> Task<S> {
                 }
             }
             Output::Lost => {
-                tracing::warn!("this node has lost the role of the primary");
+                tracing::warn!("this node has lost the primary role");
                 if let Some(program) = &mut self.program {
                     program.keeper.lost();
                     if let Some(is_ending) = program.is_ending.take() {

@@ -213,7 +213,7 @@ fn a_stopping_node_gives_up_the_role_and_stays_away() {
 fn the_status_names_each_reason() {
     let mut script = Script::new(FailoverRole::Standby, View::default());
     let status = script.agent.status(script.now);
-    assert!(status.reason.contains("cut off"), "{}", status.reason);
+    assert!(status.reason.contains("may be partitioned"), "{}", status.reason);
     script.run(LEASE * 2);
     let status = script.agent.status(script.now);
     assert_eq!((status.state, status.action_required), (FailoverState::Failed, true));

@@ -219,7 +219,7 @@ async fn a_node_that_is_cut_off_drops_its_program_and_another_one_begins() {
     let primary = b.primary().await.unwrap();
     // The program was dropped before the next one began.
     dropped.try_recv().unwrap();
-    let status = until(&a, |status| status.reason.contains("cut off")).await;
+    let status = until(&a, |status| status.reason.contains("may be partitioned")).await;
     assert_eq!((status.state, status.primary_node), (FailoverState::Detecting, None));
     drop(primary);
     a.stop().await;

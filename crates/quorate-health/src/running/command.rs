@@ -101,12 +101,12 @@ pub(super) async fn recover<W: Future<Output = bool>>(
     if !works().await {
         group.survives(false).await;
         return Err(format!(
-            "killed after {longest:?}, because the component does not answer: let a server that needs longer \
-             start in the background, as in `SERVER &`"
+            "killed after {longest:?}, because the component is not responding: let a server that needs \
+             longer start in the background, as in `SERVER &`"
         ));
     }
     let command = &*command.0;
-    tracing::info!(command, "the recovery still runs after {longest:?}, and may go on");
+    tracing::info!(command, "the recovery is still running after {longest:?}, and may continue");
     group.release();
     Ok(())
 }

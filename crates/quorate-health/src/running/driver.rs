@@ -196,10 +196,10 @@ async fn examine(running: &RunningCheck) -> Finding {
     let timeout = running.check.settings.timeout;
     match time::timeout(timeout, &mut task).await {
         Ok(Ok(finding)) => finding,
-        Ok(Err(error)) => Finding::unhealthy(format!("the check failed itself: {error}")),
+        Ok(Err(error)) => Finding::unhealthy(format!("the check itself failed: {error}")),
         Err(_) => {
             task.abort();
-            Finding::unhealthy(format!("no answer within {timeout:?}"))
+            Finding::unhealthy(format!("no response within {timeout:?}"))
         }
     }
 }

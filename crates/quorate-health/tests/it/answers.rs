@@ -63,9 +63,9 @@ async fn postgres_answers() {
     expect(check, postgres_error("28000"), Healthy, "").await;
     expect(check, postgres_error("3D000"), Healthy, "").await;
     expect(check, postgres_error("58030"), Unhealthy, "the message (58030)").await;
-    expect(check, b"R\0\0\0\x01", Unhealthy, "not that of a PostgreSQL").await;
-    expect(check, b"R\xff\0\0\x08", Unhealthy, "not that of a PostgreSQL").await;
-    expect(check, b"HTTP/1.1 400", Unhealthy, "not that of a PostgreSQL").await;
+    expect(check, b"R\0\0\0\x01", Unhealthy, "not from a PostgreSQL").await;
+    expect(check, b"R\xff\0\0\x08", Unhealthy, "not from a PostgreSQL").await;
+    expect(check, b"HTTP/1.1 400", Unhealthy, "not from a PostgreSQL").await;
 }
 
 /// A packet of MariaDB.
@@ -87,10 +87,10 @@ async fn mariadb_answers() {
     // The plugin `parsec` of MariaDB 11.6 sends a salt after the empty answer.
     let parsec = [packet(2, b"\xfeparsec\0scramble"), packet(4, b"P0salt")].concat();
     expect(check, then(parsec), Healthy, "").await;
-    expect(check, then(packet(2, b"P0salt")), Unhealthy, "not that of a MariaDB").await;
+    expect(check, then(packet(2, b"P0salt")), Unhealthy, "not from a MariaDB").await;
     expect(check, error(0, 1040), Degraded, "the message").await;
     expect(check, error(0, 1129), Unhealthy, "the message (1129)").await;
-    expect(check, "SSH-2.0-x\r\n", Unhealthy, "not that of a MariaDB").await;
+    expect(check, "SSH-2.0-x\r\n", Unhealthy, "not from a MariaDB").await;
 }
 
 /// The server counts an answer of another length towards the limit after which it blocks the host.
@@ -117,7 +117,7 @@ async fn redis_answers() {
     expect(check, "-LOADING Redis is loading\r\n", Degraded, "is loading").await;
     expect(check, "-ERR max number of clients reached\r\n", Degraded, "max number").await;
     expect(check, "-DENIED Redis is running in protected mode\r\n", Unhealthy, "DENIED").await;
-    expect(check, "x".repeat(5_000), Unhealthy, "not that of a Redis").await;
+    expect(check, "x".repeat(5_000), Unhealthy, "not from a Redis").await;
     expect(check, "", Unhealthy, "closed the connection").await;
 }
 
@@ -126,7 +126,7 @@ async fn queue_answers() {
     let rabbitmq = |name: &str, address| Check::rabbitmq(name, address);
     let start = b"\x01\0\0\0\0\x01\0\0\x0a\0\x0a\0\x09";
     expect(rabbitmq, start, Healthy, "").await;
-    expect(rabbitmq, b"AMQP\0\x01\0\0 another", Unhealthy, "not that of a RabbitMQ").await;
+    expect(rabbitmq, b"AMQP\0\x01\0\0 another", Unhealthy, "not from a RabbitMQ").await;
     let nats = |name: &str, address| Check::nats(name, address);
     expect(nats, "INFO {\"version\":\"2.9\"}\r\n", Healthy, "").await;
     let full = "INFO {\"version\":\"2.9\"} \r\n-ERR 'maximum connections exceeded'\r\n";
@@ -135,7 +135,7 @@ async fn queue_answers() {
         format!("INFO {{\"connect_urls\":\"{}\"}} \r\n-ERR 'maximum'\r\n", "x".repeat(5_000));
     expect(nats, long, Degraded, "maximum").await;
     expect(nats, "-ERR 'maximum connections exceeded'\r\n", Degraded, "maximum").await;
-    expect(nats, "+OK\r\n", Unhealthy, "not that of a NATS").await;
+    expect(nats, "+OK\r\n", Unhealthy, "not from a NATS").await;
 }
 
 #[tokio::test]
@@ -160,7 +160,7 @@ async fn http_answers() {
     let then = |last: &str| format!("HTTP/1.1 100 Continue\r\n\r\n{hints}{last}");
     expect(check, then("HTTP/1.1 200 OK\r\n\r\n"), Healthy, "").await;
     expect(check, then("HTTP/1.1 503 Busy\r\n\r\n"), Unhealthy, "503 Busy").await;
-    expect(check, "+PONG\r\n", Unhealthy, "not that of a HTTP").await;
+    expect(check, "+PONG\r\n", Unhealthy, "not from a HTTP").await;
     let tcp = |name: &str, address| Check::tcp(name, address);
     expect(tcp, "", Healthy, "").await;
     let without_port = |name: &str, _| Check::tcp(name, "127.0.0.1");

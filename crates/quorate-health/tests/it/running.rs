@@ -40,11 +40,11 @@ async fn h7_a_hanging_check_fails_and_delays_no_other() {
     sleep(Duration::from_millis(1_500)).await;
     assert_eq!(health.overall().components["fine"], Healthy);
     until(&health, "stuck", Unhealthy).await;
-    assert_eq!(health.component("stuck").unwrap().detail, "no answer within 2s");
+    assert_eq!(health.component("stuck").unwrap().detail, "no response within 2s");
     assert_eq!(health.component("fine").unwrap().failures, 0);
     assert_eq!(
         health.answer(Probe::Ready),
-        (false, "stuck is unhealthy: no answer within 2s".into())
+        (false, "stuck is unhealthy: no response within 2s".into())
     );
     assert_eq!(health.answer(Probe::Alive), (true, "alive".into()));
 }

@@ -74,7 +74,7 @@ pub enum RequestError {
         bytes: usize,
     },
     /// The membership has ended.
-    #[error("the membership has ended: start it again")]
+    #[error("the membership has stopped: start it again")]
     Ended,
 }
 
@@ -87,7 +87,7 @@ pub enum LeaveError {
     #[error("not all members acknowledged the leave in time: they will treat it as a crash")]
     NotSpread,
     /// The membership had already ended.
-    #[error("the membership had already ended")]
+    #[error("the membership had already stopped")]
     Ended,
 }
 

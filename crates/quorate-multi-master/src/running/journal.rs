@@ -61,7 +61,7 @@ pub(super) fn open(data_dir: &Path, me: &NodeId) -> Result<Opened, StartError> {
             let files = format!("{}*", remains.prefix);
             let (store, last) = remains::restore(remains).map_err(unreadable)?;
             let values = store.cells().len();
-            tracing::warn!(files, values, "restored merged data from the damaged journal");
+            tracing::warn!(files, values, "restored multi-master data from the damaged journal");
             let last = LogId::new(1, last.0 + 1);
             if let Some(snapshot) = encode_snapshot(store.clone(), last) {
                 write(&Record::Snapshot(snapshot))?;
@@ -84,7 +84,7 @@ fn open_journal(data_dir: &Path, me: &NodeId) -> Result<(Journal, Recovered), St
     let identity = identity(me, Journal::examine(&mut *disk).recovered.identity.as_ref())?;
     tracing::error!(
         %damage, directory = %data_dir.display(),
-        "the journal of merged data was damaged. Its files are kept under names that begin with \
+        "the journal of multi-master data was damaged. Its files are kept under names that begin with \
          `aside-`, and this master continues with what it can read of them; see docs/operations/recovery.md"
     );
     Journal::put_aside(&mut *disk, identity, damage)?;
@@ -246,7 +246,7 @@ fn encode_snapshot(store: Store, last: LogId) -> Option<Snapshot> {
             Some(Snapshot { last, time, configuration, state: state.into() })
         }
         Err(error) => {
-            tracing::error!(%error, "no snapshot of the merged data, so its journal keeps growing");
+            tracing::error!(%error, "could not snapshot the multi-master data, so its journal keeps growing");
             None
         }
     }

@@ -52,7 +52,7 @@ impl Shared {
         if is_ahead(stamp, now) && is_ahead(now, self.warned_at.load(Ordering::Relaxed)) {
             self.warned_at.store(now, Ordering::Relaxed);
             let seconds = (stamp - now) / 1_000_000;
-            tracing::warn!(%writer, seconds, "the clock of this master is ahead: set it right");
+            tracing::warn!(%writer, seconds, "the clock of this master is ahead: correct it");
         }
     }
 }

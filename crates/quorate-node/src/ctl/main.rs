@@ -1,4 +1,4 @@
-//! `quoratectl`: shows and steers a running cluster, and repairs the data directory of a stopped node.
+//! `quoratectl`: inspects and manages a running cluster, and repairs the data directory of a stopped node.
 
 #[path = "../adopted.rs"]
 mod adopted;
@@ -17,14 +17,14 @@ use clap::{Parser, Subcommand};
 
 use crate::exit::CommandError;
 
-/// Shows and steers a running cluster, and repairs stopped nodes.
+/// Inspects and manages a running cluster, and repairs stopped nodes.
 ///
 /// Begin with `quoratectl status`: it names each problem and the next step. The commands with --data-dir work
 /// on the data directory of a stopped node; they print all changes and ask before they make them. All
-/// other commands ask a running node, by default the one on this machine.
+/// other commands query a running node, by default the one on this machine.
 ///
-/// Exit codes: 0 done, 1 failed or needs attention, 3 refused (nothing was changed), 4 no answer (the
-/// change may have taken effect), 64 wrong arguments.
+/// Exit codes: 0 done, 1 failed or needs attention, 3 refused (nothing was changed), 4 no response (the
+/// change may have taken effect), 64 invalid arguments.
 #[derive(Debug, Parser)]
 #[command(name = "quoratectl", version)]
 struct Cli {
@@ -46,11 +46,11 @@ enum Command {
     Remove(online::Remove),
     Failover(online::Failover),
     Switchover(online::Switchover),
-    /// Moves the role of the primary to its home
+    /// Moves the primary role back to its home
     Failback,
-    /// Lets the role of the primary move only by order
+    /// Pauses automatic failover; the primary role can still be moved manually
     Pause,
-    /// Ends the pause
+    /// Resumes automatic failover
     Resume,
     Kv(online::Kv),
     Lock(online::Lock),
@@ -81,9 +81,9 @@ fn main() -> ExitCode {
         Command::Recover(_) | Command::Restore(_) | Command::Bootstrap(_) | Command::Backup(_)
     );
     let done = match command {
-        _ if prints_text_only && api.output.is_json() => Err(CommandError::Usage(
-            "this command prints text only: leave `-o json` out".to_owned(),
-        )),
+        _ if prints_text_only && api.output.is_json() => {
+            Err(CommandError::Usage("this command prints text only: omit `-o json`".to_owned()))
+        }
         Command::Status(command) => command.run(&api),
         Command::Members(command) => command.run(&api),
         Command::Health(command) => command.run(&api),

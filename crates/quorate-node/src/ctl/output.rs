@@ -18,7 +18,7 @@ pub(crate) struct Output {
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Form {
-    /// Readable lines
+    /// Human-readable text
     #[default]
     Table,
     /// JSON

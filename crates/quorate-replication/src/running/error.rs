@@ -83,15 +83,15 @@ pub enum ProposeError {
         status: WriteStatus,
     },
     /// Unknown outcome: the command was not confirmed in time and may still take effect.
-    #[error("not confirmed in time: it may still take effect")]
+    #[error("not acknowledged in time: it may still take effect")]
     Late,
     /// Unknown outcome: this node has ended, and the command may have taken effect.
-    #[error("this node has ended: the outcome is unknown")]
+    #[error("this node has stopped: the outcome is unknown")]
     Ended,
 }
 
 fn missing_text(nodes: &[NodeId]) -> String {
-    if nodes.is_empty() { String::new() } else { format!("; not confirmed by {}", names(nodes)) }
+    if nodes.is_empty() { String::new() } else { format!("; not acknowledged by {}", names(nodes)) }
 }
 
 fn names(nodes: &[NodeId]) -> String {
@@ -103,13 +103,13 @@ fn names(nodes: &[NodeId]) -> String {
 #[non_exhaustive]
 pub enum ReadError {
     /// This node does not lead, or too many reads wait. Ask the leader.
-    #[error("this node does not lead; ask the leader")]
+    #[error("this node is not the leader; send the request to the leader")]
     Refused,
     /// No answer in time. Most likely no quorum confirmed that this node still leads.
-    #[error("no answer in time; try again")]
+    #[error("no response in time; try again")]
     Late,
     /// This node has ended.
-    #[error("this node has ended")]
+    #[error("this node has stopped")]
     Ended,
 }
 

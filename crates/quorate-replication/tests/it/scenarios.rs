@@ -280,7 +280,7 @@ fn a_deposed_leader_writes_its_entries_and_refuses_reads() {
         read 1 refused
         read 2 refused
         deposed
-        refused 2: this node does not lead; ask the leader
+        refused 2: this node is not the leader; send the request to the leader
         read 3 refused
     "#]],
     );
@@ -296,7 +296,7 @@ fn a_later_term_deposes_the_leader_before_any_input() {
         &expect![[r#"
         read 1 refused
         deposed
-        refused 1: this node does not lead; ask the leader
+        refused 1: this node is not the leader; send the request to the leader
     "#]],
     );
 }
@@ -459,9 +459,9 @@ fn committed_entries_are_never_replaced() {
         &text,
         &expect![[r#"
         leader c heard
-        distrusts c: its entry at 2 differs from the committed one here: one of the two disks lost confirmed writes. Stop both nodes, find the data directory with the highest commit index (`quoratectl inspect`), and continue the cluster from it
+        distrusts c: its entry at 2 differs from the committed one here: one of the two disks lost acknowledged writes. Stop both nodes, find the data directory with the highest commit index (`quoratectl inspect`), and continue the cluster from it
         leader c heard
-        distrusts c: its entry at 3 differs from the committed one here: one of the two disks lost confirmed writes. Stop both nodes, find the data directory with the highest commit index (`quoratectl inspect`), and continue the cluster from it
+        distrusts c: its entry at 3 differs from the committed one here: one of the two disks lost acknowledged writes. Stop both nodes, find the data directory with the highest commit index (`quoratectl inspect`), and continue the cluster from it
     "#]],
     );
     assert_eq!(b.terms(), [0, 1, 1]);

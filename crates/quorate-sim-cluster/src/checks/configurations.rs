@@ -260,7 +260,8 @@ impl Configurations {
         let settled = view.halves.len() == 1 && view.at.index <= program.machine.log().commit();
         let gives_up = program.machine.replicator().is_transferring_leadership();
         if settled && !gives_up && !view.voters().contains(seat) {
-            let message = format!("{seat} keeps leadership, but is no voter since {}", view.at);
+            let message =
+                format!("{seat} keeps leadership, but has not been a voter since {}", view.at);
             return Err(Violation::new("E7", message));
         }
         Ok(())
@@ -311,7 +312,7 @@ fn check_successor(
         return Ok(());
     }
     let message = format!(
-        "in the log of {seat} the configuration {} is no valid successor of {}",
+        "in the log of {seat} the configuration {} is not a valid successor of {}",
         view.at, before.at
     );
     Err(Violation::new("X6", message))

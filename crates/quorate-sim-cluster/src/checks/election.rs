@@ -272,7 +272,7 @@ impl ElectionCheck {
             return Err(Violation::new("E6", message));
         };
         if !may_lead {
-            let message = format!("{seat} leads {term:?} and is no voter");
+            let message = format!("{seat} leads {term:?} and is not a voter");
             return Err(Violation::new("E7", message));
         }
         if let Some(earlier) = self.leaders.insert(term, (seat, program.disk())) {

@@ -59,7 +59,7 @@ impl Checks {
         holders: &[quorate_core::NodeId],
     ) -> Result<(), Violation> {
         if holders.is_empty() {
-            let message = format!("{id} was confirmed without a disk that holds it");
+            let message = format!("{id} was acknowledged without a disk that holds it");
             return Err(Violation::new("R11", message));
         }
         for holder in holders.iter().filter_map(|id| program.seat_of(id)) {

@@ -85,7 +85,7 @@ impl Checks {
             };
             if !removed && !holds && !self.atlas.is_harmed(holder) {
                 let message =
-                    format!("{seat} confirms {id} as strong, but {holder} does not hold it");
+                    format!("{seat} acknowledges {id} as strong, but {holder} does not hold it");
                 return Err(Violation::new("X8", message));
             }
         }

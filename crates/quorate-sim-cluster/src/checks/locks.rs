@@ -137,7 +137,7 @@ impl Checks {
         let other = self.locks.holders.iter().find(|it| it.by.0 == *name && it.by.1 != *ticket);
         if let Some(other) = other {
             let message = format!(
-                "ticket {ticket} of {name:?} was confirmed {} us before the holder of ticket {} stops \
+                "ticket {ticket} of {name:?} was acknowledged {} us before the holder of ticket {} stops \
                  relying on it",
                 (other.until - now) / 1_000,
                 other.by.1

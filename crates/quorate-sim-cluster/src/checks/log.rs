@@ -367,12 +367,12 @@ impl LogCheck {
                 return Ok(());
             }
             let message =
-                format!("a write was confirmed at {at}, but that entry has another command");
+                format!("a write was acknowledged at {at}, but that entry has another command");
             return Err(Violation::new("R4", message));
         }
         let there = committed.map(|committed| committed.id);
         let message = format!(
-            "a write was confirmed at {at}; the committed entry at this index is {there:?}"
+            "a write was acknowledged at {at}; the committed entry at this index is {there:?}"
         );
         Err(Violation::new("R4", message))
     }

@@ -136,7 +136,7 @@ impl ReferenceStore {
                 return wrong("X1", "was applied twice");
             }
             if !self.is_extended(at, tag.session) {
-                return wrong("K3", "used a session without extending it by its full time to live");
+                return wrong("K3", "used a session without extending it by its full TTL");
             }
             if !is_first {
                 return Ok(());
@@ -173,10 +173,7 @@ impl ReferenceStore {
             }
             Op::KeepAlive { session } => {
                 if !self.is_extended(at, *session) {
-                    return wrong(
-                        "K3",
-                        "used a session without extending it by its full time to live",
-                    );
+                    return wrong("K3", "used a session without extending it by its full TTL");
                 }
                 changes == 0
             }
@@ -236,7 +233,7 @@ impl ReferenceStore {
         steps.map(|pair| pair[1].1.0.saturating_sub(pair[0].1.0.max(from))).sum()
     }
 
-    /// Whether the session, used at `at`, stays open for at least its full time to live.
+    /// Whether the session, used at `at`, stays open for at least its full TTL.
     fn is_extended(&self, at: Applied, session: SessionId) -> bool {
         self.store.session(session).is_some_and(|session| {
             let ttl = Duration::from_millis(session.ttl_ms);

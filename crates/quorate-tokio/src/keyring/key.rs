@@ -149,7 +149,7 @@ pub enum KeyError {
         bytes: usize,
     },
     /// All bytes of the key are equal.
-    #[error("all bytes of the key are equal: replace the placeholder by a random key")]
+    #[error("all bytes of the key are equal: replace the placeholder with a random key")]
     Placeholder,
     /// The text is not a key id.
     #[error("not a key id: write the 8 hexadecimal digits that the keyring shows")]

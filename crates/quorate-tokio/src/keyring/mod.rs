@@ -242,7 +242,7 @@ pub enum KeyringError {
     #[error("a keyring holds 8 keys at most: remove those that no node uses")]
     Full,
     /// The key is installed already.
-    #[error("key {id} is installed already")]
+    #[error("key {id} is already installed")]
     Installed {
         /// The id of the key.
         id: KeyId,

@@ -178,10 +178,10 @@ impl fmt::Debug for Resolver {
 #[non_exhaustive]
 pub enum ResolveError {
     /// Too many lookups are running, because the name server does not answer.
-    #[error("32 lookups are running already: the name server does not answer")]
+    #[error("32 lookups are already running: the name server is not responding")]
     Busy,
     /// The name server did not answer in time.
-    #[error("the name server did not answer within {limit:?}")]
+    #[error("the name server did not respond within {limit:?}")]
     TimedOut {
         /// The time limit.
         limit: Duration,

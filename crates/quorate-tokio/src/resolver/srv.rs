@@ -16,7 +16,7 @@ use tokio::task::JoinSet;
 
 use super::ResolveError;
 
-/// Queries SRV records and caches them for their time to live.
+/// Queries SRV records and caches them for their TTL.
 #[derive(Clone)]
 pub(super) struct Srv {
     /// Empty: the name servers of the system.

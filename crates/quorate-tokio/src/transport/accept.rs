@@ -223,7 +223,7 @@ async fn handshake(
     }
 }
 
-/// A node without a certificate of the cluster's authority.
+/// A node without a certificate from the cluster's CA.
 const NO_CERTIFICATE: &str = "no_certificate";
 
 fn no_certificate() -> Refusal {

@@ -183,7 +183,7 @@ pub struct ClientStream {
 
 /// The connection has ended. If the client broke a rule, it was counted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the client's connection is over")]
+#[error("the client's connection is closed")]
 pub struct ClientGone;
 
 impl ClientStream {

@@ -89,7 +89,7 @@ pub enum SendError {
     #[error("the lane is full")]
     LaneFull,
     /// The message is above 8 MiB. Split it.
-    #[error("the message is above 8 MiB; cut it into pieces")]
+    #[error("the message is larger than 8 MiB; split it")]
     TooLarge,
 }
 

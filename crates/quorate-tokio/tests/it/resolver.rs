@@ -172,7 +172,7 @@ mod srv {
         reply.extend([0, u8::from(code == 3), 0, 0]);
         reply.extend(&packet[12..12 + length]);
         if code == 3 {
-            // The begin of authority (SOA) allows resolvers to remember for a day that the name is missing.
+            // The start of authority (SOA) allows resolvers to remember for a day that the name is missing.
             reply.extend([0xc0, 12, 0, 6, 0, 1, 0, 1, 0x51, 0x80, 0, 22, 0, 0]);
             reply.extend([0; 16]);
             reply.extend(86_400_u32.to_be_bytes());

@@ -29,7 +29,7 @@ pub struct Backup {
 #[non_exhaustive]
 pub enum InvalidBackup {
     /// The file has another format.
-    #[error("this is no backup of quorate, or one of a newer release")]
+    #[error("this is not a quorate backup, or a newer release wrote it")]
     Format,
     /// The checksum is wrong.
     #[error("the backup is incomplete or damaged: its checksum is wrong")]

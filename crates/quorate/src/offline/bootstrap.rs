@@ -13,7 +13,7 @@ use super::{OfflineError, log_of, read};
 /// A prepared abort of a bootstrap; nothing has changed yet. Locks the data directory.
 ///
 /// A bootstrap needs the acceptance of every node that its proposal names. If one of them is gone
-/// for good, the others wait forever, and a new proposer must continue with any proposal that was
+/// permanently, the others wait forever, and a new proposer must continue with any proposal that was
 /// accepted. So each of these nodes, and each seed, has to withdraw its acceptance.
 pub struct BootstrapAbort {
     disk: Box<dyn Disk>,

@@ -17,7 +17,7 @@ pub enum OfflineError {
     #[error(transparent)]
     Folder(#[from] DataDirError),
     /// No node has ever run on it.
-    #[error("no node has ever run on this directory: name the `--data-dir` of a node")]
+    #[error("no node has ever run on this directory: pass the `--data-dir` of a node")]
     Unused,
     /// The journal cannot be read: it is damaged or of another release, or the disk fails.
     #[error("the data directory cannot be read; it was not changed")]
@@ -27,7 +27,7 @@ pub enum OfflineError {
     State(#[from] RestoreError),
     /// The data has a state machine that this program does not have.
     #[error(
-        "the data has the state machine `{}` of a program of yours, and only that program can read it: call \
+        "the data belongs to your custom state machine `{}`, and only your program can read it: call \
          `quorate::offline` there, as docs/guides/state-machine.md shows",
         .0.theirs
     )]
@@ -48,8 +48,8 @@ pub enum OfflineError {
     NoData,
     /// The node has a cluster, so the bootstrap is over and cannot be aborted.
     #[error(
-        "this node has a cluster ({cluster}), so the bootstrap is over: start the node, and abort \
-         nothing on the others; if a quorum is lost for good, recover"
+        "this node has a cluster ({cluster}), so the bootstrap is over: start the node, and abort nothing \
+         on the others; if the quorum is permanently lost, recover"
     )]
     Born {
         /// The cluster; [`ClusterId::NONE`] if the node received the log but not yet the cluster's
@@ -58,17 +58,15 @@ pub enum OfflineError {
     },
     /// The directory belongs to a witness, which holds no data.
     #[error(
-        "this directory belongs to a witness and holds no data: recover that of a data node, or a \
-         backup if none is left"
+        "this directory belongs to a witness and holds no data: recover from a data node's directory, or \
+         restore a backup if none is left"
     )]
     Witness,
     /// The state is too large for a snapshot.
     #[error("the state is too large for one snapshot")]
     TooLarge,
     /// `earlier` is too high: no log indexes are left above it.
-    #[error(
-        "no log indexes are left above those of so many recoveries: give a lower number of them"
-    )]
+    #[error("that many earlier recoveries would exhaust the log indexes: give a lower number")]
     Spent,
     /// The directory could not be written. It is either unchanged or completely changed: inspect
     /// it.

@@ -34,7 +34,7 @@
 //! - **U8** After a restore that failed or was interrupted, no node starts on the directory, and the next
 //!   restore works.
 //!
-//! # Not here
+//! # Out of scope
 //!
 //! Tasks that need a running node: use its API. Confirmation by the operator: `quoratectl` asks.
 //!

@@ -1,5 +1,5 @@
 //! Disaster recovery: turns one data directory into a new cluster of one node, after the quorum of
-//! the old cluster is lost for good.
+//! the old cluster is permanently lost.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 use std::{fmt, io};

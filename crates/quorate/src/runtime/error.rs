@@ -50,7 +50,7 @@ pub enum StopReason {
     /// The tokio runtime of the node has ended. Acknowledged writes are on the disk, and the data
     /// directory will be free in a moment.
     #[error(
-        "the tokio runtime of the node has ended: start the node on a runtime that outlives it"
+        "the tokio runtime of the node has shut down: start the node on a runtime that outlives it"
     )]
     RuntimeEnded,
 }

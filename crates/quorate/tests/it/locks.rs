@@ -108,7 +108,7 @@ async fn an_owner_gets_its_lock_again_without_waiting() {
     }
 }
 
-/// A program starts again after a crash, and asks for its lock with a longer time to live.
+/// A program starts again after a crash, and asks for its lock with a longer TTL.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_call_of_an_owner_holds_the_lock_for_its_own_time_to_live() {
     let (_node, state) = start().await;

@@ -197,7 +197,7 @@ async fn a_degraded_leader_transfers_its_leadership() {
     let state = |node: &Node| node.status().nodes().get(nodes[0].id()).copied();
     until("all see it", || nodes.iter().all(|node| state(node) == Some(NodeState::Degraded))).await;
     assert!(!cluster.info().is_healthy);
-    assert_eq!(cluster.verdict().await.title, "Bad health is reported by a");
+    assert_eq!(cluster.verdict().await.title, "Health checks are failing on a");
     cluster.report_health(HealthDigest::Healthy).await;
     until("it leads again", || leads("a") && cluster.info().is_healthy).await;
     for node in &nodes {

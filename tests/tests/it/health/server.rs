@@ -41,7 +41,7 @@ impl Watch {
     pub(crate) fn see_all_faults(&self, server: &mut Server, start: impl Fn(&mut Server)) {
         self.until(HealthStatus::Healthy, server);
         server.signal("STOP");
-        assert_eq!(self.until(HealthStatus::Unhealthy, server), "no answer within 2s");
+        assert_eq!(self.until(HealthStatus::Unhealthy, server), "no response within 2s");
         server.signal("CONT");
         self.until(HealthStatus::Healthy, server);
         server.kill();

@@ -73,7 +73,7 @@ fn failover(summary: &Summary) -> String {
     match (time(50), time(95), time(99), time(100)) {
         (Some(half), Some(most), Some(nearly), Some(all)) => format!(
             "{half:.0} ms in half of {} cases, {most:.0} in 95 %, {nearly:.0} in 99 %\n{:19}at most \
-             {all:.0} ms from the loss of a leader to the next confirmed write",
+             {all:.0} ms from the loss of a leader to the next acknowledged write",
             grouped(summary.failovers.len() as u64),
             ""
         ),

@@ -50,7 +50,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
                     .run(caller),
             );
             result.await.unwrap_or_else(|_| {
-                Err(Error::new(ErrorKind::Unavailable, "the runtime of the node has ended"))
+                Err(Error::new(ErrorKind::Unavailable, "the runtime of the node has shut down"))
             })
         }
     }

@@ -25,15 +25,15 @@ pub enum InvalidCheck {
     Form,
     /// The kind of check is not known.
     #[error(
-        "`{0}` is no kind of check: use tcp, http, postgres, mariadb, redis, rabbitmq, nats, disk \
-         or exec"
+        "`{0}` is not a kind of check: use tcp, http, postgres, mariadb, redis, rabbitmq, nats, disk or \
+         exec"
     )]
     Kind(String),
     /// The protocol is encrypted.
     #[error("checks speak plain text only, not `{0}`: use {instead}", instead = instead_of(.0))]
     Encrypted(String),
     /// The address is not `host:port`.
-    #[error("`{0}` is no address: write host:port, such as 10.0.0.5:5432 or [::1]:5432")]
+    #[error("`{0}` is not an address: write host:port, such as 10.0.0.5:5432 or [::1]:5432")]
     Address(String),
     /// The address contains a password, which the text of this error does not repeat.
     #[error(
@@ -48,12 +48,12 @@ pub enum InvalidCheck {
     HttpCredentials,
     /// An option is not known.
     #[error(
-        "`{0}` is no option of this check: use critical, alive, every, timeout, recover, and free \
-         for a disk, remove the parameters of a program, and write an argument with `?` or `&` in quotes"
+        "`{0}` is not an option of this check: use critical, alive, every, timeout, recover, and free for \
+         a disk, remove the parameters of a program, and write an argument with `?` or `&` in quotes"
     )]
     Option(String),
     /// The value of an option cannot be read.
-    #[error("`{value}` is no value for `{option}`: write it as in `{option}={example}`")]
+    #[error("`{value}` is not a valid value for `{option}`: write it as in `{option}={example}`")]
     Value {
         /// The option.
         option: &'static str,
@@ -63,7 +63,7 @@ pub enum InvalidCheck {
         example: &'static str,
     },
     /// A command or a path is empty.
-    #[error("`{0}:` needs a command or a path behind it")]
+    #[error("`{0}:` must be followed by a command or a path")]
     Empty(String),
     /// A disk check lacks its limit.
     #[error("a disk check needs its limit: add `?free=1GiB`")]

@@ -53,7 +53,7 @@ impl ServerCheck {
     async fn connect(&self) -> io::Result<Stream> {
         let address = self.address.clone();
         if !is_address(&address) {
-            let error = format!("`{address}` is no address: write host:port");
+            let error = format!("`{address}` is not an address: write host:port");
             return Err(io::Error::new(io::ErrorKind::InvalidInput, error));
         }
         let found: Vec<SocketAddr> = match address.parse() {
@@ -87,7 +87,7 @@ impl Checker for ServerCheck {
 async fn read_line(stream: &mut Stream) -> io::Result<String> {
     let mut line = Vec::new();
     if stream.take(LINE_MAX).read_until(b'\n', &mut line).await? == 0 {
-        let closed = "the server closed the connection without an answer";
+        let closed = "the server closed the connection without a response";
         return Err(io::Error::new(io::ErrorKind::UnexpectedEof, closed));
     }
     Ok(String::from_utf8_lossy(&line).trim_end_matches(['\r', '\n']).to_owned())
@@ -98,5 +98,5 @@ const LINE_MAX: u64 = 64 << 10;
 
 /// The finding for an answer in another protocol.
 fn not_a(server: &str) -> Finding {
-    Finding::unhealthy(format!("the answer is not that of a {server} server: check the address"))
+    Finding::unhealthy(format!("the response is not from a {server} server: check the address"))
 }

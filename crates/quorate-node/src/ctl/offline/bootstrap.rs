@@ -9,7 +9,7 @@ use super::{confirm, join_names, lock_data_dir};
 use crate::exit::CommandError;
 use crate::output::print_line;
 
-/// The bootstrap of a cluster
+/// Manages the bootstrap of a new cluster
 #[derive(Debug, Args)]
 pub(crate) struct Bootstrap {
     #[command(subcommand)]
@@ -28,7 +28,7 @@ enum Command {
 ///   1. Stop all nodes.
 ///   2. Run this command on the data directory of every remaining first member and every other seed.
 ///      On a directory that is left out, the old bootstrap continues and hangs again.
-///   3. Start the nodes, with a new node in the place of the lost one.
+///   3. Start the nodes, with a new node in place of the lost one.
 ///
 /// If the command refuses because a node already has a cluster, the bootstrap was complete. Then do
 /// not run it on any further directory, and start all nodes.
@@ -86,7 +86,7 @@ impl Abort {
         let others = join_names(named.members.keys().filter(|id| **id != node));
         abort.carry_out()?;
         print_line(&format!(
-            "Done on {node}. Run the command also on {others}, unless they are lost, and on"
+            "Done on {node}. Also run the command on {others}, unless they are lost, and on"
         ));
         print_line("every other seed. Then start all nodes.");
         Ok(())

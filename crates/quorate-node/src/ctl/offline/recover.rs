@@ -9,7 +9,7 @@ use super::{confirm, join_names, lock_data_dir};
 use crate::exit::CommandError;
 use crate::output::print_line;
 
-/// Turns one node into a new cluster when the quorum of its cluster is lost forever
+/// Turns one node into a new cluster when the quorum of its cluster is permanently lost
 ///
 /// Writes that only the lost nodes stored are lost. So first try to start a quorum of the old
 /// nodes: that loses nothing. If several data directories are left, find the most complete one with
@@ -82,7 +82,7 @@ fn announce(statement: &Statement) {
     line("revision", format!("{} becomes {}", statement.revisions.0, statement.revisions.1));
     line("term", format!("{} becomes {}", statement.terms.0, statement.terms.1));
     if !statement.is_voters {
-        let warning = "this data directory is not that of a voter: it may lack many writes.";
+        let warning = "this data directory does not belong to a voter: it may lack many writes.";
         line("WARNING", warning.to_owned());
         line("", "Look for the data directory of a voter first".to_owned());
     }

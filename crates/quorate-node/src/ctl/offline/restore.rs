@@ -11,9 +11,9 @@ use quorate_core::NodeId;
 use crate::exit::CommandError;
 use crate::output::print_line;
 
-/// Makes a new cluster of one node from a backup
+/// Creates a single-node cluster from a backup
 ///
-/// First stop all nodes of the old cluster, if some are left. Writes since the backup are lost. Revisions
+/// First stop all nodes of the old cluster, if any are left. Writes since the backup are lost. Revisions
 /// and terms continue far above the old ones, so that fencing tokens never decrease.
 ///
 ///   quoratectl restore quorate.backup --node-id n1 --data-dir /var/lib/quorate/data
@@ -21,9 +21,9 @@ use crate::output::print_line;
 #[derive(Debug, Args)]
 #[command(verbatim_doc_comment)]
 pub(crate) struct Restore {
-    /// The file of `quoratectl backup`, or `-` for standard input
+    /// A file written by `quoratectl backup`, or `-` for standard input
     file: PathBuf,
-    /// The name of the node that begins the new cluster
+    /// The name of the first node of the new cluster
     #[arg(long, value_name = "NAME")]
     node_id: NodeId,
     /// The new data directory of that node

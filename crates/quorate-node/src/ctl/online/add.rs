@@ -25,7 +25,7 @@ impl Add {
         let body = json!({"node_id": node});
         let answer = api.call("POST", "/v1/members", Some(&body), ADD_MAX)?;
         if !api.output.print_json(&answer) {
-            print_line(&format!("{node} is a member, and receives the data"));
+            print_line(&format!("{node} is a member, and is receiving the data"));
         }
         Ok(())
     }

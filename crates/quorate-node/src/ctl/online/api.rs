@@ -21,18 +21,18 @@ use ureq::{Agent, Body, Proxy, Timeout};
 use crate::exit::CommandError;
 use crate::output::Output;
 
-/// The node to ask.
+/// The node to query.
 #[derive(Debug, Clone, Args)]
-#[command(next_help_heading = "The running node to ask")]
+#[command(next_help_heading = "The running node to query")]
 pub(crate) struct Api {
-    /// The API of any running node. Of several, with commas between them, the first one that can be reached is asked
+    /// The API address of any running node; with a comma-separated list, the first reachable one is used
     #[arg(long, value_name = "HOST:PORT", global = true, default_value = LOCAL, env = "QUORATE_API",
         value_parser = plain)]
     api: String,
-    /// The option `api.token` of the node; better set `QUORATE_TOKEN`, because others see arguments
+    /// The node's `api.token`; prefer `QUORATE_TOKEN`, because other users can see arguments
     #[arg(long, global = true, env = "QUORATE_TOKEN", hide_env_values = true, value_parser = plain)]
     token: Option<String>,
-    /// Use HTTPS, and accept the certificates of the authorities in this PEM file
+    /// Use HTTPS, and trust the CA certificates in this PEM file
     #[arg(long, value_name = "FILE", global = true, env = "QUORATE_CA",
         value_parser = OsStringValueParser::new().map(|file| match file.to_str() {
             Some(text) => PathBuf::from(bare(text)),
@@ -86,7 +86,7 @@ impl Api {
         self.ca.as_ref().filter(|file| !file.as_os_str().is_empty())
     }
 
-    /// Another node, with the same token and authorities.
+    /// Another node, with the same token and CAs.
     pub(crate) fn at(&self, address: &str) -> Self {
         Self { api: address.to_owned(), current: Arc::default(), ..self.clone() }
     }
@@ -118,10 +118,14 @@ impl Api {
         let mut answer = self.request(method, path, body, wait, Some(wait))?;
         let body = answer.with_config().limit(ANSWER_MAX).read_to_vec();
         let ended = |error| {
-            format!("the answer ended early ({error}): the node has stopped, or the network fails")
+            format!(
+                "the response was cut short ({error}): the node has stopped, or the network failed"
+            )
         };
         body.map_err(|error| match method {
-            "GET" => CommandError::Failed(format!("{}. Ask again, or another node", ended(error))),
+            "GET" => {
+                CommandError::Failed(format!("{}. Try again, or query another node", ended(error)))
+            }
             _ => CommandError::Unknown(ended(error)),
         })
     }
@@ -175,8 +179,8 @@ impl Api {
         let mut request = ureq::http::Request::builder();
         if let Some(token) = self.token.as_ref().filter(|token| !token.is_empty()) {
             let header = HeaderValue::from_str(&format!("Bearer {token}")).ok();
-            let wrong = "QUORATE_TOKEN (--token) has a line break or a letter beyond ASCII inside: give the \
-                         `api.token` of the node alone, and choose one of ASCII letters and digits";
+            let wrong = "QUORATE_TOKEN (--token) contains a line break or a non-ASCII character: give only \
+                         the `api.token` of the node, and choose one of ASCII letters and digits";
             let header = header.filter(|it| it.to_str().is_ok());
             let header = header.ok_or_else(|| CommandError::Usage(wrong.to_owned()))?;
             request = request.header("authorization", header);
@@ -228,7 +232,7 @@ impl Api {
             None => address.to_owned(),
             // Without the password of the proxy.
             Some(proxy) => format!(
-                "{address} through the proxy {}://{}:{} (add the node to NO_PROXY to ask it directly)",
+                "{address} through the proxy {}://{}:{} (add the node to NO_PROXY to connect directly)",
                 proxy.uri().scheme_str().unwrap_or("http"),
                 proxy.host(),
                 proxy.port()
@@ -236,7 +240,7 @@ impl Api {
         };
         if method != "GET" && !is_unsent(error) {
             return CommandError::Unknown(format!(
-                "no answer from {api}: {error}. The change may have taken effect: see `{}`",
+                "no response from {api}: {error}. The change may have taken effect: see `{}`",
                 self.command("status")
             ));
         }
@@ -248,20 +252,20 @@ impl Api {
         };
         let fix = match error {
             ureq::Error::Protocol(_) if self.ca().is_none() => {
-                "The port may use HTTPS: name the authority of its certificate with --ca FILE"
+                "The port may use HTTPS: pass its CA certificate with --ca FILE"
             }
             ureq::Error::Timeout(Timeout::Global | Timeout::RecvResponse) => {
-                "The node accepts connections and does not answer: restart it, or ask another one"
+                "The node accepts connections but does not respond: restart it, or query another one"
             }
             _ => tls.unwrap_or(
-                "Start the node there (a program of your own needs the crate quorate-api), or ask another \
+                "Start the node there (an embedded node needs the crate quorate-api), or query another \
                  one: `quoratectl --api HOST:PORT status`",
             ),
         };
-        CommandError::Later(format!("no answer from {api}: {error}. {fix}"))
+        CommandError::Later(format!("no response from {api}: {error}. {fix}"))
     }
 
-    /// The authorities in the file of `--ca`. A proxy may use TLS even if the node does not.
+    /// The CA certificates from `--ca`. A proxy may use TLS even if the node does not.
     fn tls(&self) -> Result<TlsConfig, CommandError> {
         let authorities = self.ca().map_or_else(|| Ok(Vec::new()), quorate_tls::authorities);
         let authorities =
@@ -302,7 +306,7 @@ fn accept(mut answer: Response<Body>) -> Result<Body, CommandError> {
     // A probe answers with plain text.
     let detail = part("detail").or_else(|| problem.as_str().map(str::to_owned));
     let detail = detail.filter(|text| !text.is_empty());
-    let detail = detail.unwrap_or_else(|| format!("the node answered {status}"));
+    let detail = detail.unwrap_or_else(|| format!("the node responded with {status}"));
     let hint = part("hint").map_or_else(String::new, |hint| format!("; {hint}"));
     let text = format!("{detail}{hint}");
     match problem["outcome"].as_str() {

@@ -14,10 +14,10 @@ use super::Api;
 use crate::exit::CommandError;
 use crate::output::print_line;
 
-/// Stores the shared state of a running cluster in a file
+/// Saves the shared state of a running cluster to a file
 ///
-/// The file has the state of one moment, with all writes that were acknowledged before the command. The
-/// cluster goes on meanwhile. `quoratectl restore` makes a new cluster from the file.
+/// The file is a consistent snapshot that includes every write acknowledged before the command. The
+/// cluster keeps running meanwhile. `quoratectl restore` creates a new cluster from the file.
 ///
 ///   set -o pipefail   # in bash: otherwise the exit code is that of gzip alone
 ///   quoratectl backup - | gzip >quorate.backup.gz
@@ -33,8 +33,7 @@ impl Backup {
         let file = &self.file;
         let to_stdout = file.as_os_str() == "-";
         if to_stdout && io::stdout().is_terminal() {
-            let text =
-                "a backup is no text for a terminal: add `>FILE`, or name the file in place of `-`";
+            let text = "a backup is binary and cannot go to a terminal: add `>FILE`, or name the file in place of `-`";
             return Err(CommandError::Usage(text.to_owned()));
         }
         if !to_stdout && file.exists() {

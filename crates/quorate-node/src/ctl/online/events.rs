@@ -11,7 +11,7 @@ use super::{Api, pause};
 use crate::exit::CommandError;
 use crate::output::print_line;
 
-/// Shows the last events of a node: elections, lost and returned members, rolled-back writes
+/// Shows the recent events of a node: elections, lost and returned members, rolled-back writes
 #[derive(Debug, Args)]
 #[command(verbatim_doc_comment)]
 pub(crate) struct Events {
@@ -57,7 +57,9 @@ impl Events {
                 last = id;
             }
             if !self.watch {
-                return Err(CommandError::Failed("the node stops: ask another one".to_owned()));
+                return Err(CommandError::Failed(
+                    "the node is shutting down: query another one".to_owned(),
+                ));
             }
             pause(RETRY);
         }

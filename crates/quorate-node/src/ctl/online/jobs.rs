@@ -9,7 +9,7 @@ use super::{Api, rows};
 use crate::exit::CommandError;
 use crate::output::{print_line, print_table};
 
-/// Lists the jobs: which node has each, when it ran and runs next, and why a run fails
+/// Lists the jobs: which node runs each, its last and next run, and why a run failed
 ///
 /// It exits with 1 if the last attempt of a run has failed.
 #[derive(Debug, Args)]

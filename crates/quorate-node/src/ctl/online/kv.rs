@@ -91,7 +91,7 @@ impl Kv {
 fn standard_input() -> Result<String, CommandError> {
     let mut text = String::new();
     let read = stdin().take(INPUT_MAX).read_to_string(&mut text);
-    read.map_err(|error| CommandError::Usage(format!("standard input is no text: {error}")))?;
+    read.map_err(|error| CommandError::Usage(format!("standard input is not text: {error}")))?;
     Ok(text)
 }
 

@@ -15,7 +15,7 @@ use super::signals::{Received, Signals};
 use super::{Api, pause};
 use crate::exit::CommandError;
 
-/// Runs a command while it holds a lock, so that no two machines run it at the same time
+/// Runs a command while holding a lock, so that no two machines run it at the same time
 ///
 ///   quoratectl lock nightly -- /usr/local/bin/report
 ///   quoratectl lock nightly --at-least 60 -- /usr/local/bin/report   # from cron on several machines
@@ -23,11 +23,11 @@ use crate::exit::CommandError;
 ///
 /// The command finds the fencing token in `QUORATE_LOCK_TOKEN`. If the lock is lost, the command gets
 /// SIGTERM, and SIGKILL before another machine can have the lock. If quoratectl gets SIGTERM, SIGINT,
-/// SIGQUIT or SIGHUP, the command gets SIGTERM, and the lock is held until it has ended. Ctrl-C and
+/// SIGQUIT or SIGHUP, the command gets SIGTERM, and the lock is held until it has exited. Ctrl-C and
 /// Ctrl-\ in a terminal act on the command as without quoratectl; Ctrl-Z does nothing, because a stopped
 /// command would lose its lock. A command that is started with `&` cannot read the terminal. All this
 /// includes the processes that the command has started: those in the background get SIGTERM when the
-/// command ends. Start a service that must go on through its manager, as `systemctl start` does.
+/// command exits. Start a service that must keep running through its manager, as `systemctl start` does.
 /// quoratectl exits with the code of the command; with 1 if the lock was lost or stayed taken.
 #[derive(Debug, Args)]
 #[command(verbatim_doc_comment)]
@@ -37,10 +37,10 @@ pub(crate) struct Lock {
     /// How long to wait for the lock, in seconds
     #[arg(long, value_name = "SECONDS", default_value_t = 0)]
     wait: u64,
-    /// The lock is free this long after this machine has died, in seconds
+    /// The TTL in seconds: the lock expires this long after this machine dies
     #[arg(long, value_name = "SECONDS", default_value_t = 30, value_parser = clap::value_parser!(u64).range(3..=86_400))]
     ttl: u64,
-    /// Hold the lock for at least this time, in seconds: longer than the clocks of the machines differ
+    /// Hold the lock for at least this many seconds; choose more than the clock skew between the machines
     #[arg(long, value_name = "SECONDS", default_value_t = 0)]
     at_least: u64,
     /// The command and its arguments
@@ -72,7 +72,9 @@ impl Lock {
             extend(&mut lease, Duration::MAX)?;
         }
         if lease.is_lost() {
-            return Err(CommandError::Failed("the lock was lost at once: raise --ttl".to_owned()));
+            return Err(CommandError::Failed(
+                "the lock was lost immediately: raise --ttl".to_owned(),
+            ));
         }
         let failed = |error: std::io::Error| CommandError::Failed(error.to_string());
         // If the parent ignores SIGCHLD, the exit code of a child is lost.
@@ -109,7 +111,7 @@ impl Nodes {
         Self(api.nodes().chain(others).collect())
     }
 
-    /// Acquires a lock within `wait`. Its time to live begins after this call.
+    /// Acquires a lock within `wait`. Its TTL begins after this call.
     fn acquire(
         &mut self,
         path: &str,
@@ -165,7 +167,7 @@ fn hold(
 ) -> Result<i32, CommandError> {
     let failed = |error: std::io::Error| CommandError::Failed(error.to_string());
     let lost = || {
-        let text = "the lock was lost before the command had ended: no node extended it";
+        let text = "the lock was lost before the command finished: no node extended it";
         Err(CommandError::Failed(text.to_owned()))
     };
     let (mut is_lost, mut is_asked, mut is_signalled, mut code) = (false, false, false, None);

@@ -72,7 +72,7 @@ impl LockedCommand {
         at_deadline(self.deadline, kill).map_err(failed)?;
         if getppid() != Some(self.holder) {
             return Err(CommandError::Failed(
-                "the process that holds the lock has ended".to_owned(),
+                "the process that holds the lock has exited".to_owned(),
             ));
         }
         let command = self.start()?;

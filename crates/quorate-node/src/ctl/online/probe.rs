@@ -7,7 +7,7 @@ use super::Api;
 use crate::exit::CommandError;
 use crate::output::print_line;
 
-/// Asks this node alone how it is, for the health checks of containers
+/// Probes this node only, for container health checks
 ///
 /// The exit code is 0 or 1, and depends on this node alone. `livez`: the process needs no restart. `readyz`: it
 /// can serve callers.
@@ -16,7 +16,7 @@ use crate::output::print_line;
 #[derive(Debug, Args)]
 #[command(verbatim_doc_comment)]
 pub(crate) struct Probe {
-    /// The question
+    /// The probe to run
     #[arg(default_value = "livez", value_parser = PossibleValuesParser::new(QUESTIONS))]
     question: String,
 }

@@ -1,4 +1,4 @@
-//! `quoratectl remove`: removes a member for good.
+//! `quoratectl remove`: removes a member permanently.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use super::{Api, rows};
 use crate::exit::CommandError;
 use crate::output::{print_line, print_wrapped};
 
-/// Removes a member for good, for example a machine that is lost
+/// Permanently removes a member, for example a machine that is lost
 ///
 /// The node does not join the cluster again by itself. A node that is only down can stay a member.
 #[derive(Debug, Args)]
@@ -28,7 +28,7 @@ impl Remove {
             let left = rows(&answer["members"]).iter().filter_map(|it| it["node_id"].as_str());
             let left = left.collect::<Vec<_>>().join(", ");
             print_line(&format!("{node} is removed. Members: {left}"));
-            print_wrapped("Next: ", &format!("stop {node}, if it still runs."));
+            print_wrapped("Next: ", &format!("stop {node}, if it is still running."));
         }
         Ok(())
     }

@@ -73,7 +73,7 @@ fn print_unless_many(api: &Api, members: &[Value]) {
         print_members(&others);
     }
     let (well, all, command) = (well.len(), members.len(), api.command("members"));
-    print_line(&format!("{well} of {all} members are well: `{command}` lists them"));
+    print_line(&format!("{well} of {all} members are healthy: `{command}` lists them"));
 }
 
 /// Beside the summary, as many members fit into a terminal of 24 lines.
@@ -84,14 +84,14 @@ fn print_summary(api: &Api, summary: &Value) {
         Some("good") => "OK",
         Some("warning") => "WARNING",
         Some("bad") => "DOWN",
-        _ => return print_line("This node has another release: see `-o json`"),
+        _ => return print_line("This node runs a different release: see `-o json`"),
     };
     print_wrapped("", &format!("{level}: {}", summary["title"].as_str().unwrap_or_default()));
     texts(&summary["because"]).for_each(|reason| print_wrapped("  ", reason));
     let mut next = texts(&summary["next"]).peekable();
     if next.peek().is_some() {
         let is_good = summary["level"] == "good";
-        print_line(if is_good { "What would make it stronger:" } else { "What to do:" });
+        print_line(if is_good { "Suggestions:" } else { "What to do:" });
     }
     next.for_each(|step| print_wrapped("  - ", &api.complete(step)));
 }

@@ -98,7 +98,7 @@ fn put(client: &mut ClientStream, number: u64, answer: Answer) -> Result<usize, 
         client.put(&NodeMessage::Answer { number, answer })
     });
     put.map_err(|error| {
-        tracing::error!(%error, "could not encode an answer to a client");
+        tracing::error!(%error, "could not encode a response to a client");
         ClientGone
     })
 }

@@ -9,8 +9,8 @@ use crate::runtime::handles::{Cluster, Node};
 use crate::{NodeState, NodeStatus, PeerStatus};
 
 impl Cluster {
-    /// Suggestions and problems, each in one sentence. The [verdict](Self::verdict) weighs them, and adds the nodes
-    /// that do not answer.
+    /// Suggestions and problems, each in one sentence. The [health summary](Self::verdict) weighs them,
+    /// and adds the nodes that do not answer.
     #[must_use]
     pub fn advice(&self) -> Vec<String> {
         let node = self.node.clone();
@@ -21,7 +21,7 @@ impl Cluster {
     }
 }
 
-/// The problems, without certificates that have expired: these come first in a verdict.
+/// The problems, without certificates that have expired: these come first in a health summary.
 pub(super) fn problems(node: &Node, renewals: &[Renewal]) -> Vec<String> {
     let (status, now) = (node.status(), node.now());
     // Nodes that refuse each other have no connection, either.
@@ -35,7 +35,7 @@ pub(super) fn problems(node: &Node, renewals: &[Renewal]) -> Vec<String> {
     advice.extend(of_links(&status, now, is_refused));
     advice.extend(of_peers(&status));
     if node.lacks_datagrams() {
-        let open = "gossip arrives over TCP only: let UDP through to the cluster port, too";
+        let open = "gossip arrives over TCP only: allow UDP to the cluster port as well";
         advice.push(open.to_owned());
     }
     advice.extend(renewals.iter().filter(|it| !it.has_expired).map(|it| it.text.clone()));
@@ -63,7 +63,7 @@ fn without_cluster(node: &Node, status: &NodeStatus) -> Vec<String> {
         why => format!("not a member of a cluster yet: {why}"),
     };
     let silent = node.inner.symptoms.silent_seeds().join(", ");
-    let silent = (!silent.is_empty()).then(|| format!("these seeds do not answer: {silent}"));
+    let silent = (!silent.is_empty()).then(|| format!("these seeds are not responding: {silent}"));
     std::iter::once(why).chain(silent).collect()
 }
 
@@ -74,7 +74,9 @@ fn of_members(status: &NodeStatus, has_autopilot: bool) -> Vec<String> {
         !has_autopilot && members.member(id).is_none() && **state == NodeState::Joining
     });
     let waiting = waiting.map(|(id, _)| {
-        format!("`{id}` waits, because `cluster.autopilot` is off: `quoratectl add {id}`")
+        format!(
+            "`{id}` is waiting to join, because `cluster.autopilot` is off: `quoratectl add {id}`"
+        )
     });
     let lost = status.another_disk.iter().map(|(id, disk)| {
         format!(
@@ -83,15 +85,15 @@ fn of_members(status: &NodeStatus, has_autopilot: bool) -> Vec<String> {
     });
     let without_copy = members.members.iter().filter_map(|(id, member)| match member.kind {
         MemberKind::Replica if nodes.get(id) == Some(&NodeState::Unreachable) => Some(format!(
-            "replica `{id}` is unreachable: strong writes fail, other writes have one copy less"
+            "replica `{id}` is unreachable: strong writes fail, other writes have one copy fewer"
         )),
         MemberKind::Lagging => {
-            Some(format!("voter `{id}` lags behind, so writes do not wait for it: check this node"))
+            Some(format!("voter `{id}` is lagging, so writes do not wait for it: check this node"))
         }
         _ => None,
     });
     let waits_for = status.change_waits_for().into_iter().map(|id| {
-        format!("a change of the members waits for `{id}`, which is unreachable: start this node")
+        format!("a membership change is waiting for `{id}`, which is unreachable: start this node")
     });
     waiting.chain(lost).chain(without_copy).chain(waits_for).collect()
 }
@@ -101,16 +103,16 @@ fn of_links(status: &NodeStatus, now: Instant, is_refused: bool) -> Vec<String> 
     let (me, cut_off) = (&status.node, status.cut_off(now));
     let own = cut_off.iter().map(|(id, address)| {
         let fix = format!(
-            ": let TCP and UDP through between them, or correct the option cluster.advertise of {id}"
+            ": allow TCP and UDP between them, or correct the option cluster.advertise of {id}"
         );
         let fix = if is_refused { "" } else { &fix };
-        format!("`{id}` runs, but {me} cannot connect to it at {address}{fix}")
+        format!("`{id}` is running, but {me} cannot connect to it at {address}{fix}")
     });
     let others = status.cut_links(now).into_iter();
     let others = others.filter(|link| !link.iter().any(|id| cut_off.contains_key(id)));
     let others = others.map(|[one, other]| {
         format!(
-            "`{one}` and `{other}` run, but cannot connect to each other: let TCP and UDP through between them"
+            "`{one}` and `{other}` are running, but cannot connect to each other: allow TCP and UDP between them"
         )
     });
     let deaf = status.without_gossip(now);
@@ -131,22 +133,22 @@ fn of_peers(status: &NodeStatus) -> Vec<String> {
         let is_other = *id != status.node && peer.state.is_live();
         let removed = (is_other && members.removed.contains(id)).then(|| {
             format!(
-                "`{id}` runs, but was removed from the cluster: stop it, or run `quoratectl add {id}`"
+                "`{id}` is running, but was removed from the cluster: stop it, or run `quoratectl add {id}`"
             )
         });
         // Of several nodes without a leader each tells for itself.
         let is_left_out = is_other && status.leader.is_some() && members.member(id).is_some();
         let leaderless = (is_left_out && peer.tags.extra.contains_key(NO_LEADER)).then(|| {
             let why = ask(api_address(status, id).as_deref(), "status", &format!("on {id}"));
-            format!("`{id}` runs, but reaches no leader, so its clients fail. To see why: {why}")
+            format!("`{id}` is running, but cannot reach a leader, so its clients fail. To see why: {why}")
         });
         let disk = match disk_of(status, id) {
             Some(FULL) => Some(format!(
-                "the disk of `{id}` is almost full (`df`, `df -i`): make room, or {id} stops"
+                "the disk of `{id}` is almost full (`df`, `df -i`): free some space, or {id} will stop"
             )),
             Some(HANGS) if peer.state.is_live() => Some(format!(
-                "the disk of `{id}` has finished no write for some seconds (`dmesg`, `iostat -x`): repair it, and \
-                 keep its data, which may be the only copy of the newest writes"
+                "the disk of `{id}` has not completed a write for several seconds (`dmesg`, `iostat -x`): \
+                 repair it, and keep its data, which may be the only copy of the newest writes"
             )),
             _ => None,
         };

@@ -1,4 +1,4 @@
-//! Logs the verdict when it changes.
+//! Logs the health summary when it changes.
 
 use std::time::Duration;
 
@@ -31,7 +31,7 @@ pub(crate) async fn follow(node: Node) {
     }
 }
 
-/// Decides which verdicts are worth a line.
+/// Decides which health summaries are worth a line.
 #[derive(Debug)]
 struct VerdictLog {
     /// The problems at the last look, and since when they are the same.
@@ -86,7 +86,8 @@ const REPEAT_EVERY: Duration = Duration::from_secs(60);
 mod tests {
     use super::*;
 
-    /// The seconds at which lines are logged, if each verdict begins at its second and there is one look a second.
+    /// The seconds at which lines are logged, if each health summary begins at its second and there is
+    /// one look a second.
     fn logged(verdicts: &[(u64, Level, &str, &[&str])]) -> Vec<u64> {
         let mut log = VerdictLog::new(Instant::ZERO);
         let is_due = |second: &u64| {

@@ -1,4 +1,4 @@
-//! The verdict on the cluster: one judgement for the program, the log, `quoratectl status` and the dashboard.
+//! The health summary of the cluster: one judgement for the program, the log, `quoratectl status` and the dashboard.
 
 mod advice;
 pub(super) mod log;
@@ -96,5 +96,5 @@ async fn is_unheard(node: &Node, wait: Duration) -> bool {
     matches!(answer, Answer::Failed(Failure::NoLeader | Failure::NoQuorum | Failure::ForwardLost))
 }
 
-/// The dashboard waits 3 s for a verdict.
+/// The dashboard waits 3 s for a health summary.
 const READ_MAX: Duration = Duration::from_secs(2);

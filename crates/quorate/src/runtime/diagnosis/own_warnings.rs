@@ -51,7 +51,7 @@ struct OwnWatch {
     /// The question whether the disk is almost full, until it is answered. A file system that hangs blocks it.
     asking: Option<JoinHandle<bool>>,
     is_almost_full: bool,
-    /// The journal of the log, and that of merged data.
+    /// The journal of the log, and that of multi-master data.
     waits: [DiskWait; 2],
     looks_without_leader: u32,
 }

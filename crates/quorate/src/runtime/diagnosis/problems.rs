@@ -1,4 +1,4 @@
-//! Turns the facts into a verdict: the worst problem first, and the steps for each.
+//! Turns the facts into a health summary: the worst problem first, and the steps for each.
 
 use quorate_core::NodeId;
 
@@ -29,13 +29,14 @@ impl Situation {
         if self.is_removed {
             // Not this node, which reaches no leader.
             let (me, api) = (&self.me, self.other_api.as_deref().unwrap_or("HOST:PORT"));
-            let next =
-                format!("Stop {me} for good, or add it again: `quoratectl --api {api} add {me}`");
+            let next = format!(
+                "Stop {me} permanently, or add it again: `quoratectl --api {api} add {me}`"
+            );
             let title = format!("{me} was removed from the cluster");
             return Verdict { level: Level::Warning, title, because: Vec::new(), next: vec![next] };
         }
         if self.voters == 0 {
-            let title = format!("{} is in no cluster yet", self.me);
+            let title = format!("{} has not joined a cluster yet", self.me);
             let refusals = self.refusals.into_iter().map(|refusal| refusal.text);
             let next = refusals.chain(self.advice).collect();
             return Verdict { level: Level::Warning, title, because: Vec::new(), next };
@@ -86,7 +87,7 @@ impl Situation {
             problems.push(Problem::warning(title, vec![next]));
         }
         if self.is_behind && problems.is_empty() {
-            let next = "Wait until it has them. If that does not end, read its log.".to_owned();
+            let next = "Wait for it to catch up. If it does not, check its log.".to_owned();
             let title = format!("{} may lack the newest writes", self.me);
             problems.push(Problem::warning(title, vec![next]));
         }
@@ -103,15 +104,15 @@ impl Situation {
             (_, Some(hanging)) => {
                 let others = [self.away(), self.stopped()].into_iter().flatten();
                 let steps = others.flat_map(|problem| problem.steps).collect();
-                (format!("{}, so the cluster takes no writes", hanging.title), steps)
+                (format!("{}, so the cluster cannot accept writes", hanging.title), steps)
             }
             // The others may have a leader: this node cannot know.
             (None, None) => {
-                (format!("{me} knows no leader, so it takes no writes"), self.without_leader())
+                (format!("{me} has no leader, so it cannot accept writes"), self.without_leader())
             }
             (Some(leader), None) if self.is_unheard => (
-                format!("{me} gets no answers from its leader, so it takes no writes"),
-                vec![format!("Let TCP and UDP through from {me} to {leader}.")],
+                format!("{me} gets no response from its leader, so it cannot accept writes"),
+                vec![format!("Allow TCP and UDP from {me} to {leader}.")],
             ),
             (Some(_), None) => return None,
         };
@@ -131,15 +132,15 @@ impl Situation {
 
     fn away(&self) -> Option<Problem> {
         let names = join(self.away.iter().map(|it| &it.id), "and");
-        let verb = if self.away.len() == 1 { "does" } else { "do" };
+        let verb = if self.away.len() == 1 { "is" } else { "are" };
         let silent = join(self.away.iter().filter(|it| !it.runs).map(|it| &it.id), "and");
         let start = format!(
-            "Start {silent} again. If a node stops at once, the last line of its log says why. If it runs, repair \
-             its network. If it hangs, kill it first."
+            "Start {silent} again. If a node exits immediately, the last line of its log says why. If it \
+             is running, fix its network. If it hangs, kill it first."
         );
         let steps = if silent.is_empty() { Vec::new() } else { vec![start] };
         (!self.away.is_empty())
-            .then(|| Problem::warning(format!("{names} {verb} not answer"), steps))
+            .then(|| Problem::warning(format!("{names} {verb} not responding"), steps))
     }
 
     fn stopped(&self) -> Option<Problem> {
@@ -147,7 +148,8 @@ impl Situation {
         let verb = if self.stopped.len() == 1 { "was" } else { "were" };
         let remove = self.stopped.iter().map(|id| format!("`quoratectl remove {id}`"));
         let remove = remove.collect::<Vec<_>>().join(", ");
-        let next = format!("Start {names} again, or remove what is gone for good: {remove}");
+        let next =
+            format!("Start {names} again, or remove any node that is permanently gone: {remove}");
         (!self.stopped.is_empty())
             .then(|| Problem::warning(format!("{names} {verb} stopped"), vec![next]))
     }
@@ -162,7 +164,7 @@ impl Situation {
         };
         let steps = self.unwell.iter().map(look).collect();
         (!self.unwell.is_empty())
-            .then(|| Problem::warning(format!("Bad health is reported by {names}"), steps))
+            .then(|| Problem::warning(format!("Health checks are failing on {names}"), steps))
     }
 
     fn leadership(&self) -> String {
@@ -173,19 +175,19 @@ impl Situation {
             );
         };
         if reachable < needed {
-            return format!("{leader} leads. {me} reaches {reachable} of {voters} voters.");
+            return format!("{leader} is the leader. {me} reaches {reachable} of {voters} voters.");
         }
         let spare = match reachable.saturating_sub(*needed + self.hanging_voters) {
             _ if *reachable < needed + self.hanging_voters => {
                 "too few of them can write".to_owned()
             }
-            _ if self.are_apart => "some of them do not reach each other".to_owned(),
+            _ if self.are_apart => "some of them cannot reach each other".to_owned(),
             _ if self.has_single_copy => "none may fail".to_owned(),
             0 => "none may fail".to_owned(),
             spare => format!("{spare} more may fail"),
         };
         format!(
-            "{leader} leads. {reachable} of {voters} voters answer, and {needed} are needed: {spare}."
+            "{leader} is the leader. {reachable} of {voters} voters are reachable, and {needed} are needed: {spare}."
         )
     }
 
@@ -200,7 +202,7 @@ impl Situation {
         let lacks_data = self.is_lasting && !self.emptied.is_empty() && lost.is_empty();
         if !lacks_data && (missing == 0 || lost.is_empty() && self.emptied.is_empty()) {
             let wait = format!(
-                "Wait: an election takes a few seconds at most. If it does not end, ask another node: {status}"
+                "Wait: an election takes a few seconds at most. If it takes longer, query another node: {status}"
             );
             let names = join(lost.iter(), "and");
             let start = format!(
@@ -209,7 +211,7 @@ impl Situation {
             return std::iter::once(wait).chain((!lost.is_empty()).then_some(start)).collect();
         }
         let ask =
-            format!("Ask another node: {status}. If it has a leader, repair the network of {me}.");
+            format!("Query another node: {status}. If it has a leader, fix the network of {me}.");
         let start = if missing < lost.len() {
             format!(
                 "Otherwise start {}: you need at least {missing} of them.",
@@ -238,8 +240,8 @@ impl Situation {
                      Otherwise {how}",
                     join(self.emptied.iter(), "and")
                 ),
-                [_] => format!("If it is lost for good, {how}"),
-                _ => format!("If they are lost for good, {how}"),
+                [_] => format!("If it is permanently lost, {how}"),
+                _ => format!("If they are permanently lost, {how}"),
             });
         }
         steps
@@ -324,28 +326,28 @@ mod tests {
     #[test]
     fn each_problem_comes_with_a_first_step() {
         check(situation(Some("n1"), &[]), Level::Good, "All is well", None);
-        let start = "Start n3 again. If a node stops at once, the last line of its log says why. If it runs, \
-                     repair its network. If it hangs, kill it first.";
-        let title = "n3 does not answer";
+        let start = "Start n3 again. If a node exits immediately, the last line of its log says why. If it \
+                     is running, fix its network. If it hangs, kill it first.";
+        let title = "n3 is not responding";
         check(situation(Some("n1"), &["n3"]), Level::Warning, title, Some(start));
-        let title = "n1 knows no leader, so it takes no writes";
-        let ask = "Ask another node: `quoratectl --api n2:8080 status`. If it has a leader, repair the network \
-                   of n1.";
+        let title = "n1 has no leader, so it cannot accept writes";
+        let ask = "Query another node: `quoratectl --api n2:8080 status`. If it has a leader, fix the \
+                   network of n1.";
         let lost = situation(None, &["n2", "n3"]);
         assert_eq!(
             lost.without_leader()[1],
             "Otherwise start n2 or n3: you need at least 1 of them."
         );
         check(lost, Level::Bad, title, Some(ask));
-        let wait = "Wait: an election takes a few seconds at most. If it does not end, ask another node: \
+        let wait = "Wait: an election takes a few seconds at most. If it takes longer, query another node: \
                     `quoratectl --api n2:8080 status`";
         check(situation(None, &["n2"]), Level::Bad, title, Some(wait));
         assert!(situation(None, &["n2"]).without_leader()[1].contains("start n2"));
 
-        let open = vec!["`n3` runs, but n1 cannot connect to it".to_owned()];
+        let open = vec!["`n3` is running, but n1 cannot connect to it".to_owned()];
         let runs = || vec![Away { runs: true, ..silent("n3") }];
         let cut = Situation { away: runs(), advice: open.clone(), ..situation(Some("n1"), &[]) };
-        check(cut, Level::Warning, "n3 does not answer", Some(&open[0]));
+        check(cut, Level::Warning, "n3 is not responding", Some(&open[0]));
         let cut = Situation { away: runs(), advice: open.clone(), ..situation(None, &[]) };
         check(cut, Level::Bad, title, Some(&open[0]));
 
@@ -358,24 +360,25 @@ mod tests {
         let resume = "failover is paused: resume it, or switch over to n2.";
         check(paused, Level::Bad, "No node is primary", Some(resume));
         let stopped = Situation { stopped: vec!["n3".to_owned()], ..situation(Some("n1"), &[]) };
-        let start = "Start n3 again, or remove what is gone for good: `quoratectl remove n3`";
+        let start =
+            "Start n3 again, or remove any node that is permanently gone: `quoratectl remove n3`";
         check(stopped, Level::Warning, "n3 was stopped", Some(start));
         let single = Situation { has_single_copy: true, ..situation(Some("n1"), &[]) };
         let keep = "New writes are on one disk only, until the other data node has caught up: keep the leader \
                     running.";
         check(single, Level::Warning, "New writes are on one disk only", Some(keep));
         let behind = Situation { is_behind: true, ..situation(Some("n1"), &[]) };
-        let wait = "Wait until it has them. If that does not end, read its log.";
+        let wait = "Wait for it to catch up. If it does not, check its log.";
         check(behind, Level::Warning, "n1 may lack the newest writes", Some(wait));
         let apart = Situation { are_apart: true, ..situation(Some("n1"), &[]) }.verdict();
-        assert!(apart.because[0].ends_with("some of them do not reach each other."), "{apart:?}");
+        assert!(apart.because[0].ends_with("some of them cannot reach each other."), "{apart:?}");
         let hints = vec!["one voter: its loss stops the cluster; use three voters".to_owned()];
         let small = Situation { hints: hints.clone(), ..situation(Some("n1"), &[]) };
         check(small, Level::Good, "All is well", Some(&hints[0]));
         let unwell = vec![("n2".to_owned(), Some("10.0.0.2:8080".to_owned()))];
         let unwell = Situation { unwell, ..situation(Some("n1"), &[]) };
         let look = "See what is wrong with n2: `quoratectl --api 10.0.0.2:8080 health`";
-        check(unwell, Level::Warning, "Bad health is reported by n2", Some(look));
+        check(unwell, Level::Warning, "Health checks are failing on n2", Some(look));
         let advice = vec!["failover is paused".to_owned()];
         let paused = Situation { advice: advice.clone(), ..situation(Some("n1"), &[]) };
         let title = "The cluster works, but needs attention";
@@ -385,10 +388,10 @@ mod tests {
         let outdated = Situation { expired: expired.clone(), ..situation(Some("n1"), &[]) };
         check(outdated, Level::Warning, title, first);
         let cut = Situation { expired: expired.clone(), ..situation(Some("n1"), &["n3"]) };
-        check(cut, Level::Warning, "n3 does not answer", first);
+        check(cut, Level::Warning, "n3 is not responding", first);
         let alone = Situation { me: "n1".to_owned(), advice, ..Situation::default() };
         let first = Some("failover is paused");
-        check(alone, Level::Warning, "n1 is in no cluster yet", first);
+        check(alone, Level::Warning, "n1 has not joined a cluster yet", first);
     }
 
     /// An operator who follows the last step must not lose writes that a running node has.

@@ -17,8 +17,8 @@ pub(super) fn renewals(status: &NodeStatus, now: Duration) -> Vec<Renewal> {
     let mut renewals = Vec::new();
     for (id, peer) in &*status.neighbours {
         for (option, effect) in [
-            ("cluster.tls_cert", "it can make no new connections to other nodes"),
-            ("api.tls_cert", "clients refuse its API"),
+            ("cluster.tls_cert", "it cannot open new connections to other nodes"),
+            ("api.tls_cert", "clients refuse to connect to its API"),
         ] {
             let until = peer.tags.extra.get(option).and_then(|seconds| seconds.parse().ok());
             let Some(until) = until.map(Duration::from_secs) else { continue };

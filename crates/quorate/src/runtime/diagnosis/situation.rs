@@ -1,4 +1,4 @@
-//! The facts of which a verdict is made.
+//! The facts behind a health summary.
 
 use std::time::Duration;
 

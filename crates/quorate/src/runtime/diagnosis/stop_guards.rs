@@ -13,10 +13,10 @@ use crate::{Failure, NodeState};
 #[non_exhaustive]
 pub enum StopGuard {
     /// No leader answers, so the state of the other nodes is unknown.
-    #[error("no leader answers: wait until one does")]
+    #[error("no leader is responding: wait until one is")]
     NoLeader,
     /// A membership change is under way and may need the node.
-    #[error("the members are being changed: wait until that is complete")]
+    #[error("a membership change is in progress: wait for it to complete")]
     Changing,
     /// Without the node the others have no quorum.
     #[error("without it the others have no quorum{}", listed(.unwell))]

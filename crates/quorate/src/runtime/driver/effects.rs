@@ -148,7 +148,7 @@ impl Perform<NodeMachine> for Performer {
                         Ok(None) => tracing::error!(
                             "the state is too large for a snapshot, so the log keeps growing"
                         ),
-                        Err(error) => tracing::error!(%error, "no snapshot was made"),
+                        Err(error) => tracing::error!(%error, "could not take a snapshot"),
                     }
                 });
             }
@@ -287,8 +287,7 @@ async fn resolve(
             // first. A node that finds no cluster warns of it later, with the names.
             if unresolved.lock().insert(name.clone()) {
                 let error: &(dyn Error + 'static) = &error;
-                tracing::info!(%name, error, "a name has no address now; it will be looked up \
-                    again");
+                tracing::info!(%name, error, "a host name did not resolve; it will be looked up again");
             }
             Vec::new()
         }

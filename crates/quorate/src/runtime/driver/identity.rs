@@ -73,9 +73,9 @@ pub(super) fn handle_power_loss(
         }
         Some(DiskLossRisk::Quorum) => {
             tracing::error!(
-                "the machine lost power while `replication.durability` was `memory`: this node \
-                 goes on, and gets missing entries from the other voter. If that voter lost power \
-                 at the same time, the last writes are lost"
+                "the machine lost power while `replication.durability` was `memory`: this node continues, \
+                 and gets missing entries from the other voter. If that voter lost power at the same time, \
+                 the last writes are lost"
             );
             Ok(())
         }
@@ -91,8 +91,7 @@ pub(super) fn handle_power_loss(
 pub(super) async fn wait_for_old_lease(before: Option<LeaseTiming>, now: LeaseTiming) {
     if let Some(before) = before.filter(|before| *before != now && *before != LeaseTiming::NONE) {
         let wait = before.expires_after();
-        tracing::info!(%before, %now, ?wait, "the lease timing changed: waiting until old leases \
-            are over");
+        tracing::info!(%before, %now, ?wait, "the lease timing changed: waiting for old leases to expire");
         tokio::time::sleep(wait).await;
     }
 }

@@ -126,8 +126,8 @@ fn wrong_setting(why: &str) -> Option<&'static str> {
         "no_tls" => "the other side does not use TLS: if it is a node, set its cluster.tls_ca",
         "no_certificate" => "refused a node without a certificate: set its cluster.tls_cert",
         "bad_certificate" => {
-            "refused the certificate of the other side: it has expired, or an authority signed it \
-             that is not in cluster.tls_ca"
+            "refused the certificate of the other side: it has expired, or was signed by a CA that is not \
+             in cluster.tls_ca"
         }
         "certificate_refused" => {
             "the other side refused the certificate of this node: renew cluster.tls_cert, or \

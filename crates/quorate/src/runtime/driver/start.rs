@@ -82,9 +82,9 @@ impl NodeBuilder {
             tracing::error!(
                 damage = why,
                 files = %format_args!("{prefix}*"),
-                "the data directory was damaged. Its contents were set aside in the files named \
-                 here, and this node is now one that lost its disk. It does not vote until it has \
-                 the data of the others"
+                "the data directory was damaged. Its contents were set aside in the files named here, and \
+                 this node now counts as having lost its disk. It does not vote until it has copied the \
+                 data from the others"
             );
         }
         for file in &journal.opened().unreadable {

@@ -28,7 +28,7 @@ pub enum StartError {
     #[error(transparent)]
     Tags(#[from] TagsError),
     /// No data directory is configured.
-    #[error("node.data_dir is not set: name a directory for this node alone")]
+    #[error("node.data_dir is not set: give this node a directory of its own")]
     NoDataDir,
     /// `replication.durability = memory` does not work with a custom disk.
     #[error("`replication.durability = memory` needs the journal in `node.data_dir`")]

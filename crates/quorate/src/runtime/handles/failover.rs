@@ -94,6 +94,6 @@ pub(crate) async fn give_up(node: &Node) {
     // A program that does not stop must not keep the node from stopping.
     let lease = inner.config.failover_policy().lease();
     if tokio::time::timeout(HANDOVER + lease, failover.stop()).await.is_err() {
-        tracing::error!("the program of the primary does not stop; the node stops without it");
+        tracing::error!("the primary's task has not stopped; the node is shutting down without it");
     }
 }

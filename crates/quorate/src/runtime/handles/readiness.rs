@@ -24,7 +24,7 @@ pub enum NotReady {
     /// It lacks committed entries.
     #[error("catching up: committed entries are missing")]
     Behind,
-    /// It takes no writes of merged data: it has not reached another master yet, or was removed.
+    /// It takes no writes of multi-master data: it has not reached another master yet, or was removed.
     #[error("merged writes are refused now")]
     Merged,
     /// A critical component of the service is unhealthy, or was not checked yet.
@@ -44,7 +44,7 @@ impl<S> Node<S> {
 
     /// Whether this node can serve its callers. `/readyz` and the health checks of the node give the same
     /// answer. The node is ready if it has the data, has caught up, knows a leader and does not stop, and
-    /// if the critical components of the service are well. With merged data, a node stays ready while it has no
+    /// if the critical components of the service are well. With multi-master data, a node stays ready while it has no
     /// leader.
     ///
     /// # Errors
@@ -102,7 +102,7 @@ impl Inner {
         Ok(())
     }
 
-    /// `None` if this node has no merged data.
+    /// `None` if this node has no multi-master data.
     #[cfg(feature = "multi-master")]
     fn takes_merged_writes(&self) -> Option<bool> {
         self.merged.as_ref().map(|data| data.merged().is_ready())

@@ -1,4 +1,4 @@
-//! Merged data: registers, counters and sets that every data node writes at once.
+//! Multi-master data: registers, counters and sets that every data node writes at once.
 //!
 //! It has its own journal and loop. It uses the connections and the members of the node, and never
 //! waits for the leader.
@@ -19,7 +19,7 @@ use super::network::Network;
 /// the encoding numbers the variants from 0.
 const MARK: u8 = 0xff;
 
-/// The merged data of a node.
+/// The multi-master data of a node.
 pub(crate) struct MergedData {
     merged: Merged,
     link: Arc<Link>,

@@ -16,7 +16,7 @@ pub enum BackupError {
     #[error(transparent)]
     Read(#[from] ReadError),
     /// This node is a witness, or is copying the state from another node.
-    #[error("this node has no complete copy of the state: ask another data node")]
+    #[error("this node has no complete copy of the state: query another data node")]
     Incomplete,
     /// The state is larger than 1 GiB.
     #[error("the state is too large for a backup: copy the data directory of a stopped node")]

@@ -179,7 +179,7 @@ impl Link for Local {
         }
         if !self.sees_changes() {
             return Changes::unsupported(
-                "a witness sees no changes: watch on a node with data",
+                "a witness sees no changes: watch on a data node",
                 &prefix,
                 since,
             );

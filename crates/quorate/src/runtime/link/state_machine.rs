@@ -147,7 +147,7 @@ impl<S: StateMachine> StateMachineHandle<S> {
                     decode(&answer).map_err(|error| ApplyError::UnreadableReply(error.0))
                 }
                 Reply::Pending => Err(ApplyError::UnreadableReply(
-                    "it has more than 8 MiB, so only the leader could return it".to_owned(),
+                    "it is larger than 8 MiB, so only the leader could return it".to_owned(),
                 )),
                 other => Err(unexpected::<WriteError>(&other).into()),
             };

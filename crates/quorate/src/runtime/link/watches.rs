@@ -51,7 +51,7 @@ impl Watch {
     /// Safe: no change is lost.
     pub async fn next(&mut self) -> Option<Watched> {
         if self.inner.config.cluster.witness {
-            tracing::warn!("a witness sees no changes: watch on a node with data");
+            tracing::warn!("a witness sees no changes: watch on a data node");
             return None;
         }
         let mut stopped = self.inner.stop.ended().subscribe();

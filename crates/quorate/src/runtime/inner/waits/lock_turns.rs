@@ -26,7 +26,7 @@ pub struct LockStats {
 /// The turn of a ticket that has waited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Turn {
-    /// The time to live that the calls of the ticket have asked for, in milliseconds.
+    /// The TTL that the calls of the ticket have asked for, in milliseconds.
     pub(crate) ttl_ms: u64,
     /// The lock lasts for [`CLAIM`] from then on, at least. `None` if only the leader can tell, and another node leads.
     pub(crate) since: Option<Instant>,
