@@ -339,6 +339,25 @@ fn one_node_shows_its_health_and_events_and_warns_of_a_pause() {
 }
 
 #[test]
+fn failover_trigger_moves_the_primary_and_so_does_its_old_name() {
+    let (cluster, leader) = three_nodes(&["--enable", "failover"]);
+    let operator = Operator { api: cluster.api_address(leader).to_owned() };
+    // Failover is paused below, so that no automatic failback comes between the two moves.
+    let status = || cluster.client(leader).call("GET", "/v1/failover", None).map(|it| it.1);
+    let next = || Some(status()?["secondary_nodes"][0].as_str()?.to_owned());
+    cluster.until(|| status()?["primary_node"].as_str().map(drop));
+    assert_eq!(operator.ask(&["pause"]).1, Some(0));
+    for action in ["trigger", "failover"] {
+        let to = cluster.until(next);
+        let (text, code) = operator.ask(&["failover", action, "--to", &to]);
+        assert_eq!(code, Some(0), "{action}: {text}");
+        cluster.until(|| (status()?["primary_node"] == to.as_str()).then_some(()));
+    }
+    let help = operator.ask(&["failover", "--help"]).0;
+    assert!(help.contains("- trigger:") && !help.contains("- failover:"), "{help}");
+}
+
+#[test]
 fn a_new_cluster_says_that_a_witness_is_no_data_node() {
     let mut cluster = prepared(ClusterOptions::default());
     for node in [0, 1] {

@@ -1,5 +1,5 @@
-//! `quoratectl failover`, `switchover`, `failback`, `pause` and `resume`: the primary, and moves of its
-//! role.
+//! `quoratectl failover`, `switchover`, `failback`, `pause` and `resume`: shows the primary and
+//! moves its role.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use super::{Api, texts};
 use crate::exit::CommandError;
 use crate::output::{print_line, print_wrapped};
 
-/// Shows the primary or says why there is none, and moves its role
+/// Shows the primary, or why there is none, and moves the primary role
 ///
 /// Without an action it exits with 1 if no node is primary.
 #[derive(Debug, Args)]
@@ -18,14 +18,14 @@ use crate::output::{print_line, print_wrapped};
 pub(crate) struct Failover {
     #[arg(value_enum)]
     action: Option<Order>,
-    /// The next primary, for `switchover` and `failover`; by default the best ready node
+    /// The next primary, for `switchover` and `trigger`; by default the best ready node
     #[arg(long, value_name = "NODE")]
     to: Option<String>,
 }
 
-/// Moves the role of the primary for good, for example before an update of its machine
+/// Moves the primary role permanently, for example before maintenance on its machine
 ///
-/// `quoratectl failover failover` moves it until the old primary has been well for a while.
+/// `quoratectl failover trigger` moves it only until the old primary has been healthy for a while.
 #[derive(Debug, Args)]
 #[command(verbatim_doc_comment)]
 pub(crate) struct Switchover {
@@ -33,18 +33,19 @@ pub(crate) struct Switchover {
     node: Option<String>,
 }
 
-/// An order of the operator about the role of the primary.
+/// An operator's action on the primary role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Order {
-    /// Move the role and its home
+    /// Move the role permanently: the new primary becomes its home
     Switchover,
-    /// Move the role; it returns home later
+    /// Fail over now; the role fails back to its home later
+    #[value(name = "trigger", alias = "failover")]
     Failover,
-    /// Move the role home
+    /// Move the role back to its home
     Failback,
-    /// Let the role move only by order
+    /// Pause automatic failover; the role can still be moved manually
     Pause,
-    /// End the pause
+    /// Resume automatic failover
     Resume,
 }
 
@@ -62,9 +63,11 @@ impl Failover {
             return Err(CommandError::Failed("no node is primary".to_owned()));
         };
         if !is_json && texts(&status["secondary_nodes"]).next().is_some() {
-            let [good, short] = ["switchover", "failover failover"].map(|it| api.command(it));
+            let [permanent, temporary] =
+                ["switchover", "failover trigger"].map(|it| api.command(it));
             let next = format!(
-                "`{good}` moves the role for good, and `{short}` until {primary} has been well for a while."
+                "`{permanent}` moves the role permanently, and `{temporary}` until {primary} has been \
+                 healthy for a while."
             );
             print_wrapped("Next: ", &next);
         }
@@ -99,7 +102,7 @@ impl Order {
         Ok(())
     }
 
-    /// The usual next step after an order, of which `done` is the answer.
+    /// The usual next step after an action whose response is `done`.
     fn next(self, api: &Api, done: &Value) -> Option<String> {
         match self {
             Self::Switchover | Self::Failover => {
@@ -107,7 +110,7 @@ impl Order {
                 let command = api.command(&format!("can-stop {from}"));
                 Some(format!("`{command}` says whether {from} can stop now."))
             }
-            Self::Pause => Some(format!("`{}` ends the pause.", api.command("resume"))),
+            Self::Pause => Some(format!("`{}` resumes automatic failover.", api.command("resume"))),
             Self::Failback | Self::Resume => None,
         }
     }
