@@ -3,7 +3,8 @@
 use std::io::{self, Read as _, Seek as _};
 use std::time::Duration;
 
-use quorate::ErrorKind;
+use quorate::{ClusterId, Configuration, ErrorKind, Node, NodeId};
+use quorate_storage::SimDisk;
 use tokio::time::timeout;
 use tracing_subscriber::fmt::format::FmtSpan;
 
@@ -80,15 +81,26 @@ async fn the_status_is_json() {
     node.state().within(PATIENCE).set("a", "1").await.expect("a write");
     let status = serde_json::to_value(node.status()).expect("it has only text keys");
     assert_eq!([&status["node"], &status["leader"], &status["role"]], ["a", "a", "leader"]);
+    let info = serde_json::to_value(node.cluster().info()).expect("its numbers fit JSON");
+    assert!(info["cluster_id"] == status["cluster"] && status["cluster"].is_string(), "{info}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_witness_writes_and_its_mirror_follows_by_polling() {
-    let data = started_in_memory(alone()).await;
-    let config = local("w").seeds([data.address().to_string()]).flag("cluster.join", "true");
-    let config =
-        config.enable_state().flag("cluster.witness", "true").build().expect("it is valid");
-    let witness = started_in_memory(config).await;
+    let (data, seeds) = ([NodeId::new("a"), NodeId::new("b")].map(Result::unwrap), &mut Vec::new());
+    let mut start = async |id: &str| {
+        let config = local(id).seeds(seeds.clone()).flag("storage.segment_bytes", "65536");
+        let config = config.enable_state().flag("cluster.witness", &(id == "w").to_string());
+        let builder =
+            Node::builder(config.build().expect("it is valid")).disk(SimDisk::new().attach());
+        let members = Configuration::of_voters(data.clone());
+        let builder =
+            if id == "w" { builder } else { builder.initial_members(ClusterId(7), members) };
+        let node = builder.start().await.expect("it starts");
+        seeds.push(node.address().to_string());
+        node
+    };
+    let (_a, _b, witness) = (start("a").await, start("b").await, start("w").await);
     let numbers = witness.state().within(PATIENCE).collection::<u32>("number/");
     let mut mirror = numbers.mirror();
     for expected in 1..=2 {
