@@ -1,7 +1,7 @@
 //! A wrapper around rustc that compiles test programs without optimisation.
 //!
 //! The simulator needs optimised libraries, but cargo applies the optimisation level of a package to its tests, too.
-//! Most of those take a hundred times longer to optimise than to run.
+//! Most of those take much longer to optimise than to run.
 
 use std::env;
 use std::ffi::OsString;
@@ -12,8 +12,9 @@ use crate::cargo::exit_code;
 /// Set when cargo calls this program as the wrapper.
 const WRAPPING: &str = "XTASK_WRAPS_RUSTC";
 
-/// The packages whose tests instantiate a simulator, and would be too slow without optimisation.
-const OPTIMISED: &[&str] = &[];
+/// The packages whose tests instantiate a simulator or a checker, so that optimising them pays off.
+const OPTIMISED: &[&str] =
+    &["quorate-election", "quorate-lin", "quorate-replication", "quorate-sim-models"];
 
 /// Makes `cargo` use the wrapper, unless the user has one already. Cargo does not rebuild anything for a wrapper.
 pub(crate) fn wrap(cargo: &mut Command) -> &mut Command {

@@ -15,6 +15,7 @@ const SECOND: Duration = Duration::from_secs(1);
 /// What the processes report. Each update appends a unique id to one list.
 #[derive(Debug, Default)]
 struct Reports {
+    starts: u64,
     applied: BTreeSet<u64>,
     failed: BTreeSet<u64>,
     /// The longest list that anybody has seen.
@@ -29,6 +30,12 @@ struct Reports {
 }
 
 impl Reports {
+    /// A process makes at most 100 updates. Short ids keep the JSON, and so the test, small.
+    const fn first_id(&mut self) -> u64 {
+        self.starts += 1;
+        self.starts * 128
+    }
+
     fn saw(&mut self, list: Vec<u64>) {
         self.has_forked |= !list.starts_with(&self.list) && !self.list.starts_with(&list);
         if list.len() > self.list.len() {
@@ -45,9 +52,10 @@ async fn work(me: &Me<Reports>, state: State<impl Link>) -> anyhow::Result<()> {
     let registration = instances.register(&index.to_string(), &index);
     let update = async {
         let temporary = tokio::spawn(instances.register(&entropy().to_string(), &9));
+        let mut id = me.outside().call(Reports::first_id).await;
         let began = Instant::now();
         while began.elapsed() < 5 * SECOND {
-            let id = entropy();
+            id += 1;
             let updated = lists.update_or_default("ids", |list| list.push(id)).await;
             me.outside().tell(move |reports| match updated {
                 Ok(list) => {

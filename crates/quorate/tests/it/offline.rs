@@ -388,7 +388,7 @@ fn accepted(ballot: &BootstrapBallot, proposal: &BootstrapProposal) -> SimDisk {
 #[test]
 fn u6_an_interrupted_abort_changes_all_or_nothing_and_can_be_repeated() {
     let (ballot, proposal) = proposal_of_b(4);
-    let (mut kept, mut withdrawn) = (0, 0);
+    let (mut kept, mut withdrawn, mut finished) = (0, 0, 0);
     for (seed, after) in (0..).zip((0..60).flat_map(|after| [after; 4])) {
         let (disk, mut rng) = (accepted(&ballot, &proposal), Rng::seeded(seed));
         let abort = BootstrapAbort::prepare(disk.attach()).expect("it has no cluster");
@@ -406,7 +406,13 @@ fn u6_an_interrupted_abort_changes_all_or_nothing_and_can_be_repeated() {
         again.carry_out().expect("the disk works");
         let BootstrapPromise { promised, accepted } = read(&disk).pledge;
         assert!(accepted.is_none() && promised > ballot, "seed {seed}: {promised:?}");
+        // The power now lasts for the whole abort, so later cuts would repeat the same runs.
+        finished += u32::from(done.is_ok());
+        if finished == 8 {
+            break;
+        }
     }
+    assert_eq!(finished, 8, "the power was never cut after the last step");
     assert!(kept > 5 && withdrawn > 5, "{kept} kept and {withdrawn} withdrawn: too few to tell");
 }
 
