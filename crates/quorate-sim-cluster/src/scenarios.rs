@@ -19,7 +19,7 @@ pub struct Scenario {
     pub story: &'static str,
     /// The result that every run must show, besides that no invariant breaks.
     pub shows: &'static str,
-    /// A missing part of the system. Until it exists, the scenario cannot run.
+    /// What the cluster simulator lacks to run this scenario.
     pub awaits: Option<&'static str>,
     /// The default number of nodes.
     pub nodes: u8,
@@ -177,7 +177,7 @@ const SCENARIOS: &[Scenario] = &[
         name: "multi-master",
         story: "Several nodes accept writes during a network partition.",
         shows: "all nodes reach the same state, and no write is lost",
-        awaits: Some("multi-master replication"),
+        awaits: Some("multi-master workload"),
         nodes: 5,
         kind: Kind::Nothing,
     },
@@ -185,7 +185,7 @@ const SCENARIOS: &[Scenario] = &[
         name: "locks",
         story: "Owners of locks crash, stall and return.",
         shows: "fencing tokens increase, and no write with an old token succeeds",
-        awaits: Some("locks"),
+        awaits: Some("separate plan for locks"),
         nodes: 5,
         kind: Kind::Nothing,
     },

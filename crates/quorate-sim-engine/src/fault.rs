@@ -119,14 +119,13 @@ kinds! {
 }
 
 impl FaultKind {
-    /// The missing feature that this kind of fault would test. Such a fault cannot be injected yet;
-    /// reports print `n/a` for it.
+    /// What the simulator lacks to inject this kind of fault. Reports print `n/a` for such a kind.
     #[must_use]
     pub const fn awaits(self) -> Option<&'static str> {
         Some(match self {
-            Self::Twin => "refusal of a second process with one id",
+            Self::Twin => "two processes on one simulated machine",
             Self::Reconfigure => "live configuration",
-            Self::Force => "failover",
+            Self::Force => "failover in the cluster simulator",
             _ => return None,
         })
     }

@@ -12,10 +12,7 @@ fn the_documentation_lists_every_kind_of_fault() {
         let mut lines = PAGE.lines().filter(|line| line.starts_with(&begin));
         let line = lines.next().unwrap_or_else(|| panic!("{} has no line", kind.id()));
         assert_eq!(lines.next(), None, "{} has two", kind.id());
-        match kind.awaits() {
-            Some(part) => assert!(line.contains(&format!("n/a: waits for {part}")), "{line}"),
-            None => assert!(!line.contains("n/a"), "{line}"),
-        }
+        assert_eq!(line.contains("Not injected"), kind.awaits().is_some(), "{line}");
     }
 }
 

@@ -18,7 +18,7 @@ pub(super) fn scenario(name: &str) -> Result<&'static Scenario, String> {
     let scenario = Scenario::named(name)
         .ok_or_else(|| format!("unknown scenario `{name}`; choose one of {}", known()))?;
     match scenario.awaits {
-        Some(part) => Err(format!("`{name}` cannot run yet: quorate has no {part}")),
+        Some(part) => Err(format!("`{name}` cannot run: the cluster simulator has no {part}")),
         None => Ok(scenario),
     }
 }
@@ -36,7 +36,7 @@ pub(super) fn list() -> ExitCode {
     table.load_preset(presets::NOTHING);
     for scenario in scenarios() {
         let shows = match scenario.awaits {
-            Some(part) => format!("n/a: waits for {part}"),
+            Some(part) => format!("n/a: the cluster simulator has no {part}"),
             None => format!("shows that {}", scenario.shows),
         };
         table.add_row([scenario.name, &format!("{}\n{shows}", scenario.story)]);

@@ -10,7 +10,7 @@ use crate::terminal::say;
 pub(super) fn print_results(campaign: &Campaign) {
     let summary = &campaign.summary;
     say(&format!("{}\n", figures(campaign)));
-    say("injected faults (n/a: not supported yet)");
+    say("injected faults (n/a: not injected)");
     say(&columns(FaultKind::ALL.iter().map(|kind| {
         let count = match kind.awaits() {
             Some(_) => "n/a".to_owned(),
