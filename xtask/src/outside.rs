@@ -1,6 +1,7 @@
 //! `cargo xtask outside`: checks the crates as their users get them, as packages, documentation and
 //! example programs.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::path::Path;
@@ -70,15 +71,15 @@ pub(crate) fn run() -> bool {
         && in_copy(DOCUMENT_FEATURES)
 }
 
-/// Whether the programs in the README, on the page of each library and in `examples/` compile with the dependencies
-/// that they state. They are copied to a separate workspace in `target/outside`.
+/// Whether the programs in the README, in the tutorial, on the page of each library and in `examples/` compile with
+/// the dependencies that they state. They are copied to a separate workspace in `target/outside`.
 pub(crate) fn programs() -> bool {
     let directory = target().join("outside");
     if let Err(error) = copy_programs(&directory) {
         say(&format!("cannot copy the example programs to {}: {error}", directory.display()));
         return false;
     }
-    in_copy(&["check", "--quiet", "--workspace"]) && in_copy(PAGES_WITH_FEATURES)
+    in_copy(&["check", "--quiet", "--workspace", "--all-targets"]) && in_copy(PAGES_WITH_FEATURES)
 }
 
 /// Calls cargo in the workspace of the copied programs.
@@ -91,6 +92,7 @@ fn copy_programs(directory: &Path) -> io::Result<()> {
     let readme = fs::read_to_string(root().join("README.md"))?;
     let mut names = vec!["readme".to_owned()];
     copy(directory, "readme", &readme, &program(&readme, "readme")?)?;
+    names.extend(copy_tutorial(directory)?);
     for entry in fs::read_dir(root().join("crates"))? {
         let path = entry?.path();
         let library = path.file_name().unwrap_or_default().to_string_lossy();
@@ -117,6 +119,36 @@ fn copy_programs(directory: &Path) -> io::Result<()> {
     // The same versions as here, to avoid downloads.
     fs::copy(root().join("Cargo.lock"), directory.join("Cargo.lock"))?;
     Ok(())
+}
+
+/// Creates a package for each state of the tutorial's project, and returns their names. A Rust block is the file that
+/// its first line names. A `diff` block replaces the removed lines of such a file with the added ones.
+fn copy_tutorial(directory: &Path) -> io::Result<Vec<String>> {
+    let text = fs::read_to_string(root().join("docs/tutorial.md"))?;
+    let (mut files, mut names) = (BTreeMap::new(), Vec::new());
+    for (kind, block) in blocks(&text).filter(|(kind, _)| ["rust", "diff"].contains(kind)) {
+        let (first, code) = block.split_once('\n').unwrap_or_default();
+        let path = first.rsplit(' ').next().unwrap_or_default();
+        let file: &mut String = files.entry(path).or_default();
+        let side = |sign| {
+            code.lines().filter_map(|line| line.strip_prefix(sign)).collect::<Vec<_>>().join("\n")
+        };
+        *file = match kind {
+            "rust" => code.to_owned(),
+            _ if file.contains(&side('-')) => file.replacen(&side('-'), &side('+'), 1),
+            _ => return Err(missing("the tutorial", "the lines that a later diff removes")),
+        };
+        let Some(main) = files.get("src/main.rs") else { continue };
+        let name = format!("tutorial-{}", names.len() + 1);
+        let package = directory.join(&name);
+        copy(directory, &name, &text, main)?;
+        let manifest = fs::read_to_string(package.join("Cargo.toml"))?;
+        fs::write(package.join("Cargo.toml"), manifest + "\n[lib]\nname = \"shop\"\n")?;
+        fs::create_dir_all(package.join("tests"))?;
+        files.iter().try_for_each(|(path, code)| fs::write(package.join(path), code))?;
+        names.push(name);
+    }
+    Ok(names)
 }
 
 /// Creates a package from `program` with the dependencies in `text`.

@@ -48,9 +48,9 @@ mod documentation {
     #[doc = include_str!("../../../README.md")]
     struct Readme;
     #[doc = include_str!("../../../docs/guides/embedding.md")]
-    struct GettingStarted;
+    struct Embedding;
     #[doc = include_str!("../../../docs/reference/settings.md")]
-    struct GuideNames;
+    struct Settings;
 }
 
 mod access;

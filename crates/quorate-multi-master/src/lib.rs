@@ -87,11 +87,6 @@
 //! - Kulkarni et al. 2014, "Logical physical clocks".
 //! - Preguiça et al. 2010, "Dotted version vectors".
 
-/// Compiles the example in the manual.
-#[cfg(all(doctest, feature = "tokio"))]
-#[doc = include_str!("../../../docs/guides/multi-master.md")]
-struct Documentation;
-
 mod cell;
 mod io;
 mod lane;

@@ -94,6 +94,9 @@ mod documentation {
     struct Leadership;
     #[doc = include_str!("../../../docs/guides/locks.md")]
     struct Locks;
+    #[cfg(feature = "multi-master")]
+    #[doc = include_str!("../../../docs/guides/single-crates.md")]
+    struct SingleCrates;
     #[doc = include_str!("../../../docs/guides/state-machine.md")]
     struct OwnStateMachine;
     #[doc = include_str!("../../../docs/guides/state.md")]

@@ -1,4 +1,5 @@
 //! The documentation and the names of earlier releases agree with the code.
 
 mod docs;
+mod links;
 mod released_names;

@@ -1,4 +1,4 @@
-//! The files of `docs/operations/configurations.md`: each runs as it is, and goes on as the page says when nodes die.
+//! The files of `docs/operations/topologies.md`: each runs as it is, and goes on as the page says when nodes die.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,12 +8,11 @@ use serde_json::{Value, json};
 
 use crate::common::{prepared, terminate};
 
-/// The first block of a kind in the section `heading` of the page; `""` is the part above all sections.
+/// The first TOML block below `heading`.
 fn block(heading: &str) -> String {
-    let page = format!("{}/../docs/operations/configurations.md", env!("CARGO_MANIFEST_DIR"));
+    let page = format!("{}/../docs/operations/topologies.md", env!("CARGO_MANIFEST_DIR"));
     let page = std::fs::read_to_string(page).expect("the page exists");
-    let mut sections = page.split("\n## ");
-    let section = sections.find(|section| heading.is_empty() || section.starts_with(heading));
+    let section = page.split("## ").find(|section| section.starts_with(heading));
     let section = section.unwrap_or_else(|| panic!("no section `{heading}`"));
     let block = section.split("```toml\n").nth(1).and_then(|rest| rest.split("```").next());
     block.unwrap_or_else(|| panic!("no file below `{heading}`")).to_owned()
@@ -21,7 +20,7 @@ fn block(heading: &str) -> String {
 
 /// The file of a section, with the lines that all files share.
 fn file(heading: &str) -> String {
-    block("") + &block(heading)
+    block("Ready-made configurations") + &block(heading)
 }
 
 fn start(heading: &str, nodes: usize) -> Cluster {

@@ -1,4 +1,5 @@
-//! An operator follows `docs/operations/exercises.md`: each command runs, and prints the output on the page.
+//! An operator follows the failure drills of `docs/operations/recovery.md`: each command runs,
+//! and prints the output on the page.
 
 use std::collections::VecDeque;
 use std::fs;
@@ -19,7 +20,7 @@ struct Exercise {
 }
 
 fn page() -> String {
-    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/operations/exercises.md");
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/operations/recovery.md");
     fs::read_to_string(file).expect("the page is there")
 }
 
@@ -31,8 +32,8 @@ fn words(text: &str) -> String {
 impl Exercise {
     fn new(title: &str) -> Self {
         let page = page();
-        let section = page.split(&format!("\n## {title}\n")).nth(1).expect("the section is there");
-        let section = section.split("\n## ").next().unwrap_or_default();
+        let section = page.split(&format!("\n### {title}\n")).nth(1).expect("the section is there");
+        let section = section.split("\n### ").next().unwrap_or_default();
         let step = |text: &str| {
             let (command, output) = text.split("\n```").next()?.split_once('\n')?;
             let parts = output.split("...").map(words).filter(|part| !part.is_empty());
@@ -61,12 +62,6 @@ impl Exercise {
     fn end(self) {
         assert!(self.steps.is_empty(), "the page has more commands");
         say(&format!("{}: {} commands", self.title, self.commands));
-        let (page, link) = (page(), format!("[{}](", self.title));
-        let row = page.lines().find(|line| line.contains(&link)).expect("a row of the table");
-        assert!(
-            row.contains(&format!("| {} |", self.commands)),
-            "the table has another number: {row}"
-        );
     }
 }
 

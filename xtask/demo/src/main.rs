@@ -112,4 +112,4 @@ async fn main() -> ExitCode {
 const NEXT: &str = "
 Next steps:
   cargo xtask demo --keep   leaves the cluster running, with a dashboard
-  README.md                 shows how to start your own cluster";
+  docs/tutorial.md          builds a service of your own";

@@ -195,7 +195,7 @@ impl<L: Link> State<L> {
         }
     }
 
-    /// A job that runs in one process only. Call it in each process that may run the job. `docs/guides/locks.md` has
+    /// A job that runs in one process only. Call it in each process that may run the job. `docs/guides/jobs.md` has
     /// examples.
     pub fn job(&self, name: impl AsRef<str>) -> Job<Self> {
         let job = Job::new(self.for_lock(), name);
