@@ -249,7 +249,7 @@ mod tests {
         let (own, other) = (own.issue(ours.path()), other.issue(theirs.path()));
         let refused = |ca, cert, key| PeerTls::load(ca, cert, key).unwrap_err().to_string();
         let error = refused(&other.ca, &own.cert, &own.key);
-        assert!(error.contains("node.pem") && error.contains("authority"), "{error}");
+        assert!(error.contains("node.pem") && error.contains("the CA that signed it"), "{error}");
         assert!(refused(&own.ca, &own.cert, &other.key).contains("node.pem"));
         assert!(refused(&own.ca, &own.key, &own.key).contains("no certificate"));
     }

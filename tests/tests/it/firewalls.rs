@@ -147,7 +147,8 @@ fn status_tells_the_truth_behind_each_firewall() {
             threads.spawn(move || {
                 let directory = tempfile::tempdir().expect("a directory");
                 let _nodes = [1, 2, 3].map(|n| machines.start(n, directory.path()));
-                machines.expect([("OK", "n1 is the leader. 3 of 3"); 3], &format!("before `{fault}`"));
+                machines
+                    .expect([("OK", "n1 is the leader. 3 of 3"); 3], &format!("before `{fault}`"));
                 machines.0.run(fault).expect("the kernel has this fault");
                 machines.expect(says, &format!("during `{fault}`"));
                 machines.0.run(REPAIR).expect("the fault ends");
