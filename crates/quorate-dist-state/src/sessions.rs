@@ -142,12 +142,13 @@ impl Sessions {
         fingerprint: u64,
         now: ClusterTime,
     ) -> Result<Option<Reply>, Rejection> {
-        let before = self.map.get(&tag.session).ok_or(Rejection::SessionExpired)?.acked;
-        let acked = before.max(tag.acked);
-        self.update(tag.session, |session| {
+        let mut before = 0;
+        let used = self.update(tag.session, |session| {
             session.touch(now);
-            session.acked = acked;
+            before = session.acked;
+            session.acked = before.max(tag.acked);
         });
+        let acked = used.ok_or(Rejection::SessionExpired)?.acked;
         if acked > before {
             self.answers.delete(tag.session, before.saturating_add(1), acked);
         }

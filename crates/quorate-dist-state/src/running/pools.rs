@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use quorate_core::{BootClock, Clock as _, Instant};
+use quorate_core::Instant;
 use tokio::sync::OwnedMutexGuard;
 
 use crate::SessionId;
@@ -40,8 +40,8 @@ struct Queue {
 }
 
 impl Pools {
-    pub(super) fn take_session(&self) -> Option<PooledSession> {
-        let (mut sessions, now) = (self.sessions.lock(), BootClock.now());
+    pub(super) fn take_session(&self, now: Instant) -> Option<PooledSession> {
+        let mut sessions = self.sessions.lock();
         std::iter::from_fn(|| sessions.pop()).find(|session| now.since(session.renewed) < IDLE_MAX)
     }
 

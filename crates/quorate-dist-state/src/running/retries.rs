@@ -25,9 +25,10 @@ impl<L: Link> State<L> {
     pub(super) async fn write_in_session(&self, op: Op, span: &Span) -> Result<Ran, L::WriteError> {
         let (sent, pools) = (BootClock.now(), self.link.pools());
         let deadline = sent + self.wait;
-        let mut session = match pools.and_then(Pools::take_session) {
+        let mut session = match pools.and_then(|pools| pools.take_session(sent)) {
             Some(session) => session,
-            None => self.open_session(sent, deadline).await?,
+            // Rare, and boxed so that the future of every write stays small.
+            None => Box::pin(self.open_session(sent, deadline)).await?,
         };
         session.seq += 1;
         // Acknowledging all earlier numbers also stops an abandoned write that is still on its way.

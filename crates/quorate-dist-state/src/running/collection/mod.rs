@@ -99,8 +99,8 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     ///
     /// If the future is dropped, the write takes effect at most once.
     pub async fn set(&self, key: &str, value: &T) -> Result<(), Error> {
-        let key = self.full(key);
-        let written = self.state.set(&key, encode(&key, value)?).await;
+        let (key, value) = self.entry(key, value)?;
+        let written = self.state.set(&key, value).await;
         written.map(drop).map_err(|error| L::write_error(error).at(&key))
     }
 
@@ -140,6 +140,18 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
         [self.prefix.as_bytes(), key.as_bytes()].concat().into()
     }
 
+    /// The full key and the JSON of `value`. They share one allocation, which offsets part of a session's cost.
+    fn entry(&self, key: &str, value: &T) -> Result<(Bytes, Bytes), Error> {
+        let length = self.prefix.len() + key.len();
+        let mut buffer = Vec::with_capacity(length + USUAL_VALUE_MAX);
+        buffer.extend_from_slice(self.prefix.as_bytes());
+        buffer.extend_from_slice(key.as_bytes());
+        serde_json::to_writer(&mut buffer, value)
+            .map_err(|error| Error::new(ErrorKind::Rejected, error).at(&buffer[..length]))?;
+        let mut value = Bytes::from(buffer);
+        Ok((value.split_to(length), value))
+    }
+
     fn short(&self, key: &[u8]) -> String {
         String::from_utf8_lossy(key.strip_prefix(self.prefix.as_bytes()).unwrap_or(key))
             .into_owned()
@@ -157,6 +169,9 @@ impl<T, L> fmt::Debug for Collection<T, L> {
         f.debug_tuple("Collection").field(&self.prefix).finish()
     }
 }
+
+/// A larger value grows its buffer.
+const USUAL_VALUE_MAX: usize = 512;
 
 fn encode(key: &[u8], value: &impl Serialize) -> Result<Bytes, Error> {
     serde_json::to_vec(value)
