@@ -72,6 +72,7 @@ mod machine;
 mod master_source;
 #[cfg(feature = "mutants")]
 mod mutants;
+mod peer_source;
 mod persist_barrier;
 mod progress;
 mod quorum;
@@ -116,6 +117,7 @@ pub use machine::{Lane, Machine, Outbox};
 pub use master_source::{FixedMaster, MasterNomination, MasterSource, NamedMaster};
 #[cfg(feature = "mutants")]
 pub use mutants::{choose_mutant, chosen_mutant, mutant_active, mutant_reached};
+pub use peer_source::{DnsPeers, PeerSource};
 pub use persist_barrier::{PersistBarrier, Token};
 pub use progress::{Lag, PeerState, Position, Replica};
 pub use quorum::{VoteResult, committed_index, majority, vote_result};

@@ -44,11 +44,20 @@ pub trait MasterSource: Send {
     ///
     /// Dropping the future loses no nomination.
     fn named(&mut self) -> BoxFuture<'_, MasterNomination>;
+
+    /// Why the source currently cannot nominate anybody, for the node's health summary. The default is `None`.
+    fn problem(&self) -> Option<String> {
+        None
+    }
 }
 
 impl<T: MasterSource + ?Sized> MasterSource for Box<T> {
     fn named(&mut self) -> BoxFuture<'_, MasterNomination> {
         (**self).named()
+    }
+
+    fn problem(&self) -> Option<String> {
+        (**self).problem()
     }
 }
 

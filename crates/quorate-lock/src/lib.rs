@@ -9,6 +9,9 @@
 //! `quorate-etcd`. [`MemoryLocks`] is an in-process backend for tests and single-instance deployments, and
 //! [`check_lock_service`] is a conformance suite for a backend of your own.
 //!
+//! The same stores can also serve the nodes of a cluster: [`Registry`] lets them find each other, and [`LockMaster`]
+//! nominates their leader.
+//!
 //! # Example
 //!
 //! ```toml
@@ -66,21 +69,27 @@ mod job;
 #[cfg(feature = "cron")]
 mod ledger;
 mod lock;
+mod lock_master;
 mod memory;
 mod panics;
+mod registry;
 mod renewal;
 #[cfg(feature = "cron")]
 mod run;
 #[cfg(feature = "cron")]
 mod scheduled;
+mod source_conformance;
 
 pub use conformance::{check_lock_service, check_lock_service_pair};
 pub use job::Job;
 pub use lock::{Keeper, Lock, hold, keep};
+pub use lock_master::LockMaster;
 pub use memory::MemoryLocks;
 pub use quorate_core::{Lease, certain};
+pub use registry::Registry;
 pub use renewal::{reached, refresh, renew, repeat};
 #[cfg(feature = "cron")]
 pub use run::{Run, RunError};
 #[cfg(feature = "cron")]
 pub use scheduled::{Missed, Scheduled};
+pub use source_conformance::{check_master_source, check_peer_source};

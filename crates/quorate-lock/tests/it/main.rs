@@ -5,3 +5,4 @@ mod jobs;
 mod locks;
 #[cfg(feature = "cron")]
 mod scheduled;
+mod sources;

@@ -1,0 +1,65 @@
+//! Discovery: where a node learns the addresses of the other nodes.
+
+use crate::{Asked, DiskId, NodeId};
+
+/// A source of node addresses, such as DNS or a registry in a database.
+///
+/// The addresses are only *contacts*, to which a node announces itself. They are never seeds or votes, so an empty,
+/// stale or missing answer can neither remove a member nor create a cluster. `quorate_lock::check_peer_source` tests
+/// an implementation.
+pub trait PeerSource: Send + Sync {
+    /// The cluster ports of other nodes, as `host:port`. A host name stands for all of its addresses. `address` is where
+    /// the node `me` can be reached, for a source that keeps a registry. The result may include it.
+    fn peers<'a>(&'a self, me: &'a NodeId, address: &'a str) -> Asked<'a, Vec<String>>;
+
+    /// Whether the node with this disk may bootstrap a new cluster. The default is `false`.
+    ///
+    /// Return `true` for at most one disk, ever, and keep returning it for that disk. If two disks get `true`, and two
+    /// groups of `min_nodes` nodes never hear of each other, each group creates a cluster.
+    fn may_create(&self, _disk: DiskId) -> Asked<'_, bool> {
+        Box::pin(async { Ok(false) })
+    }
+}
+
+impl<T: PeerSource + ?Sized> PeerSource for Box<T> {
+    fn peers<'a>(&'a self, me: &'a NodeId, address: &'a str) -> Asked<'a, Vec<String>> {
+        (**self).peers(me, address)
+    }
+
+    fn may_create(&self, disk: DiskId) -> Asked<'_, bool> {
+        (**self).may_create(disk)
+    }
+}
+
+/// Finds nodes behind a DNS name. Unlike with a name in the seed list, a partial answer cannot create a second cluster.
+#[derive(Debug, Clone)]
+pub struct DnsPeers {
+    name: String,
+    may_create: bool,
+}
+
+impl DnsPeers {
+    /// The nodes at all addresses of `name`, which is `host:port`. The node looks it up again at each poll.
+    #[must_use]
+    pub fn new(name: impl Into<String>) -> Self {
+        Self { name: name.into(), may_create: false }
+    }
+
+    /// Lets this node bootstrap the cluster. DNS cannot choose such a node, so pass `true` on exactly one node, and only
+    /// until the cluster exists. Otherwise that node could create a second cluster after losing its disk.
+    #[must_use]
+    pub const fn bootstrap(mut self, may_create: bool) -> Self {
+        self.may_create = may_create;
+        self
+    }
+}
+
+impl PeerSource for DnsPeers {
+    fn peers<'a>(&'a self, _: &'a NodeId, _: &'a str) -> Asked<'a, Vec<String>> {
+        Box::pin(async { Ok(vec![self.name.clone()]) })
+    }
+
+    fn may_create(&self, _: DiskId) -> Asked<'_, bool> {
+        Box::pin(async { Ok(self.may_create) })
+    }
+}
