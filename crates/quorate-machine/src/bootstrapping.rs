@@ -11,7 +11,7 @@ use quorate_election::{
     Bootstrap, BootstrapInput, BootstrapMessage, BootstrapOutput, BootstrapStatus, Discovery,
 };
 
-use crate::peers::Peers;
+use crate::peers::{BOOTSTRAP_TAG, Peers};
 use crate::raft::RaftReplica;
 use crate::setup::NodeSetup;
 use crate::{Effect, NodeEvent, PeerMessage};
@@ -47,7 +47,7 @@ impl Bootstrapping {
         let pledged = recovered.pledge.accepted.as_ref().map(|(_, proposal)| proposal.clone());
         let interrupted = pledged.filter(|proposal| Some(proposal.cluster) == cluster);
         let proposal = interrupted.or_else(|| setup.founders.clone()).filter(|_| !has_log);
-        let protocol = Bootstrap::new(
+        let mut protocol = Bootstrap::new(
             setup.me.clone(),
             setup.bootstrap.clone(),
             recovered.pledge.clone(),
@@ -55,6 +55,9 @@ impl Bootstrapping {
             Rng::stream(seed, "bootstrap"),
             now,
         );
+        if setup.tags.extra.contains_key(BOOTSTRAP_TAG) {
+            protocol.propose_first();
+        }
         let this = Self {
             protocol,
             outputs: Outbox::new(),

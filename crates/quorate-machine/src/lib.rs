@@ -108,6 +108,7 @@ pub use status::{GossipStatus, MemberChanges, NodeState, NodeStatus, PeerStatus}
 #[doc(hidden)]
 pub mod internal {
     pub use crate::applier::Applier;
+    pub use crate::peers::{BOOTSTRAP_TAG, MAY_CREATE};
     pub use crate::rolled_back::command;
     pub use crate::state_machine::Unreadable;
     pub use crate::status::CUT_OFF;

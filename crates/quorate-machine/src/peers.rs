@@ -14,6 +14,12 @@ use crate::{Effect, GossipStatus, MemberChanges, NodeEvent, PeerStatus};
 /// The tag in gossip with the name of a node's state machine.
 pub(crate) const STATE_MACHINE_TAG: &str = "state_machine";
 
+/// The tag of a node that finds its peers through a `PeerSource` instead of seeds. With the value [`MAY_CREATE`], the
+/// node is its own single seed. With any other value it never creates a cluster.
+pub const BOOTSTRAP_TAG: &str = "bootstrap";
+/// See [`BOOTSTRAP_TAG`].
+pub const MAY_CREATE: &str = "1";
+
 /// The name of the state machine that a node publishes.
 pub(crate) fn name_of<'a>(member: &MemberView<'a>) -> Option<&'a str> {
     member.info.tags.extra.get(STATE_MACHINE_TAG).map(String::as_str)
@@ -232,7 +238,10 @@ impl Peers {
     /// The view of gossip for the bootstrap: seeds, an existing cluster, and candidates for first
     /// members.
     pub(crate) fn discovery(&self, raft: &RaftReplica) -> Discovery {
-        let seeds = self.membership.seeds().into_iter().map(|seed| seed.node).collect();
+        let seeds = match self.tags.extra.get(BOOTSTRAP_TAG) {
+            Some(value) => vec![(value == MAY_CREATE).then(|| raft.me().clone())],
+            None => self.membership.seeds().into_iter().map(|seed| seed.node).collect(),
+        };
         let mut discovery = Discovery { seeds, ..Discovery::default() };
         if raft.cluster().is_none() && self.has_configuration() {
             return discovery;

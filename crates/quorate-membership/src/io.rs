@@ -72,6 +72,16 @@ pub enum Input {
     Join,
 }
 
+impl Input {
+    /// Announces this node once to each of the `addresses` at which it knows no live member. Repeat the input as long as
+    /// the addresses are current. A contact never counts as a seed.
+    #[must_use]
+    pub const fn contacts(addresses: Vec<SocketAddr>) -> Self {
+        // `Input` cannot get a new variant, and no host has an empty name.
+        Self::Resolved { name: String::new(), addresses }
+    }
+}
+
 /// An action for the driver.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Output {

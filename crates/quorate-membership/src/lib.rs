@@ -81,6 +81,7 @@ mod anti_entropy;
 mod broadcasting;
 mod config;
 mod conflict;
+mod contacts;
 mod coordinate;
 mod corroboration;
 mod counters;

@@ -9,6 +9,7 @@ use quorate_core::{BootEpoch, Instant, Machine, NodeId, Outbox, Rng, mutant};
 use crate::admission::Admission;
 use crate::anti_entropy::{self, AntiEntropy};
 use crate::conflict::{Conflicts, Newcomer};
+use crate::contacts::Contacts;
 use crate::coordinate::Coordinate;
 use crate::corroboration::OBSERVER_PINGS;
 use crate::detector::Detector;
@@ -57,6 +58,7 @@ pub struct Membership {
     /// The other members: merges updates about them, and finds the silent ones.
     detector: Detector,
     seeds: SeedList,
+    contacts: Contacts,
     /// Newcomers with the id of a member.
     conflicts: Conflicts,
     /// Packets and updates about this node itself.
@@ -121,6 +123,7 @@ impl Membership {
         let mut membership = Self {
             detector: Detector::new(node.config()),
             seeds,
+            contacts: Contacts::default(),
             conflicts: Conflicts::default(),
             own_id: OwnId::new(),
             admission: Admission::new(),
@@ -402,7 +405,8 @@ impl Membership {
     /// Handles a rejection because of a duplicate id. Accepted only as the answer to an announce of
     /// this node.
     fn refused(&mut self, seq: u32, by: &NodeId, holder: String) {
-        if self.seeds.address_of(seq).is_some() || self.detector.reconnects.asked(seq) {
+        let is_seed = self.seeds.address_of(seq).is_some();
+        if is_seed || self.contacts.asked(seq) || self.detector.reconnects.asked(seq) {
             self.node.report(Event::Refused { by: by.clone(), holder });
         }
     }
@@ -547,6 +551,11 @@ impl Machine for Membership {
             }
             Input::Refused { address } => self.connection_refused(address),
             Input::Broadcast { payload } => gossip::broadcast(payload, node),
+            Input::Resolved { name, addresses } if name.is_empty() => {
+                if self.leaving.is_none() {
+                    self.contacts.announce(addresses, node);
+                }
+            }
             Input::Resolved { name, addresses } => {
                 node.names.resolved(&name, addresses);
                 self.seeds.refresh(node);

@@ -95,8 +95,8 @@ mod documentation {
     #[doc = include_str!("../../../docs/guides/locks.md")]
     struct Locks;
     #[cfg(feature = "multi-master")]
-    #[doc = include_str!("../../../docs/guides/single-crates.md")]
-    struct SingleCrates;
+    #[doc = include_str!("../../../docs/guides/swapping.md")]
+    struct Swapping;
     #[doc = include_str!("../../../docs/guides/state-machine.md")]
     struct OwnStateMachine;
     #[doc = include_str!("../../../docs/guides/state.md")]
@@ -123,6 +123,20 @@ pub mod offline;
 #[cfg(feature = "tokio")]
 mod runtime;
 pub mod status;
+
+/// The traits through which you can swap a part of a node, their adapters, and their conformance suites.
+/// `docs/guides/swapping.md` shows how to use them.
+#[cfg(feature = "tokio")]
+pub mod parts {
+    pub use quorate_core::{
+        Asked, Disk, DiskFile, DiskId, DnsPeers, FixedMaster, MasterNomination, MasterSource,
+        NamedMaster, PeerSource, Unanswered,
+    };
+    pub use quorate_lock::{
+        LockMaster, MemoryLocks, Registry, check_lock_service, check_lock_service_pair,
+        check_master_source, check_peer_source,
+    };
+}
 
 // What a service needs to run a node.
 #[doc(inline)]

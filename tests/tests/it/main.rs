@@ -26,6 +26,7 @@ mod overload;
 mod platforms;
 mod processes;
 mod quoratectl;
+mod stores;
 mod systemd;
 mod tls;
 mod unusable_data_dir;

@@ -198,6 +198,8 @@ pub struct Bootstrap {
     act_at: Instant,
     /// Since when no other node has proposed and the discovered nodes have stayed the same.
     quiet_since: Instant,
+    /// Whether this node waits for better-ranked candidates before it proposes.
+    defers: bool,
 }
 
 impl Bootstrap {
@@ -228,7 +230,13 @@ impl Bootstrap {
             seen,
             act_at: now,
             quiet_since: now,
+            defers: true,
         }
+    }
+
+    /// Makes this node propose without waiting for better-ranked candidates, because it knows that they never will.
+    pub const fn propose_first(&mut self) {
+        self.defers = false;
     }
 
     /// The newest promise of this node, durable or not.
@@ -445,7 +453,7 @@ impl Bootstrap {
         // hangs.
         let rank = self.discovery.ranked().iter().position(|id| **id == self.me)?;
         let wait = self.config.round_max.saturating_mul(u32::try_from(rank).ok()? * 2);
-        if now < self.quiet_since + wait {
+        if self.defers && now < self.quiet_since + wait {
             return None;
         }
         // An accepted proposal may have been chosen, so it is completed even if fewer nodes are

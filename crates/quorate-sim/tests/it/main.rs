@@ -16,6 +16,7 @@ mod promises;
 mod replicas;
 mod runner;
 mod scene;
+mod sources;
 mod tricky_link;
 mod verdict;
 

@@ -32,6 +32,7 @@ pub(super) fn problems(node: &Node, renewals: &[Renewal]) -> Vec<String> {
     } else {
         of_members(&status, node.config().cluster.autopilot)
     };
+    advice.splice(0..0, node.inner.symptoms.outside_problems());
     advice.extend(of_links(&status, now, is_refused));
     advice.extend(of_peers(&status));
     if node.lacks_datagrams() {
@@ -46,6 +47,12 @@ pub(super) fn problems(node: &Node, renewals: &[Renewal]) -> Vec<String> {
 fn without_cluster(node: &Node, status: &NodeStatus) -> Vec<String> {
     let (me, cluster) = (&status.node, &node.config().cluster);
     let why = match &status.bootstrap {
+        // Only a node with a `PeerSource` is in these states without seeds.
+        BootstrapStatus::WaitingForSeeds { .. } | BootstrapStatus::OnlyJoins if cluster.seeds.is_empty() => {
+            "peer discovery has found no cluster, and does not let this node create one. Start the nodes of the \
+             cluster, or the node that may create it. If all of those are permanently lost, use a new registry"
+                .to_owned()
+        }
         why @ (BootstrapStatus::WaitingForSeeds { .. }
         | BootstrapStatus::WaitingForNodes { .. }) => {
             format!("start the other nodes of the new cluster ({why})")

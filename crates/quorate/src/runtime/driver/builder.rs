@@ -2,7 +2,7 @@
 
 use std::marker::PhantomData;
 
-use quorate_core::{BootstrapProposal, ClusterId, Configuration, Disk, MasterSource};
+use quorate_core::{BootstrapProposal, ClusterId, Configuration, Disk, MasterSource, PeerSource};
 
 use super::disk_lease::DiskLease;
 use super::start_error::StartError;
@@ -16,28 +16,22 @@ pub struct NodeBuilder<S = ()> {
     pub(super) config: Config,
     pub(super) own: Option<NamedStateMachine>,
     pub(super) of: PhantomData<fn() -> S>,
-    pub(super) disk: Option<DiskBox>,
+    pub(super) disk: Option<Part<dyn Disk>>,
     pub(super) founders: Option<BootstrapProposal>,
     pub(super) initial_format: u32,
     /// `None` if this process serves no API of its own.
     pub(super) api: Option<String>,
-    pub(super) master: Option<SourceBox>,
+    pub(super) master: Option<Part<dyn MasterSource>>,
     pub(super) disk_lease: Option<DiskLease>,
+    pub(super) peers: Option<Part<dyn PeerSource>>,
 }
 
-pub(super) struct DiskBox(pub(super) Box<dyn Disk>);
+/// A part that the program has plugged in.
+pub(super) struct Part<T: ?Sized>(pub(super) Box<T>);
 
-impl std::fmt::Debug for DiskBox {
+impl<T: ?Sized> std::fmt::Debug for Part<T> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Disk")
-    }
-}
-
-pub(super) struct SourceBox(pub(super) Box<dyn MasterSource>);
-
-impl std::fmt::Debug for SourceBox {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("EpochSource")
+        f.write_str(std::any::type_name::<T>())
     }
 }
 
@@ -60,6 +54,7 @@ impl NodeBuilder {
             api: None,
             master: None,
             disk_lease: None,
+            peers: None,
         }
     }
 
@@ -79,8 +74,18 @@ impl NodeBuilder {
 impl<S> NodeBuilder<S> {
     /// The same builder for a node with another type.
     fn typed<T>(self) -> NodeBuilder<T> {
-        let Self { config, own, of: _, disk, founders, initial_format, api, master, disk_lease } =
-            self;
+        let Self {
+            config,
+            own,
+            of: _,
+            disk,
+            founders,
+            initial_format,
+            api,
+            master,
+            disk_lease,
+            peers,
+        } = self;
         NodeBuilder {
             config,
             own,
@@ -91,12 +96,13 @@ impl<S> NodeBuilder<S> {
             api,
             master,
             disk_lease,
+            peers,
         }
     }
 
     /// Keeps the journal on your own disk instead of in `node.data_dir`.
     pub fn disk(mut self, disk: Box<dyn Disk>) -> Self {
-        self.disk = Some(DiskBox(disk));
+        self.disk = Some(Part(disk));
         self
     }
 
@@ -145,10 +151,20 @@ impl<S> NodeBuilder<S> {
     /// all nodes.
     ///
     /// Elections go on, so that another node leads while the named one is down. A leader that is
-    /// not the named one transfers its leadership as soon as the named node has all entries. Leave
-    /// the priorities equal: a node of higher priority would take leadership back.
+    /// not the named one transfers its leadership as soon as the named node has all entries, but at most once in 10 s.
+    /// Leave the priorities equal: a node of higher priority would take leadership back.
     pub fn master(mut self, source: impl MasterSource + 'static) -> Self {
-        self.master = Some(SourceBox(Box::new(source)));
+        self.master = Some(Part(Box::new(source)));
+        self
+    }
+
+    /// Finds the other nodes through `source`, such as a [`Registry`](crate::parts::Registry) in a database, instead of
+    /// or in addition to `cluster.seeds`. The node polls it every second while it has no leader, and otherwise every 10 s.
+    ///
+    /// Without seeds, only the node that the source [allows](PeerSource::may_create) bootstraps the cluster, together
+    /// with `min_nodes` nodes (3 by default). With seeds, the seeds bootstrap it as usual.
+    pub fn peers(mut self, source: impl PeerSource + 'static) -> Self {
+        self.peers = Some(Part(Box::new(source)));
         self
     }
 

@@ -12,7 +12,7 @@ use quorate_election::BootstrapStatus;
 use quorate_membership::{self as membership, Channel};
 use quorate_replication::SnapshotHead;
 use quorate_tokio::{
-    Perform, Resolver, SendError, StorageEnded, StorageError, StorageThread, WithPermit, blocking,
+    Perform, Resolver, SendError, StorageEnded, StorageError, StorageThread, blocking,
     encode_packet,
 };
 use tokio::sync::mpsc;
@@ -125,12 +125,7 @@ impl Perform<NodeMachine> for Performer {
             },
             Effect::Resolve { name } => {
                 let (resolver, unresolved) = (self.resolver.clone(), self.unresolved.clone());
-                tokio::spawn(resolve(
-                    name,
-                    resolver,
-                    unresolved,
-                    self.inner.calls.inputs().clone(),
-                ));
+                tokio::spawn(resolve(name, resolver, unresolved, self.inner.clone()));
             }
             Effect::Encode(image) => {
                 let inputs = self.inner.calls.inputs().clone();
@@ -275,11 +270,25 @@ async fn resolve(
     name: String,
     resolver: Resolver,
     unresolved: Arc<Mutex<BTreeSet<String>>>,
-    inputs: mpsc::Sender<WithPermit<NodeInput>>,
+    inner: Arc<Inner>,
 ) {
     let addresses = match resolver.resolve(&name).await {
         Ok(addresses) => {
             unresolved.lock().remove(&name);
+            let cluster = &inner.config.cluster;
+            let may_create = !cluster.join && inner.published.status().cluster.is_none();
+            // The set also remembers that this warning was logged.
+            if may_create
+                && addresses.len() > 1
+                && cluster.seeds.contains(&name)
+                && unresolved.lock().insert(String::new())
+            {
+                tracing::warn!(
+                    %name,
+                    "each address of this name counts as a seed, so nodes that get different DNS answers could \
+                     create two clusters. List each node in `cluster.seeds`, or use `NodeBuilder::peers`"
+                );
+            }
             addresses
         }
         Err(error) => {
@@ -293,7 +302,7 @@ async fn resolve(
         }
     };
     // An error means that the node has stopped.
-    let _ = inputs.send(NodeInput::Resolved { name, addresses }.into()).await;
+    let _ = inner.calls.inputs().send(NodeInput::Resolved { name, addresses }.into()).await;
 }
 
 /// Whether the event says why this node and another one have nothing to do with each other.

@@ -1,6 +1,7 @@
 //! Drives the [`NodeMachine`](crate::NodeMachine): starts it, feeds it inputs, carries out its effects, and stops it.
 
 mod builder;
+mod discovery;
 mod disk_lease;
 mod effects;
 mod event_loop;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use quorate_core::{MasterSource, NodeId};
+use tokio::time::Instant;
 
 use crate::NodeState;
 use crate::runtime::handles::Node;
@@ -13,28 +14,32 @@ use crate::runtime::handles::Node;
 /// Elections go on. They decide which node leads while none is named, or the named one cannot lead.
 pub(super) async fn follow(mut source: Box<dyn MasterSource>, node: Node) {
     let mut stopped = std::pin::pin!(node.stopped());
-    let (mut named, mut pause) = (None, CHECK_EVERY);
+    let (mut named, mut pause, mut not_before) = (None, PAUSE_MIN, Instant::now());
     loop {
         tokio::select! {
             biased;
             _ = &mut stopped => return,
-            nomination = source.named() => (named, pause) = (Some(nomination.owner), CHECK_EVERY),
+            nomination = source.named() => named = Some(nomination.owner),
             // Check again regularly: another node may have been elected.
-            () = tokio::time::sleep(pause) => {}
+            () = tokio::time::sleep(CHECK_EVERY) => {}
         }
+        let problem = source
+            .problem()
+            .map(|why| format!("the source that nominates the leader is failing: {why}"));
+        node.inner.symptoms.set_outside_problem("master", problem);
         let leads = node.status().leader.as_ref() == Some(node.id());
         let Some(owner) = named.as_ref().filter(|owner| leads && *owner != node.id()) else {
             continue;
         };
         // A degraded node would transfer leadership back at once.
         let is_well = node.status().nodes().get(owner) == Some(&NodeState::Active);
-        if !is_well || !follows_closely(&node, owner).await {
+        if !is_well || Instant::now() < not_before || !follows_closely(&node, owner).await {
             continue;
         }
         match node.cluster().transfer_leadership(Some(owner.clone()), TRANSFER_MAX).await {
             Ok(_) => {
                 tracing::info!(%owner, "transferred leadership to the named master");
-                pause = CHECK_EVERY;
+                pause = PAUSE_MIN;
             }
             // It is tried again, and each attempt raises events.
             Err(error) => {
@@ -42,6 +47,7 @@ pub(super) async fn follow(mut source: Box<dyn MasterSource>, node: Node) {
                 pause = (pause * 2).min(PAUSE_MAX);
             }
         }
+        not_before = Instant::now() + pause;
     }
 }
 
@@ -55,6 +61,9 @@ async fn follows_closely(node: &Node, owner: &NodeId) -> bool {
 
 /// How soon a newly elected leader transfers its leadership to the named node.
 const CHECK_EVERY: Duration = Duration::from_millis(500);
+
+/// The shortest pause between two transfers by this node, so that a flapping source cannot keep the cluster electing.
+const PAUSE_MIN: Duration = Duration::from_secs(10);
 
 /// The longest pause between two attempts, each of which delays writes for an election timeout.
 const PAUSE_MAX: Duration = Duration::from_secs(30);

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use quorate_core::{Clock as _, Machine as _, MemberKind, Outbox, Record, Recovered};
+use quorate_core::{Clock as _, Disk, Machine as _, MemberKind, Outbox, Record, Recovered};
 use quorate_membership::Tags;
 use quorate_storage::{FileDisk, Journal, Options, PutAside};
 use quorate_tls::PeerTls;
@@ -15,7 +15,8 @@ use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
 
-use super::builder::{DiskBox, NodeBuilder, SourceBox};
+use super::builder::{NodeBuilder, Part};
+use super::discovery::{self, Discovery};
 use super::effects::{Performer, storage_failed};
 use super::event_loop::{StoppedOnDrop, run, supervise};
 use super::identity::{handle_power_loss, identify, new_disk, wait_for_old_lease};
@@ -42,8 +43,18 @@ impl NodeBuilder {
     }
 
     async fn launch(self) -> Result<Node, StartError> {
-        let Self { config, own, of: _, disk, founders, initial_format, api, master, disk_lease } =
-            self;
+        let Self {
+            mut config,
+            own,
+            of: _,
+            disk,
+            founders,
+            initial_format,
+            api,
+            master,
+            disk_lease,
+            peers,
+        } = self;
         if !config.cluster_enabled() {
             return Err(StartError::NothingEnabled);
         }
@@ -53,10 +64,11 @@ impl NodeBuilder {
         if let Some(own) = &own {
             own.check_start().map_err(StartError::StateMachine)?;
         }
-        for note in config.notes() {
+        let is_relevant = |note: &String| peers.is_none() || !note.starts_with("no seeds");
+        for note in config.notes().into_iter().filter(is_relevant) {
             tracing::warn!("{note}");
         }
-        let tags = Tags {
+        let mut tags = Tags {
             priority: config.election.priority,
             api_address: api.or_else(|| config.api.advertise.clone()).unwrap_or_default(),
             kind: match (config.cluster.witness, config.cluster.observer) {
@@ -66,6 +78,9 @@ impl NodeBuilder {
             },
             ..Tags::default()
         };
+        if peers.is_some() {
+            discovery::forbid_bootstrap(&mut config, &mut tags);
+        }
         tags.validate()?;
         let srv = config.cluster.seeds.iter().find(|seed| Resolver::is_srv(seed));
         if let Some(seed) = srv.filter(|_| !Resolver::knows_srv()) {
@@ -151,6 +166,7 @@ impl NodeBuilder {
             founders,
             autopilot: config.autopilot_config(),
         };
+        let address = setup.membership.address.clone();
         let own_calls = OwnCalls::new(own.as_ref().map_or("", NamedStateMachine::name));
         // Applying a large log takes seconds.
         let machine = run_blocking(move || {
@@ -211,8 +227,13 @@ impl NodeBuilder {
         #[cfg(feature = "multi-master")]
         inner.merged.iter().for_each(|data| data.attach(&inner.network));
         tokio::spawn(listen(events, inputs, inner.clone(), refused));
-        if let Some(SourceBox(source)) = master {
+        if let Some(Part(source)) = master {
             tokio::spawn(named_master::follow(source, node.clone()));
+        }
+        if let Some(Part(source)) = peers {
+            tokio::spawn(
+                Discovery { source, inner: inner.clone(), address, disk: identity.disk }.run(),
+            );
         }
         let known_peers =
             known_peers.map(|(known_peers, writer)| (known_peers, tokio::spawn(writer.run())));
@@ -265,12 +286,12 @@ async fn run_blocking<T: Send + 'static>(
 }
 
 fn open(
-    disk: Option<DiskBox>,
+    disk: Option<Part<dyn Disk>>,
     directory: Option<PathBuf>,
     options: Options,
 ) -> Result<(Journal, Recovered), StartError> {
     let disk = match disk {
-        Some(DiskBox(disk)) => disk,
+        Some(Part(disk)) => disk,
         None => Box::new(FileDisk::open(&directory.ok_or(StartError::NoDataDir)?)?),
     };
     Ok(Journal::open_or_put_aside(disk, options, new_disk())?)

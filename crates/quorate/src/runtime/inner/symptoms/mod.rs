@@ -4,6 +4,7 @@ mod disk_progress;
 mod gossip_heard;
 mod refusals;
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
@@ -22,6 +23,8 @@ pub(crate) struct Symptoms {
     refusals: Refusals,
     /// The seeds that have not answered, while this node is in no cluster.
     silent_seeds: Mutex<Vec<String>>,
+    /// The problems of the parts that the program has plugged in, by part.
+    outside: Mutex<BTreeMap<&'static str, String>>,
     /// Whether the crate `quorate-api` serves this node.
     has_api: AtomicBool,
 }
@@ -33,6 +36,7 @@ impl Symptoms {
             gossip: GossipHeard::new(now),
             refusals: Refusals::default(),
             silent_seeds: Mutex::default(),
+            outside: Mutex::default(),
             has_api: AtomicBool::new(false),
         }
     }
@@ -55,6 +59,18 @@ impl Symptoms {
 
     pub(crate) fn set_silent_seeds(&self, seeds: Vec<String>) {
         *self.silent_seeds.lock() = seeds;
+    }
+
+    pub(crate) fn outside_problems(&self) -> Vec<String> {
+        self.outside.lock().values().cloned().collect()
+    }
+
+    /// Returns whether `part` has begun or ceased to have a problem.
+    pub(crate) fn set_outside_problem(&self, part: &'static str, problem: Option<String>) -> bool {
+        match problem {
+            Some(problem) => self.outside.lock().insert(part, problem).is_none(),
+            None => self.outside.lock().remove(part).is_some(),
+        }
     }
 
     pub(crate) fn has_api(&self) -> bool {

@@ -1,0 +1,134 @@
+//! Embedded nodes that find each other, and their leader, through a real PostgreSQL or etcd.
+
+use std::path::Path;
+use std::time::Duration;
+
+use quorate::parts::{
+    LockMaster, MasterSource as _, Registry, check_master_source, check_peer_source,
+};
+use quorate::{Config, LockService, Node, NodeId};
+use quorate_etcd::EtcdLocks;
+use quorate_postgres::PostgresLocks;
+use quorate_tests::{PATIENCE, Server, free_port, postgres, start_postgres};
+use tokio::time::{sleep, timeout};
+
+async fn until<T>(what: &str, mut condition: impl AsyncFnMut() -> Option<T>) -> T {
+    let reached = async {
+        loop {
+            match condition().await {
+                Some(value) => return value,
+                None => sleep(Duration::from_millis(20)).await,
+            }
+        }
+    };
+    timeout(PATIENCE * 2, reached).await.unwrap_or_else(|_| panic!("never: {what}"))
+}
+
+fn id(name: &str) -> NodeId {
+    NodeId::new(name).expect("a name")
+}
+
+/// Starts three nodes without seeds, on new ports.
+async fn start(store: &(impl LockService + Clone + 'static), directory: &Path) -> Vec<Node> {
+    let mut nodes = Vec::new();
+    for name in ["a", "b", "c"] {
+        let config = Config::builder()
+            .node_id(name)
+            .data_dir(directory.join(name))
+            .bind(([127, 0, 0, 1], free_port()).into())
+            .enable_state();
+        let builder = Node::builder(config.build().expect("it is valid"))
+            .peers(Registry::new(store.clone(), "shop"))
+            .master(LockMaster::new(store.clone(), "shop", id(name)));
+        nodes.push(builder.start().await.expect("it starts"));
+    }
+    nodes
+}
+
+async fn check<S: LockService + Clone + 'static>(one: S, other: S, server: &mut Server) {
+    let registries = [&one, &other].map(|store| Registry::new(store.clone(), "suite"));
+    assert_eq!(check_peer_source(&registries[0], &registries[1]).await, Ok(()));
+    let mut first = LockMaster::new(one.clone(), "suite", id("a"));
+    first.named().await;
+    let renominate = async || {
+        drop(first);
+        id("b")
+    };
+    assert_eq!(
+        check_master_source(&mut LockMaster::new(other, "suite", id("b")), renominate).await,
+        Ok(())
+    );
+
+    let directory = tempfile::tempdir().expect("a directory");
+    let mut nodes = Vec::new();
+    for starts in [3, 6] {
+        nodes.iter().for_each(Node::stop_now);
+        for node in nodes {
+            node.stopped().await;
+        }
+        nodes = start(&one, directory.path()).await;
+        let counts = |node: &Node| node.state().within(PATIENCE).collection::<u32>("count/");
+        for node in &nodes {
+            counts(node).update_or_default("", |count| *count += 1).await.expect("a write");
+        }
+        assert_eq!(counts(&nodes[0]).get("").await.expect("a read"), Some(starts));
+    }
+
+    // Leadership returns to the holder of the lock.
+    let holder =
+        async || Some(id(one.holder("\0quorate/master/shop").await.ok()??.0.split(' ').next()?));
+    let leads = async || holder().await.filter(|it| nodes[0].status().leader.as_ref() == Some(it));
+    let leader = until("the holder leads", &leads).await;
+    let other = nodes.iter().map(Node::id).find(|id| **id != leader).cloned();
+    let moved = async || nodes[0].cluster().transfer_leadership(other.clone(), PATIENCE).await.ok();
+    let term = until("a transfer", moved).await.term;
+    until("the holder leads again", async || {
+        leads().await.filter(|_| nodes[0].status().term >= term)
+    })
+    .await;
+
+    server.kill();
+    let names_both = async || {
+        let advice = nodes[0].cluster().advice().join(" ");
+        (advice.contains("peer discovery is failing") && advice.contains("nominates the leader"))
+            .then_some(())
+    };
+    until("the health summary names the store", names_both).await;
+    nodes[0]
+        .state()
+        .within(PATIENCE)
+        .with_retries()
+        .set("k", "v")
+        .await
+        .expect("the cluster works without the store");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn postgres_finds_the_nodes_and_names_their_leader() {
+    let Some(mut server) = postgres() else { return };
+    start_postgres(&mut server);
+    let address = format!("postgresql://postgres@127.0.0.1:{}/postgres", server.port);
+    let connect = async || PostgresLocks::connect(&address, tokio_postgres::NoTls).await.ok();
+    check(
+        until("a connection", &connect).await,
+        until("a connection", &connect).await,
+        &mut server,
+    )
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn etcd_finds_the_nodes_and_names_their_leader() {
+    let Some(mut server) = Server::of(Path::new("/usr/bin/etcd")) else { return };
+    let (client, peer) = ("http://127.0.0.1:PORT", format!("http://127.0.0.1:{}", free_port()));
+    let urls = format!(
+        "--listen-client-urls {client} --advertise-client-urls {client} --listen-peer-urls {peer} \
+         --initial-advertise-peer-urls {peer} --initial-cluster default={peer}"
+    );
+    server.start(&format!("/usr/bin/etcd --data-dir DIR/data {urls}"), &[]);
+    let connect =
+        || EtcdLocks::connect([format!("http://127.0.0.1:{}", server.port)]).expect("an address");
+    let (one, other) = (connect(), connect());
+    until("etcd has a leader", async || one.holder("x").await.ok()).await;
+    check(one, other, &mut server).await;
+}
