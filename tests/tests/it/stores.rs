@@ -37,10 +37,15 @@ async fn start(store: &(impl LockService + Clone + 'static), directory: &Path) -
             .data_dir(directory.join(name))
             .bind(([127, 0, 0, 1], free_port()).into())
             .enable_state();
-        let builder = Node::builder(config.build().expect("it is valid"))
-            .peers(Registry::new(store.clone(), "shop"))
-            .master(LockMaster::new(store.clone(), "shop", id(name)));
-        nodes.push(builder.start().await.expect("it starts"));
+        let config = config.build().expect("it is valid");
+        // A child that another test is forking can hold the lock of the directory for a moment.
+        let start = async || {
+            let builder = Node::builder(config.clone())
+                .peers(Registry::new(store.clone(), "shop"))
+                .master(LockMaster::new(store.clone(), "shop", id(name)));
+            builder.start().await.ok()
+        };
+        nodes.push(until("the node starts", start).await);
     }
     nodes
 }
