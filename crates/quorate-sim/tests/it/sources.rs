@@ -86,6 +86,35 @@ fn nodes_that_all_believe_that_they_may_create_a_cluster_create_one() {
     }
 }
 
+#[test]
+fn a_witness_that_starts_first_does_not_take_the_right_to_bootstrap() {
+    let registry = Registry::new(MemoryLocks::new(), "shop");
+    let notes = play((1, 20), &[], move |me| {
+        let registry = registry.clone();
+        async move {
+            if me.index() == 2 {
+                let config = Config::builder()
+                    .node_id("w")
+                    .bind("10.0.0.3:7001".parse()?)
+                    .insecure()
+                    .seeds(["10.0.0.1:7001"])
+                    .flag("cluster.witness", "true")
+                    .flag("storage.segment_bytes", "65536")
+                    .enable_state();
+                let builder = Node::builder(config.build()?).disk(SimDisk::new().attach());
+                builder.peers(registry).start().await?;
+                return Ok(());
+            }
+            at(3_000).await;
+            let node = start(&me, &SimDisk::new(), 7001, 2, registry).await?;
+            node.state().within(FOREVER).with_retries().set("key", "value").await?;
+            note(&me, "written");
+            Ok(())
+        }
+    });
+    assert_eq!(notes.all("written").len(), 2, "{notes:?}");
+}
+
 /// Fails or hangs between the 10th and the 40th second.
 struct Outage(Registry<MemoryLocks>, bool);
 

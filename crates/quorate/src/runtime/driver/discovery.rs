@@ -72,8 +72,10 @@ impl Discovery {
         has_asked: &mut bool,
         contacts: &mut Vec<SocketAddr>,
     ) -> Result<(), String> {
-        // Members ask too. If their cluster began with seeds, that keeps a later empty node from being the first to ask.
-        if !*has_asked {
+        // The first node to ask may get the right to bootstrap permanently. A node with seeds cannot use that right, so
+        // it asks only once it has a cluster, which keeps a later empty node from being the first.
+        let has_cluster = self.inner.published.status().cluster.is_some();
+        if !*has_asked && (has_cluster || self.inner.config.cluster.seeds.is_empty()) {
             if self.source.may_create(self.disk).await.map_err(|error| error.to_string())? {
                 self.allow_bootstrap().await;
             }
