@@ -127,6 +127,13 @@ impl Cluster {
         Ok(cluster)
     }
 
+    /// The same cluster, whose nodes will start without seeds.
+    #[must_use]
+    pub fn without_seeds(mut self) -> Self {
+        self.seeds.clear();
+        self
+    }
+
     /// The network between the nodes.
     ///
     /// # Panics
@@ -185,7 +192,8 @@ impl Cluster {
             None => vec![("--min-nodes", min_nodes.as_str()), ("--preset", &self.options.preset)],
         };
         // Without seeds, a single node creates a cluster at once.
-        let seeds = (self.slots.len() > 1).then_some(("--seeds", self.seeds.as_str()));
+        let seeds = (self.slots.len() > 1 && !self.seeds.is_empty())
+            .then_some(("--seeds", self.seeds.as_str()));
         let pairs = pairs.into_iter().chain(choices).chain(seeds);
         let pairs = pairs.flat_map(|(name, value)| [name.into(), value.into()]);
         pairs.chain(self.options.flags.iter().cloned()).collect()

@@ -38,6 +38,7 @@ const PAGES_WITH_FEATURES: &[&str] = &[
     "-p=page-of-quorate-membership",
     "-p=page-of-quorate-multi-master",
     "-p=page-of-quorate-raft",
+    "-p=page-of-quorate-replication",
 ];
 
 /// The features that must compile one at a time.

@@ -19,8 +19,15 @@ Usage: cargo xtask test [--only TEXT]
 The output of each check is in target/test-logs. The output of failed checks is printed, too.";
 
 /// The tests of these packages mostly wait for real sockets, timers and processes.
-const REAL_TIME: &[&str] =
-    &["tests", "quorate", "quorate-client", "quorate-etcd", "quorate-postgres", "quorate-tokio"];
+const REAL_TIME: &[&str] = &[
+    "tests",
+    "quorate",
+    "quorate-client",
+    "quorate-etcd",
+    "quorate-kubernetes",
+    "quorate-postgres",
+    "quorate-tokio",
+];
 
 /// These begin first, so that none of them runs alone at the end.
 const LONGEST: &[&str] = &["tests/it", "quorate-sim/it", "quorate-sim-cluster/it"];

@@ -50,6 +50,7 @@ impl Config {
         }
         self.check_founding()?;
         self.check_arbiter()?;
+        self.check_store()?;
         self.check_health()?;
         if !self.cluster.keyring.is_empty() && self.cluster.keyring_file.is_some() {
             return Err(ConfigError::TwoKeyrings);
@@ -120,7 +121,7 @@ impl Config {
 
     fn check_founding(&self) -> Result<(), ConfigError> {
         let ClusterConfig { join, witness, observer, max_voters, .. } = self.cluster;
-        let is_alone = self.cluster.seeds.is_empty();
+        let is_alone = !self.finds_peers();
         if witness && is_alone {
             return Err(ConfigError::WitnessAlone);
         }

@@ -61,7 +61,7 @@ impl Layers {
                 self.set_text(option, text, origin)?;
             }
         }
-        if ["seeds", "bind", "min_nodes"].contains(&flag) {
+        if ["seeds", "bind", "min_nodes", "store_for"].contains(&flag) {
             self.set_text("cluster.enabled", "true", origin)?;
             self.set_text("state.enabled", "true", origin)?;
         }

@@ -373,6 +373,9 @@ fn spelled(key: &Key, value: Value) -> Result<Value, ConfigError> {
         }
         (Shape::Number, value @ Value::Float(_)) => value_of(key, &value.to_string())?,
         (Shape::Text, value @ Value::Integer(_)) => Value::String(value.to_string()),
+        (Shape::List, value) if is_text(&value) && !key.name.ends_with("seeds") => {
+            value_of(key, &text_of(&value).to_ascii_lowercase())?
+        }
         (Shape::List, value)
             if is_text(&value) && value.as_array().is_some_and(|it| !it.is_empty()) =>
         {

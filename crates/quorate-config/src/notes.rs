@@ -12,7 +12,7 @@ impl Config {
         let mut note = |text: &str| notes.push(text.to_owned());
         let cluster = &self.cluster;
         let has_failover = self.failover.enabled;
-        if cluster.seeds.is_empty() && self.min_nodes() > 1 {
+        if !self.finds_peers() && self.min_nodes() > 1 {
             note(
                 "no seeds are set, so this node waits until another node finds it: set cluster.seeds, or \
                  set cluster.min_nodes to 1 for a cluster of this node alone",

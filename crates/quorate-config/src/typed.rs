@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use crate::keys::KEYS;
 use crate::layers::Layers;
 use crate::spelling::plain_error;
-use crate::{ConfigError, HaConfig, Origin, Secret, host};
+use crate::{ConfigError, HaConfig, Origin, Secret, StoreConfig, StoreUse, host};
 
 /// A consistent configuration of a node. Everything is disabled by default.
 #[derive(Debug, Clone)]
@@ -37,6 +37,8 @@ pub struct Config {
     pub replication: ReplicationConfig,
     /// The external state of an arbiter.
     pub arbiter: ArbiterConfig,
+    /// An outside store that takes over parts of the node.
+    pub store: StoreConfig,
     /// Health checks.
     pub health: HealthConfig,
     /// The journal.
@@ -485,6 +487,7 @@ struct Sections {
     failover: FailoverConfig,
     replication: ReplicationConfig,
     arbiter: ArbiterConfig,
+    store: StoreConfig,
     health: HealthConfig,
     storage: StorageConfig,
     api: ApiConfig,
@@ -522,6 +525,7 @@ impl Config {
             failover: sections.failover,
             replication: sections.replication,
             arbiter: sections.arbiter,
+            store: sections.store,
             health: sections.health,
             storage: sections.storage,
             api: sections.api,
@@ -547,7 +551,9 @@ impl Config {
         if self.cluster.join {
             return 1;
         }
-        self.cluster.min_nodes.unwrap_or(match self.cluster.seeds.len() {
+        let has_source = self.store.uses.contains(&StoreUse::Peers);
+        self.cluster.min_nodes.unwrap_or_else(|| match self.cluster.seeds.len() {
+            0 if has_source => self.cluster.max_voters.min(3),
             0 => 1,
             1 => 2,
             _ => 3,
@@ -690,6 +696,7 @@ impl Config {
             failover: self.failover.clone(),
             replication: self.replication.clone(),
             arbiter: self.arbiter.clone(),
+            store: self.store.clone(),
             health: self.health.clone(),
             storage: self.storage.clone(),
             api: self.api.clone(),

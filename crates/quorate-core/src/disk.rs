@@ -6,7 +6,7 @@ use std::io;
 ///
 /// Changes are durable only after a sync: [`DiskFile::sync`] for the bytes of a file,
 /// [`Disk::sync_names`] for created, renamed and removed names. Errors are those of `std::io`; a
-/// full disk is [`io::ErrorKind::StorageFull`].
+/// full disk is [`io::ErrorKind::StorageFull`]. `quorate_storage::check_disk` tests an implementation.
 pub trait Disk: Send {
     /// The names of all files, sorted.
     ///

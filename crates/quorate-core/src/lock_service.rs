@@ -1,6 +1,7 @@
 //! The seam between locks and the parts that need one holder: jobs and failover.
 
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -99,6 +100,68 @@ pub trait LockService: Send + Sync {
     /// service has failed. Jobs and failover end with this result. By default `Ok`.
     fn stopped(&self) -> Asked<'_, ()> {
         Box::pin(async { Ok(()) })
+    }
+
+    /// Keeps a service that stops with this process running for at most `max`, until the result is dropped. A job uses
+    /// this to finish its run. By default it does nothing.
+    fn delay_stop(&self, _max: Duration) -> Box<dyn Send> {
+        Box::new(())
+    }
+}
+
+impl<T: LockService + ?Sized> LockService for Arc<T> {
+    fn try_lock<'a>(
+        &'a self,
+        name: &'a str,
+        owner: &'a str,
+        ttl: Duration,
+    ) -> Asked<'a, Option<FencingToken>> {
+        (**self).try_lock(name, owner, ttl)
+    }
+
+    fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, bool> {
+        (**self).extend(name, ticket)
+    }
+
+    fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, ()> {
+        (**self).release(name, ticket)
+    }
+
+    fn holder<'a>(&'a self, name: &'a str) -> Asked<'a, Option<(String, FencingToken)>> {
+        (**self).holder(name)
+    }
+
+    fn get<'a>(&'a self, key: &'a str) -> Asked<'a, Option<(Vec<u8>, u64)>> {
+        (**self).get(key)
+    }
+
+    fn compare_and_swap<'a>(
+        &'a self,
+        key: &'a str,
+        version: u64,
+        value: Vec<u8>,
+    ) -> Asked<'a, bool> {
+        (**self).compare_and_swap(key, version, value)
+    }
+
+    fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> Asked<'a, u64> {
+        (**self).changed(prefix, seen, wait)
+    }
+
+    fn election_max(&self) -> Duration {
+        (**self).election_max()
+    }
+
+    fn stopping(&self) -> BoxFuture<'_, ()> {
+        (**self).stopping()
+    }
+
+    fn stopped(&self) -> Asked<'_, ()> {
+        (**self).stopped()
+    }
+
+    fn delay_stop(&self, max: Duration) -> Box<dyn Send> {
+        (**self).delay_stop(max)
     }
 }
 

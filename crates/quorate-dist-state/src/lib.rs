@@ -8,9 +8,8 @@
 //!
 //! # Example
 //!
-//! Sessions make retries idempotent. A client that missed a response sends the command again with the same session and
-//! sequence number. Responses are part of the replicated state, so the store returns the original one instead of
-//! applying the command twice:
+//! The store needs no runtime and reads no clock. Feed it commands in the order of your log, each with its position and
+//! time. Here, a lock expires, and the store refuses a write that depends on it:
 //!
 //! ```toml
 //! [dependencies]
@@ -20,18 +19,26 @@
 //!
 //! ```
 //! use quorate_core::{Applied, ClusterTime, LogId};
-//! use quorate_dist_state::{Command, Limits, Op, Reply, Store, Tag};
+//! use quorate_dist_state::{Command, Condition, Limits, LockOp, LockReply, Op, Reply, Store};
 //!
 //! fn main() {
-//!     let mut store = Store::new(Limits::default());
-//!     let at = |index| Applied { id: LogId::new(1, index), time: ClusterTime(0) };
-//!     let open = Command { tag: None, op: Op::OpenSession { ttl_ms: 60_000 } };
-//!     let Reply::Session { session, .. } = store.apply(at(1), open) else { unreachable!() };
-//!     let tag = Some(Tag { session, seq: 1, acked: 0 });
-//!     let put = Command { tag, op: Op::Set { key: "color".into(), value: "blue".into() } };
-//!     let first = store.apply(at(2), put.clone());
-//!     assert_eq!(store.apply(at(3), put), first); // the retry gets the original response
-//!     assert_eq!(store.get(b"color").unwrap().version, 1);
+//!     let (mut store, mut index) = (Store::new(Limits::default()), 0);
+//!     store.begin_format(4); // the newest log format, which has all operations
+//!     let mut apply = |millis, op| {
+//!         index += 1;
+//!         store.apply(Applied { id: LogId::new(1, index), time: ClusterTime(millis) }, Command { tag: None, op })
+//!     };
+//!     let lock = LockOp::Acquire { name: "report".into(), owner: "a".into(), ttl_ms: 1_000, wait_ms: 0 };
+//!     let Reply::Lock(LockReply::Acquired { ticket, .. }) = apply(0, Op::Lock(lock)) else { panic!() };
+//!     let fenced = |value: &'static str| Op::Txn {
+//!         conditions: vec![Condition::Lock { name: "report".into(), ticket }],
+//!         then: vec![Op::Set { key: "total".into(), value: value.into() }],
+//!         otherwise: Vec::new(),
+//!     };
+//!     apply(500, fenced("in time"));
+//!     apply(1_500, Op::Lock(LockOp::Expire)); // due at `store.lock_deadline()`
+//!     apply(1_500, fenced("too late"));
+//!     assert_eq!(store.get(b"total").unwrap().value, "in time");
 //! }
 //! ```
 //!
@@ -42,6 +49,7 @@
 //! - `State<L>` is the handle for reads, writes, transactions, watches, locks and jobs.
 //! - `Link` is the trait through which a `State` reaches the cluster. `quorate::State` uses the node in the same
 //!   process, and `quorate_client::Client` uses the network. A function that takes a `State<impl Link>` accepts both.
+//!   `check_link` tests a link of your own.
 //! - `State::collection` returns a `Collection`, which stores serde values as JSON under a key prefix. It has atomic
 //!   updates, safe retries and typed watches, and a `Mirror` caches it locally.
 //! - `Error` is the error type of collections. Its `ErrorKind` tells you whether a write may have taken effect.

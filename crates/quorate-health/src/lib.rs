@@ -78,6 +78,6 @@ pub use overall::{ComponentHealth, Overall, Probe, overall_status};
 #[doc(hidden)]
 pub use running::descendants;
 #[cfg(feature = "tokio")]
-pub use running::{Check, Checker, DiskCheck, Health, InvalidCheck, Recovery};
+pub use running::{Check, Checker, DiskCheck, Health, InvalidCheck, Recovery, check_checker};
 pub use settings::Settings;
 pub use status::{ComponentType, Finding, HealthStatus};

@@ -10,6 +10,7 @@ mod flags;
 mod logging;
 mod primary;
 mod process_one;
+mod store;
 mod systemd;
 
 use std::io::Write as _;
@@ -230,7 +231,7 @@ async fn start(server: Server, mut config: quorate::Config) -> Result<Node, (Exi
         config.storage = arbiter::STORAGE;
         disk = Some(arbiter::open(config.arbiter.clone()).await?);
     }
-    let mut node = Node::builder(config);
+    let mut node = store::plug_in(Node::builder(config)).await.map_err(|why| (Exit::Usage, why))?;
     if let Some((disk, lease)) = disk {
         node = node.disk(disk).disk_lease(lease);
     }

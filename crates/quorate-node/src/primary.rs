@@ -7,7 +7,7 @@ use quorate::{Node, Unanswered};
 /// When the role shall move, or is lost, `/primary` fails at once. The node releases the role a third of
 /// the lease later, because the service needs time to notice it and to stop.
 pub(crate) async fn hold(node: &Node) {
-    let grace = node.config().failover_policy().lease() / 3;
+    let grace = node.failover().lease() / 3;
     loop {
         match node.failover().primary().await {
             Ok(primary) => {

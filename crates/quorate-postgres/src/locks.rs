@@ -10,9 +10,10 @@ use parking_lot::Mutex;
 use quorate_core::{
     Asked, BootClock, Clock as _, FencingToken, Instant, LockService, Unanswered, millis,
 };
+use tokio::sync::OnceCell;
 use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
 use tokio_postgres::types::Type;
-use tokio_postgres::{Config, Row, Socket};
+use tokio_postgres::{Client, Config, Row, Socket};
 
 use crate::session::Session;
 use crate::{SETUP, number, stored};
@@ -21,6 +22,8 @@ use crate::{SETUP, number, stored};
 #[derive(Debug, Clone)]
 pub struct PostgresLocks {
     session: Arc<Session>,
+    /// Set once the tables are known to exist.
+    setup: Arc<OnceCell<()>>,
     /// By the names of the locks.
     beats: Arc<Mutex<BTreeMap<String, Beat>>>,
 }
@@ -57,6 +60,28 @@ impl PostgresLocks {
         T::TlsConnect: Send,
         <T::TlsConnect as TlsConnect<Socket>>::Future: Send,
     {
+        let locks = Self::connect_lazy(config, tls)?;
+        locks.set_up().await?;
+        Ok(locks)
+    }
+
+    /// Like [`connect`](Self::connect), but without waiting for the database, so that your program can start while it
+    /// is down. Calls fail until it responds.
+    ///
+    /// # Errors
+    ///
+    /// [`Unanswered::Refused`] if `config` is malformed.
+    ///
+    /// # Panics
+    ///
+    /// Outside of a tokio runtime.
+    pub fn connect_lazy<T>(config: &str, tls: T) -> Result<Self, Unanswered>
+    where
+        T: MakeTlsConnect<Socket> + Clone + Send + Sync + 'static,
+        T::Stream: Send,
+        T::TlsConnect: Send,
+        <T::TlsConnect as TlsConnect<Socket>>::Future: Send,
+    {
         let config = config.parse::<Config>();
         let config = config.map_err(|error| {
             let example = "host=db user=shop dbname=shop";
@@ -64,19 +89,31 @@ impl PostgresLocks {
             Unanswered::Refused(format!("{error}{cause}. An example is `{example}`"))
         })?;
         let session = Arc::new(Session::open(config, tls));
-        let setup = session.ask(async |client| {
-            let found = client.query_typed_one(FIND_TABLES, &[]).await?;
-            if found.get(0) { Ok(()) } else { client.batch_execute(SETUP).await }
-        });
-        setup.await?;
-        Ok(Self { session, beats: Arc::default() })
+        Ok(Self { session, setup: Arc::default(), beats: Arc::default() })
+    }
+
+    async fn set_up(&self) -> Result<(), Unanswered> {
+        let create = || {
+            self.session.ask(async |client| {
+                let found = client.query_typed_one(FIND_TABLES, &[]).await?;
+                if found.get(0) { Ok(()) } else { client.batch_execute(SETUP).await }
+            })
+        };
+        self.setup.get_or_try_init(create).await.copied()
+    }
+
+    async fn ask<T, F>(&self, call: impl FnOnce(Arc<Client>) -> F) -> Result<T, Unanswered>
+    where
+        F: Future<Output = Result<T, tokio_postgres::Error>>,
+    {
+        self.set_up().await?;
+        self.session.ask(call).await
     }
 
     /// Reads the row of a lock. `None` if the lock is free.
     async fn held(&self, name: &str) -> Result<Option<Held>, Unanswered> {
         let name = stored(name);
         let row = self
-            .session
             .ask(async |client| client.query_typed_opt(FIND_HOLDER, &[(&name, Type::TEXT)]).await);
         Ok(row.await?.and_then(|row| self.read(&row)))
     }
@@ -115,7 +152,7 @@ impl PostgresLocks {
             // The row changes only if the old holder still gives no sign of life.
             let (token, beat) = held.map_or((0, 0), |held| (held.token, held.beat));
             let (stored, ttl) = (stored(name), number(millis(ttl)));
-            let row = self.session.ask(async |client| {
+            let row = self.ask(async |client| {
                 let values = [
                     (&stored as _, Type::TEXT),
                     (&owner as _, Type::TEXT),
@@ -141,7 +178,7 @@ impl PostgresLocks {
         ticket: FencingToken,
     ) -> Result<bool, Unanswered> {
         let (name, token) = (stored(name), number(ticket.0));
-        let changed = self.session.ask(async |client| {
+        let changed = self.ask(async |client| {
             client.execute_typed(statement, &[(&name, Type::TEXT), (&token, Type::INT8)]).await
         });
         Ok(changed.await? > 0)
@@ -150,9 +187,8 @@ impl PostgresLocks {
     /// A number that differs as soon as a record or the holder of a lock below `prefix` has changed.
     async fn state_of(&self, prefix: &str) -> Result<u64, Unanswered> {
         let prefix = stored(prefix);
-        let rows = self
-            .session
-            .ask(async |client| client.query_typed(FIND_ALL, &[(&prefix, Type::TEXT)]).await);
+        let rows =
+            self.ask(async |client| client.query_typed(FIND_ALL, &[(&prefix, Type::TEXT)]).await);
         let mut hash = DefaultHasher::new();
         for row in rows.await? {
             let version = if row.get("is_lock") {
@@ -206,9 +242,8 @@ impl LockService for PostgresLocks {
     fn get<'a>(&'a self, key: &'a str) -> Asked<'a, Option<(Vec<u8>, u64)>> {
         Box::pin(async move {
             let key = stored(key);
-            let row = self
-                .session
-                .ask(async |client| client.query_typed_opt(GET, &[(&key, Type::TEXT)]).await);
+            let row =
+                self.ask(async |client| client.query_typed_opt(GET, &[(&key, Type::TEXT)]).await);
             Ok(row.await?.map(|row| (row.get(0), row.get::<_, i64>(1).unsigned_abs())))
         })
     }
@@ -222,7 +257,7 @@ impl LockService for PostgresLocks {
         Box::pin(async move {
             let (key, version) = (stored(key), number(version));
             let statement = if version == 0 { CREATE } else { SWAP };
-            let changed = self.session.ask(async |client| {
+            let changed = self.ask(async |client| {
                 let values = [
                     (&key as _, Type::TEXT),
                     (&value as _, Type::BYTEA),

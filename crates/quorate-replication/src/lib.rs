@@ -13,28 +13,55 @@
 //!
 //! # Example
 //!
+//! Three processes replicate a sum, with `a` as their master. Start them with the arguments `a`, `b` and `c`.
+//!
 //! ```toml
 //! [dependencies]
+//! bytes = "1"
 //! quorate-core = { path = "../quorate/crates/quorate-core" }
-//! quorate-replication = { path = "../quorate/crates/quorate-replication" }
+//! quorate-replication = { path = "../quorate/crates/quorate-replication", features = ["tokio"] }
+//! tokio = { version = "1", features = ["macros", "rt-multi-thread", "signal"] }
 //! ```
 //!
-//! ```
-//! use quorate_core::{Configuration, Instant, NodeId, Outbox, Recovered};
-//! use quorate_replication::{Config, Output, Replicator};
+//! ```no_run
+//! use quorate_core::{Applied, FixedMaster, NodeId, RawStateMachine, RestoreError};
+//! # #[cfg(feature = "tokio")]
+//! use quorate_replication::{Options, Replicated};
 //!
-//! fn main() -> Result<(), Box<dyn std::error::Error>> {
-//!     let (me, now) = (NodeId::new("a")?, Instant::ZERO);
-//!     let mut log = Replicator::new(me.clone(), Config::default(), &Recovered::default(), now);
-//!     let mut out = Outbox::new();
-//!     log.bootstrap(now, Configuration::of_voters([me]), &mut out);
-//!     assert!(matches!(out.as_slice(), [Output::Persist(_), Output::Committed(_)]));
-//!     Ok(())
+//! struct Sum(u64);
+//!
+//! impl RawStateMachine for Sum {
+//!     fn apply(&mut self, _: Applied, command: &[u8]) -> bytes::Bytes {
+//!         self.0 += command.iter().map(|byte| u64::from(*byte)).sum::<u64>();
+//!         self.0.to_string().into()
+//!     }
+//!     fn snapshot(&self) -> bytes::Bytes { self.0.to_le_bytes().to_vec().into() }
+//!     fn restore(&mut self, snapshot: &[u8]) -> Result<(), RestoreError> {
+//!         self.0 = u64::from_le_bytes(snapshot.try_into().map_err(|_| RestoreError("not 8 bytes".into()))?);
+//!         Ok(())
+//!     }
+//!     fn digest(&self) -> u64 { self.0 }
+//! }
+//!
+//! # #[cfg(not(feature = "tokio"))] fn main() {}
+//! # #[cfg(feature = "tokio")]
+//! #[tokio::main]
+//! async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//!     let [a, b, c] = [NodeId::new("a")?, NodeId::new("b")?, NodeId::new("c")?];
+//!     let members = [(a.clone(), "127.0.0.1:7171"), (b, "127.0.0.1:7172"), (c, "127.0.0.1:7173")];
+//!     let me = NodeId::new(&std::env::args().nth(1).unwrap_or_default())?;
+//!     let address = members.iter().find(|(id, _)| *id == me).ok_or("name a, b or c")?.1;
+//!     let options = Options::new("sum", me.clone(), format!("data-{me}")).bind(address.parse()?).bootstrap(members);
+//!     let node = Replicated::start(options, Sum(0), FixedMaster::new(a.clone())).await?;
+//!     node.wait_for_leader(&a).await;
+//!     if me == a {
+//!         println!("{:?}", node.propose(vec![4], std::time::Duration::from_secs(5)).await?);
+//!     }
+//!     Ok(tokio::signal::ctrl_c().await?)
 //! }
 //! ```
 //!
-//! `examples/examples/replicate_under_a_named_master.rs` uses `Replicated::start` to replicate a state across three
-//! nodes.
+//! `examples/examples/replicate_under_a_named_master.rs` also moves the role of the master.
 //!
 //! # Invariants
 //!

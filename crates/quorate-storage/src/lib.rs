@@ -83,6 +83,7 @@ mod cell_disk;
 mod checkpoint;
 mod codec;
 mod compress;
+mod conformance;
 mod data_dir_view;
 mod deprecated;
 mod error;
@@ -107,6 +108,7 @@ mod terms;
 
 pub use aside::PutAside;
 pub use cell_disk::{Cell, CellDisk, CellError};
+pub use conformance::check_disk;
 pub use data_dir_view::DataDirView;
 #[doc(hidden)]
 pub use deprecated::*;

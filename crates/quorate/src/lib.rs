@@ -94,7 +94,7 @@ mod documentation {
     struct Leadership;
     #[doc = include_str!("../../../docs/guides/locks.md")]
     struct Locks;
-    #[cfg(feature = "multi-master")]
+    #[cfg(all(feature = "health", feature = "multi-master"))]
     #[doc = include_str!("../../../docs/guides/swapping.md")]
     struct Swapping;
     #[doc = include_str!("../../../docs/guides/state-machine.md")]
@@ -129,13 +129,17 @@ pub mod status;
 #[cfg(feature = "tokio")]
 pub mod parts {
     pub use quorate_core::{
-        Asked, Disk, DiskFile, DiskId, DnsPeers, FixedMaster, MasterNomination, MasterSource,
-        NamedMaster, PeerSource, Unanswered,
+        Asked, BoxFuture, Disk, DiskFile, DiskId, DnsPeers, FixedMaster, MasterNomination,
+        MasterSource, NamedMaster, PeerSource, Unanswered,
     };
+    pub use quorate_dist_state::running::{Link, State, check_link};
+    #[cfg(feature = "health")]
+    pub use quorate_health::{Checker, ComponentType, check_checker};
     pub use quorate_lock::{
         LockMaster, MemoryLocks, Registry, check_lock_service, check_lock_service_pair,
         check_master_source, check_peer_source,
     };
+    pub use quorate_storage::check_disk;
 }
 
 // What a service needs to run a node.

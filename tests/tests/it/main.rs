@@ -26,6 +26,7 @@ mod overload;
 mod platforms;
 mod processes;
 mod quoratectl;
+mod store_options;
 mod stores;
 mod systemd;
 mod tls;

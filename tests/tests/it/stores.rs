@@ -1,4 +1,4 @@
-//! Embedded nodes that find each other, and their leader, through a real PostgreSQL or etcd.
+//! Embedded nodes that find each other, and their leader, through a real PostgreSQL, etcd or Kubernetes API server.
 
 use std::path::Path;
 use std::time::Duration;
@@ -8,8 +8,9 @@ use quorate::parts::{
 };
 use quorate::{Config, LockService, Node, NodeId};
 use quorate_etcd::EtcdLocks;
+use quorate_kubernetes::KubernetesLocks;
 use quorate_postgres::PostgresLocks;
-use quorate_tests::{PATIENCE, Server, free_port, postgres, start_postgres};
+use quorate_tests::{PATIENCE, Server, etcd, free_port, kubernetes, postgres, start_postgres};
 use tokio::time::{sleep, timeout};
 
 async fn until<T>(what: &str, mut condition: impl AsyncFnMut() -> Option<T>) -> T {
@@ -124,16 +125,20 @@ async fn postgres_finds_the_nodes_and_names_their_leader() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn etcd_finds_the_nodes_and_names_their_leader() {
-    let Some(mut server) = Server::of(Path::new("/usr/bin/etcd")) else { return };
-    let (client, peer) = ("http://127.0.0.1:PORT", format!("http://127.0.0.1:{}", free_port()));
-    let urls = format!(
-        "--listen-client-urls {client} --advertise-client-urls {client} --listen-peer-urls {peer} \
-         --initial-advertise-peer-urls {peer} --initial-cluster default={peer}"
-    );
-    server.start(&format!("/usr/bin/etcd --data-dir DIR/data {urls}"), &[]);
+    let Some(mut server) = etcd() else { return };
     let connect =
         || EtcdLocks::connect([format!("http://127.0.0.1:{}", server.port)]).expect("an address");
     let (one, other) = (connect(), connect());
     until("etcd has a leader", async || one.holder("x").await.ok()).await;
     check(one, other, &mut server).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn kubernetes_finds_the_nodes_and_names_their_leader() {
+    let Some(mut server) = kubernetes() else { return };
+    let file = kube::config::Kubeconfig::read_from(server.path("admin")).expect("a kubeconfig");
+    let config =
+        kube::Config::from_custom_kubeconfig(file, &Default::default()).await.expect("it is valid");
+    let connect = || KubernetesLocks::with_config(config.clone()).expect("it is valid");
+    check(connect(), connect(), &mut server).await;
 }

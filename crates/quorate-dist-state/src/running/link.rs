@@ -21,7 +21,7 @@ use crate::{
 ///
 /// The defaults of the provided methods keep simple links compiling. For efficient collections, also provide
 /// [`pools`](Self::pools), [`changes`](Self::changes) and [`WriteFailure::failure`]. A link that wraps another should
-/// forward all methods.
+/// forward all methods. [`check_link`](super::check_link) tests an implementation.
 pub trait Link: Clone + fmt::Debug + Send + Sync + 'static {
     /// Why a write did not succeed.
     type WriteError: WriteFailure;

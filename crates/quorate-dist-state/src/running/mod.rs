@@ -5,10 +5,12 @@
 
 mod changes;
 mod collection;
+mod conformance;
 mod entry;
 mod error;
 mod link;
 mod locks;
+mod outside;
 mod pools;
 mod queue;
 mod retries;
@@ -21,16 +23,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{ConsistencyLevel, FencingToken, LogId, NodeId, WriteStatus, millis};
+use quorate_core::{
+    BootClock, Clock as _, ConsistencyLevel, FencingToken, LogId, NodeId, WriteStatus, millis,
+};
 use tracing::Instrument as _;
 use tracing::field::Empty;
 
 pub use self::changes::{ChangeSource, Changes};
 pub use self::collection::{Collection, Event, Events, Mirror};
+pub use self::conformance::check_link;
 pub use self::entry::Entry;
 pub use self::error::{Error, ErrorKind};
 pub use self::link::{CopyState, Dial, Link, TakeLock, TakenLock, WriteFailure};
 pub use self::locks::new_call;
+use self::outside::OutsideStore;
 pub use self::pools::Pools;
 pub use self::queue::{LockQueue, QueuePlace, Turn, poll_turn, take_lock, take_lock_for};
 pub use self::runner::{BoxError, Runner, RunnerError, Shutdown};
@@ -48,14 +54,25 @@ pub struct State<L> {
     link: L,
     wait: Duration,
     level: Option<ConsistencyLevel>,
-    /// Writes take effect only while the lock with this name is held under this ticket.
-    under: Option<(Bytes, FencingToken)>,
+    /// Writes take effect only while this lock is held.
+    under: Option<Under>,
+    /// Where this handle keeps locks and records as a `LockService`, if not in the shared state.
+    outside: Option<Arc<OutsideStore>>,
     /// The owner of locks that are acquired through this handle.
     owner: Option<Arc<str>>,
     /// The number of the call for which this handle extends and releases a lock.
     call: u64,
     /// Whether writes of keys are retried in a session.
     retries: bool,
+}
+
+/// The lock on which the writes of a handle depend.
+#[derive(Clone)]
+struct Under {
+    name: Bytes,
+    ticket: FencingToken,
+    /// The store of the lock, if that is not the shared state.
+    outside: Option<Arc<OutsideStore>>,
 }
 
 impl<L: fmt::Debug> fmt::Debug for State<L> {
@@ -67,7 +84,16 @@ impl<L: fmt::Debug> fmt::Debug for State<L> {
 impl<L: Link> State<L> {
     /// A handle over `link`.
     pub const fn over(link: L) -> Self {
-        Self { link, wait: WAIT, level: None, under: None, owner: None, call: 0, retries: false }
+        Self {
+            link,
+            wait: WAIT,
+            level: None,
+            under: None,
+            outside: None,
+            owner: None,
+            call: 0,
+            retries: false,
+        }
     }
 
     /// The way to the cluster.
@@ -411,9 +437,18 @@ impl<L: Link> State<L> {
         ran
     }
 
-    async fn write_once(&self, command: Command, wait: Duration) -> Result<Ran, L::WriteError> {
+    /// The ticket in the shared state that stands for `under`. Getting it reduces `wait`.
+    async fn fence(&self, under: &Under, wait: &mut Duration) -> Result<FencingToken, NotDone> {
+        let Some(outside) = &under.outside else { return Ok(under.ticket) };
+        let deadline = BootClock.now() + *wait;
+        let ticket = outside.proxy_ticket(&self.link, (&under.name, under.ticket), *wait).await;
+        *wait = deadline.since(BootClock.now());
+        ticket
+    }
+
+    async fn write_once(&self, command: Command, mut wait: Duration) -> Result<Ran, L::WriteError> {
         let (command, is_wrapped) = match &self.under {
-            Some((name, ticket)) => command.under_lock(name, *ticket),
+            Some(under) => command.under_lock(&under.name, self.fence(under, &mut wait).await?),
             None => (command, false),
         };
         let mut ran = self.link.write(command, self.level, wait).await?;
@@ -450,6 +485,10 @@ impl<L: Link> State<L> {
         query: Query,
         level: ReadLevel,
     ) -> Result<(Found, Revision), L::ReadError> {
+        let mut wait = self.wait;
+        if let Some(under) = &self.under {
+            self.fence(under, &mut wait).await?;
+        }
         let key = || match &query {
             Query::Get { key } | Query::Range { prefix: key, .. } => {
                 Some(tracing::field::debug(key))
@@ -457,7 +496,7 @@ impl<L: Link> State<L> {
             _ => None,
         };
         let span = tracing::debug_span!("quorate.read", key = key(), attempts = 1, outcome = Empty);
-        let found = self.link.read(query, level, self.wait).instrument(span.clone()).await;
+        let found = self.link.read(query, level, wait).instrument(span.clone()).await;
         span.record("outcome", if found.is_ok() { "ok" } else { "failed" });
         found
     }

@@ -19,13 +19,7 @@ pub(super) struct Group<S> {
 impl<S: LockService> Group<S> {
     /// The group `name`. Groups with different names share no lock and no record.
     pub(super) fn new(service: S, name: &str) -> Self {
-        let prefix = if name.is_empty() {
-            "\0quorate/failover/".to_owned()
-        } else {
-            // A single slash ends the name, so that the names of two groups are never equal.
-            format!("\0quorate/failover-{}/", name.replace('/', "//"))
-        };
-        Self { service, prefix: prefix.into() }
+        Self { service, prefix: prefix(name).into() }
     }
 
     /// The name of the lock of the primary.
@@ -126,6 +120,21 @@ impl<S: LockService> Group<S> {
     }
 }
 
+fn prefix(group: &str) -> String {
+    if group.is_empty() {
+        "\0quorate/failover/".to_owned()
+    } else {
+        // A single slash ends the name, so that the names of two groups are never equal.
+        format!("\0quorate/failover-{}/", group.replace('/', "//"))
+    }
+}
+
+/// The key of the record of `group`. No agent becomes primary unless it can read and write this record, so a group
+/// that has moved to another store leaves the ID of that store here.
+pub(super) fn record_key(group: &str) -> String {
+    format!("{}record", prefix(group))
+}
+
 fn split<T>(answer: Result<T, Unanswered>) -> (Option<T>, Option<Unanswered>) {
     match answer {
         Ok(answer) => (Some(answer), None),
@@ -142,6 +151,11 @@ async fn within<T>(
 }
 
 fn parse(text: &[u8]) -> Result<Record, Unanswered> {
+    if text.starts_with(b"store ") {
+        let why = "this failover group keeps its role in an outside store, so this node will not become primary. \
+                   Give it the same store as the other nodes";
+        return Err(Unanswered::Refused(why.to_owned()));
+    }
     serde_json::from_slice(text).map_err(|error| unreadable(&error))
 }
 

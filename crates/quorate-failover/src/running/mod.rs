@@ -51,6 +51,15 @@ impl Default for FailoverOptions {
     }
 }
 
+impl FailoverOptions {
+    /// The key of the group's record in the lock service.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn record_key(&self) -> String {
+        calls::record_key(&self.group)
+    }
+}
+
 impl<S> Clone for Failover<S> {
     fn clone(&self) -> Self {
         Self { commands: self.commands.clone(), lease: self.lease, failure: self.failure.clone() }
@@ -92,6 +101,24 @@ impl<S: LockService + Clone + 'static> Failover<S> {
     #[must_use]
     pub fn off(reason: &str) -> Self {
         Self { commands: Err(reason.into()), lease: Duration::ZERO, failure: Arc::default() }
+    }
+
+    /// How long the role lasts without an extension. This is longer than the policy says if the lock service needs more
+    /// time to elect a leader.
+    #[must_use]
+    pub const fn lease(&self) -> Duration {
+        self.lease
+    }
+
+    /// Why the last call to the lock service failed, or `None` if it succeeded.
+    ///
+    /// # Cancel safety
+    ///
+    /// Safe.
+    pub async fn problem(&self) -> Option<Unanswered> {
+        let (answer, problem) = oneshot::channel();
+        self.send(Command::Problem(answer)).await.ok()?;
+        problem.await.ok().flatten()
     }
 
     /// Waits until this node is the primary, and returns the guard of the role. Dropping the guard lets

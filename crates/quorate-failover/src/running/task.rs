@@ -25,6 +25,7 @@ pub(super) enum Command<S> {
     Status(Option<Box<View>>, oneshot::Sender<FailoverStatus>),
     /// The caller wants to use the lock service.
     Group(oneshot::Sender<Group<S>>),
+    Problem(oneshot::Sender<Option<Unanswered>>),
     Stop,
 }
 
@@ -58,7 +59,7 @@ pub(super) struct Task<S> {
     /// The task ends only after these.
     releases: JoinSet<Answer>,
     /// Why the service does not answer.
-    trouble: Option<String>,
+    trouble: Option<Unanswered>,
     is_stopping: bool,
     has_service_stopped: bool,
     has_handles: bool,
@@ -160,6 +161,7 @@ impl<S: LockService + Clone + 'static> Task<S> {
                 let _ = answer.send(status);
             }
             Some(Command::Group(answer)) => drop(answer.send(self.group.clone())),
+            Some(Command::Problem(answer)) => drop(answer.send(self.trouble.clone())),
             Some(Command::Stop) => self.stop(),
             // A program may go on with its guard alone.
             None => self.has_handles = false,
@@ -179,11 +181,10 @@ impl<S: LockService + Clone + 'static> Task<S> {
             self.trouble = None;
             return;
         };
-        let text = error.to_string();
-        if matches!(error, Unanswered::Refused(_)) && self.trouble.as_ref() != Some(&text) {
+        if matches!(error, Unanswered::Refused(_)) && self.trouble.as_ref() != Some(&error) {
             tracing::warn!(%error, "failover is not working");
         }
-        self.trouble = Some(text);
+        self.trouble = Some(error.clone());
         if error == Unanswered::Stopped && !self.is_stopping {
             self.has_service_stopped = true;
             self.stop();

@@ -15,7 +15,7 @@ use super::{Recovery, command, servers};
 use crate::{ComponentType, Finding, Settings};
 
 /// Examines a component. Implement it for an own check that needs a state; for others
-/// [`Check::call`] takes a closure.
+/// [`Check::call`] takes a closure. [`check_checker`](super::check_checker) tests an implementation.
 pub trait Checker: Send + Sync + 'static {
     /// Examines the component once.
     ///

@@ -3,6 +3,7 @@
 mod blocking;
 mod check;
 mod command;
+mod conformance;
 mod descendants;
 mod disk;
 mod driver;
@@ -14,6 +15,7 @@ mod recovery;
 mod servers;
 
 pub use check::{Check, Checker};
+pub use conformance::check_checker;
 pub use descendants::descendants;
 pub use disk::DiskCheck;
 pub use health::Health;

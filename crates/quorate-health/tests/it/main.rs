@@ -4,6 +4,8 @@
 
 #[cfg(feature = "tokio")]
 mod answers;
+#[cfg(feature = "tokio")]
+mod conformance;
 mod invariants;
 #[cfg(feature = "tokio")]
 mod local;

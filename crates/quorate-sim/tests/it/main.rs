@@ -8,9 +8,11 @@ mod collections_under_faults;
 mod examples;
 mod failover;
 mod jobs;
+mod link_suite;
 mod locks;
 mod merged;
 mod node;
+mod outside_failover;
 mod promises;
 #[cfg(feature = "cluster")]
 mod replicas;

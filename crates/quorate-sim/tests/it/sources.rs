@@ -97,7 +97,7 @@ fn a_witness_that_starts_first_does_not_take_the_right_to_bootstrap() {
                     .node_id("w")
                     .bind("10.0.0.3:7001".parse()?)
                     .insecure()
-                    .seeds(["10.0.0.1:7001"])
+                    .flag("store.uses", "peers")
                     .flag("cluster.witness", "true")
                     .flag("storage.segment_bytes", "65536")
                     .enable_state();

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "helpers of tests are tests")]
 
 mod cell_disk;
+mod conformance;
 mod failing;
 mod format;
 mod invariants;

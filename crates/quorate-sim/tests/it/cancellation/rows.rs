@@ -355,6 +355,11 @@ fn failover<L: TestLink>() -> Vec<Row<L>> {
             assert!(call!(t, pair.a.last_status()).is_primary);
             pair.ends_with("a", 1).await;
         },
+        "Failover::problem" => {
+            let pair = t.pair().await;
+            t.attempt(pair.a.problem()).await;
+            pair.ends_with("a", 1).await;
+        },
         "Failover::pause" => {
             let pair = t.pair().await;
             call!(t, pair.a.pause());

@@ -2,20 +2,29 @@
 
 use std::marker::PhantomData;
 
-use quorate_core::{BootstrapProposal, ClusterId, Configuration, Disk, MasterSource, PeerSource};
+use quorate_core::{
+    BootstrapProposal, ClusterId, Configuration, Disk, LockService, MasterSource, PeerSource,
+};
 
 use super::disk_lease::DiskLease;
 use super::start_error::StartError;
+use crate::config::StoreUse;
 use crate::runtime::handles::Node;
-use crate::{Config, NamedStateMachine, StateMachine};
+use crate::{Config, ConfigError, NamedStateMachine, StateMachine};
 
 /// Builds a node.
 #[derive(Debug)]
 #[must_use]
 pub struct NodeBuilder<S = ()> {
     pub(super) config: Config,
+    pub(super) parts: Parts,
+    of: PhantomData<fn() -> S>,
+}
+
+/// What the program has plugged in.
+#[derive(Debug)]
+pub(super) struct Parts {
     pub(super) own: Option<NamedStateMachine>,
-    pub(super) of: PhantomData<fn() -> S>,
     pub(super) disk: Option<Part<dyn Disk>>,
     pub(super) founders: Option<BootstrapProposal>,
     pub(super) initial_format: u32,
@@ -24,6 +33,23 @@ pub struct NodeBuilder<S = ()> {
     pub(super) master: Option<Part<dyn MasterSource>>,
     pub(super) disk_lease: Option<DiskLease>,
     pub(super) peers: Option<Part<dyn PeerSource>>,
+    pub(super) failover: Option<Part<dyn LockService>>,
+}
+
+impl Parts {
+    /// Fails if the configuration relies on a part that is missing. Without its source of peers, for example, each node
+    /// would create a cluster of its own.
+    pub(super) fn check(&self, config: &Config) -> Result<(), ConfigError> {
+        let parts = [
+            (StoreUse::Peers, self.peers.is_some(), "NodeBuilder::peers"),
+            (StoreUse::Leader, self.master.is_some(), "NodeBuilder::master"),
+            (StoreUse::Failover, self.failover.is_some(), "NodeBuilder::failover_over"),
+        ];
+        let missing =
+            parts.into_iter().find(|(part, is_set, _)| !is_set && config.store.uses.contains(part));
+        let fix = "`store.uses` names this part, so the program must plug it in";
+        missing.map_or(Ok(()), |(_, _, key)| Err(ConfigError::Missing { key, fix }))
+    }
 }
 
 /// A part that the program has plugged in.
@@ -44,10 +70,8 @@ impl Node {
 
 impl NodeBuilder {
     pub(super) const fn new(config: Config) -> Self {
-        Self {
-            config,
+        let parts = Parts {
             own: None,
-            of: PhantomData,
             disk: None,
             founders: None,
             initial_format: 2,
@@ -55,7 +79,9 @@ impl NodeBuilder {
             master: None,
             disk_lease: None,
             peers: None,
-        }
+            failover: None,
+        };
+        Self { config, parts, of: PhantomData }
     }
 
     /// Replicates a [`StateMachine`] of your own, beside the key-value store: see [`Node::machine`].
@@ -66,7 +92,7 @@ impl NodeBuilder {
     pub fn state_machine<S: StateMachine>(self, name: impl AsRef<str>, state: S) -> NodeBuilder<S> {
         let mut builder = self.typed();
         builder.config.state.enabled = true;
-        builder.own = Some(NamedStateMachine::new(name, state));
+        builder.parts.own = Some(NamedStateMachine::new(name, state));
         builder
     }
 }
@@ -74,42 +100,19 @@ impl NodeBuilder {
 impl<S> NodeBuilder<S> {
     /// The same builder for a node with another type.
     fn typed<T>(self) -> NodeBuilder<T> {
-        let Self {
-            config,
-            own,
-            of: _,
-            disk,
-            founders,
-            initial_format,
-            api,
-            master,
-            disk_lease,
-            peers,
-        } = self;
-        NodeBuilder {
-            config,
-            own,
-            of: PhantomData,
-            disk,
-            founders,
-            initial_format,
-            api,
-            master,
-            disk_lease,
-            peers,
-        }
+        NodeBuilder { config: self.config, parts: self.parts, of: PhantomData }
     }
 
     /// Keeps the journal on your own disk instead of in `node.data_dir`.
     pub fn disk(mut self, disk: Box<dyn Disk>) -> Self {
-        self.disk = Some(Part(disk));
+        self.parts.disk = Some(Part(disk));
         self
     }
 
     /// Stops the node when the lease is over: for a [`disk`](Self::disk) that another node can take
     /// over.
     pub fn disk_lease(mut self, disk_lease: DiskLease) -> Self {
-        self.disk_lease = Some(disk_lease);
+        self.parts.disk_lease = Some(disk_lease);
         self
     }
 
@@ -120,7 +123,7 @@ impl<S> NodeBuilder<S> {
     /// Locks, transactions and session keys become available once the leader has reached every member. Add
     /// [`initial_format`](Self::initial_format) to have them from the start.
     pub fn initial_members(mut self, cluster: ClusterId, configuration: Configuration) -> Self {
-        self.founders = Some(BootstrapProposal { cluster, configuration });
+        self.parts.founders = Some(BootstrapProposal { cluster, configuration });
         self
     }
 
@@ -131,7 +134,7 @@ impl<S> NodeBuilder<S> {
     /// This has no effect on an existing cluster. Nodes that find each other through seeds don't need it, because
     /// they learn each other's formats before they create the cluster.
     pub const fn initial_format(mut self, format: u32) -> Self {
-        self.initial_format = format;
+        self.parts.initial_format = format;
         self
     }
 
@@ -143,7 +146,7 @@ impl<S> NodeBuilder<S> {
 
     /// Publishes `host:port` of this node's API, for clients of other nodes. By default that is `api.advertise`.
     pub fn api_address(mut self, address: impl Into<String>) -> Self {
-        self.api = Some(address.into());
+        self.parts.api = Some(address.into());
         self
     }
 
@@ -154,7 +157,7 @@ impl<S> NodeBuilder<S> {
     /// not the named one transfers its leadership as soon as the named node has all entries, but at most once in 10 s.
     /// Leave the priorities equal: a node of higher priority would take leadership back.
     pub fn master(mut self, source: impl MasterSource + 'static) -> Self {
-        self.master = Some(Part(Box::new(source)));
+        self.parts.master = Some(Part(Box::new(source)));
         self
     }
 
@@ -164,7 +167,21 @@ impl<S> NodeBuilder<S> {
     /// Without seeds, only the node that the source [allows](PeerSource::may_create) bootstraps the cluster, together
     /// with `min_nodes` nodes (3 by default). With seeds, the seeds bootstrap it as usual.
     pub fn peers(mut self, source: impl PeerSource + 'static) -> Self {
-        self.peers = Some(Part(Box::new(source)));
+        self.parts.peers = Some(Part(Box::new(source)));
+        if !self.config.store.uses.contains(&StoreUse::Peers) {
+            self.config.store.uses.push(StoreUse::Peers);
+        }
+        self
+    }
+
+    /// Enables failover, and keeps the role of the primary in `store`, such as PostgreSQL, instead of in the cluster.
+    /// The role then moves even without a quorum of nodes, so two machines survive the crash of either.
+    ///
+    /// All nodes of a failover group must use the same store. The cluster remembers the first one, and a node with
+    /// another store, or with none, never becomes primary. [`Lock::state`](crate::Lock::state) still needs a quorum.
+    pub fn failover_over(mut self, store: impl LockService + 'static) -> Self {
+        self.parts.failover = Some(Part(Box::new(store)));
+        (self.config.failover.enabled, self.config.state.enabled) = (true, true);
         self
     }
 

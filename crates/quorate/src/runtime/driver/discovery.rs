@@ -15,10 +15,8 @@ use crate::runtime::inner::Inner;
 use crate::{Config, NodeInput};
 
 /// Keeps a node without seeds from creating a cluster until its source allows that.
-pub(super) fn forbid_bootstrap(config: &mut Config, tags: &mut Tags) {
-    let cluster = &mut config.cluster;
-    if cluster.seeds.is_empty() {
-        cluster.min_nodes.get_or_insert_with(|| cluster.max_voters.min(3));
+pub(super) fn forbid_bootstrap(config: &Config, tags: &mut Tags) {
+    if config.cluster.seeds.is_empty() {
         tags.extra.insert(BOOTSTRAP_TAG.to_owned(), "0".to_owned());
     }
 }
@@ -72,10 +70,10 @@ impl Discovery {
         has_asked: &mut bool,
         contacts: &mut Vec<SocketAddr>,
     ) -> Result<(), String> {
-        // The first node to ask may get the right to bootstrap permanently. A node with seeds cannot use that right, so
-        // it asks only once it has a cluster, which keeps a later empty node from being the first.
+        // The first node to ask may get the right to bootstrap permanently. A node that cannot use that right
+        // asks only once it has a cluster, which keeps a later empty node from being the first.
         let has_cluster = self.inner.published.status().cluster.is_some();
-        if !*has_asked && (has_cluster || self.inner.config.cluster.seeds.is_empty()) {
+        if !*has_asked && (has_cluster || self.can_bootstrap()) {
             if self.source.may_create(self.disk).await.map_err(|error| error.to_string())? {
                 self.allow_bootstrap().await;
             }
@@ -99,9 +97,14 @@ impl Discovery {
         Ok(())
     }
 
+    fn can_bootstrap(&self) -> bool {
+        let cluster = &self.inner.config.cluster;
+        cluster.seeds.is_empty() && !(cluster.witness || cluster.observer || cluster.join)
+    }
+
     async fn allow_bootstrap(&self) {
         let config = &self.inner.config;
-        if config.cluster.seeds.is_empty() {
+        if self.can_bootstrap() {
             // Without the tag, a cluster of one begins as it does on any node without seeds.
             let value = (config.min_nodes() > 1).then(|| MAY_CREATE.to_owned());
             self.send(NodeInput::Tag { name: BOOTSTRAP_TAG.to_owned(), value }).await;

@@ -33,8 +33,7 @@ pub(super) struct Performer {
     /// Stops the node.
     pub(super) failed: mpsc::Sender<StopReason>,
     pub(super) resolver: Resolver,
-    /// Names without an address at their last lookup.
-    pub(super) unresolved: Arc<Mutex<BTreeSet<String>>>,
+    pub(super) lookups: Arc<Mutex<Lookups>>,
     pub(super) size_log: SizeLog,
     /// Whether the cluster was created since the last turn.
     pub(super) has_created_cluster: bool,
@@ -124,8 +123,8 @@ impl Perform<NodeMachine> for Performer {
                 Err(error) => tracing::error!(%error, %to, "could not encode a packet"),
             },
             Effect::Resolve { name } => {
-                let (resolver, unresolved) = (self.resolver.clone(), self.unresolved.clone());
-                tokio::spawn(resolve(name, resolver, unresolved, self.inner.clone()));
+                let (resolver, lookups) = (self.resolver.clone(), self.lookups.clone());
+                tokio::spawn(resolve(name, resolver, lookups, self.inner.clone()));
             }
             Effect::Encode(image) => {
                 let inputs = self.inner.calls.inputs().clone();
@@ -265,28 +264,35 @@ impl Perform<NodeMachine> for Performer {
 /// How often protocol violations of peers are logged.
 const DISTRUSTED_LOG_EVERY: Duration = Duration::from_secs(10);
 
+/// What has been logged about the lookups of host names.
+#[derive(Debug, Default)]
+pub(super) struct Lookups {
+    /// Names without an address at their last lookup.
+    unresolved: BTreeSet<String>,
+    has_warned_of_seed: bool,
+}
+
 /// Looks up a name. The node asks again if there is no address.
 async fn resolve(
     name: String,
     resolver: Resolver,
-    unresolved: Arc<Mutex<BTreeSet<String>>>,
+    lookups: Arc<Mutex<Lookups>>,
     inner: Arc<Inner>,
 ) {
     let addresses = match resolver.resolve(&name).await {
         Ok(addresses) => {
-            unresolved.lock().remove(&name);
+            lookups.lock().unresolved.remove(&name);
             let cluster = &inner.config.cluster;
             let may_create = !cluster.join && inner.published.status().cluster.is_none();
-            // The set also remembers that this warning was logged.
             if may_create
                 && addresses.len() > 1
                 && cluster.seeds.contains(&name)
-                && unresolved.lock().insert(String::new())
+                && !std::mem::replace(&mut lookups.lock().has_warned_of_seed, true)
             {
                 tracing::warn!(
                     %name,
                     "each address of this name counts as a seed, so nodes that get different DNS answers could \
-                     create two clusters. List each node in `cluster.seeds`, or use `NodeBuilder::peers`"
+                     create two clusters. List each node in `cluster.seeds`, or use peer discovery"
                 );
             }
             addresses
@@ -294,7 +300,7 @@ async fn resolve(
         Err(error) => {
             // Log this once until the name has an address again. Containers that start together have no names at
             // first. A node that finds no cluster warns of it later, with the names.
-            if unresolved.lock().insert(name.clone()) {
+            if lookups.lock().unresolved.insert(name.clone()) {
                 let error: &(dyn Error + 'static) = &error;
                 tracing::info!(%name, error, "a host name did not resolve; it will be looked up again");
             }

@@ -15,7 +15,7 @@ use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
 
-use super::builder::{NodeBuilder, Part};
+use super::builder::{NodeBuilder, Part, Parts};
 use super::discovery::{self, Discovery};
 use super::effects::{Performer, storage_failed};
 use super::event_loop::{StoppedOnDrop, run, supervise};
@@ -43,18 +43,10 @@ impl NodeBuilder {
     }
 
     async fn launch(self) -> Result<Node, StartError> {
-        let Self {
-            mut config,
-            own,
-            of: _,
-            disk,
-            founders,
-            initial_format,
-            api,
-            master,
-            disk_lease,
-            peers,
-        } = self;
+        let Self { config, parts, .. } = self;
+        parts.check(&config)?;
+        let Parts { own, disk, founders, initial_format, api, master, disk_lease, peers, failover } =
+            parts;
         if !config.cluster_enabled() {
             return Err(StartError::NothingEnabled);
         }
@@ -64,8 +56,7 @@ impl NodeBuilder {
         if let Some(own) = &own {
             own.check_start().map_err(StartError::StateMachine)?;
         }
-        let is_relevant = |note: &String| peers.is_none() || !note.starts_with("no seeds");
-        for note in config.notes().into_iter().filter(is_relevant) {
+        for note in config.notes() {
             tracing::warn!("{note}");
         }
         let mut tags = Tags {
@@ -79,7 +70,7 @@ impl NodeBuilder {
             ..Tags::default()
         };
         if peers.is_some() {
-            discovery::forbid_bootstrap(&mut config, &mut tags);
+            discovery::forbid_bootstrap(&config, &mut tags);
         }
         tags.validate()?;
         let srv = config.cluster.seeds.iter().find(|seed| Resolver::is_srv(seed));
@@ -221,7 +212,8 @@ impl NodeBuilder {
             #[cfg(feature = "multi-master")]
             merged,
         });
-        let node = Node::new(inner.clone(), failover::start(&inner).await?);
+        let store = failover.map(|Part(store)| store.into());
+        let node = Node::new(inner.clone(), failover::start(&inner, store).await?);
         #[cfg(feature = "health")]
         crate::runtime::handles::health_checks::start_configured(&node);
         #[cfg(feature = "multi-master")]
@@ -238,13 +230,12 @@ impl NodeBuilder {
         let known_peers =
             known_peers.map(|(known_peers, writer)| (known_peers, tokio::spawn(writer.run())));
         let resolver = Resolver::new(inner.network.transport().local_addr());
-        let unresolved = Arc::default();
         let performer = Performer {
             inner: inner.clone(),
             storage,
             failed: undecoded,
             resolver,
-            unresolved,
+            lookups: Arc::default(),
             size_log: SizeLog::new(now),
             has_created_cluster: false,
             priority_checked: false,

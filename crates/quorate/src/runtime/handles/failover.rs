@@ -1,9 +1,8 @@
 //! Failover over the shared state of a node.
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use quorate_core::{BootClock, Clock as _};
+use quorate_core::{BootClock, Clock as _, LockService, Unanswered};
 use quorate_failover::{FailoverOptions, FailoverRole, HANDOVER};
 
 use super::node::Node;
@@ -22,8 +21,11 @@ impl<S> Node<S> {
     }
 }
 
-/// Starts failover on this node, if it is enabled.
-pub(crate) async fn start(inner: &Arc<Inner>) -> Result<Failover, ConfigError> {
+/// Starts failover on this node, if it is enabled. The role is kept in `store`, or else in the cluster.
+pub(crate) async fn start(
+    inner: &Arc<Inner>,
+    store: Option<Arc<dyn LockService>>,
+) -> Result<Failover, ConfigError> {
     let config = &inner.config;
     if !config.failover.enabled {
         return Ok(Failover::off("failover is off: set failover.enabled"));
@@ -31,25 +33,31 @@ pub(crate) async fn start(inner: &Arc<Inner>) -> Result<Failover, ConfigError> {
     // A witness has no data for a program.
     let role = if config.cluster.witness { FailoverRole::Standby } else { config.failover.role };
     let (priority, policy) = (config.election.priority, config.failover_policy());
-    let lease = policy.lease();
     let options = FailoverOptions { role, priority, policy, group: config.failover.group.clone() };
-    let state = Local::state(inner);
+    let is_outside = store.is_some();
+    let state = match store {
+        Some(store) => Local::state(inner).locks_in(store, options.record_key()),
+        None => Local::state(inner),
+    };
     let failover =
         Failover::start(state, inner.me.clone(), options).map_err(ConfigError::Failover)?;
     // A new node must catch up before it can become primary.
     failover.set_healthy(false).await;
-    tokio::spawn(report_health(inner.clone(), failover.clone(), lease));
-    tokio::spawn(report_moves(inner.clone(), failover.clone(), lease));
+    tokio::spawn(report_health(inner.clone(), failover.clone(), is_outside));
+    tokio::spawn(report_moves(inner.clone(), failover.clone(), is_outside));
     Ok(failover)
 }
 
 /// Reports whether this node has caught up and is healthy, until the node stops.
 ///
 /// A node becomes unhealthy if it has lacked committed entries for a whole lease.
-async fn report_health(inner: Arc<Inner>, failover: Failover, lease: Duration) {
-    let mut is_healthy = false;
+async fn report_health(inner: Arc<Inner>, failover: Failover, is_outside: bool) {
+    let (mut is_healthy, lease) = (false, failover.lease());
     loop {
-        let has_data = inner.published.lags_for(BootClock.now()) < lease;
+        let now = BootClock.now();
+        // Without a leader no node can catch up, and an outside store is there to keep a primary even then.
+        let has_data = inner.published.lags_for(now) < lease
+            || is_outside && inner.published.status().leader.is_none();
         let is_well = has_data && !inner.health.is_unhealthy();
         if is_healthy != is_well {
             is_healthy = !is_healthy;
@@ -63,10 +71,11 @@ async fn report_health(inner: Arc<Inner>, failover: Failover, lease: Duration) {
     }
 }
 
-/// Publishes each change of the primary as an event, until the node stops.
-async fn report_moves(inner: Arc<Inner>, failover: Failover, lease: Duration) {
+/// Publishes each change of the primary as an event, and problems in the health summary, until the node stops.
+async fn report_moves(inner: Arc<Inner>, failover: Failover, is_outside: bool) {
     let mut known = None;
     while let Ok(mut status) = failover.last_status().await {
+        report_problem(&inner, failover.problem().await, is_outside);
         if let Some(last) = status.changes.pop()
             && known.replace(last.epoch) != Some(last.epoch)
         {
@@ -77,7 +86,23 @@ async fn report_moves(inner: Arc<Inner>, failover: Failover, lease: Duration) {
         tokio::select! {
             biased;
             _ = inner.stop.ended().wait() => return,
-            () = tokio::time::sleep(lease / 4) => {}
+            () = tokio::time::sleep(failover.lease() / 4) => {}
+        }
+    }
+}
+
+fn report_problem(inner: &Inner, problem: Option<Unanswered>, is_outside: bool) {
+    // The health summary already explains why the cluster itself does not respond.
+    let problem = problem.filter(|it| is_outside || matches!(it, Unanswered::Refused(_)));
+    let text = problem.as_ref().map(|why| format!("failover is not working: {why}"));
+    if inner.symptoms.set_outside_problem("failover", text) {
+        match problem {
+            Some(error @ Unanswered::Unknown(_)) => {
+                tracing::warn!(%error, "failover is not working; retrying");
+            }
+            // The agent logs a refusal itself.
+            Some(_) => {}
+            None => tracing::info!("failover works again"),
         }
     }
 }
@@ -92,8 +117,7 @@ pub(crate) async fn give_up(node: &Node) {
         return;
     }
     // A program that does not stop must not keep the node from stopping.
-    let lease = inner.config.failover_policy().lease();
-    if tokio::time::timeout(HANDOVER + lease, failover.stop()).await.is_err() {
+    if tokio::time::timeout(HANDOVER + failover.lease(), failover.stop()).await.is_err() {
         tracing::error!("the primary's task has not stopped; the node is shutting down without it");
     }
 }

@@ -1,0 +1,71 @@
+//! Leader election, singleton jobs and locks with fencing tokens for pods, with nothing but the Kubernetes API.
+//!
+//! [`KubernetesLocks`] implements [`LockService`](quorate_core::LockService) with Leases and `ConfigMap`s. Use it with
+//! `quorate-lock` or `quorate-failover` in a plain Deployment that needs no cluster of its own, or let the nodes of
+//! `quorate` find each other through it.
+//!
+//! # Example
+//!
+//! ```toml
+//! [dependencies]
+//! quorate-kubernetes = { path = "../quorate/crates/quorate-kubernetes" }
+//! quorate-lock = { path = "../quorate/crates/quorate-lock" }
+//! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
+//! ```
+//!
+//! ```no_run
+//! use quorate_kubernetes::KubernetesLocks;
+//! use quorate_lock::Job;
+//!
+//! #[tokio::main]
+//! async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//!     let job = Job::new(KubernetesLocks::connect().await?, "controller");
+//!     job.run(|lock| async move {
+//!         println!("this pod leads, with the fencing token {}", lock.token());
+//!         lock.ends().await;
+//!     })
+//!     .await?;
+//!     Ok(())
+//! }
+//! ```
+//!
+//! The pod's service account needs the permissions in [`RBAC`]. They cover all Leases and `ConfigMap`s of the namespace,
+//! because Kubernetes cannot restrict `create` or `watch` to a prefix. If your program selects a version feature of
+//! `k8s-openapi` other than `latest`, turn off the default features of this crate.
+//!
+//! # How it works
+//!
+//! A lock is a Lease, and a record is a `ConfigMap`. Both carry the label `app.kubernetes.io/managed-by=quorate`. Their
+//! names begin with `quorate-`, and every byte other than `a-z` and `0-9` takes three of the 253 characters that a name
+//! may have. Each write names the `resourceVersion` that it replaces, so of two racing writers only one succeeds.
+//!
+//! The API server doesn't expire Leases. A process takes over a lock once it has seen the Lease unchanged for a whole TTL
+//! on its own clock, so wall clocks don't matter. A process that has just started therefore always waits for one TTL.
+//!
+//! Fencing tokens come from a counter in the Lease `quorate.tokens`. **Don't delete these objects while pods are running,
+//! and never delete the counter**, or a lock could have two holders and tokens would start again at 1.
+//!
+//! # Out of scope
+//!
+//! Kubernetes can't fence your writes, so pass the token to the system that you write to, and have it reject lower ones.
+//! Each acquisition costs five requests and each renewal two, which suits dozens of locks rather than thousands. The
+//! Lease of a process that crashed stays until its lock is used again.
+//!
+//! # Sources
+//!
+//! The Kubernetes documentation: "API Concepts" (resource versions, conflicts and watches), "Leases", "Object Names and
+//! IDs", and "API Priority and Fairness".
+
+mod api;
+mod locks;
+mod objects;
+mod observed;
+
+pub use locks::KubernetesLocks;
+
+/// A manifest with a service account and the permissions that [`KubernetesLocks`] needs:
+///
+/// ```yaml
+#[doc = include_str!("rbac.yaml")]
+/// ```
+pub const RBAC: &str = include_str!("rbac.yaml");

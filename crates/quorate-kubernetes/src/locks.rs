@@ -1,0 +1,280 @@
+//! [`KubernetesLocks`]: the calls of a lock service as conditional writes.
+
+use std::fmt;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use k8s_openapi::api::coordination::v1::Lease;
+use k8s_openapi::api::core::v1::ConfigMap;
+use kube::Config;
+use quorate_core::{Asked, BootClock, Clock as _, FencingToken, LockService, Unanswered};
+use tokio::task::JoinSet;
+
+use crate::api::{Api, describe};
+use crate::objects::{
+    self, COUNTER, TOKEN, VERSION, blank, holder, number, object_name, set_number,
+};
+use crate::observed::Observed;
+
+/// Locks and records in one Kubernetes namespace. Clones share their connections and watches.
+#[derive(Clone)]
+pub struct KubernetesLocks {
+    shared: Arc<Shared>,
+    /// Started by the first caller that waits for a change, and aborted with the last clone.
+    watches: Arc<OnceLock<JoinSet<()>>>,
+}
+
+struct Shared {
+    api: Api,
+    leases: Observed,
+    records: Observed,
+    /// Keeps the callers in this process from racing for the counter.
+    counting: tokio::sync::Mutex<()>,
+}
+
+impl fmt::Debug for KubernetesLocks {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("KubernetesLocks").field(&self.shared.api.namespace()).finish()
+    }
+}
+
+impl KubernetesLocks {
+    /// Uses the current context of your kubeconfig or, in a pod, its service account and namespace. Rotated tokens are
+    /// picked up automatically. The API server is not contacted before the first call.
+    ///
+    /// # Errors
+    ///
+    /// [`Unanswered::Refused`] if there is no usable configuration.
+    pub async fn connect() -> Result<Self, Unanswered> {
+        Self::with_config(infer().await?)
+    }
+
+    /// Like [`connect`](Self::connect), in another namespace.
+    ///
+    /// # Errors
+    ///
+    /// As [`connect`](Self::connect).
+    pub async fn connect_in(namespace: &str) -> Result<Self, Unanswered> {
+        let mut config = infer().await?;
+        namespace.clone_into(&mut config.default_namespace);
+        Self::with_config(config)
+    }
+
+    /// Uses the server and the default namespace of `config`.
+    ///
+    /// # Errors
+    ///
+    /// [`Unanswered::Refused`] if its namespace or credentials are malformed.
+    ///
+    /// # Panics
+    ///
+    /// Outside of a tokio runtime.
+    pub fn with_config(config: Config) -> Result<Self, Unanswered> {
+        let namespace = &config.default_namespace;
+        if namespace.is_empty()
+            || !namespace.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'-'))
+        {
+            let why =
+                format!("{namespace:?} is not a Kubernetes namespace: use only a-z, 0-9 and -");
+            return Err(Unanswered::Refused(why));
+        }
+        let (leases, records, counting) = Default::default();
+        let shared = Shared { api: Api::new(config)?, leases, records, counting };
+        Ok(Self { shared: Arc::new(shared), watches: Arc::default() })
+    }
+
+    async fn wait(&self, prefix: &str, seen: u64, wait: Duration) -> Result<u64, Unanswered> {
+        self.watches.get_or_init(|| {
+            let (mut tasks, shared) = (JoinSet::new(), self.shared.clone());
+            tasks.spawn(async move {
+                let Shared { api, leases, records, .. } = &*shared;
+                tokio::join!(leases.follow::<Lease>(api), records.follow::<ConfigMap>(api));
+            });
+            tasks
+        });
+        let Shared { leases, records, .. } = &*self.shared;
+        let (prefix, end) = (objects::encode(prefix), BootClock.now() + wait);
+        loop {
+            let (lease_changed, record_changed) = (leases.next_change(), records.next_change());
+            let ((holders, expiry), (versions, _)) =
+                (leases.state_of(&prefix)?, records.state_of(&prefix)?);
+            let (state, now) = ((holders ^ versions.rotate_left(1)).max(1), BootClock.now());
+            if state != seen || now >= end {
+                return Ok(state);
+            }
+            tokio::select! {
+                biased;
+                () = lease_changed => {}
+                () = record_changed => {}
+                () = tokio::time::sleep(expiry.unwrap_or(end).min(end).since(now)) => {}
+            }
+        }
+    }
+}
+
+impl Shared {
+    /// Reads a Lease, and whether it has a holder that has not expired.
+    async fn lease(&self, name: &str) -> Result<Option<(Lease, bool)>, Unanswered> {
+        let Some(lease) = self.api.get::<Lease>(name).await? else {
+            self.leases.saw_none(name);
+            return Ok(None);
+        };
+        let is_valid = self.leases.saw(&lease).is_some_and(|expires| BootClock.now() < expires);
+        let is_held = is_valid && holder(&lease).is_some();
+        Ok(Some((lease, is_held)))
+    }
+
+    /// The Lease of `name`, if `token` is its holder.
+    async fn own_lease(
+        &self,
+        name: &str,
+        token: FencingToken,
+    ) -> Result<Option<Lease>, Unanswered> {
+        let lease = self.api.get::<Lease>(&object_name(name)?).await?;
+        Ok(lease.filter(|lease| holder(lease).is_some_and(|(_, held)| held == token)))
+    }
+
+    /// Draws the token between reading and replacing the Lease, so it is higher than that of every earlier holder. A
+    /// missing Lease is first created without a holder, because creating cannot detect a holder that came and went.
+    async fn acquire(
+        &self,
+        name: &str,
+        owner: &str,
+        ttl: Duration,
+    ) -> Result<Option<FencingToken>, Unanswered> {
+        let name = object_name(name)?;
+        loop {
+            let free = match self.lease(&name).await? {
+                Some((lease, true)) => {
+                    return Ok(holder(&lease)
+                        .filter(|(held, _)| *held == owner)
+                        .map(|(_, token)| token));
+                }
+                Some((lease, false)) => Some(lease),
+                None => self.api.put(&blank(&name)).await?,
+            };
+            let Some(mut lease) = free else { continue };
+            let token = self.next_token().await?;
+            objects::grant(&mut lease, owner, token, ttl);
+            if self.api.put(&lease).await?.is_some() {
+                return Ok(Some(token));
+            }
+        }
+    }
+
+    async fn next_token(&self) -> Result<FencingToken, Unanswered> {
+        let _alone = self.counting.lock().await;
+        loop {
+            let mut counter: Lease = self.api.get(COUNTER).await?.unwrap_or_else(|| blank(COUNTER));
+            let token = number(&counter, TOKEN) + 1;
+            set_number(&mut counter, TOKEN, token);
+            if self.api.put(&counter).await?.is_some() {
+                return Ok(FencingToken(token));
+            }
+        }
+    }
+}
+
+impl LockService for KubernetesLocks {
+    fn try_lock<'a>(
+        &'a self,
+        name: &'a str,
+        owner: &'a str,
+        ttl: Duration,
+    ) -> Asked<'a, Option<FencingToken>> {
+        within(self.shared.acquire(name, owner, ttl))
+    }
+
+    fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, bool> {
+        within(async move {
+            while let Some(mut lease) = self.shared.own_lease(name, ticket).await? {
+                objects::renew(&mut lease);
+                if self.shared.api.put(&lease).await?.is_some() {
+                    return Ok(true);
+                }
+            }
+            Ok(false)
+        })
+    }
+
+    fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, ()> {
+        within(async move {
+            while let Some(lease) = self.shared.own_lease(name, ticket).await? {
+                if self.shared.api.delete(&lease).await? {
+                    self.shared.leases.saw_none(&object_name(name)?);
+                    break;
+                }
+            }
+            Ok(())
+        })
+    }
+
+    fn holder<'a>(&'a self, name: &'a str) -> Asked<'a, Option<(String, FencingToken)>> {
+        Box::pin(async move {
+            let Some((lease, true)) = self.shared.lease(&object_name(name)?).await? else {
+                return Ok(None);
+            };
+            Ok(holder(&lease).map(|(owner, token)| (owner.to_owned(), token)))
+        })
+    }
+
+    fn get<'a>(&'a self, key: &'a str) -> Asked<'a, Option<(Vec<u8>, u64)>> {
+        Box::pin(async move {
+            let record = self.shared.api.get::<ConfigMap>(&object_name(key)?).await?;
+            Ok(record.map(|record| {
+                let version = number(&record, VERSION);
+                (objects::value(record), version)
+            }))
+        })
+    }
+
+    fn compare_and_swap<'a>(
+        &'a self,
+        key: &'a str,
+        version: u64,
+        value: Vec<u8>,
+    ) -> Asked<'a, bool> {
+        within(async move {
+            let (api, name) = (&self.shared.api, object_name(key)?);
+            // A conflict need not mean a new version: a controller may only have added a label.
+            loop {
+                let mut record: ConfigMap = api.get(&name).await?.unwrap_or_else(|| blank(&name));
+                if number(&record, VERSION) != version {
+                    return Ok(false);
+                }
+                objects::set_value(&mut record, value.clone(), version + 1);
+                if api.put(&record).await?.is_some() {
+                    return Ok(true);
+                }
+            }
+        })
+    }
+
+    fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> Asked<'a, u64> {
+        Box::pin(self.wait(prefix, seen, wait))
+    }
+
+    fn election_max(&self) -> Duration {
+        ELECTION_MAX
+    }
+}
+
+async fn infer() -> Result<Config, Unanswered> {
+    Config::infer().await.map_err(|error| Unanswered::Refused(describe(&error)))
+}
+
+/// Limits a call that repeats its requests after conflicts.
+fn within<'a, T>(call: impl Future<Output = Result<T, Unanswered>> + Send + 'a) -> Asked<'a, T> {
+    let late = |_| {
+        Err(Unanswered::Unknown(
+            "the Kubernetes API server did not finish a call in time".to_owned(),
+        ))
+    };
+    Box::pin(async move { tokio::time::timeout(CALL_WITHIN, call).await.unwrap_or_else(late) })
+}
+
+/// A little longer than one request may take, so that the cause of its failure is reported.
+const CALL_WITHIN: Duration = Duration::from_secs(6);
+
+/// How long the etcd behind the API server may take to elect a leader, with its default settings.
+const ELECTION_MAX: Duration = Duration::from_secs(2);

@@ -1,0 +1,147 @@
+//! [`Observed`]: what this process has seen of the objects and since when, and the watches that keep it current.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::pin::pin;
+use std::time::Duration;
+
+use futures_util::StreamExt as _;
+use k8s_openapi::api::coordination::v1::Lease;
+use k8s_openapi::api::core::v1::ConfigMap;
+use kube::ResourceExt as _;
+use kube::core::WatchEvent;
+use quorate_core::{BootClock, Clock as _, Instant, Unanswered};
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+
+use crate::api::{Api, Object, failure, unanswered};
+use crate::objects::{TOKEN, VERSION, number, ttl};
+
+/// The objects of one kind.
+#[derive(Debug, Default)]
+pub(crate) struct Observed(watch::Sender<Objects>);
+
+#[derive(Debug, Default)]
+struct Objects {
+    by_name: BTreeMap<String, Sighting>,
+    /// Why the watch is not working.
+    problem: Option<Unanswered>,
+}
+
+#[derive(Debug)]
+struct Sighting {
+    resource_version: Option<String>,
+    /// The token of a lock, or the version of a record.
+    number: u64,
+    /// One TTL after this process first saw this version. No clock of another machine counts.
+    expires: Option<Instant>,
+}
+
+/// An object that can be observed.
+pub(crate) trait Observable: Object {
+    /// Its number, and how long that is valid without a change.
+    fn summary(&self) -> (u64, Option<Duration>);
+}
+
+impl Observable for Lease {
+    fn summary(&self) -> (u64, Option<Duration>) {
+        (number(self, TOKEN), Some(ttl(self)))
+    }
+}
+
+impl Observable for ConfigMap {
+    fn summary(&self) -> (u64, Option<Duration>) {
+        (number(self, VERSION), None)
+    }
+}
+
+impl Observed {
+    /// Notes a version of an object, and returns when it expires. A stale version only postpones the expiry.
+    pub(crate) fn saw(&self, object: &impl Observable) -> Option<Instant> {
+        let ((number, ttl), resource_version) = (object.summary(), object.resource_version());
+        let mut expires = ttl.map(|ttl| BootClock.now() + ttl);
+        self.0.send_if_modified(|objects| match objects.by_name.get(&object.name_any()) {
+            Some(known) if known.resource_version == resource_version => {
+                expires = known.expires;
+                false
+            }
+            _ => {
+                objects
+                    .by_name
+                    .insert(object.name_any(), Sighting { resource_version, number, expires });
+                true
+            }
+        });
+        expires
+    }
+
+    pub(crate) fn saw_none(&self, name: &str) {
+        self.0.send_if_modified(|objects| objects.by_name.remove(name).is_some());
+    }
+
+    /// Returns after the next change. Changes count from this call on, even before the future is polled.
+    pub(crate) fn next_change(&self) -> impl Future<Output = ()> + use<> {
+        let mut changes = self.0.subscribe();
+        async move { _ = changes.changed().await }
+    }
+
+    /// A hash of the records or holders below the encoded `prefix`, and when the first of them expires.
+    pub(crate) fn state_of(&self, prefix: &str) -> Result<(u64, Option<Instant>), Unanswered> {
+        let (objects, now) = (self.0.borrow(), BootClock.now());
+        objects.problem.clone().map_or(Ok(()), Err)?;
+        let below = objects
+            .by_name
+            .range(prefix.to_owned()..)
+            .take_while(|(name, _)| name.starts_with(prefix));
+        let (mut hash, mut first) = (DefaultHasher::new(), None);
+        for (name, seen) in below.filter(|(_, seen)| seen.expires.is_none_or(|at| at > now)) {
+            (name, seen.number).hash(&mut hash);
+            first = first.into_iter().chain(seen.expires).min();
+        }
+        Ok((hash.finish(), first))
+    }
+
+    /// Lists and watches the objects until the future is dropped.
+    pub(crate) async fn follow<K: Observable>(&self, api: &Api) {
+        let mut pause = PAUSE_MIN;
+        loop {
+            // A connection can die silently, so the watch also has a deadline on this side.
+            match timeout(WATCH_FOR + PAUSE_MAX, self.list_and_watch::<K>(api)).await {
+                Ok(Err(error)) => {
+                    tracing::debug!(%error, "a watch has failed; retrying");
+                    self.0.send_modify(|objects| objects.problem = Some(error));
+                    pause = (pause * 2).min(PAUSE_MAX);
+                }
+                Ok(Ok(())) | Err(_) => pause = PAUSE_MIN,
+            }
+            sleep(pause).await;
+        }
+    }
+
+    /// Returns when the watch has ended or its version has expired (410). Both call for a new list.
+    async fn list_and_watch<K: Observable>(&self, api: &Api) -> Result<(), Unanswered> {
+        let list = api.list::<K>().await?;
+        list.items.iter().for_each(|object| _ = self.saw(object));
+        let version = list.metadata.resource_version.clone().unwrap_or_default();
+        let mut events = pin!(api.watch::<K>(&version, WATCH_FOR).await?);
+        let names: BTreeSet<_> = list.into_iter().map(|object| object.name_any()).collect();
+        self.0.send_modify(|objects| {
+            objects.by_name.retain(|name, _| names.contains(name));
+            objects.problem = None;
+        });
+        while let Some(event) = events.next().await {
+            match event.map_err(|error| unanswered(&error))? {
+                WatchEvent::Added(object) | WatchEvent::Modified(object) => _ = self.saw(&object),
+                WatchEvent::Deleted(object) => self.saw_none(&object.name_any()),
+                WatchEvent::Bookmark(_) => {}
+                WatchEvent::Error(status) if status.code == 410 => break,
+                WatchEvent::Error(status) => return Err(failure(&status)),
+            }
+        }
+        Ok(())
+    }
+}
+
+const WATCH_FOR: Duration = Duration::from_secs(120);
+const PAUSE_MIN: Duration = Duration::from_millis(250);
+const PAUSE_MAX: Duration = Duration::from_secs(4);

@@ -1,0 +1,158 @@
+//! `KubernetesLocks` over a real API server, and over a mock for the responses that are hard to provoke.
+
+#![allow(clippy::unwrap_used, reason = "helpers of tests are tests")]
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kube::config::{KubeConfigOptions, Kubeconfig};
+use parking_lot::Mutex;
+use quorate_core::{LockService as _, Unanswered};
+use quorate_kubernetes::{KubernetesLocks, RBAC};
+use quorate_lock::{check_lock_service_pair, repeat};
+use quorate_tests::{PATIENCE, Server, apply_rbac, kubernetes, kubernetes_call};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::time::{Instant, sleep, timeout};
+
+async fn connect(server: &Server, user: &str, namespace: &str) -> KubernetesLocks {
+    let file = Kubeconfig::read_from(server.path(user)).unwrap();
+    let mut config =
+        kube::Config::from_custom_kubeconfig(file, &KubeConfigOptions::default()).await.unwrap();
+    namespace.clone_into(&mut config.default_namespace);
+    KubernetesLocks::with_config(config).unwrap()
+}
+
+#[track_caller]
+fn assert_refused<T: std::fmt::Debug>(result: &Result<T, Unanswered>, text: &str) {
+    assert!(matches!(result, Err(Unanswered::Refused(why)) if why.contains(text)), "{result:?}");
+}
+
+/// One test, because the server takes seconds to start.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_suite_passes_with_the_shipped_permissions_and_errors_name_their_cause() {
+    let Some(mut server) = kubernetes() else { return };
+    apply_rbac(&server, RBAC);
+    let (one, other) = (
+        connect(&server, "quorate", "default").await,
+        connect(&server, "quorate", "default").await,
+    );
+    let allowed = async {
+        while one.holder("x").await.is_err() {
+            sleep(Duration::from_millis(20)).await;
+        }
+    };
+    timeout(PATIENCE, allowed).await.expect("the role takes effect");
+    assert_eq!(check_lock_service_pair(&one, &other, "Shop").await, Ok(()));
+
+    let stranger = connect(&server, "stranger", "default").await;
+    assert_refused(&stranger.try_lock("x", "a", PATIENCE).await, "cannot get resource \"leases\"");
+    let seen = stranger.changed("x", 0, PATIENCE).await.unwrap();
+    assert_refused(&stranger.changed("x", seen, PATIENCE).await, "cannot list resource");
+    let nowhere = connect(&server, "admin", "missing").await;
+    assert_refused(&nowhere.try_lock("x", "a", PATIENCE).await, "namespaces \"missing\" not found");
+    assert_refused(&one.compare_and_swap("large", 0, vec![0; 2 << 20]).await, "Too long");
+    assert!(one.try_lock(&"a".repeat(245), "a\0", PATIENCE).await.unwrap().is_some());
+
+    // A waiter learns of an expiry, although the server reports none.
+    let ttl = Duration::from_secs(2);
+    let first = one.try_lock("left", "a", ttl).await.unwrap().unwrap();
+    let mut seen = 0;
+    let taken = async {
+        loop {
+            seen = other.changed("left", seen, PATIENCE * 2).await.unwrap();
+            if let Some(token) = other.try_lock("left", "b", PATIENCE).await.unwrap() {
+                return token;
+            }
+        }
+    };
+    let second = timeout(PATIENCE, taken).await.expect("the waiter is woken");
+    assert!(second > first);
+
+    let lease = "/apis/coordination.k8s.io/v1/namespaces/default/leases/quorate-left";
+    assert_eq!(kubernetes_call(&server, "DELETE", lease, ""), Some(200));
+    assert_eq!(repeat(PATIENCE, || other.extend("left", second)).await, Ok(false));
+
+    server.kill();
+    assert!(matches!(one.extend("left", first).await, Err(Unanswered::Unknown(_))));
+}
+
+type Requests = Arc<Mutex<Vec<(Instant, String)>>>;
+
+/// A server that answers each request as `respond` says: with a status line and headers, and a body.
+async fn mock(
+    respond: fn(&str, usize) -> (&'static str, &'static str),
+) -> (KubernetesLocks, Requests) {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let config =
+        kube::Config::new(format!("http://{}", listener.local_addr().unwrap()).parse().unwrap());
+    let requests = Requests::default();
+    let log = requests.clone();
+    tokio::spawn(async move {
+        while let Ok((mut socket, _)) = listener.accept().await {
+            let mut bytes = [0; 4096];
+            let length = socket.read(&mut bytes).await.unwrap();
+            let line = String::from_utf8_lossy(&bytes[..length])
+                .lines()
+                .next()
+                .unwrap_or_default()
+                .to_owned();
+            let (head, body) = respond(&line, log.lock().len());
+            log.lock().push((Instant::now(), line));
+            let response = format!(
+                "HTTP/1.1 {head}\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}",
+                body.len()
+            );
+            socket.write_all(response.as_bytes()).await.unwrap();
+            let _ = socket.read_to_end(&mut Vec::new()).await;
+        }
+    });
+    (KubernetesLocks::with_config(config).unwrap(), requests)
+}
+
+const NOT_FOUND: (&str, &str) = ("404 Not Found", r#"{"kind":"Status","reason":"NotFound"}"#);
+
+#[tokio::test]
+async fn a_throttled_request_is_repeated_after_the_time_that_the_server_names() {
+    let (locks, requests) = mock(|_, number| match number {
+        0 => ("429 Too Many Requests\r\nRetry-After: 2", "try again later"),
+        1 => NOT_FOUND,
+        _ => ("429 Too Many Requests\r\nRetry-After: 60", ""),
+    })
+    .await;
+    assert_eq!(locks.get("key").await, Ok(None));
+    for _ in 0..2 {
+        assert!(locks.get("key").await.unwrap_err().to_string().contains("throttling"));
+    }
+    let requests = requests.lock();
+    assert_eq!(requests.len(), 3, "nothing is sent while the server throttles");
+    assert!(requests[1].0 - requests[0].0 >= Duration::from_secs(2));
+}
+
+#[tokio::test]
+async fn a_write_that_times_out_is_unknown_and_not_repeated() {
+    let (locks, requests) =
+        mock(|line, _| if line.starts_with("GET") { NOT_FOUND } else { ("504 Timeout", "") }).await;
+    assert!(matches!(
+        locks.compare_and_swap("key", 0, Vec::new()).await,
+        Err(Unanswered::Unknown(_))
+    ));
+    assert_eq!(requests.lock().len(), 2);
+}
+
+#[tokio::test]
+async fn the_404_of_a_proxy_is_not_a_free_lock() {
+    let (locks, _) = mock(|_, _| ("404 Not Found", "no such route")).await;
+    assert_refused(&locks.holder("lock").await, "no such route");
+}
+
+#[tokio::test]
+async fn an_expired_watch_is_replaced_by_a_new_list() {
+    let (locks, _) = mock(|line, number| match (line.contains("watch=true"), line.contains("configmaps") && number > 3) {
+        (true, _) => ("200 OK", "{\"type\":\"ERROR\",\"object\":{\"kind\":\"Status\",\"code\":410}}\n"),
+        (false, false) => ("200 OK", r#"{"metadata":{"resourceVersion":"1"},"items":[]}"#),
+        (false, true) => ("200 OK", r#"{"metadata":{"resourceVersion":"2"},"items":[{"metadata":{"name":"quorate-key"}}]}"#),
+    })
+    .await;
+    let seen = locks.changed("key", 0, PATIENCE).await.unwrap();
+    assert_ne!(locks.changed("key", seen, PATIENCE).await.unwrap(), seen);
+}

@@ -1,0 +1,77 @@
+//! Connects to the store of `store.url`, and plugs it into the node.
+
+use std::sync::Arc;
+
+use quorate::config::StoreUse;
+use quorate::parts::{LockMaster, Registry};
+use quorate::{Config, LockService, NodeBuilder};
+
+/// Plugs in the parts of `store.uses`. It does not wait for the store, because a node must start while that is down.
+pub(crate) async fn plug_in(mut node: NodeBuilder) -> Result<NodeBuilder, String> {
+    let Config { store, cluster, node: own, .. } = node.config().clone();
+    if store.uses.is_empty() {
+        return Ok(node);
+    }
+    let url = store.url.ok_or("store.uses needs a store: set store.url")?;
+    let service = connect(url.reveal()).await.map_err(|why| format!("store.url: {why}"))?;
+    if store.uses.contains(&StoreUse::Peers) {
+        node = node.peers(Registry::new(service.clone(), &cluster.name));
+    }
+    if store.uses.contains(&StoreUse::Leader) {
+        let me =
+            own.id.ok_or("`leader` in store.uses needs a fixed name for this node: set node.id")?;
+        node = match cluster.witness || cluster.observer {
+            true => {
+                return Err(
+                    "a witness or observer cannot lead: remove `leader` from its store.uses".into(),
+                );
+            }
+            false => node.master(LockMaster::new(service.clone(), &cluster.name, me)),
+        };
+    }
+    if store.uses.contains(&StoreUse::Failover) {
+        node = node.failover_over(service);
+    }
+    Ok(node)
+}
+
+/// No error repeats `url`, which may contain a password.
+async fn connect(url: &str) -> Result<Arc<dyn LockService>, String> {
+    let (scheme, _rest) = url.split_once("://").unwrap_or_default();
+    let feature = match scheme.to_ascii_lowercase().as_str() {
+        "postgres" | "postgresql" => "postgres",
+        "etcd" => "etcd",
+        "kubernetes" => "kubernetes",
+        _ => return Err("it must begin with postgresql://, etcd:// or kubernetes://".to_owned()),
+    };
+    match feature {
+        #[cfg(feature = "postgres")]
+        "postgres" => {
+            shared(quorate_postgres::PostgresLocks::connect_lazy(url, tokio_postgres::NoTls))
+        }
+        #[cfg(feature = "etcd")]
+        "etcd" if _rest.contains('@') => Err("passwords for etcd are not supported".to_owned()),
+        #[cfg(feature = "etcd")]
+        "etcd" => {
+            let servers = _rest.trim_end_matches('/').split(',');
+            shared(quorate_etcd::EtcdLocks::connect(
+                servers.map(|server| format!("http://{}", server.trim())),
+            ))
+        }
+        #[cfg(feature = "kubernetes")]
+        "kubernetes" => shared(match _rest.trim_end_matches('/') {
+            "" => quorate_kubernetes::KubernetesLocks::connect().await,
+            namespace => quorate_kubernetes::KubernetesLocks::connect_in(namespace).await,
+        }),
+        _ => Err(format!(
+            "this quorated was built without that store: build it with `--features {feature}`"
+        )),
+    }
+}
+
+#[cfg(any(feature = "etcd", feature = "kubernetes", feature = "postgres"))]
+fn shared(
+    service: Result<impl LockService + 'static, quorate::Unanswered>,
+) -> Result<Arc<dyn LockService>, String> {
+    Ok(Arc::new(service.map_err(|error| error.to_string())?))
+}

@@ -1,0 +1,251 @@
+//! Failover over an outside store: mixed stores, fencing of the shared state, and no quorum.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate::parts::{Asked, MemoryLocks};
+use quorate::{Config, ErrorKind, FencingToken, LockService, Node};
+use quorate_sim::Direction;
+
+use crate::scene::{Actor, at, crash, note, partition, play};
+
+const PRIMARY: &str = "\0quorate/failover/primary";
+
+async fn start(me: &Actor, store: Option<impl LockService + 'static>) -> anyhow::Result<Node> {
+    let builder = me.builder(Config::builder().enable_failover().build()?);
+    Ok(match store {
+        Some(store) => builder.failover_over(store).start().await?,
+        None => builder.start().await?,
+    })
+}
+
+#[test]
+fn nodes_with_different_stores_never_have_two_primaries_and_name_the_mismatch() {
+    let (one, other) = (MemoryLocks::new(), MemoryLocks::new());
+    for (seed, first, later, cause) in [
+        (1, Some(one), Some(other), "its role in another store"),
+        (2, None, Some(MemoryLocks::new()), "its role in the cluster itself"),
+        (3, Some(MemoryLocks::new()), None, "its role in an outside store"),
+    ] {
+        let notes = play((seed, 30), &[], move |me| {
+            let store = if me.index() == 2 { later.clone() } else { first.clone() };
+            async move {
+                // The third node joins after the others have formed the cluster.
+                let config = Config::builder().enable_failover().min_nodes(2).build()?;
+                at(if me.index() == 2 { 8_000 } else { 0 }).await;
+                let node = match store {
+                    Some(store) => me.builder(config).failover_over(store).start().await?,
+                    None => me.builder(config).start().await?,
+                };
+                let failover = node.failover();
+                let primary =
+                    tokio::time::timeout(Duration::from_secs(15), failover.primary()).await;
+                if primary.is_ok() {
+                    note(&me, "primary");
+                }
+                at(25_000).await;
+                if node.cluster().advice().join(" ").contains(cause) {
+                    note(&me, "mismatch");
+                }
+                at(40_000).await;
+                Ok(())
+            }
+        });
+        let who = |text| notes.all(text).into_iter().map(|(_, who)| who).collect::<Vec<_>>();
+        assert!(matches!(who("primary")[..], [0 | 1]) && who("mismatch") == [2], "{notes:?}");
+    }
+}
+
+#[test]
+fn the_first_read_of_a_new_primary_fences_off_the_old_one() {
+    let store = MemoryLocks::new();
+    let notes = play((1, 30), &[], move |me| {
+        let store = store.clone();
+        async move {
+            let node = start(&me, Some(store.clone())).await?;
+            at([3_000, 6_000, 100_000][me.index()]).await;
+            let primary = node.failover().primary().await?;
+            let owner = primary.state().collection::<usize>("owner/");
+            if me.index() == 0 {
+                owner.set("", &0).await?;
+                // The lease ends without this node releasing it, as after a pause.
+                at(8_000).await;
+                node.failover().set_healthy(false).await;
+                let unaware = primary.state();
+                store.release(PRIMARY, primary.token()).await?;
+                at(15_000).await;
+                assert_eq!(
+                    owner.set("", &7).await.map_err(|it| it.kind()).err(),
+                    Some(ErrorKind::LockLost)
+                );
+                let otherwise =
+                    unaware.transaction().expect_absent("owner/").otherwise().set("owner/", "8");
+                assert!(otherwise.commit().await.is_err());
+                note(&me, "refused");
+            } else {
+                assert_eq!(owner.get("").await?, Some(0));
+                note(&me, "read");
+                at(20_000).await;
+                assert_eq!(owner.get("").await?, Some(0));
+                owner.set("", &1).await?;
+                // Other locks of this handle are still those of the cluster.
+                let lock = primary.state().lock("other", Duration::from_secs(1)).await?;
+                at(23_000).await;
+                assert!(
+                    lock.state().set("k", "v").await.is_ok()
+                        && store.holder("other").await?.is_none()
+                );
+                note(&me, "written");
+            }
+            at(40_000).await;
+            Ok(())
+        }
+    });
+    assert!(
+        notes.time("read") < notes.time("refused") && notes.time("refused") < notes.time("written")
+    );
+}
+
+/// A store whose calls of `holder` return late, as if the caller were paused.
+struct Slow(MemoryLocks, Arc<std::sync::Mutex<Vec<u64>>>);
+
+impl LockService for Slow {
+    fn try_lock<'a>(
+        &'a self,
+        name: &'a str,
+        owner: &'a str,
+        ttl: Duration,
+    ) -> Asked<'a, Option<FencingToken>> {
+        self.0.try_lock(name, owner, ttl)
+    }
+
+    fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, bool> {
+        self.0.extend(name, ticket)
+    }
+
+    fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, ()> {
+        self.0.release(name, ticket)
+    }
+
+    fn holder<'a>(&'a self, name: &'a str) -> Asked<'a, Option<(String, FencingToken)>> {
+        Box::pin(async move {
+            let (holder, until) =
+                (self.0.holder(name).await, self.1.lock().expect("no panic").pop());
+            at(until.unwrap_or(0)).await;
+            holder
+        })
+    }
+
+    fn get<'a>(&'a self, key: &'a str) -> Asked<'a, Option<(Vec<u8>, u64)>> {
+        self.0.get(key)
+    }
+
+    fn compare_and_swap<'a>(
+        &'a self,
+        key: &'a str,
+        version: u64,
+        value: Vec<u8>,
+    ) -> Asked<'a, bool> {
+        self.0.compare_and_swap(key, version, value)
+    }
+
+    fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> Asked<'a, u64> {
+        self.0.changed(prefix, seen, wait)
+    }
+}
+
+#[test]
+fn a_holder_that_pauses_while_it_fences_never_displaces_a_later_one() {
+    use quorate_core::Fenced as _;
+
+    for is_proxy_gone in [false, true] {
+        let store = MemoryLocks::new();
+        let notes = play((1, 20), &[], move |me| {
+            let store = store.clone();
+            async move {
+                let node = crate::scene::node(&me).await?;
+                let pauses = if me.index() == 0 { vec![8_000] } else { Vec::new() };
+                let slow = Arc::new(Slow(store.clone(), Arc::new(pauses.into())));
+                let outside = node
+                    .state()
+                    .within(Duration::from_secs(9))
+                    .locks_in(slow, "binding".to_owned());
+                at([3_000, 5_000, 100_000][me.index()]).await;
+                let owner = me.index().to_string();
+                let token = outside
+                    .try_lock("role", &owner, Duration::from_secs(1 + 60 * me.index() as u64))
+                    .await?;
+                let fenced = outside.under_lock("role", token.expect("the lock is free"));
+                if fenced.set("key", owner).await.is_ok() {
+                    note(&me, "written");
+                }
+                if me.index() == 1 && is_proxy_gone {
+                    let (_, proxy) = node.state().holder("role").await?.expect("it has a proxy");
+                    node.state().release_lock("role", proxy).await?;
+                } else if me.index() == 1 {
+                    at(12_000).await;
+                    fenced.set("key", "again").await?;
+                }
+                Ok(())
+            }
+        });
+        assert!(matches!(notes.all("written")[..], [(_, 1)]), "{notes:?}");
+    }
+}
+
+#[test]
+fn without_a_quorum_the_role_moves_but_the_shared_state_fails() {
+    let store = MemoryLocks::new();
+    let faults = [(10_000, crash(0, 100_000)), (10_000, partition(2, Direction::Both, 100_000))];
+    let notes = play((1, 30), &faults, move |me| {
+        let store = store.clone();
+        async move {
+            let node = start(&me, Some(store)).await?;
+            at([3_000, 6_000, 1_000_000][me.index()]).await;
+            let primary = node.failover().primary().await?;
+            note(&me, "primary");
+            if primary.state().get("key").await.is_err() {
+                note(&me, "no state");
+            }
+            primary.ends().await;
+            Ok(())
+        }
+    });
+    assert!(matches!(notes.all("primary")[..], [(_, 0), (10_000..13_000, 1)]), "{notes:?}");
+    assert!(matches!(notes.all("no state")[..], [(_, 1)]), "{notes:?}");
+}
+
+#[test]
+fn the_agent_stops_with_its_node_and_hands_the_role_over() {
+    for is_graceful in [true, false] {
+        let store = MemoryLocks::new();
+        let notes = play((1, 20), &[], move |me| {
+            let store = store.clone();
+            async move {
+                let node = start(&me, Some(store)).await?;
+                at([3_000, 6_000, 1_000_000][me.index()]).await;
+                let primary = node.failover().primary().await?;
+                note(&me, "primary");
+                if me.index() == 0 {
+                    at(10_000).await;
+                    if is_graceful { node.stop() } else { node.stop_now() }
+                }
+                primary.ends().await;
+                Ok(())
+            }
+        });
+        assert!(matches!(notes.all("primary")[..], [(_, 0), (10_000..10_500, 1)]), "{notes:?}");
+    }
+}
+
+#[test]
+fn a_configured_part_that_the_program_does_not_plug_in_fails_the_start() {
+    let notes = play((1, 1), &[], |me| async move {
+        let config = Config::builder().enable_failover().flag("store.uses", "failover").build()?;
+        let error = me.builder(config).start().await.expect_err("the part is missing");
+        assert!(error.to_string().contains("NodeBuilder::failover_over"), "{error}");
+        note(&me, "refused");
+        Ok(())
+    });
+    assert_eq!(notes.all("refused").len(), 3);
+}
