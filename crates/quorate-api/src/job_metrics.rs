@@ -1,10 +1,10 @@
-//! Metrics of jobs with a calendar.
+//! Metrics of jobs.
 
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
+use quorate::jobs::JobStatus;
 
-use super::job_records::Record;
 use super::labels::escaped;
 use super::metric_set::metric_set;
 
@@ -15,32 +15,40 @@ struct Job {
 
 metric_set! {
     pub(super) struct JobMetrics {
-        /// failed attempts of the current run of a job
+        /// failed attempts of the current or given-up run of a job, unless it is paused
         failed_attempts: Family<Job, Gauge> = "quorate_job_failed_attempts",
         /// when a run of a job last succeeded, in seconds since 1970
         last_success: Family<Job, Gauge> = "quorate_job_last_success_timestamp_seconds",
         /// when the next run of a job is due, in seconds since 1970
         next_run: Family<Job, Gauge> = "quorate_job_next_run_timestamp_seconds",
+        /// due times of a job that have passed without a run
+        missed: Family<Job, Gauge> = "quorate_job_missed_runs",
+        /// 1 if a job is paused
+        paused: Family<Job, Gauge> = "quorate_job_paused",
     }
 }
 
 impl JobMetrics {
     /// Updates the gauges.
-    pub(super) fn observe(&self, jobs: &[(String, Record)]) {
-        self.failed_attempts.clear();
-        self.last_success.clear();
-        self.next_run.clear();
-        let seconds = |millis: u64| (millis / 1_000).try_into().unwrap_or(i64::MAX);
-        for (name, Record { next, run, last }) in jobs {
-            let job = Job { job: escaped(name) };
-            let failed =
-                run.as_ref().filter(|run| run.error.is_some()).map_or(0, |run| run.attempt);
-            self.failed_attempts.get_or_create(&job).set(failed.into());
-            if let Some(last) = last {
-                self.last_success.get_or_create(&job).set(seconds(last.ended_ms));
-            }
-            if let Some(next) = next {
-                self.next_run.get_or_create(&job).set(seconds(*next));
+    pub(super) fn observe(&self, jobs: &[JobStatus]) {
+        for family in
+            [&self.failed_attempts, &self.last_success, &self.next_run, &self.missed, &self.paused]
+        {
+            family.clear();
+        }
+        for job in jobs {
+            let label = Job { job: escaped(&job.name) };
+            for (family, value) in [
+                (&self.failed_attempts, Some(job.failed_attempts.into())),
+                (&self.last_success, job.last.as_ref().map(|last| last.ended_ms / 1_000)),
+                // A paused job is not late.
+                (&self.next_run, job.next_ms.filter(|_| !job.is_paused).map(|next| next / 1_000)),
+                (&self.missed, Some(job.missed)),
+                (&self.paused, Some(job.is_paused.into())),
+            ] {
+                if let Some(value) = value {
+                    family.get_or_create(&label).set(value.try_into().unwrap_or(i64::MAX));
+                }
             }
         }
     }

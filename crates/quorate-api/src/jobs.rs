@@ -1,67 +1,141 @@
-//! `/v1/jobs`: the jobs of the cluster, their last and next runs and their errors.
+//! `/v1/jobs`: the jobs of the cluster, and the commands of operators.
 
 use std::collections::BTreeMap;
 
-use axum::extract::State;
-use axum::http::HeaderMap;
-use axum::response::Response;
+use axum::extract::rejection::PathRejection;
+use axum::extract::{Path, State};
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
-use quorate::ReadLevel;
-use serde::Serialize;
+use quorate::Unanswered;
+use quorate::jobs::{JobError, JobStatus, Jobs};
+use serde::{Deserialize, Serialize};
 
 use super::app::App;
-use super::job_records::{LastBody, PREFIX, Record, RunBody, records};
+use super::body;
 use super::kv::refuse_forwarding;
 use super::locks::held;
 use super::meta::ok;
-use super::params::deadline;
-use super::problem::Problem;
+use super::params::{deadline, path};
+use super::problem::{Outcome, Problem};
 
-#[derive(Debug, Default, Serialize)]
-struct JobBody {
-    name: String,
-    /// The node that has the job.
-    node: Option<String>,
-    /// When the next run is due, in milliseconds since 1970. `null` for a job without a calendar.
-    next_ms: Option<u64>,
-    /// The run that has begun and not ended.
-    run: Option<RunBody>,
-    /// The last run that succeeded.
-    last: Option<LastBody>,
-}
+/// How the names of the locks of jobs begin.
+const LOCKS: &str = "\0quorate/job/";
+
+type Name = Result<Path<String>, PathRejection>;
 
 #[derive(Debug, Serialize)]
 struct JobsBody {
-    jobs: Vec<JobBody>,
+    jobs: Vec<JobStatus>,
 }
+
+#[derive(Debug, Serialize)]
+struct NameBody<'a> {
+    name: &'a str,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct NoFields {}
 
 /// `GET /v1/jobs`
 pub(super) async fn list(State(app): State<App>, headers: HeaderMap) -> Result<Response, Problem> {
-    let mut jobs: BTreeMap<String, JobBody> = BTreeMap::new();
-    let prefix = Bytes::from_static(PREFIX.as_bytes());
-    refuse_forwarding(&app, &headers)?;
-    let state = app.node.state().within(deadline(&app, &headers)?);
-    let records = records(&state, ReadLevel::Linearizable).await;
-    let records = records.map_err(|error| Problem::from_read_error(&app, &error))?;
-    for (name, Record { next, run, last }) in records {
-        let job = JobBody { next_ms: next, run, last, ..JobBody::default() };
-        jobs.insert(name, job);
-    }
-    let (mut after, mut more) = (None, true);
+    // An older release lists only its cron jobs in the index, so the others are found by their locks.
+    let (mut locked, mut after, mut more) = (Vec::new(), None, true);
     while more {
         let locks;
-        (locks, more) = held(&app, &headers, prefix.clone(), after).await?;
-        for lock in &locks {
-            let name = std::str::from_utf8(&lock.name).ok().and_then(|it| it.strip_prefix(PREFIX));
-            // The owner begins with the name of the node, if a node has the job. Then follow two numbers.
-            let owner = String::from_utf8_lossy(&lock.owner);
-            if let (Some(name), Some(node)) = (name, owner.rsplitn(3, '/').nth(2)) {
-                jobs.entry(name.to_owned()).or_default().node = Some(node.to_owned());
-            }
-        }
+        (locks, more) = held(&app, &headers, Bytes::from_static(LOCKS.as_bytes()), after).await?;
+        locked.extend(locks.iter().filter_map(|lock| {
+            Some(str::from_utf8(&lock.name).ok()?.strip_prefix(LOCKS)?.to_owned())
+        }));
         after = locks.last().map(|lock| lock.name.clone());
         more &= after.is_some();
     }
-    let named = |(name, job): (String, JobBody)| JobBody { name, ..job };
-    Ok(ok(&app, JobsBody { jobs: jobs.into_iter().map(named).collect() }))
+    let jobs = jobs(&app, &headers)?;
+    let all = async {
+        let mut all: BTreeMap<_, _> =
+            jobs.list().await?.into_iter().map(|job| (job.name.clone(), job)).collect();
+        locked.retain(|name| !all.contains_key(name));
+        for name in locked {
+            match jobs.get(&name).await {
+                Err(JobError::NotFound(_)) => {}
+                job => _ = all.insert(name, job?),
+            }
+        }
+        Ok(all.into_values().collect())
+    };
+    Ok(ok(&app, JobsBody { jobs: in_time(&app, &headers, Outcome::Failed, all).await? }))
+}
+
+/// `GET /v1/jobs/{name}`
+pub(super) async fn show(
+    State(app): State<App>,
+    name: Name,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    let (name, jobs) = (path(&app, name)?, jobs(&app, &headers)?);
+    Ok(ok(&app, in_time(&app, &headers, Outcome::Failed, jobs.get(&name)).await?))
+}
+
+/// `DELETE /v1/jobs/{name}`
+pub(super) async fn forget(
+    State(app): State<App>,
+    name: Name,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    let (name, jobs) = (path(&app, name)?, jobs(&app, &headers)?);
+    in_time(&app, &headers, Outcome::Unknown, jobs.forget(&name)).await?;
+    Ok(ok(&app, NameBody { name: &name }))
+}
+
+/// `POST /v1/jobs/{name}/{command}`
+pub(super) async fn command(
+    State(app): State<App>,
+    names: Result<Path<(String, String)>, PathRejection>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Result<Response, Problem> {
+    let ((name, command), jobs) = (path(&app, names)?, jobs(&app, &headers)?);
+    let NoFields {} = body::json(&app, &body)?;
+    let stored: quorate_core::BoxFuture<'_, _> = match command.as_str() {
+        "pause" => Box::pin(jobs.pause(&name)),
+        "resume" => Box::pin(jobs.resume(&name)),
+        "run" => Box::pin(jobs.run_now(&name)),
+        "cancel" => Box::pin(jobs.cancel(&name)),
+        _ => return Err(Problem::no_such_path(&app, &format!("/v1/jobs/{name}/{command}"))),
+    };
+    in_time(&app, &headers, Outcome::Unknown, stored).await?;
+    Ok((StatusCode::ACCEPTED, ok(&app, NameBody { name: &name })).into_response())
+}
+
+fn jobs(app: &App, headers: &HeaderMap) -> Result<Jobs<quorate::State>, Problem> {
+    refuse_forwarding(app, headers)?;
+    Ok(app.node.state().within(deadline(app, headers)?).jobs())
+}
+
+/// Runs `call` within the deadline of the request. `in_doubt` is its outcome if there is no response.
+async fn in_time<T>(
+    app: &App,
+    headers: &HeaderMap,
+    in_doubt: Outcome,
+    call: impl Future<Output = Result<T, JobError>>,
+) -> Result<T, Problem> {
+    let late = |_| Err(Unanswered::Unknown("the deadline has passed".to_owned()).into());
+    let result = tokio::time::timeout(deadline(app, headers)?, call).await.unwrap_or_else(late);
+    result.map_err(|error| {
+        let (what, outcome) = match &error {
+            JobError::NotFound(_) => return Problem::not_found(app, error.to_string()),
+            JobError::Unanswered(Unanswered::Refused(_)) if !app.node.config().state.enabled => {
+                return Problem::disabled(app);
+            }
+            JobError::Unanswered(Unanswered::Unknown(_)) => {
+                ((504, "deadline", "no response in time"), in_doubt)
+            }
+            JobError::Unanswered(Unanswered::Stopped) => {
+                ((503, "stopping", "stopping"), Outcome::Failed)
+            }
+            _ => ((409, "conflict", "the job's state forbids this"), Outcome::Failed),
+        };
+        Problem::new(app, what, outcome, error.to_string())
+    })
 }

@@ -71,7 +71,6 @@ mod gossip_metrics;
 mod health;
 mod history;
 mod job_metrics;
-mod job_records;
 mod jobs;
 mod keyring;
 mod kv;

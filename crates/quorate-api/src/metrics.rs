@@ -12,9 +12,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::Registry;
-use quorate::{
-    Answer, Node, NodeEvent, OperationKindStats, OperationStats, ReadLevel, Replica, Request,
-};
+use quorate::{Answer, Node, NodeEvent, OperationKindStats, OperationStats, Replica, Request};
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
 
@@ -22,7 +20,6 @@ use super::certificates::CertificateMetrics;
 use super::failover_metrics::FailoverMetrics;
 use super::gossip_metrics::GossipMetrics;
 use super::job_metrics::JobMetrics;
-use super::job_records::records;
 use super::labels::{Peer, escaped};
 use super::lock_metrics::LockMetrics;
 use super::merged_metrics::MergedMetrics;
@@ -231,7 +228,7 @@ impl Metrics {
         let replicas = replicas(node).await;
         let failover = node.failover().last_status().await;
         // As this node knows them.
-        let jobs = records(&node.state(), ReadLevel::Local).await.unwrap_or_default();
+        let jobs = node.state().jobs_as_known_here().list().await.unwrap_or_default();
         // Locked before `observe` clears the families. Otherwise a concurrent request could write a
         // page without them.
         let registry = self.registry.lock().unwrap_or_else(std::sync::PoisonError::into_inner);

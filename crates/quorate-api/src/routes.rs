@@ -59,6 +59,8 @@ pub(crate) fn routes(app: App) -> Router {
         .route("/v1/kv/{key}/cas", post(kv::compare_and_swap))
         .route("/v1/locks", get(locks::list))
         .route("/v1/jobs", get(jobs::list))
+        .route("/v1/jobs/{name}", get(jobs::show).delete(jobs::forget))
+        .route("/v1/jobs/{name}/{command}", post(jobs::command))
         .route("/v1/locks/{name}", get(locks::read))
         .route("/v1/locks/{name}/acquire", post(locks::acquire))
         .route("/v1/locks/{name}/extend", post(locks::extend))

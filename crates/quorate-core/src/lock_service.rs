@@ -109,7 +109,8 @@ pub trait LockService: Send + Sync {
     }
 }
 
-impl<T: LockService + ?Sized> LockService for Arc<T> {
+// Not for every `Arc<T>`, whose methods would then hide those of `T` with the same names.
+impl LockService for Arc<dyn LockService> {
     fn try_lock<'a>(
         &'a self,
         name: &'a str,

@@ -4,10 +4,11 @@
 use std::time::Duration;
 
 use prost::{Message, Oneof};
-use tonic::ConnectError;
+use quorate_core::Unanswered;
 use tonic::client::Grpc;
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::{Channel, Endpoint};
+use tonic::{Code, ConnectError, Status};
 use tonic_prost::ProstCodec;
 
 /// A connection to etcd. Its clones share it.
@@ -20,13 +21,43 @@ pub(crate) struct CallError {
     pub(crate) text: String,
     /// Whether there was no connection. Then the request has no effect.
     pub(crate) is_unsent: bool,
+    /// Whether etcd refuses such calls until somebody changes its configuration or the request.
+    pub(crate) is_refused: bool,
+}
+
+impl From<CallError> for Unanswered {
+    fn from(CallError { text, is_refused, .. }: CallError) -> Self {
+        if is_refused { Self::Refused(text) } else { Self::Unknown(text) }
+    }
 }
 
 impl CallError {
-    fn new(error: &(dyn std::error::Error + 'static)) -> Self {
+    pub(crate) fn of_status(status: &Status) -> Self {
+        let is_refused = match status.code() {
+            // A missing or wrong user, or a request that is too large.
+            Code::InvalidArgument
+            | Code::Unauthenticated
+            | Code::PermissionDenied
+            | Code::OutOfRange => true,
+            // The quota is used up, or the message is too large. Too many requests, however, pass by themselves.
+            Code::ResourceExhausted => !status.message().contains("too many requests"),
+            // etcd 3.4 gives this error no code.
+            _ => status.message().contains("user name is empty"),
+        };
+        match is_refused {
+            true => Self {
+                text: format!("etcd refuses the call: {}", status.message()),
+                is_unsent: false,
+                is_refused,
+            },
+            false => Self::new(status),
+        }
+    }
+
+    pub(crate) fn new(error: &(dyn std::error::Error + 'static)) -> Self {
         let mut causes = std::iter::successors(Some(error), |error| error.source());
         let is_unsent = causes.any(|cause| cause.is::<ConnectError>());
-        Self { text: format!("etcd: {error}"), is_unsent }
+        Self { text: format!("etcd: {error}"), is_unsent, is_refused: false }
     }
 }
 
@@ -97,7 +128,7 @@ impl Connection {
         self.0.ready().await.map_err(|error| CallError::new(&error))?;
         let codec = ProstCodec::<Q, A>::default();
         let answer = self.0.unary(tonic::Request::new(request), path, codec).await;
-        answer.map(tonic::Response::into_inner).map_err(|status| CallError::new(&status))
+        answer.map(tonic::Response::into_inner).map_err(|status| CallError::of_status(&status))
     }
 
     /// Sends one request that etcd answers with a stream, and returns the stream.
@@ -118,13 +149,24 @@ impl Connection {
         Q: Message + Unpin + 'static,
         A: Message + Default + 'static,
     {
-        let failed = |what: &dyn std::fmt::Display| format!("etcd: {what}");
-        self.0.ready().await.map_err(|error| failed(&error))?;
+        self.try_stream(path, request).await.map_err(|error| error.text)
+    }
+
+    pub(crate) async fn try_stream<Q, A>(
+        &mut self,
+        path: PathAndQuery,
+        request: Q,
+    ) -> Result<tonic::Streaming<A>, CallError>
+    where
+        Q: Message + Unpin + 'static,
+        A: Message + Default + 'static,
+    {
+        self.0.ready().await.map_err(|error| CallError::new(&error))?;
         let codec = ProstCodec::<Q, A>::default();
         // The stream of requests stays open, because etcd ends its answers with it.
         let requests = Requests(Some(request));
         let answer = self.0.streaming(tonic::Request::new(requests), path, codec).await;
-        answer.map(tonic::Response::into_inner).map_err(|status| failed(&status))
+        answer.map(tonic::Response::into_inner).map_err(|status| CallError::of_status(&status))
     }
 }
 

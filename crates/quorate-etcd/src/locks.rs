@@ -8,8 +8,8 @@ use tonic::Streaming;
 use tonic::codegen::http::uri::PathAndQuery;
 
 use crate::api::{
-    Compare, Delete, Done, Header, Item, LeaseAnswer, LeaseGrant, LeaseKeepAlive, LeaseRevoke, Put,
-    Range, RangeAnswer, Request, Txn, TxnAnswer, Watch, WatchCreate, Watched,
+    CallError, Compare, Delete, Done, Header, Item, LeaseAnswer, LeaseGrant, LeaseKeepAlive,
+    LeaseRevoke, Put, Range, RangeAnswer, Request, Txn, TxnAnswer, Watch, WatchCreate, Watched,
 };
 use crate::servers::Servers;
 
@@ -46,7 +46,7 @@ impl EtcdLocks {
     {
         let call = self.servers.ask(|mut server| {
             let request = request.clone();
-            async move { server.call(PathAndQuery::from_static(path), request).await }
+            async move { server.try_call(PathAndQuery::from_static(path), request).await }
         });
         within(call).await
     }
@@ -64,7 +64,8 @@ impl EtcdLocks {
         let call = self.servers.ask(|mut server| {
             let request = request.clone();
             async move {
-                let mut answers = server.stream(PathAndQuery::from_static(path), request).await?;
+                let mut answers =
+                    server.try_stream(PathAndQuery::from_static(path), request).await?;
                 Ok((next(&mut answers).await?, answers))
             }
         });
@@ -85,6 +86,13 @@ impl EtcdLocks {
         let range = Range { key: key.into(), ..Range::default() };
         let answer: RangeAnswer = self.call("/etcdserverpb.KV/Range", range).await?;
         Ok(answer.items.into_iter().next())
+    }
+
+    async fn record(&self, key: &str) -> Result<Option<Item>, Unanswered> {
+        match self.item(key).await? {
+            Some(item) if item.lease != 0 => Err(in_use(key, "lock")),
+            item => Ok(item),
+        }
     }
 
     async fn acquire(
@@ -111,6 +119,9 @@ impl EtcdLocks {
             self.call("/etcdserverpb.Lease/LeaseRevoke", LeaseRevoke { id: lease.id }).await;
         let found = answer.answers.into_iter().find_map(|answer| answer.range);
         let held = found.and_then(|range| range.items.into_iter().next());
+        if held.as_ref().is_some_and(|item| item.lease == 0) {
+            return Err(in_use(name, "record"));
+        }
         Ok(held.filter(|item| item.value == owner.as_bytes()).map(|item| ticket(&item)))
     }
 
@@ -158,7 +169,7 @@ impl EtcdLocks {
             self.stream("/etcdserverpb.Watch/Watch", Watch { create }).await?;
         let change = async {
             while !answer.canceled && answer.events.is_empty() {
-                answer = next(&mut answers).await.map_err(Unanswered::Unknown)?;
+                answer = next(&mut answers).await?;
             }
             let is_compacted = answer.canceled;
             Ok(Some(if is_compacted { 0 } else { revision(answer.header.as_ref()).max(seen) }))
@@ -199,7 +210,7 @@ impl LockService for EtcdLocks {
 
     fn get<'a>(&'a self, key: &'a str) -> Asked<'a, Option<(Vec<u8>, u64)>> {
         Box::pin(async move {
-            let item = self.item(key).await?;
+            let item = self.record(key).await?;
             Ok(item.map(|item| (item.value, item.mod_revision.unsigned_abs())))
         })
     }
@@ -211,7 +222,7 @@ impl LockService for EtcdLocks {
         value: Vec<u8>,
     ) -> Asked<'a, bool> {
         Box::pin(async move {
-            let found = self.item(key).await?.map_or(0, |item| item.mod_revision);
+            let found = self.record(key).await?.map_or(0, |item| item.mod_revision);
             if found != number(version) {
                 return Ok(false);
             }
@@ -236,14 +247,21 @@ fn txn(compare: Compare, then: Request, otherwise: Option<Request>) -> Txn {
 }
 
 /// The next answer of a stream.
-async fn next<A>(answers: &mut Streaming<A>) -> Result<A, String> {
-    let answer = answers.message().await.map_err(|status| format!("etcd: {status}"))?;
-    answer.ok_or_else(|| "etcd closed the response stream".to_owned())
+async fn next<A>(answers: &mut Streaming<A>) -> Result<A, CallError> {
+    let answer = answers.message().await.map_err(|status| CallError::of_status(&status))?;
+    answer.ok_or_else(|| CallError::new(&std::io::Error::other("the response stream was closed")))
 }
 
-async fn within<T>(call: impl Future<Output = Result<T, String>>) -> Result<T, Unanswered> {
+/// Locks and records share the keys of etcd, and only locks have a lease.
+fn in_use(name: &str, by: &str) -> Unanswered {
+    Unanswered::Refused(format!(
+        "the key {name:?} in etcd holds a {by}. A job's name must not be that of another job followed by `/runs` or `/last`"
+    ))
+}
+
+async fn within<T>(call: impl Future<Output = Result<T, CallError>>) -> Result<T, Unanswered> {
     match tokio::time::timeout(ANSWER_WITHIN, call).await {
-        Ok(answer) => answer.map_err(Unanswered::Unknown),
+        Ok(answer) => Ok(answer?),
         Err(_) => Err(Unanswered::Unknown("etcd did not respond in time".to_owned())),
     }
 }

@@ -41,7 +41,10 @@ impl Servers {
     /// # Errors
     ///
     /// The call may have taken effect.
-    pub(crate) async fn ask_once<T, F>(&self, call: impl Fn(Connection) -> F) -> Result<T, String>
+    pub(crate) async fn ask_once<T, F>(
+        &self,
+        call: impl Fn(Connection) -> F,
+    ) -> Result<T, CallError>
     where
         F: Future<Output = Result<T, CallError>>,
     {
@@ -55,7 +58,7 @@ impl Servers {
             answer = call(connections[server].clone()).await;
             current.store(server, Ordering::Relaxed);
         }
-        answer.map_err(|error| error.text)
+        answer
     }
 
     /// Makes a call that may take effect more than once. The server that answered last gets it first, and
@@ -64,9 +67,9 @@ impl Servers {
     /// # Errors
     ///
     /// No server could carry out the call.
-    pub(crate) async fn ask<T, F>(&self, call: impl Fn(Connection) -> F) -> Result<T, String>
+    pub(crate) async fn ask<T, E, F>(&self, call: impl Fn(Connection) -> F) -> Result<T, E>
     where
-        F: Future<Output = Result<T, String>>,
+        F: Future<Output = Result<T, E>>,
     {
         let Shared { connections, current } = &*self.0;
         let first = current.load(Ordering::Relaxed);
@@ -114,7 +117,7 @@ mod tests {
         let began = Instant::now();
         let answer = servers.ask(async |_| match asked.fetch_add(1, Ordering::Relaxed) {
             0 | 1 => pending().await,
-            number => Ok(number),
+            number => Ok::<_, String>(number),
         });
         assert_eq!(answer.await, Ok(2));
         let left = FailoverPolicy::default().tolerated_silence().saturating_sub(began.elapsed());
@@ -122,7 +125,10 @@ mod tests {
         assert_eq!(servers.0.current.load(Ordering::Relaxed), 2);
 
         let began = Instant::now();
-        assert_eq!(servers.ask(async |_| Ok("the same server")).await, Ok("the same server"));
+        assert_eq!(
+            servers.ask(async |_| Ok::<_, String>("the same server")).await,
+            Ok("the same server")
+        );
         assert_eq!(
             (began.elapsed(), servers.0.current.load(Ordering::Relaxed)),
             (Duration::ZERO, 2)
@@ -158,8 +164,15 @@ mod tests {
         assert_eq!(asked.load(Ordering::Relaxed), 3);
         let answer = servers.ask_once(async |_| {
             asked.fetch_add(1, Ordering::Relaxed);
-            Err::<(), _>(CallError { text: "cut off".to_owned(), is_unsent: false })
+            Err::<(), _>(CallError {
+                text: "cut off".to_owned(),
+                is_unsent: false,
+                is_refused: false,
+            })
         });
-        assert_eq!((answer.await, asked.load(Ordering::Relaxed)), (Err("cut off".to_owned()), 4));
+        assert_eq!(
+            (answer.await.map_err(|error| error.text), asked.load(Ordering::Relaxed)),
+            (Err("cut off".to_owned()), 4)
+        );
     }
 }

@@ -185,12 +185,18 @@ pub(crate) fn failure(status: &Status) -> Unanswered {
 }
 
 /// An error with its causes, each once.
-pub(crate) fn describe(error: &dyn Error) -> String {
+fn describe(error: &dyn Error) -> String {
     let causes =
         std::iter::successors(error.source(), |cause| (*cause).source()).map(ToString::to_string);
-    causes.fold(format!("Kubernetes: {error}"), |text, cause| {
+    let text = causes.fold(format!("Kubernetes: {error}"), |text, cause| {
         if text.contains(&cause) { text } else { format!("{text}: {cause}") }
-    })
+    });
+    // These errors quote the output of the plugin, which may be a token.
+    if text.contains("auth exec") {
+        "Kubernetes: the credential plugin of the kubeconfig has failed".to_owned()
+    } else {
+        text
+    }
 }
 
 const RESPONSE_WITHIN: Duration = Duration::from_secs(5);

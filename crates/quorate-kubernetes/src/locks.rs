@@ -10,7 +10,7 @@ use kube::Config;
 use quorate_core::{Asked, BootClock, Clock as _, FencingToken, LockService, Unanswered};
 use tokio::task::JoinSet;
 
-use crate::api::{Api, describe};
+use crate::api::Api;
 use crate::objects::{
     self, COUNTER, TOKEN, VERSION, blank, holder, number, object_name, set_number,
 };
@@ -260,7 +260,10 @@ impl LockService for KubernetesLocks {
 }
 
 async fn infer() -> Result<Config, Unanswered> {
-    Config::infer().await.map_err(|error| Unanswered::Refused(describe(&error)))
+    // The error may quote lines of the kubeconfig, such as its token.
+    let why = "found no Kubernetes configuration: run in a pod with a service account token, or point KUBECONFIG to a file \
+               that `kubectl config view` can read";
+    Config::infer().await.map_err(|_| Unanswered::Refused(why.to_owned()))
 }
 
 /// Limits a call that repeats its requests after conflicts.

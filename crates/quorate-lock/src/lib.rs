@@ -2,7 +2,7 @@
 //!
 //! A [`Lock`] is the guard of a held lock, whose lease is renewed in the background until you release or drop it. A
 //! [`Job`] uses a lock to run work on one node, continuously, periodically or (with the `cron` feature) on a cron
-//! schedule. If that node fails, another takes over.
+//! schedule. If that node fails, another takes over. [`Jobs`] lets operators list, pause, run and cancel jobs.
 //!
 //! Both work over any [`LockService`](quorate_core::LockService). `quorate` and `quorate-client` already provide them
 //! for a quorate cluster, so depend on this crate directly to use another backend, such as `quorate-postgres` or
@@ -50,7 +50,9 @@
 //! - **Z2** A dropped [`Lock`] is released, even if the service does not respond at first.
 //! - **Z3** A job runs only while it holds its lock. When the lock is lost, the job's future is dropped.
 //! - **Z4** A run that did not finish is repeated, and one that finished is not repeated within its period.
-//! - **Z5** Each due time of a cron schedule has one successful run. A later attempt repeats no recorded step.
+//! - **Z5** Each due time of a cron schedule starts at most one run, whatever the clocks say. A later attempt of a run
+//!   repeats no recorded step.
+//! - **Z6** A request to run a job now is neither lost nor doubled by a crash.
 //!
 //! # Out of scope
 //!
@@ -62,34 +64,25 @@
 //! - Gray and Cheriton 1989: leases.
 //! - Burrows 2006: Chubby's sequencers, which are fencing tokens.
 
-#[cfg(feature = "cron")]
-mod calendar;
 mod conformance;
 mod job;
-#[cfg(feature = "cron")]
-mod ledger;
 mod lock;
 mod lock_master;
 mod memory;
-mod panics;
 mod registry;
 mod renewal;
-#[cfg(feature = "cron")]
-mod run;
-#[cfg(feature = "cron")]
-mod scheduled;
 mod source_conformance;
 
 pub use conformance::{check_lock_service, check_lock_service_pair};
-pub use job::Job;
+pub use job::{
+    CurrentRun, Job, JobError, JobState, JobStatus, Jobs, LastSuccess, Outcome, PastRun, RunError,
+};
+#[cfg(feature = "cron")]
+pub use job::{Missed, Run, Scheduled};
 pub use lock::{Keeper, Lock, hold, keep};
 pub use lock_master::LockMaster;
 pub use memory::MemoryLocks;
 pub use quorate_core::{Lease, certain};
 pub use registry::Registry;
 pub use renewal::{reached, refresh, renew, repeat};
-#[cfg(feature = "cron")]
-pub use run::{Run, RunError};
-#[cfg(feature = "cron")]
-pub use scheduled::{Missed, Scheduled};
 pub use source_conformance::{check_master_source, check_peer_source};

@@ -1,6 +1,7 @@
 //! The guard of a held lock, and the task that extends the lock.
 
 use std::fmt;
+use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use quorate_core::{
 };
 use tokio::sync::{oneshot, watch};
 
-use crate::renewal::{reached, renew, repeat};
+use crate::renewal::{reached, renew_aligned, repeat};
 
 /// A held lock. It is extended until the guard is released or dropped.
 ///
@@ -49,6 +50,7 @@ pub struct Keeper {
     lease: watch::Sender<Tenure>,
     released: oneshot::Sender<Result<(), Unanswered>>,
     is_shared: bool,
+    is_aligned: bool,
 }
 
 impl<S> fmt::Debug for Lock<S> {
@@ -65,7 +67,7 @@ impl<S> Lock<S> {
         let (lease, leased) = watch::channel(Tenure { until, is_ending: false });
         let (release, released) = oneshot::channel();
         let lock = Self { service, name, ticket, lease: leased, released };
-        (lock, Keeper { lease, released: release, is_shared: false })
+        (lock, Keeper { lease, released: release, is_shared: false, is_aligned: false })
     }
 
     /// The name of the lock.
@@ -114,6 +116,21 @@ impl<S> Lock<S> {
     /// Safe.
     pub async fn lost(&self) {
         reached(self.lease.clone(), |lease| lease.until).await;
+    }
+
+    /// Whether the holder has been asked to finish.
+    pub(crate) fn is_ending(&self) -> bool {
+        self.lease.borrow().is_ending
+    }
+
+    /// Returns when the holder is asked to finish or, with `or_lost`, when the service reports the lock as lost. Unlike
+    /// [`ends`](Self::ends), it needs no timer, but doesn't notice that the lease has run out.
+    pub(crate) async fn told_to_end(&self, or_lost: bool) {
+        let mut lease = self.lease.clone();
+        let is_told = |lease: &Tenure| lease.is_ending || or_lost && lease.until == Instant::ZERO;
+        if lease.wait_for(is_told).await.is_err() && !or_lost {
+            pending::<()>().await;
+        }
     }
 
     /// Runs `work` while the lock is held, and then releases the lock. If the lock is lost before, `work` is
@@ -173,9 +190,16 @@ impl Keeper {
         self
     }
 
+    /// Renews the lock together with others, for locks that a process holds by the hundred.
+    pub(crate) const fn aligned(mut self) -> Self {
+        self.is_aligned = true;
+        self
+    }
+
     /// The lock is held until `until` for certain.
     pub fn extended(&self, until: Instant) {
-        self.lease.send_modify(|lease| lease.until = until);
+        // Waiters read the lease again before it ends, so a renewal need not wake them.
+        self.lease.send_if_modified(|lease| until <= std::mem::replace(&mut lease.until, until));
     }
 
     /// The lock is lost.
@@ -237,6 +261,18 @@ pub async fn keep(
     ttl: Duration,
     keeper: Keeper,
 ) {
+    keep_until(service, (name, ticket), ttl, keeper, (pending(), pending())).await;
+}
+
+/// As [`keep`]. When `end` returns, the holder is asked to finish. When `revoke` returns, the lock is released even though
+/// its guard still exists.
+pub(crate) async fn keep_until(
+    service: impl LockService,
+    (name, ticket): (String, FencingToken),
+    ttl: Duration,
+    keeper: Keeper,
+    (end, revoke): (impl Future<Output = ()>, impl Future<Output = ()>),
+) {
     let extend = || async {
         let extended = service.extend(&name, ticket).await;
         if extended == Err(Unanswered::Stopped) {
@@ -249,15 +285,20 @@ pub async fn keep(
         keeper.extended(lease.until() + surplus);
     };
     let stopping = async {
-        service.stopping().await;
+        tokio::select! {
+            biased;
+            () = service.stopping() => {}
+            () = end => {}
+        }
         keeper.end();
-        std::future::pending::<()>().await;
+        pending::<()>().await;
     };
     tokio::select! {
         biased;
         () = keeper.dropped() => {}
+        () = revoke => keeper.lost(),
         () = stopping => {}
-        () = renew(keeper.first_lease(ttl), extend, renewed) => {
+        () = renew_aligned(keeper.first_lease(ttl), keeper.is_aligned, extend, renewed) => {
             keeper.lost();
             return keeper.released(Ok(()));
         }
@@ -276,4 +317,4 @@ pub async fn keep(
 }
 
 /// How long [`Lock::release`] waits for a service that does not respond.
-const RELEASE_WITHIN: Duration = Duration::from_secs(5);
+pub(crate) const RELEASE_WITHIN: Duration = Duration::from_secs(5);

@@ -50,13 +50,29 @@ where
 /// # Cancel safety
 ///
 /// If the future is dropped, the lease expires.
-pub async fn renew<F>(mut lease: Lease, extend: impl Fn() -> F, renewed: impl Fn(&Lease))
+pub async fn renew<F>(lease: Lease, extend: impl Fn() -> F, renewed: impl Fn(&Lease))
 where
     F: Future<Output = Result<bool, Unanswered>>,
 {
+    renew_aligned(lease, false, extend, renewed).await;
+}
+
+/// As [`renew`]. Leases of one TTL that `is_aligned` are renewed at the same moments, so that a store can batch the writes.
+pub(crate) async fn renew_aligned<F>(
+    mut lease: Lease,
+    is_aligned: bool,
+    extend: impl Fn() -> F,
+    renewed: impl Fn(&Lease),
+) where
+    F: Future<Output = Result<bool, Unanswered>>,
+{
+    let period = u64::try_from((lease.ttl() / 3).as_nanos()).ok().filter(|_| is_aligned);
     let mut has_warned = false;
     loop {
-        sleep(lease.renew_at().since(BootClock.now())).await;
+        let (now, due) = (BootClock.now(), lease.renew_at());
+        let early = period.and_then(|period| due.as_nanos().checked_rem(period)).unwrap_or(0);
+        let aligned = Instant::from_nanos(due.as_nanos() - early);
+        sleep(if aligned > now { aligned } else { due }.since(now)).await;
         let sent = BootClock.now();
         lease.renewing(sent);
         match within(lease.renewal_timeout(), extend()).await {

@@ -37,7 +37,7 @@ pub(crate) async fn plug_in(mut node: NodeBuilder) -> Result<NodeBuilder, String
 
 /// No error repeats `url`, which may contain a password.
 async fn connect(url: &str) -> Result<Arc<dyn LockService>, String> {
-    let (scheme, _rest) = url.split_once("://").unwrap_or_default();
+    let (scheme, rest) = url.split_once("://").unwrap_or_default();
     let feature = match scheme.to_ascii_lowercase().as_str() {
         "postgres" | "postgresql" => "postgres",
         "etcd" => "etcd",
@@ -49,17 +49,18 @@ async fn connect(url: &str) -> Result<Arc<dyn LockService>, String> {
         "postgres" => {
             shared(quorate_postgres::PostgresLocks::connect_lazy(url, tokio_postgres::NoTls))
         }
-        #[cfg(feature = "etcd")]
-        "etcd" if _rest.contains('@') => Err("passwords for etcd are not supported".to_owned()),
+        "etcd" | "kubernetes" if rest.contains('@') => {
+            Err(format!("a URL of {feature} takes no user or password"))
+        }
         #[cfg(feature = "etcd")]
         "etcd" => {
-            let servers = _rest.trim_end_matches('/').split(',');
+            let servers = rest.trim_end_matches('/').split(',');
             shared(quorate_etcd::EtcdLocks::connect(
                 servers.map(|server| format!("http://{}", server.trim())),
             ))
         }
         #[cfg(feature = "kubernetes")]
-        "kubernetes" => shared(match _rest.trim_end_matches('/') {
+        "kubernetes" => shared(match rest.trim_end_matches('/') {
             "" => quorate_kubernetes::KubernetesLocks::connect().await,
             namespace => quorate_kubernetes::KubernetesLocks::connect_in(namespace).await,
         }),

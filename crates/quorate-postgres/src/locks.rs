@@ -11,6 +11,7 @@ use quorate_core::{
     Asked, BootClock, Clock as _, FencingToken, Instant, LockService, Unanswered, millis,
 };
 use tokio::sync::OnceCell;
+use tokio_postgres::config::Host;
 use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
 use tokio_postgres::types::Type;
 use tokio_postgres::{Client, Config, Row, Socket};
@@ -88,6 +89,16 @@ impl PostgresLocks {
             let cause = error.source().map_or_else(String::new, |cause| format!(": {cause}"));
             Unanswered::Refused(format!("{error}{cause}. An example is `{example}`"))
         })?;
+        // The rest of a password would be taken for the host, and appear in every error.
+        if config
+            .get_hosts()
+            .iter()
+            .any(|host| matches!(host, Host::Tcp(name) if name.contains('@')))
+        {
+            return Err(Unanswered::Refused(
+                "write an `@` in the user name or password of a URL as `%40`".to_owned(),
+            ));
+        }
         let session = Arc::new(Session::open(config, tls));
         Ok(Self { session, setup: Arc::default(), beats: Arc::default() })
     }

@@ -106,10 +106,14 @@ mod documentation {
 pub mod config;
 mod deprecated;
 pub mod machine;
-/// Jobs that run on a cron schedule; see [`Job::cron`].
-#[cfg(feature = "cron")]
+/// The types of [jobs](Job): their runs, and the commands and status for operators.
+#[cfg(feature = "tokio")]
 pub mod jobs {
-    pub use quorate_lock::{Missed, Run, RunError, Scheduled};
+    pub use quorate_lock::{
+        CurrentRun, JobError, JobState, JobStatus, Jobs, LastSuccess, Outcome, PastRun, RunError,
+    };
+    #[cfg(feature = "cron")]
+    pub use quorate_lock::{Missed, Run, Scheduled};
 }
 /// Multi-master data (CRDTs) that every data node can write; see [`Node::merged`].
 #[cfg(feature = "multi-master")]

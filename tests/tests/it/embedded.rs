@@ -16,7 +16,7 @@ fn config(directory: &tempfile::TempDir) -> ConfigBuilder {
     Config::builder().node_id("n1").data_dir(directory.path()).bind(address()).enable_state()
 }
 
-fn quoratectl(api: &str, arguments: &[&str]) -> Output {
+pub(crate) fn quoratectl(api: &str, arguments: &[&str]) -> Output {
     let mut command = Command::new(binary().with_file_name("quoratectl"));
     command.args(["--api", api]).args(arguments).output().expect("quoratectl is built")
 }
@@ -134,7 +134,7 @@ async fn an_operator_sees_why_a_job_fails_and_when_it_runs_next() {
         panic!("{:?}, is it over: {}", quoratectl(&api, &["jobs"]), job.is_finished())
     });
     assert!(
-        text.lines().any(|line| line.starts_with("payroll  n1") && line.ends_with("now")),
+        text.lines().any(|line| line.starts_with("payroll  n1") && line.ends_with("retrying")),
         "{text}"
     );
     let ended = shows("payroll  n1    20", true).await;

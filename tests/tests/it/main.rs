@@ -15,6 +15,7 @@ mod firewalls;
 mod full_disk;
 mod health;
 mod http;
+mod jobs;
 mod locked_command;
 mod locks;
 mod members;

@@ -96,6 +96,10 @@ fn wrong_store_options_name_the_fix_and_hide_the_password() {
     for (flags, fix) in [
         (&["--store-url", "etcd://127.0.0.1:1"][..], "say what `store.url` is for"),
         (&["--store-for", "peers"], "set store.url"),
+        (
+            &["--store-for", "peers", "--store-url", "kubernetes://me:hunter2@shop"],
+            "no user or password",
+        ),
         (&["--store-for", "pears", "--store-url", "etcd://127.0.0.1:1"], "`peers`"),
         (
             &["--store-for", "peers", "--store-url", "mysql://me:hunter2@127.0.0.1:1"],

@@ -8,7 +8,7 @@ use quorate_core::{
     Asked, BootClock, BoxFuture, Clock as _, Fenced, FencingToken, Lease, LockService, Unanswered,
     entropy, millis,
 };
-use quorate_lock::{Job, Lock};
+use quorate_lock::{Job, Jobs, Lock};
 
 use super::waiter::ANSWER_WITHIN;
 use super::{Link, State, TakeLock, TakenLock, Under, unexpected};
@@ -205,6 +205,17 @@ impl<L: Link> State<L> {
         }
     }
 
+    /// Lists and controls the jobs of the cluster.
+    pub fn jobs(&self) -> Jobs<Self> {
+        Jobs::new(Self { under: None, ..self.clone() })
+    }
+
+    /// As [`jobs`](Self::jobs), but it reads the local replica, so that metrics work without a leader.
+    #[doc(hidden)]
+    pub fn jobs_as_known_here(&self) -> Jobs<Self> {
+        Self { finds_locally: true, ..self.clone() }.jobs()
+    }
+
     /// The handle for the calls of a lock, which need time for answers also if the caller does not wait for
     /// locks.
     fn for_lock(&self) -> Self {
@@ -242,7 +253,8 @@ impl<L: Link> Commands for State<L> {
     }
 
     async fn find(&self, query: Query) -> Result<Found, Unanswered> {
-        self.read(query, ReadLevel::Linearizable).await.map_err(Into::into)
+        let level = if self.finds_locally { ReadLevel::Local } else { ReadLevel::Linearizable };
+        self.read(query, level).await.map_err(Into::into)
     }
 
     fn unexpected(reply: &Reply) -> L::WriteError {
@@ -256,6 +268,13 @@ impl<L: Link> State<L> {
         match &self.outside {
             Some(outside) => Box::pin(outside.bound(&self.link)).await.map(Some),
             None => Ok(None),
+        }
+    }
+
+    async fn confirmed<T>(&self, granted: Asked<'_, T>) -> Result<T, Unanswered> {
+        match &self.outside {
+            Some(outside) => outside.confirm(granted).await,
+            None => granted.await,
         }
     }
 }
@@ -272,7 +291,7 @@ impl<L: Link> LockService for State<L> {
                 return Err(Unanswered::Stopped);
             }
             match self.outside().await? {
-                Some(store) => store.try_lock(name, owner, ttl).await,
+                Some(store) => self.confirmed(store.try_lock(name, owner, ttl)).await,
                 None => lock_calls::try_lock(self, name, owner, ttl).await,
             }
         })
@@ -283,7 +302,7 @@ impl<L: Link> LockService for State<L> {
             match self.outside().await? {
                 // The role must not outlive its node.
                 Some(_) if self.link.has_stopped() => Err(Unanswered::Stopped),
-                Some(store) => store.extend(name, ticket).await,
+                Some(store) => self.confirmed(store.extend(name, ticket)).await,
                 None => lock_calls::extend_call(self, name, ticket, self.call).await,
             }
         })

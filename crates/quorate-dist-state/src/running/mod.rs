@@ -64,6 +64,8 @@ pub struct State<L> {
     call: u64,
     /// Whether writes of keys are retried in a session.
     retries: bool,
+    /// Whether the reads of a `LockService` may be stale.
+    finds_locally: bool,
 }
 
 /// The lock on which the writes of a handle depend.
@@ -93,6 +95,7 @@ impl<L: Link> State<L> {
             owner: None,
             call: 0,
             retries: false,
+            finds_locally: false,
         }
     }
 

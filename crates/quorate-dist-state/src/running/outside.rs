@@ -5,7 +5,6 @@
 //! an earlier holder writes can take effect after the new one has looked at the state.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -21,8 +20,8 @@ pub(super) struct OutsideStore {
     store: Arc<dyn LockService>,
     /// The key in the shared state that binds the group to one store.
     binding: String,
-    /// Whether the group is known to be bound to this store.
-    is_bound: AtomicBool,
+    /// The ID of the store, while the group is known to be bound to it.
+    bound_id: Mutex<Option<Vec<u8>>>,
     /// Distinguishes this process, even if a store that has lost data repeats a token.
     instance: u64,
     proxy: Mutex<Option<Proxy>>,
@@ -50,7 +49,7 @@ impl<L: Link> State<L> {
         let outside = OutsideStore {
             store,
             binding,
-            is_bound: AtomicBool::new(false),
+            bound_id: Mutex::new(None),
             instance: entropy(),
             proxy: Mutex::new(None),
             taking: tokio::sync::Mutex::new(()),
@@ -66,15 +65,25 @@ impl OutsideStore {
 
     /// The store, once it is known to be the one that the group uses.
     pub(super) async fn bound<L: Link>(&self, link: &L) -> Result<&dyn LockService, Unanswered> {
-        if !self.is_bound.load(Ordering::Relaxed) {
+        if self.bound_id.lock().is_none() {
             let id = self.id().await?;
             let binding = self.read_binding(&State::over(link.clone()), &id).await?;
             if binding != id {
                 return Err(mismatch(&binding));
             }
-            self.is_bound.store(true, Ordering::Relaxed);
+            *self.bound_id.lock() = Some(id);
         }
         Ok(&*self.store)
+    }
+
+    /// Passes on the result of a call that grants a lock, if it came from the right store. The address of a store may lead
+    /// to another one after a reconnect, and a store may lose its data.
+    pub(super) async fn confirm<T>(&self, granted: Asked<'_, T>) -> Result<T, Unanswered> {
+        let granted = granted.await?;
+        let id = self.store.get(STORE_ID).await?.map(|(id, _)| id);
+        let mut bound_id = self.bound_id.lock();
+        bound_id.take_if(|bound| Some(&*bound) != id.as_ref());
+        if bound_id.is_some() { Ok(granted) } else { Err(mismatch(STORE.as_bytes())) }
     }
 
     /// The random ID of the store, which its first user creates.

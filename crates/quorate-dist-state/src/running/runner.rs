@@ -144,7 +144,8 @@ impl<L: Link> Runner<L> {
         self
     }
 
-    /// How long tasks and servers may take to finish after the grace period. Default 15 s.
+    /// How long tasks and servers may take to finish after the grace period. Default 25 s, which is enough for a job to use
+    /// its default time to finish.
     pub const fn drain_timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
         self
@@ -313,7 +314,7 @@ pub(super) fn stop_signal() -> io::Result<BoxFuture<'static, ()>> {
 }
 
 const ABORT_TIMEOUT: Duration = Duration::from_secs(1);
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(15);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// A node needs at most 10 s for its primary, and a moment for its disk.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);

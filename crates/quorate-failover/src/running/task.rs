@@ -130,7 +130,11 @@ impl<S: LockService + Clone + 'static> Task<S> {
     fn answered(&mut self, answer: Result<Answer, JoinError>) {
         // An error means that the call panicked. The agent would wait for its answer for ever.
         let (input, error) = answer.unwrap_or((None, Some(Unanswered::Stopped)));
-        self.note(error);
+        // The locks may work while the record is refused, so only reading it ends a refusal.
+        let is_refused = matches!(self.trouble, Some(Unanswered::Refused(_)));
+        if error.is_some() || !is_refused || matches!(input, Some(Input::Seen(_))) {
+            self.note(error);
+        }
         if let Some(input) = input {
             self.tell(input);
         }

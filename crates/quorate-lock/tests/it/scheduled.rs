@@ -105,8 +105,9 @@ where
             seen = service.changed(RECORD, seen, Duration::from_secs(1)).await.expect("an answer");
             let (record, _) = service.get(RECORD).await.expect("an answer").expect("a record");
             let record: serde_json::Value = serde_json::from_slice(&record).expect("it is JSON");
-            if record["done"] != 0 || record["run"]["error"].is_string() {
-                return record["run"]["error"].as_str().map(str::to_owned);
+            let run = &record["run"];
+            if run.is_null() || run["attempt"] == 2 && run["running"] == false {
+                return run["error"].as_str().map(str::to_owned);
             }
         }
     };

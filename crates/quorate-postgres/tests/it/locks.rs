@@ -202,3 +202,10 @@ async fn a_wrong_database_is_refused_with_the_reason() {
         assert!(matches!(refused, Unanswered::Refused(_)) && text.contains(reason), "{text}");
     }
 }
+
+#[tokio::test]
+async fn a_password_with_an_at_sign_is_not_taken_for_a_host() {
+    let locks = PostgresLocks::connect_lazy("postgresql://shop:p@ssword@127.0.0.1:1/shop", NoTls);
+    let error = locks.expect_err("the host has an @").to_string();
+    assert!(error.contains("%40") && !error.contains("ssword@"), "{error}");
+}

@@ -1,11 +1,15 @@
-//! Jobs by the calendar, while their nodes crash, pause and are cut off.
+//! Jobs while their nodes crash, pause, stop and are partitioned.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use quorate::jobs::{Missed, Run};
-use quorate::{Config, State};
+use quorate::{Config, LockService, State};
 use quorate_sim::service;
 use quorate_sim::service::Outside;
+use tokio::time::sleep;
+
+use crate::scene::{FOREVER, at, node, note, now, play};
 
 /// The effects of the job outside of its cluster.
 #[derive(Debug, Default)]
@@ -70,4 +74,73 @@ fn no_due_time_is_forgotten_and_no_finished_step_repeated() {
     .finally("the job runs", |months| months.paid.len() > 2)
     .seeds(0..100);
     assert!(hunt.found.is_none(), "{hunt}");
+}
+
+#[test]
+fn a_stopping_node_lets_a_run_finish_or_hands_it_over_without_a_failure() {
+    for (takes, finisher, ends) in [(15, 0, 18_000..18_500), (25, 1, 50_000..51_000)] {
+        let notes = play((1, 60), &[], move |me| async move {
+            let node = node(&me).await?;
+            at([3_000, 4_000, 1_000_000][me.index()]).await;
+            let job = node.job("report").every(FOREVER).attempts(1).run(|_| async {
+                sleep(Duration::from_secs(takes)).await;
+                note(&me, "finished");
+            });
+            let stop = async {
+                at([5_000, 1_000_000][me.index()]).await;
+                node.stop();
+                node.stopped().await;
+            };
+            Ok(tokio::join!(job, stop).0?)
+        });
+        assert!(
+            matches!(notes.all("finished")[..], [(time, who)] if who == finisher && ends.contains(&time)),
+            "{notes:?}"
+        );
+    }
+}
+
+#[test]
+fn a_continuous_job_forgets_its_failures_after_a_minute() {
+    let notes = play((1, 90), &[], |me| async move {
+        let node = node(&me).await?;
+        if me.index() > 0 || now() > 5_000 {
+            return Ok(());
+        }
+        tokio::spawn(node.job("feed").try_run(|_| async {
+            if now() < 4_000 { Err("no connection".into()) } else { std::future::pending().await }
+        }));
+        for (time, failures) in [(60_000, 2), (70_000, 0)] {
+            at(time).await;
+            let job = node.state().jobs().get("feed").await?;
+            assert_eq!((job.failed_attempts, job.history.len()), (failures, 2));
+        }
+        note(&me, "done");
+        Ok(())
+    });
+    notes.time("done");
+}
+
+#[test]
+fn a_holder_that_is_behind_the_record_yields_each_minute() {
+    let notes = play((1, 200), &[], |me| async move {
+        let node = node(&me).await?;
+        if me.index() > 0 || now() > 5_000 {
+            return Ok(());
+        }
+        let (state, record) = (node.state(), br#"{"done":99999999999999}"#.to_vec());
+        LockService::compare_and_swap(&state, "\0quorate/job/report/runs", 0, record).await?;
+        tokio::spawn(node.job("report").cron("0 2 * * *", "UTC").run(|_| async { Ok(()) }));
+        let mut was_held = true;
+        loop {
+            sleep(Duration::from_millis(200)).await;
+            let is_held =
+                state.holder("\0quorate/job/report").await.map_or(true, |holder| holder.is_some());
+            if std::mem::replace(&mut was_held, is_held) && !is_held {
+                note(&me, "yields");
+            }
+        }
+    });
+    let times: Vec<u64> = notes.all("yields").iter().map(|(time, _)| time / 20_000).collect();
+    assert_eq!(times, [0, 3, 6, 9]);
 }

@@ -9,7 +9,7 @@ use quorate_sim::Direction;
 
 use crate::scene::{Actor, at, crash, note, partition, play};
 
-const PRIMARY: &str = "\0quorate/failover/primary";
+const PRIMARY: &str = "\0quorate/failover-quorate:/primary";
 
 async fn start(me: &Actor, store: Option<impl LockService + 'static>) -> anyhow::Result<Node> {
     let builder = me.builder(Config::builder().enable_failover().build()?);
@@ -43,8 +43,14 @@ fn nodes_with_different_stores_never_have_two_primaries_and_name_the_mismatch() 
                 if primary.is_ok() {
                     note(&me, "primary");
                 }
+                tokio::spawn(async move { failover.primary().await.map(drop) });
                 at(25_000).await;
-                if node.cluster().advice().join(" ").contains(cause) {
+                let mut is_named = true;
+                for step in 0..20 {
+                    at(25_000 + 170 * step).await;
+                    is_named &= node.cluster().advice().join(" ").contains(cause);
+                }
+                if is_named {
                     note(&me, "mismatch");
                 }
                 at(40_000).await;
@@ -248,4 +254,41 @@ fn a_configured_part_that_the_program_does_not_plug_in_fails_the_start() {
         Ok(())
     });
     assert_eq!(notes.all("refused").len(), 3);
+}
+
+#[test]
+fn a_primary_that_is_partitioned_from_the_quorum_hands_the_role_over() {
+    let store = MemoryLocks::new();
+    let notes = play((1, 100), &[(10_000, partition(0, Direction::Both, 200_000))], move |me| {
+        let store = store.clone();
+        async move {
+            let node = start(&me, Some(store)).await?;
+            at(3_000 + 3_000 * me.index() as u64).await;
+            let work = async |primary: quorate::Lock| {
+                note(&me, "primary");
+                primary.ends().await;
+            };
+            Ok(node.failover().run(work).await?)
+        }
+    });
+    assert!(matches!(notes.all("primary")[..], [(_, 0), (10_000..20_000, 1 | 2)]), "{notes:?}");
+}
+
+#[test]
+fn a_store_that_is_replaced_under_running_nodes_ends_the_role() {
+    let store = MemoryLocks::new();
+    let notes = play((1, 20), &[], move |me| {
+        let store = store.clone();
+        async move {
+            let node = start(&me, Some(store.clone())).await?;
+            let primary = node.failover().primary().await?;
+            note(&me, "primary");
+            at(10_000).await;
+            store.compare_and_swap("\0quorate/store", 1, b"store other".to_vec()).await?;
+            primary.lost().await;
+            note(&me, "lost");
+            Ok(())
+        }
+    });
+    assert!(notes.all("primary").len() == 1 && notes.time("lost") < 12_000, "{notes:?}");
 }

@@ -98,7 +98,7 @@ fn every_other_end_is_an_error_that_names_its_cause() {
         (2, "the server `early` returned before the shutdown"),
         (3, "aborted `task` at the drain timeout"),
     ] {
-        let notes = play((1, 30), &[], move |me| async move {
+        let notes = play((1, 40), &[], move |me| async move {
             let node = node(&me).await?;
             let runner = node.runner().task("task", async move {
                 match case {
@@ -119,7 +119,7 @@ fn every_other_end_is_an_error_that_names_its_cause() {
             note(&me, "returned");
             Ok(())
         });
-        assert_eq!(notes.time("returned") / 1_000, if case == 3 { 20 } else { 2 }, "{cause}");
+        assert_eq!(notes.time("returned") / 1_000, if case == 3 { 30 } else { 2 }, "{cause}");
     }
 }
 

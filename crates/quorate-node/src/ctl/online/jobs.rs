@@ -1,52 +1,162 @@
-//! `quoratectl jobs`: the jobs of the cluster.
+//! `quoratectl jobs`: lists and controls the jobs of the cluster.
 
 use std::time::{Duration, SystemTime};
 
-use clap::Args;
+use clap::{Args, Subcommand};
 use serde_json::Value;
 
+use super::api::encode;
 use super::{Api, rows};
 use crate::exit::CommandError;
 use crate::output::{print_line, print_table};
 
-/// Lists the jobs: which node runs each, its last and next run, and why a run failed
+/// Lists the jobs with their nodes, runs and errors, and controls them
 ///
-/// It exits with 1 if the last attempt of a run has failed.
+/// The list and `show` exit with 1 if a job is failing or has given up its last run, unless it is paused.
 #[derive(Debug, Args)]
 #[command(verbatim_doc_comment)]
-pub(crate) struct Jobs {}
+pub(crate) struct Jobs {
+    #[command(subcommand)]
+    action: Option<Action>,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// Shows a job and its last ten runs
+    Show { name: String },
+    /// Lets the current attempt finish, and starts no other
+    Pause { name: String },
+    /// Ends a pause
+    Resume { name: String },
+    /// Retries a waiting run now, or asks for one extra run
+    Run { name: String },
+    /// Ends the current run
+    Cancel { name: String },
+    /// Removes a job that no program offers any more
+    Forget { name: String },
+}
 
 impl Jobs {
     pub(crate) fn run(self, api: &Api) -> Result<(), CommandError> {
-        let answer = api.get("/v1/jobs")?;
-        let jobs = rows(&answer["jobs"]);
-        let failing: Vec<&Value> =
-            jobs.iter().filter(|job| job["run"]["error"].is_string()).collect();
+        let (name, method, command, done) = match self.action {
+            None => return list(api),
+            Some(Action::Show { name }) => return show(api, &name),
+            Some(Action::Pause { name }) => (name, "POST", "/pause", "is paused"),
+            Some(Action::Resume { name }) => (name, "POST", "/resume", "is resumed"),
+            Some(Action::Run { name }) => (name, "POST", "/run", "will run as soon as possible"),
+            Some(Action::Cancel { name }) => (name, "POST", "/cancel", "is cancelling its run"),
+            Some(Action::Forget { name }) => (name, "DELETE", "", "is forgotten"),
+        };
+        let answer =
+            api.call(method, &format!("/v1/jobs/{}{command}", encode(&name)), None, WAIT)?;
         if !api.output.print_json(&answer) {
-            print_table(["JOB", "NODE", "LAST RUN", "NEXT RUN"], jobs.iter().map(row).collect());
-            for job in &failing {
-                let (run, name) = (&job["run"], job["name"].as_str().unwrap_or_default());
-                let error = run["error"].as_str().unwrap_or_default();
-                print_line(&format!("{name}: attempt {} failed: {error}", run["attempt"]));
-            }
+            print_line(&format!("{name} {done}"));
         }
-        match failing.len() {
-            0 => Ok(()),
-            1 => Err(CommandError::Failed("a job fails".to_owned())),
-            count => Err(CommandError::Failed(format!("{count} jobs fail"))),
+        Ok(())
+    }
+}
+
+fn list(api: &Api) -> Result<(), CommandError> {
+    let answer = api.get("/v1/jobs")?;
+    let jobs = rows(&answer["jobs"]);
+    if !api.output.print_json(&answer) {
+        print_jobs(jobs);
+    }
+    check(jobs)
+}
+
+fn show(api: &Api, name: &str) -> Result<(), CommandError> {
+    let job = [api.get(&format!("/v1/jobs/{}", encode(name)))?];
+    if !api.output.print_json(&job[0]) {
+        print_jobs(&job);
+        print_line(&format!("\nschedule: {}\n", text(&job[0]["schedule"])));
+        let row = |run: &Value| {
+            let (outcome, number) =
+                (text(&run["outcome"]).replace('_', " "), |field: &str| run[field].to_string());
+            [
+                time(&run["due_ms"]),
+                time(&run["ended_ms"]),
+                text(&run["node"]),
+                outcome,
+                number("attempts"),
+                number("missed"),
+                text(&run["error"]),
+            ]
+        };
+        let heads = ["DUE", "ENDED", "NODE", "OUTCOME", "ATTEMPTS", "MISSED", "LAST ERROR"];
+        print_table(heads, rows(&job[0]["history"]).iter().map(row).collect());
+    }
+    check(&job)
+}
+
+fn print_jobs(jobs: &[Value]) {
+    print_table(["JOB", "NODE", "LAST RUN", "NEXT RUN", "STATE"], jobs.iter().map(row).collect());
+    for job in jobs {
+        let (name, run, last) = (text(&job["name"]), &job["run"], &job["history"][0]);
+        if run["error"].is_string() {
+            let attempt = run["attempt"]
+                .as_u64()
+                .unwrap_or(0)
+                .saturating_sub((job["state"] == "running").into());
+            print_line(&format!("{name}: attempt {attempt} failed: {}", text(&run["error"])));
+        } else if last["outcome"] == "gave_up" && is_failing(job) {
+            print_line(&format!(
+                "{name}: gave up after {} attempts: {}",
+                last["attempts"],
+                text(&last["error"])
+            ));
+        }
+        if job["ignores_commands"] == true {
+            print_line(&format!(
+                "{name}: its holder runs an older release, which ignores commands and limits"
+            ));
         }
     }
 }
 
-fn row(job: &Value) -> [String; 4] {
-    let text = |value: &Value| value.as_str().unwrap_or("-").to_owned();
-    let next = if job["run"].is_object() { "now".to_owned() } else { time(&job["next_ms"]) };
-    [text(&job["name"]), text(&job["node"]), time(&job["last"]["ended_ms"]), next]
+fn is_failing(job: &Value) -> bool {
+    // An older node reports only the error.
+    job["failed_attempts"]
+        .as_u64()
+        .map_or_else(|| job["run"]["error"].is_string(), |failed| failed > 0)
+}
+
+fn check(jobs: &[Value]) -> Result<(), CommandError> {
+    match jobs.iter().filter(|job| is_failing(job)).count() {
+        0 => Ok(()),
+        1 => Err(CommandError::Failed("a job is failing".to_owned())),
+        count => Err(CommandError::Failed(format!("{count} jobs are failing"))),
+    }
+}
+
+fn row(job: &Value) -> [String; 5] {
+    let next = match &job["run"] {
+        _ if job["state"] == "paused" => "-".to_owned(),
+        run if run["retry_ms"].is_number() => time(&run["retry_ms"]),
+        run if run.is_object() => "now".to_owned(),
+        _ => time(&job["next_ms"]),
+    };
+    [
+        text(&job["name"]),
+        text(&job["node"]),
+        time(&job["last"]["ended_ms"]),
+        next,
+        text(&job["state"]).replace('_', " "),
+    ]
+}
+
+fn text(value: &Value) -> String {
+    value.as_str().filter(|text| !text.is_empty()).unwrap_or("-").to_owned()
 }
 
 /// A time in UTC, to the second.
 fn time(ms: &Value) -> String {
-    let Some(ms) = ms.as_u64() else { return "-".to_owned() };
+    // The format ends with the year 9999.
+    let Some(ms) = ms.as_u64().filter(|ms| *ms < 253_402_300_800_000) else {
+        return "-".to_owned();
+    };
     let time = SystemTime::UNIX_EPOCH + Duration::from_millis(ms);
     humantime::format_rfc3339_seconds(time).to_string()
 }
+
+const WAIT: Duration = Duration::from_secs(10);

@@ -33,10 +33,16 @@ pub(crate) async fn start(
     // A witness has no data for a program.
     let role = if config.cluster.witness { FailoverRole::Standby } else { config.failover.role };
     let (priority, policy) = (config.election.priority, config.failover_policy());
-    let options = FailoverOptions { role, priority, policy, group: config.failover.group.clone() };
+    let mut options =
+        FailoverOptions { role, priority, policy, group: config.failover.group.clone() };
     let is_outside = store.is_some();
     let state = match store {
-        Some(store) => Local::state(inner).locks_in(store, options.record_key()),
+        Some(store) => {
+            let binding = options.record_key();
+            // Several clusters may share the store.
+            options.group = format!("{}:{}", config.cluster.name, options.group);
+            Local::state(inner).locks_in(store, binding)
+        }
         None => Local::state(inner),
     };
     let failover =
@@ -55,9 +61,12 @@ async fn report_health(inner: Arc<Inner>, failover: Failover, is_outside: bool) 
     let (mut is_healthy, lease) = (false, failover.lease());
     loop {
         let now = BootClock.now();
-        // Without a leader no node can catch up, and an outside store is there to keep a primary even then.
-        let has_data = inner.published.lags_for(now) < lease
-            || is_outside && inner.published.status().leader.is_none();
+        let mut has_data = inner.published.lags_for(now) < lease;
+        if is_outside && inner.published.status().leader.is_none() {
+            // An outside store is there to keep a primary without a quorum, but a node that has one is the better choice.
+            has_data &= inner.published.leaderless_for(now) < lease * 2;
+            has_data |= !has_alternative(&failover).await;
+        }
         let is_well = has_data && !inner.health.is_unhealthy();
         if is_healthy != is_well {
             is_healthy = !is_healthy;
@@ -69,6 +78,14 @@ async fn report_health(inner: Arc<Inner>, failover: Failover, is_outside: bool) 
             () = tokio::time::sleep(lease / CHECKS) => {}
         }
     }
+}
+
+/// Whether another node is the primary, or could replace this one as the primary.
+async fn has_alternative(failover: &Failover) -> bool {
+    failover.last_status().await.is_ok_and(|status| match status.is_primary {
+        true => !status.secondary_nodes.is_empty(),
+        false => status.primary_node.is_some(),
+    })
 }
 
 /// Publishes each change of the primary as an event, and problems in the health summary, until the node stops.

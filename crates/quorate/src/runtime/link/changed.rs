@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{BootClock, Clock as _, Unanswered};
-use quorate_tokio::sleep_until;
 
 use crate::runtime::inner::Inner;
 
@@ -22,10 +21,12 @@ impl Inner {
         let below = Bytes::copy_from_slice(prefix.as_bytes());
         let (keys, locks) = (self.waits.keys().read(below.clone()), self.waits.locks().read(below));
         let mut stopped = self.stop.ended().subscribe();
+        // Finding it takes a scan, so a change of a lock does not repeat that.
+        let mut last_change = keys.last();
         loop {
             let mut hasher = DefaultHasher::new();
             // A change that the node has forgotten meanwhile changes the number, too.
-            keys.last().hash(&mut hasher);
+            last_change.hash(&mut hasher);
             for holder in self.waits.locks().image().holders(prefix.as_bytes()) {
                 holder.hash(&mut hasher);
             }
@@ -40,8 +41,8 @@ impl Inner {
             tokio::select! {
                 // Many changes cannot delay the end of the wait.
                 biased;
-                () = sleep_until(&BootClock, end) => return Ok(number),
-                () = keys.changed() => {}
+                () = tokio::time::sleep(end.since(BootClock.now())) => return Ok(number),
+                () = keys.changed() => last_change = keys.last(),
                 () = locks.changed() => {}
                 Ok(()) = stopped.changed() => {}
             }

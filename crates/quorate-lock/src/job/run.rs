@@ -7,24 +7,24 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use parking_lot::Mutex;
-use quorate_core::LockService;
+use quorate_core::{LockService, Unanswered};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::RunError;
+use super::holder::Attempt;
+use super::ledger::{Ledger, LedgerError};
+use super::record::{OpenRun, Record};
 use crate::Lock;
-use crate::ledger::Ledger;
-
-/// The error of a run or of a step: any error, also text.
-pub type RunError = Box<dyn std::error::Error + Send + Sync>;
 
 /// One run of a job at one due time, with the [`Lock`] of the job.
 pub struct Run<S> {
-    pub(crate) lock: Arc<Lock<S>>,
-    pub(crate) ledger: Arc<Ledger<S>>,
-    pub(crate) job: Arc<str>,
-    pub(crate) due: u64,
-    pub(crate) attempt: u32,
-    pub(crate) names: Arc<Mutex<StepNames>>,
+    lock: Arc<Lock<S>>,
+    ledger: Arc<Ledger<S>>,
+    job: Arc<str>,
+    due: u64,
+    attempt: u32,
+    names: Arc<Mutex<StepNames>>,
 }
 
 impl<S> Clone for Run<S> {
@@ -52,7 +52,13 @@ impl<S> Deref for Run<S> {
 }
 
 impl<S> Run<S> {
-    /// The time at which this run was due. It may be long ago, after an outage.
+    pub(super) fn new(job: Arc<str>, attempt: Attempt<S>) -> (Self, Steps) {
+        let (Attempt { lock, ledger, due, number }, names) = (attempt, Arc::default());
+        (Self { lock, ledger, job, due, attempt: number, names: Arc::clone(&names) }, Steps(names))
+    }
+
+    /// The time at which this run was due. It may be long ago, after an outage. For a run that an operator has
+    /// asked for, it is when the run began.
     #[must_use]
     pub fn due(&self) -> SystemTime {
         UNIX_EPOCH + Duration::from_millis(self.due)
@@ -64,7 +70,7 @@ impl<S> Run<S> {
         self.attempt
     }
 
-    /// A key for `step`, the same at each attempt, and another one for each due time. Give it to a service that
+    /// A key for `step`, the same at each attempt, and another one for each run. Give it to a service that
     /// refuses to do the same thing twice, such as an API for payments.
     ///
     /// The same `step` always gives the same key, so in a loop, name the item: `run.key(&format!("pay/{id}"))`.
@@ -82,11 +88,12 @@ impl<S: LockService> Run<S> {
     /// The name identifies the step, so each step of a run needs its own: in a loop, use `pay/{id}` instead of `pay`.
     /// Reusing the name of a finished or running step fails the attempt. A step that failed can be tried again.
     ///
-    /// The results of all steps together should stay below some kilobytes.
+    /// Keep the results small. A step whose result cannot be stored, because it is NaN or the record would exceed 768 KiB,
+    /// still counts as finished. This attempt gets the result, but a later one fails at that step.
     ///
     /// # Errors
     ///
-    /// The error of `work`, that `name` is in use, or that the result could not be recorded.
+    /// The error of `work`, that `name` is in use, that the attempt has ended, or that a recorded result is unreadable.
     ///
     /// # Cancel safety
     ///
@@ -114,32 +121,86 @@ impl<S: LockService> Run<S> {
         E: Into<RunError>,
         W: Future<Output = Result<T, E>>,
     {
-        let record = self.ledger.record().await;
-        let recorded = record.run.and_then(|mut run| run.steps.remove(name));
-        // A new version of the program may expect another type. Then the step runs again.
-        if let Some(result) = recorded.and_then(|result| serde_json::from_value(result).ok()) {
-            return Ok(result);
+        let mut record = self.ledger.record().await;
+        let run = self.own(&mut record).ok_or(HAS_ENDED)?;
+        let unreadable = |why: &dyn fmt::Display| {
+            format!(
+                "the step `{name}` has finished, but its result cannot be read: {why}. Cancel the run to go on"
+            )
+        };
+        if run.steps_without_result.contains(name) {
+            return Err(unreadable(&"it could not be stored").into());
+        }
+        if let Some(result) = run.steps.remove(name) {
+            return Ok(serde_json::from_value(result).map_err(|why| unreadable(&why))?);
         }
         let result = work().await.map_err(Into::into)?;
-        let value = serde_json::to_value(&result)?;
-        let name = name.to_owned();
-        let add = |record: &mut crate::ledger::Record| {
-            if let Some(run) = &mut record.run {
-                run.steps.insert(name, value);
-            }
-        };
-        self.ledger.change(add).await?;
+        let value = serde_json::to_value(&result)
+            .and_then(|value| T::deserialize(&value).map(|_| value.clone()));
+        self.finish(name, value).await?;
         Ok(result)
+    }
+
+    /// Records that the step `name` has finished, with its result if that can be kept.
+    async fn finish(
+        &self,
+        name: &str,
+        value: serde_json::Result<serde_json::Value>,
+    ) -> Result<(), RunError> {
+        let error = match value {
+            Ok(value) => {
+                let add = |record: &mut Record| {
+                    self.own(record).map(|run| _ = run.steps.insert(name.to_owned(), value))
+                };
+                match self.ledger.try_change(add).await {
+                    Err(LedgerError::Store(Unanswered::Refused(why))) => why,
+                    added => return Ok(added?.ok_or(HAS_ENDED)?),
+                }
+            }
+            Err(error) => error.to_string(),
+        };
+        tracing::warn!(
+            step = name,
+            error,
+            "cannot store the result of a step, so the run cannot be retried past it"
+        );
+        let add = |record: &mut Record| {
+            self.own(record).map(|run| _ = run.steps_without_result.insert(name.to_owned()))
+        };
+        Ok(self.ledger.change(add).await?.ok_or(HAS_ENDED)?)
+    }
+
+    /// The open run, unless this attempt has ended.
+    fn own<'a>(&self, record: &'a mut Record) -> Option<&'a mut OpenRun> {
+        record.run.as_mut().filter(|_| !self.names.lock().has_ended)
     }
 }
 
+const HAS_ENDED: &str = "this attempt of the job has ended, so it can run no more steps";
+
 /// The names of the steps in one attempt.
 #[derive(Debug, Default)]
-pub(crate) struct StepNames {
+struct StepNames {
     /// The steps that are running or have finished.
     used: BTreeSet<String>,
     /// The error for a name that was used twice. It fails the attempt even if the work ignores it.
-    pub(crate) reuse: Option<String>,
+    reuse: Option<String>,
+    has_ended: bool,
+}
+
+/// The steps of an attempt, which ends when this is dropped.
+pub(super) struct Steps(Arc<Mutex<StepNames>>);
+
+impl Steps {
+    pub(super) fn check(self) -> Result<(), String> {
+        self.0.lock().reuse.take().map_or(Ok(()), Err)
+    }
+}
+
+impl Drop for Steps {
+    fn drop(&mut self) {
+        self.0.lock().has_ended = true;
+    }
 }
 
 /// Reserves the name of a running step. Dropping it frees the name for another try.

@@ -1,0 +1,105 @@
+//! [`Clocks`]: the monotonic clock and the wall clock of a job's holder, and when it distrusts the latter.
+
+use std::time::Duration;
+
+use quorate_core::{BootClock, Clock as _, Instant, millis, since_1970};
+
+use super::record::{Commands, Record};
+use super::rules::{Doubt, Now, Rules};
+
+pub(super) struct Clocks {
+    began: Instant,
+    ended: Instant,
+    /// The last readings of both clocks.
+    last: (Instant, u64),
+    /// Whether the wall clock has been accepted since the takeover, and since it was last set.
+    is_trusted: bool,
+    yielded_at: Option<Instant>,
+}
+
+impl Clocks {
+    pub(super) fn new() -> Self {
+        let now = BootClock.now();
+        Self {
+            began: now,
+            ended: now,
+            last: (now, wall_clock()),
+            is_trusted: false,
+            yielded_at: None,
+        }
+    }
+
+    pub(super) fn take_over(&mut self) {
+        *self = Self { yielded_at: self.yielded_at, ..Self::new() };
+    }
+
+    pub(super) fn attempt_begins(&mut self) {
+        self.began = BootClock.now();
+    }
+
+    pub(super) fn attempt_ends(&mut self) {
+        self.ended = BootClock.now();
+    }
+
+    pub(super) fn read(&mut self) -> Now {
+        self.drift();
+        let (now, wall) = self.last;
+        Now { wall, since_begin: now.since(self.began), since_end: now.since(self.ended) }
+    }
+
+    /// Reads both clocks, and returns by how many milliseconds they have moved apart since the last reading.
+    fn drift(&mut self) -> u64 {
+        let (now, wall) = (BootClock.now(), wall_clock());
+        let (then, wall_then) = std::mem::replace(&mut self.last, (now, wall));
+        let drift = wall.abs_diff(wall_then.saturating_add(millis(now.since(then))));
+        self.is_trusted &= drift <= millis(MINUTE);
+        drift
+    }
+
+    /// Sleeps for `wait`, but at most for a minute, and only until the wall clock is set.
+    pub(super) async fn sleep(&mut self, wait: Duration) {
+        // Tokio's timers stop in suspend, so the boot clock decides.
+        let end = BootClock.now() + wait.min(MINUTE);
+        while BootClock.now() < end && self.drift() < millis(LOOK_AGAIN) / 100 {
+            tokio::time::sleep(end.since(BootClock.now()).min(LOOK_AGAIN)).await;
+        }
+    }
+
+    /// Whether the holder should let a node with a better clock take the job. It does so at most once a minute, so that
+    /// the job still runs if all clocks agree, as they do after an outage.
+    pub(super) fn should_yield(
+        &mut self,
+        job: &str,
+        rules: &Rules,
+        record: &Record,
+        commands: Commands,
+    ) -> bool {
+        let now = self.read().wall;
+        let has_yielded = self.yielded_at.is_some_and(|at| BootClock.now().since(at) < MINUTE);
+        let why = match rules.doubt(record, commands, now).filter(|_| !has_yielded) {
+            Some(Doubt::Behind) => {
+                "this machine's clock is behind the job's record: it is slow, or another one was fast"
+            }
+            Some(Doubt::Ahead) if !self.is_trusted => {
+                "the job is overdue: it was not running, or this machine's clock is fast"
+            }
+            Some(Doubt::Ahead) | None => {
+                self.is_trusted |= !commands.paused;
+                return false;
+            }
+        };
+        tracing::warn!(job, "{why}. Offering the job to other nodes for a second");
+        self.yielded_at = Some(BootClock.now());
+        true
+    }
+}
+
+/// The milliseconds since 1970, which all nodes share.
+pub(super) fn wall_clock() -> u64 {
+    millis(since_1970())
+}
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+/// How long a job sleeps without reading the wall clock.
+const LOOK_AGAIN: Duration = Duration::from_secs(10);

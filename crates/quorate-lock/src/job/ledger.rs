@@ -1,0 +1,159 @@
+//! [`Ledger`]: the holder's access to the record of its job.
+
+use quorate_core::{LockService, Unanswered};
+use tokio::sync::Mutex;
+
+use super::keys;
+use super::record::{Record, to_json};
+use super::store::Store;
+
+/// The record of a job, as its holder knows it.
+pub(super) struct Ledger<S> {
+    store: Store<S>,
+    known: Mutex<Known>,
+}
+
+struct Known {
+    record: Record,
+    /// The version of the record in the store, or of an earlier one of this holder.
+    version: u64,
+    /// For a periodic job, the value and the version of the key that repeats `done`.
+    last: Option<(u64, u64)>,
+}
+
+/// What a new holder reads.
+pub(super) struct Stored {
+    pub(super) record: Option<Record>,
+    pub(super) last: Option<u64>,
+    version: u64,
+    last_version: Option<u64>,
+}
+
+/// Why the holder cannot go on.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum LedgerError {
+    #[error("another node has changed the job's record")]
+    Moved,
+    #[error("the job's record is damaged or from a later release: {0}")]
+    Unreadable(#[from] serde_json::Error),
+    #[error(transparent)]
+    Store(#[from] Unanswered),
+}
+
+impl Stored {
+    pub(super) async fn read(
+        store: &Store<impl LockService>,
+        is_periodic: bool,
+    ) -> Result<Self, LedgerError> {
+        let (text, version) = store.read(&keys::record(&store.job)).await?;
+        let record = (version > 0).then(|| Record::parse(&text)).transpose()?;
+        let (mut last, mut last_version) = (None, None);
+        if is_periodic {
+            let (text, version) = store.read(&keys::last(&store.job)).await?;
+            (last, last_version) = (String::from_utf8_lossy(&text).parse().ok(), Some(version));
+        }
+        Ok(Self { record, last, version, last_version })
+    }
+}
+
+impl<S: LockService> Ledger<S> {
+    /// Replaces what is `stored` with the first record of a new holder.
+    pub(super) async fn open(
+        store: Store<S>,
+        stored: &Stored,
+        first: Record,
+    ) -> Result<Self, LedgerError> {
+        let last = stored.last_version.map(|version| (first.done, version));
+        let ledger = Self {
+            store,
+            known: Mutex::new(Known { record: Record::default(), version: stored.version, last }),
+        };
+        ledger.change(|record| *record = first).await?;
+        Ok(ledger)
+    }
+
+    pub(super) async fn record(&self) -> Record {
+        self.known.lock().await.record.clone()
+    }
+
+    /// Changes the record, and returns when the store has the change. If this is cancelled, the next change overwrites it.
+    pub(super) async fn change<T>(
+        &self,
+        edit: impl FnOnce(&mut Record) -> T + Send,
+    ) -> Result<T, LedgerError> {
+        self.write(edit, false).await
+    }
+
+    /// Like [`change`](Self::change), but fails if the record gets too large or the store refuses it.
+    #[cfg(feature = "cron")]
+    pub(super) async fn try_change<T>(
+        &self,
+        edit: impl FnOnce(&mut Record) -> T + Send,
+    ) -> Result<T, LedgerError> {
+        self.write(edit, true).await
+    }
+
+    async fn write<T>(
+        &self,
+        edit: impl FnOnce(&mut Record) -> T + Send,
+        may_refuse: bool,
+    ) -> Result<T, LedgerError> {
+        let mut known = self.known.lock().await;
+        let mut record = known.record.clone();
+        let result = edit(&mut record);
+        if record == known.record {
+            return Ok(result);
+        }
+        let text = to_json(&record);
+        if may_refuse && text.len() > RECORD_BYTES_MAX {
+            return Err(
+                Unanswered::Refused("the job's record would exceed 768 KiB".to_owned()).into()
+            );
+        }
+        // This key comes first, so that an older release never repeats a run that the record shows as finished.
+        if let Some((_, version)) = known.last.filter(|(last, _)| *last != record.done) {
+            let last = record.done.to_string().into_bytes();
+            let version = self
+                .replace(&keys::last(&self.store.job), (version, &last), |_| false, false)
+                .await?;
+            known.last = Some((record.done, version));
+        }
+        let is_own =
+            |found: &[u8]| Record::parse(found).is_ok_and(|found| found.holder == record.holder);
+        known.version = self
+            .replace(&keys::record(&self.store.job), (known.version, &text), is_own, may_refuse)
+            .await?;
+        known.record = record;
+        Ok(result)
+    }
+
+    /// Replaces `version` of `key`, or a later value that `is_own`. Returns the new version.
+    async fn replace(
+        &self,
+        key: &str,
+        (mut version, text): (u64, &[u8]),
+        is_own: impl Fn(&[u8]) -> bool + Send,
+        may_refuse: bool,
+    ) -> Result<u64, LedgerError> {
+        let mut retries = self.store.retries();
+        loop {
+            let is_swapped =
+                match self.store.service.compare_and_swap(key, version, text.to_vec()).await {
+                    Err(error @ Unanswered::Refused(_)) if may_refuse => return Err(error.into()),
+                    swapped => retries.after(swapped).await?,
+                };
+            let (found, found_version) = self.store.read(key).await?;
+            // An attempt may have taken effect without a response.
+            if found == text {
+                return Ok(found_version);
+            }
+            if is_swapped == Some(true) || found_version != version && !is_own(&found) {
+                return Err(LedgerError::Moved);
+            }
+            version = found_version;
+        }
+    }
+}
+
+/// This leaves room for the history within the 1 MiB that the cluster and Kubernetes allow.
+const RECORD_BYTES_MAX: usize = 768 << 10;

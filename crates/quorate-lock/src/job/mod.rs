@@ -1,0 +1,190 @@
+//! Jobs that run on one node only.
+//!
+//! All kinds of job share one `record` and one loop, the `holder`. The decisions of that loop are the pure functions in
+//! `rules`. Operators read the record and write commands through `operator`.
+
+#[cfg(feature = "cron")]
+mod calendar;
+mod clocks;
+#[cfg(feature = "cron")]
+mod due_times;
+mod failures;
+mod holder;
+mod keys;
+mod ledger;
+mod operator;
+mod record;
+mod rules;
+#[cfg(feature = "cron")]
+mod run;
+#[cfg(feature = "cron")]
+mod scheduled;
+mod status;
+mod store;
+mod tenancy;
+
+use std::fmt;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use quorate_core::{BoxFuture, LockService, Unanswered};
+
+use self::holder::Attempt;
+pub use self::operator::{JobError, Jobs};
+pub use self::record::{Outcome, PastRun};
+use self::rules::{Rules, Schedule};
+pub use self::status::{CurrentRun, JobState, JobStatus, LastSuccess};
+#[cfg(feature = "cron")]
+pub use self::{due_times::Missed, run::Run, scheduled::Scheduled};
+use crate::Lock;
+
+/// The error of a run or of a step: any error, also text.
+pub type RunError = Box<dyn std::error::Error + Send + Sync>;
+
+/// A job that several nodes offer to run, and one of them runs. If that node dies, another one takes
+/// over within the TTL of the job's lock.
+#[must_use = "a job runs only after `run` was called"]
+pub struct Job<S> {
+    service: S,
+    name: String,
+    node: Option<String>,
+    ttl: Duration,
+    every: Option<Duration>,
+    timeout: Option<Duration>,
+    attempts: Option<u32>,
+    finish_within: Option<Duration>,
+    /// In a mutex only so that a job stays `Sync`.
+    until: Mutex<Option<BoxFuture<'static, ()>>>,
+}
+
+impl<S: fmt::Debug> fmt::Debug for Job<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { service, name, every, .. } = self;
+        let mut job = f.debug_struct("Job");
+        job.field("service", service)
+            .field("name", name)
+            .field("every", every)
+            .finish_non_exhaustive()
+    }
+}
+
+impl<S: LockService + Clone + 'static> Job<S> {
+    /// The job `name` over `service`. All nodes must give it the same name.
+    pub fn new(service: S, name: impl AsRef<str>) -> Self {
+        Self {
+            service,
+            name: name.as_ref().to_owned(),
+            node: None,
+            ttl: TTL,
+            every: None,
+            timeout: None,
+            attempts: None,
+            finish_within: None,
+            until: Mutex::new(None),
+        }
+    }
+
+    /// Names this process in the job's status and history. A node does this for its own jobs.
+    pub fn on(mut self, node: &str) -> Self {
+        self.node = Some(node.to_owned());
+        self
+    }
+
+    /// Runs the job once in each `period`, counted from the start of its last run. The first run begins at
+    /// once.
+    pub const fn every(mut self, period: Duration) -> Self {
+        self.every = Some(period);
+        self
+    }
+
+    /// The time after which another node takes over from a node that died. Default 10 s.
+    pub const fn takeover(mut self, ttl: Duration) -> Self {
+        self.ttl = ttl;
+        self
+    }
+
+    /// Fails an attempt that takes longer than `timeout`, by dropping its future. By default there is no limit.
+    pub const fn timeout(mut self, timeout: Duration) -> Self {
+        self.timeout = Some(timeout);
+        self
+    }
+
+    /// Gives up a run after this many failed attempts, and moves on to the next one. A job without a schedule then
+    /// waits for [`Jobs::run_now`]. By default a run is retried until it succeeds.
+    pub const fn attempts(mut self, attempts: u32) -> Self {
+        self.attempts = Some(attempts);
+        self
+    }
+
+    /// How long a running attempt may continue after a shutdown has begun. Then it is dropped, and another node
+    /// resumes the run. Default 20 s, or 1 s for a job without a schedule.
+    pub const fn finish_within(mut self, time: Duration) -> Self {
+        self.finish_within = Some(time);
+        self
+    }
+
+    /// Shuts the job down when `signal` completes. A job of a node or a runner also shuts down with that.
+    pub fn until(mut self, signal: impl Future + Send + 'static) -> Self {
+        self.until = Mutex::new(Some(Box::pin(async { _ = signal.await })));
+        self
+    }
+
+    /// Offers to run the job until it is shut down. Whenever it is this node's turn, `work` is called with the job's
+    /// lock: once per [period](Self::every), or else one second after it has returned.
+    ///
+    /// If the lock is lost, the future of `work` is dropped. Tasks and threads that it started go on; only their writes
+    /// through [`Lock::state`] fail. After a panic or the death of its node, a run is retried, perhaps on another node,
+    /// with pauses that double from 1 s to 5 minutes. For work that can fail, use [`try_run`](Self::try_run).
+    ///
+    /// # Errors
+    ///
+    /// [`Unanswered::Refused`] if the service refuses the very first call, or with the cause if the node of this process
+    /// has failed. All other errors of the service are logged and retried.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future drops the run, which then counts as if its node had died.
+    pub fn run<F, W>(self, mut work: F) -> impl Future<Output = Result<(), Unanswered>> + Send
+    where
+        F: FnMut(Arc<Lock<S>>) -> W + Send,
+        W: Future<Output = ()> + Send,
+    {
+        self.try_run(move |lock| {
+            let work = work(lock);
+            async move {
+                work.await;
+                Ok(())
+            }
+        })
+    }
+
+    /// Like [`run`](Self::run), for work that returns a `Result`. An error fails the attempt.
+    ///
+    /// # Errors
+    ///
+    /// As [`run`](Self::run).
+    ///
+    /// # Cancel safety
+    ///
+    /// As [`run`](Self::run).
+    pub fn try_run<F, W>(self, mut work: F) -> impl Future<Output = Result<(), Unanswered>> + Send
+    where
+        F: FnMut(Arc<Lock<S>>) -> W + Send,
+        W: Future<Output = Result<(), RunError>> + Send,
+    {
+        let schedule = self.every.map_or(Schedule::Continuous, Schedule::Every);
+        self.offer(schedule, move |attempt: Attempt<S>| failures::described(work(attempt.lock)))
+    }
+
+    async fn offer<F, W>(self, schedule: Schedule, work: F) -> Result<(), Unanswered>
+    where
+        F: FnMut(Attempt<S>) -> W + Send,
+        W: Future<Output = Result<(), String>> + Send,
+    {
+        let rules = Rules { schedule, attempts: self.attempts };
+        holder::offer(self, rules, work).await
+    }
+}
+
+/// The default TTL of a job's lock.
+const TTL: Duration = Duration::from_secs(10);

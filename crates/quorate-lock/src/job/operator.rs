@@ -1,0 +1,183 @@
+//! [`Jobs`]: the commands of operators.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures_util::future::try_join_all;
+use quorate_core::{LockService, Unanswered, entropy};
+
+use super::clocks::wall_clock;
+use super::record::{Commands, Record};
+use super::store::edit;
+use super::{JobStatus, keys};
+
+/// Lists and controls the jobs in a lock service, from any process.
+///
+/// A command returns once it is stored. The node that holds the job acts on it a moment later, or else the next one that
+/// takes over.
+///
+/// # Cancel safety
+///
+/// A command whose future is dropped may or may not be stored. You can repeat it, but a repeated
+/// [`run_now`](Self::run_now) may start a second run.
+#[derive(Debug, Clone)]
+pub struct Jobs<S> {
+    service: S,
+}
+
+/// Why a call of [`Jobs`] did not succeed. Except after [`Unanswered::Unknown`], nothing has changed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum JobError {
+    /// No job has this name.
+    #[error("there is no job named {0:?}")]
+    NotFound(String),
+    /// The job has no run to cancel.
+    #[error("the job {0:?} has no run to cancel")]
+    NoRun(String),
+    /// The job cannot be forgotten, because a process offers it.
+    #[error(
+        "a process still offers the job {0:?}: remove the job from the program, wait for its lock to expire, and try again"
+    )]
+    Offered(String),
+    /// The lock service did not respond.
+    #[error(transparent)]
+    Unanswered(#[from] Unanswered),
+}
+
+impl<S: LockService> Jobs<S> {
+    /// The jobs in `service`.
+    pub const fn new(service: S) -> Self {
+        Self { service }
+    }
+
+    /// All jobs, by name. Of the jobs that only release `fda78c76` has run, it finds only those with a cron schedule.
+    ///
+    /// # Errors
+    ///
+    /// [`JobError::Unanswered`].
+    pub async fn list(&self) -> Result<Vec<JobStatus>, JobError> {
+        let (names, mut jobs) = (Vec::from_iter(self.names().await?), Vec::new());
+        for names in names.chunks(CONCURRENT_READS) {
+            jobs.extend(try_join_all(names.iter().map(|name| self.read(name))).await?);
+        }
+        Ok(jobs)
+    }
+
+    /// The status of one job.
+    ///
+    /// # Errors
+    ///
+    /// [`JobError::NotFound`] and [`JobError::Unanswered`].
+    pub async fn get(&self, name: &str) -> Result<JobStatus, JobError> {
+        if self.service.holder(&keys::lock(name)).await?.is_none()
+            && !self.names().await?.contains(name)
+        {
+            return Err(JobError::NotFound(name.to_owned()));
+        }
+        Ok(self.read(name).await?)
+    }
+
+    /// Lets the current attempt finish and starts no other, even after restarts. A continuous job is stopped as in a
+    /// shutdown.
+    ///
+    /// # Errors
+    ///
+    /// As [`get`](Self::get).
+    pub async fn pause(&self, name: &str) -> Result<(), JobError> {
+        self.get(name).await?;
+        self.command(name, |commands| commands.paused = true).await
+    }
+
+    /// Ends a pause. Its due times count as missed, as after an outage.
+    ///
+    /// # Errors
+    ///
+    /// As [`get`](Self::get).
+    pub async fn resume(&self, name: &str) -> Result<(), JobError> {
+        self.get(name).await?;
+        self.command(name, |commands| commands.paused = false).await
+    }
+
+    /// Retries a waiting run at once, or else asks for one extra run, even while the job is paused. Pending requests merge.
+    ///
+    /// # Errors
+    ///
+    /// As [`get`](Self::get).
+    pub async fn run_now(&self, name: &str) -> Result<(), JobError> {
+        self.get(name).await?;
+        let id = entropy();
+        self.command(name, |commands| commands.run = commands.run.or(Some(id))).await
+    }
+
+    /// Ends the current run, whether it is running or waiting for a retry. Its future is dropped. This never affects a
+    /// later run.
+    ///
+    /// # Errors
+    ///
+    /// As [`get`](Self::get), and [`JobError::NoRun`].
+    pub async fn cancel(&self, name: &str) -> Result<(), JobError> {
+        let run = self.get(name).await?.run.ok_or_else(|| JobError::NoRun(name.to_owned()))?;
+        self.command(name, |commands| commands.cancel = Some(run.due_ms)).await
+    }
+
+    /// Removes a job that no program offers any more, with its history and its pending commands.
+    ///
+    /// # Errors
+    ///
+    /// As [`get`](Self::get), and [`JobError::Offered`]. If the call is dropped or its outcome is unknown, it may itself
+    /// keep the job's lock for 10 s.
+    pub async fn forget(&self, name: &str) -> Result<(), JobError> {
+        self.get(name).await?;
+        let (lock, owner) = (keys::lock(name), keys::owner(None, entropy(), 0));
+        let erase = async {
+            let Some(token) = self.service.try_lock(&lock, &owner, FORGET_TTL).await? else {
+                return Err(JobError::Offered(name.to_owned()));
+            };
+            let erased = self.erase(name).await;
+            self.service.release(&lock, token).await?;
+            erased
+        };
+        // Only the holder of the lock may write the record.
+        let late = |_| Err(Unanswered::Unknown("no response in time".to_owned()).into());
+        tokio::time::timeout(FORGET_TTL / 2, erase).await.unwrap_or_else(late)
+    }
+
+    /// A lock service cannot delete keys. The index comes last, so that a failed call can be repeated.
+    async fn erase(&self, name: &str) -> Result<(), JobError> {
+        let (key, empty) = (keys::record(name), format!(r#"{{"done":{}}}"#, wall_clock()));
+        let version = self.service.get(&key).await?.map_or(0, |(_, version)| version);
+        if !self.service.compare_and_swap(&key, version, empty.into_bytes()).await? {
+            return Err(JobError::Offered(name.to_owned()));
+        }
+        self.command(name, |commands| *commands = Commands::default()).await?;
+        Ok(edit(&self.service, keys::INDEX, |names: &mut BTreeSet<String>| _ = names.remove(name))
+            .await?)
+    }
+
+    async fn command(
+        &self,
+        name: &str,
+        change: impl Fn(&mut Commands) + Send,
+    ) -> Result<(), JobError> {
+        Ok(edit(&self.service, &keys::commands(name), change).await?)
+    }
+
+    async fn names(&self) -> Result<BTreeSet<String>, Unanswered> {
+        let (text, _) = self.service.get(keys::INDEX).await?.unwrap_or_default();
+        Ok(serde_json::from_slice(&text).unwrap_or_default())
+    }
+
+    /// A record that cannot be read counts as empty, so that the job can still be listed and forgotten.
+    async fn read(&self, name: &str) -> Result<JobStatus, Unanswered> {
+        let (lock, record, commands) = (keys::lock(name), keys::record(name), keys::commands(name));
+        let (holder, record, commands) = tokio::try_join!(biased; self.service.holder(&lock), self.service.get(&record), self.service.get(&commands))?;
+        let record = record.and_then(|(text, _)| Record::parse(&text).ok()).unwrap_or_default();
+        let commands =
+            commands.and_then(|(text, _)| serde_json::from_slice(&text).ok()).unwrap_or_default();
+        Ok(JobStatus::new(name, record, commands, holder))
+    }
+}
+
+const CONCURRENT_READS: usize = 32;
+const FORGET_TTL: Duration = Duration::from_secs(10);

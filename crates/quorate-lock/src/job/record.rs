@@ -1,0 +1,184 @@
+//! What a job stores, as JSON. Times are in milliseconds since 1970.
+//!
+//! Release `fda78c76` knows `done`, `run`, `last` and `next`, and the first six fields of a run. It drops all others
+//! when it writes, so each of them needs a sensible default.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+/// The record of a job. Only the holder of the job's lock writes it.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+pub(super) struct Record {
+    /// For cron, each due time up to this one has had its run opened or lies in `skipped`, and it never goes down.
+    /// For a periodic job, it is when the last finished run began.
+    pub(super) done: u64,
+    /// The run that has begun and not ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) run: Option<OpenRun>,
+    /// The last run that succeeded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) last: Option<Success>,
+    /// The first due time after `done`.
+    #[serde(default)]
+    pub(super) next: Option<u64>,
+    /// The token of the holder that wrote the record.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) holder: Option<u64>,
+    /// The schedule that `next` comes from.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) schedule: Option<String>,
+    /// The earliest due time of an earlier schedule that no run has followed yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) owed: Option<u64>,
+    /// The times that `done` has passed without a run. A range excludes its start and includes its end.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) skipped: Vec<(u64, u64)>,
+    /// How many due times have been missed in all.
+    #[serde(default)]
+    pub(super) missed: u64,
+    /// The failures of the last run, if it was given up.
+    #[serde(default)]
+    pub(super) gave_up: u32,
+    /// The latest runs, the newest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) history: Vec<PastRun>,
+}
+
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+pub(super) struct OpenRun {
+    /// Also identifies the run.
+    pub(super) due: u64,
+    /// The first attempt is 1.
+    pub(super) attempt: u32,
+    pub(super) node: String,
+    /// The fencing token of the attempt.
+    pub(super) token: u64,
+    /// The results of finished steps.
+    #[serde(default)]
+    pub(super) steps: BTreeMap<String, serde_json::Value>,
+    /// Why the last failed attempt failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) error: Option<String>,
+    /// The finished steps whose results could not be stored.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) steps_without_result: BTreeSet<String>,
+    /// Set before the work is called, so that a successor can tell that the node died.
+    #[serde(default)]
+    pub(super) running: bool,
+    /// When the latest attempt began.
+    #[serde(default)]
+    pub(super) began: u64,
+    #[serde(default)]
+    pub(super) failures: u32,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) retry_at: Option<u64>,
+    /// The operator's request that started the latest attempt.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) request: Option<u64>,
+    /// Whether an operator has asked for this run.
+    #[serde(default)]
+    pub(super) manual: bool,
+    /// How many due times were missed just before this run.
+    #[serde(default)]
+    pub(super) missed: u64,
+}
+
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+pub(super) struct Success {
+    pub(super) due: u64,
+    pub(super) at: u64,
+    pub(super) node: String,
+}
+
+/// An entry in the history of a job. Times are in milliseconds since 1970.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct PastRun {
+    /// When the run was due.
+    pub due_ms: u64,
+    /// When its last attempt began.
+    pub began_ms: u64,
+    /// When that attempt ended, or when its node was found dead.
+    pub ended_ms: u64,
+    /// The node of that attempt; empty if it has no name.
+    pub node: String,
+    /// How it ended.
+    pub outcome: Outcome,
+    /// The number of attempts.
+    pub attempts: u32,
+    /// Why the last failed attempt failed.
+    pub error: Option<String>,
+    /// Whether an operator asked for the run.
+    pub is_manual: bool,
+    /// How many due times were missed before it.
+    pub missed: u64,
+}
+
+/// How a run ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Outcome {
+    /// The work returned successfully.
+    Succeeded,
+    /// The work of a job without a schedule failed, and will be restarted.
+    Failed,
+    /// The run failed as often as [`attempts`](super::Job::attempts) allows.
+    GaveUp,
+    /// An operator cancelled the run.
+    Cancelled,
+    /// A shutdown cut the attempt short. The run continues with the next attempt.
+    Interrupted,
+    /// The run was too late to start.
+    Skipped,
+    /// An outcome of a later release.
+    #[serde(other)]
+    Other,
+}
+
+/// What operators want from a job.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Commands {
+    pub(super) paused: bool,
+    /// The random ID of a pending request to run now.
+    pub(super) run: Option<u64>,
+    /// The due time of the run to cancel.
+    pub(super) cancel: Option<u64>,
+}
+
+impl Record {
+    /// Reads a record, and fills in what an older holder has left out.
+    pub(super) fn parse(text: &[u8]) -> serde_json::Result<Self> {
+        let mut record: Self = serde_json::from_slice(text)?;
+        if let (None, Some(run)) = (record.holder, &mut record.run) {
+            run.running = run.error.is_none();
+            run.failures = run.attempt.saturating_sub(run.running.into());
+        }
+        Ok(record)
+    }
+
+    /// Adds `run` to the history.
+    pub(super) fn remember(&mut self, run: &OpenRun, outcome: Outcome, now: u64) {
+        let past = PastRun {
+            due_ms: run.due,
+            began_ms: run.began,
+            ended_ms: now,
+            node: run.node.clone(),
+            outcome,
+            attempts: run.attempt,
+            error: run.error.clone(),
+            is_manual: run.manual,
+            missed: run.missed,
+        };
+        self.history.insert(0, past);
+        self.history.truncate(HISTORY_MAX);
+    }
+}
+
+pub(super) fn to_json(value: &impl Serialize) -> Vec<u8> {
+    serde_json::to_vec(value).expect("all keys are text")
+}
+
+const HISTORY_MAX: usize = 10;

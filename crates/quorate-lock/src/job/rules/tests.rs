@@ -1,0 +1,222 @@
+//! The rules under wrong clocks, changing schedules and crashes, without any store or timer.
+
+use std::collections::BTreeSet;
+
+use proptest::prelude::*;
+
+use super::super::calendar::Calendar;
+use super::super::due_times::Missed;
+use super::*;
+
+const MINUTE: u64 = 60_000;
+const HOUR: u64 = 60 * MINUTE;
+const DAY: u64 = 24 * HOUR;
+/// A midnight in 2024.
+const START: u64 = 20_000 * DAY;
+
+fn cron(expression: &str, missed: Missed) -> Rules {
+    let calendar = Calendar::new(expression, "UTC").unwrap();
+    Rules { schedule: Schedule::Cron(Box::new(Cron { calendar, missed })), attempts: None }
+}
+
+const fn at(wall: u64) -> Now {
+    Now { wall, since_begin: Duration::ZERO, since_end: Duration::MAX }
+}
+
+/// The store, and the runs that have ended.
+#[derive(Default)]
+struct World {
+    record: Option<Record>,
+    commands: Commands,
+    token: u64,
+    runs: Vec<OpenRun>,
+    /// The requests for which the work was called.
+    obeyed: Vec<u64>,
+}
+
+impl World {
+    /// A new holder works until it is idle, or dies after so many writes.
+    fn hold(&mut self, rules: &Rules, wall: u64, mut writes: u32) -> Option<()> {
+        let mut survive = || writes.checked_sub(1).map(|left| writes = left);
+        self.token += 1;
+        let found = Found { record: self.record.take(), last: None, commands: self.commands };
+        let record = self.record.insert(rules.take_over(found, self.token, wall));
+        loop {
+            survive()?;
+            if rules.next_step(record, self.commands, at(wall)) != Step::Attempt {
+                return Some(());
+            }
+            survive()?;
+            let run = record.run.clone()?;
+            // A death between this write and the call counts as a failed attempt, and is retried as such.
+            self.obeyed.extend(self.commands.run.take_if(|id| Some(*id) == run.request));
+            survive()?;
+            rules.end_attempt(record, Ending::Succeeded, wall);
+            self.runs.push(run);
+        }
+    }
+
+    /// Holds the job at each full and half hour of `hours`, with a correct clock.
+    fn live(&mut self, rules: &Rules, hours: std::ops::Range<u64>) {
+        for half in hours.start * 2..hours.end * 2 {
+            self.hold(rules, START + half * HOUR / 2, u32::MAX);
+        }
+    }
+
+    /// The due times of all runs, in hours.
+    fn hours(&self) -> Vec<u64> {
+        self.runs.iter().map(|run| (run.due - START) / HOUR).collect()
+    }
+}
+
+#[test]
+fn a_wrong_clock_neither_repeats_nor_silences_a_daily_job() {
+    let daily = cron("0 2 * * *", Missed::Once);
+    for (wrong_hours, expected) in [
+        (&[1][..], &[2, 26, 50][..]),
+        (&[51], &[2, 50, 26]),
+        (&[8_763], &[2, 8_762, 26, 50]),
+        // The second one splits the range that the first has skipped.
+        (&[8_763, 4_322], &[2, 8_762, 4_322, 26, 50]),
+    ] {
+        let mut world = World::default();
+        world.live(&daily, 0..3);
+        for hour in wrong_hours {
+            world.hold(&daily, START + hour * HOUR, u32::MAX);
+        }
+        world.live(&daily, 3..72);
+        assert_eq!(world.hours(), expected);
+    }
+    let mut world = World::default();
+    world.hold(&daily, START + 365 * DAY, u32::MAX);
+    for overrun in 1..40 {
+        world.hold(&daily, START + (365 + 3 * overrun) * DAY + 3 * HOUR, u32::MAX);
+    }
+    world.runs.clear();
+    world.live(&daily, 0..48);
+    assert_eq!(world.hours(), [2, 26], "the time before the creation outlives many shorter ranges");
+}
+
+#[test]
+fn a_new_schedule_counts_from_its_arrival_and_a_rollout_skips_no_day() {
+    let [two, three] = ["0 2 * * *", "0 3 * * *"].map(|it| cron(it, Missed::Once));
+    let (monthly, hourly) = (cron("0 0 1 * *", Missed::All), cron("0 * * * *", Missed::All));
+    for (phases, expected) in [
+        (&[(&two, 14), (&three, 48)][..], &[2, 27][..]),
+        (&[(&two, 1), (&three, 3), (&two, 4), (&three, 48)], &[2, 27]),
+        (&[(&two, 3), (&three, 48)], &[2, 27]),
+        (&[(&three, 1), (&two, 62), (&three, 96)], &[2, 26, 50, 75]),
+        (&[(&monthly, 100), (&hourly, 103)], &[101, 102]),
+    ] {
+        let (mut world, mut from) = (World::default(), 0);
+        for (rules, to) in phases {
+            world.live(rules, std::mem::replace(&mut from, *to)..*to);
+        }
+        assert_eq!(world.hours(), expected);
+    }
+}
+
+#[test]
+fn after_an_outage_or_a_pause_the_chosen_runs_follow_and_the_others_are_counted() {
+    for (missed, late, expected, count) in [
+        (Missed::Once, 90_000, &[5][..], 4),
+        (Missed::All, 90_000, &[1, 2, 3, 4, 5], 0),
+        (Missed::Skip, 90_000, &[], 5),
+        (Missed::Skip, 30_000, &[5], 4),
+    ] {
+        let (hourly, mut world) = (cron("0 * * * *", missed), World::default());
+        world.commands.paused = true;
+        world.live(&hourly, 0..3);
+        world.commands.paused = false;
+        world.hold(&hourly, START + 5 * HOUR + late, u32::MAX);
+        assert_eq!(
+            (&world.hours()[..], world.record.unwrap().missed),
+            (expected, count),
+            "{missed:?}"
+        );
+    }
+}
+
+#[test]
+fn a_death_is_a_failure_and_only_the_first_is_retried_at_once() {
+    let rules = Rules { attempts: Some(4), ..cron("0 2 * * *", Missed::Once) };
+    let (mut world, now) = (World::default(), START + 2 * HOUR);
+    world.live(&rules, 0..1);
+    let waits = [(); 4].map(|()| {
+        world.hold(&rules, now, 2);
+        let found =
+            Found { record: world.record.take(), last: None, commands: Commands::default() };
+        let mut record = world.record.insert(rules.take_over(found, 99, now)).clone();
+        // A clock that was an hour ahead has written `retry_at`.
+        rules.next_step(
+            &mut record,
+            Commands::default(),
+            Now { since_end: Duration::ZERO, ..at(now - HOUR / 120) },
+        )
+    });
+    let wait = |seconds| Step::Wait(Duration::from_secs(seconds));
+    assert_eq!(waits, [Step::Attempt, wait(2), wait(4), wait(24 * 3_600 + 30)]);
+    let record = world.record.unwrap();
+    assert_eq!((record.gave_up, record.history[0].outcome), (4, Outcome::GaveUp));
+}
+
+#[test]
+fn a_periodic_run_has_ended_if_its_separate_key_has_changed() {
+    let rules = Rules { schedule: Schedule::Every(Duration::from_secs(60)), attempts: None };
+    for (last, is_open) in [(START, true), (START + 60_000, false)] {
+        let run = Some(OpenRun { running: true, ..OpenRun::default() });
+        let record = Some(Record { done: START, run, ..Record::default() });
+        let record = rules.take_over(
+            Found { record, last: Some(last), commands: Commands::default() },
+            1,
+            last,
+        );
+        assert_eq!((record.run.is_some(), record.next), (is_open, Some(last + 60_000)));
+    }
+}
+
+/// One holder: its clock error and schedule, the time before it, whether a run is requested, and for each of its minutes
+/// the number of writes that it survives.
+fn holders() -> impl Strategy<Value = Vec<(i64, usize, u64, bool, Vec<u32>)>> {
+    let error = prop::sample::select(&[0, 0, 0, -1, 1, -7, 7, -60, 60, -600, 600][..]);
+    let gap = prop::sample::select(&[0, 0, 1, 30][..]);
+    prop::collection::vec(
+        (error, 0..4_usize, gap, any::<bool>(), prop::collection::vec(0..9_u32, 1..8)),
+        1..25,
+    )
+}
+
+proptest! {
+    #[test]
+    fn z6_each_request_runs_once_and_no_due_time_twice(holders in holders(), all in any::<bool>(), clean in any::<bool>()) {
+        let missed = if all { Missed::All } else { Missed::Once };
+        let schedules = ["*/10 * * * *", "3-59/10 * * * *", "*/20 * * * *", "*/5 * * * *"].map(|it| cron(it, missed));
+        let (mut world, mut now, mut requests) = (World::default(), START, 0);
+        world.hold(&schedules[0], now, 1);
+        for (error, schedule, gap, asks, minutes) in holders {
+            let (error, schedule) = if clean { (0, 0) } else { (error, schedule) };
+            now += gap * MINUTE;
+            if asks && world.commands.run.is_none() {
+                requests += 1;
+                world.commands.run = Some(requests);
+            }
+            for writes in minutes {
+                world.hold(&schedules[schedule], now.saturating_add_signed(error * 60_000), writes);
+                now += MINUTE;
+            }
+        }
+        let calm = now;
+        for minute in 0..=40 {
+            world.hold(&schedules[0], calm + minute * MINUTE, u32::MAX);
+        }
+        let dues: Vec<u64> = world.runs.iter().filter(|run| !run.manual).map(|run| run.due).collect();
+        prop_assert_eq!(dues.len(), BTreeSet::from_iter(&dues).len(), "{:?}", dues);
+        prop_assert_eq!(&world.obeyed, &Vec::from_iter(1..=requests));
+        prop_assert!(world.runs.iter().filter(|run| run.manual).count() as u64 <= requests);
+        if clean {
+            let times = (START + 10 * MINUTE..=calm + 40 * MINUTE).step_by(600_000);
+            let lost: Vec<u64> = times.filter(|time| (all || *time > calm) && !dues.contains(time)).collect();
+            prop_assert!(lost.is_empty(), "{:?}", lost);
+        }
+    }
+}

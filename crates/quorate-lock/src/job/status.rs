@@ -1,0 +1,129 @@
+//! [`JobStatus`]: a job as operators see it.
+
+use quorate_core::FencingToken;
+use serde::Serialize;
+
+use super::keys::node_of;
+use super::record::{Commands, PastRun, Record};
+
+/// The status of a job. Times are in milliseconds since 1970.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct JobStatus {
+    /// The name of the job.
+    pub name: String,
+    /// What it is doing.
+    pub state: JobState,
+    /// The node that holds it. A process that is not a node has a name only if it calls [`Job::on`](super::Job::on).
+    pub node: Option<String>,
+    /// The cron expression and time zone, the period, or `continuous`.
+    pub schedule: Option<String>,
+    /// When the next run is due.
+    pub next_ms: Option<u64>,
+    /// The run that has begun and not ended.
+    pub run: Option<CurrentRun>,
+    /// The last run that succeeded.
+    pub last: Option<LastSuccess>,
+    /// The failed attempts of the current run, or of the last one if it was given up. 0 while the job is paused.
+    pub failed_attempts: u32,
+    /// How many due times have been missed in all.
+    pub missed: u64,
+    /// Whether the job is paused. An attempt may still be running.
+    pub is_paused: bool,
+    /// Whether a request to run now is pending.
+    pub is_run_requested: bool,
+    /// Whether the holder runs an older release, which leaves commands pending. This is also set for a moment after a
+    /// takeover.
+    pub ignores_commands: bool,
+    /// The last ten runs, the newest first. A continuous job lists only those that did not end well.
+    pub history: Vec<PastRun>,
+}
+
+/// What a job is doing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum JobState {
+    /// It waits for its next due time.
+    Idle,
+    /// An attempt is running.
+    Running,
+    /// A run waits for its next attempt.
+    Retrying,
+    /// The last run was given up.
+    GaveUp,
+    /// An operator has paused it.
+    Paused,
+    /// No process holds it.
+    NotOffered,
+}
+
+/// A run that has begun and not ended.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct CurrentRun {
+    /// When it was due.
+    pub due_ms: u64,
+    /// The number of its latest attempt, from 1.
+    pub attempt: u32,
+    /// Why the last failed attempt failed.
+    pub error: Option<String>,
+    /// When the next attempt is due, after a failure.
+    pub retry_ms: Option<u64>,
+}
+
+/// The last run that succeeded.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct LastSuccess {
+    /// When it ended.
+    pub ended_ms: u64,
+    /// Its node; empty if that has no name.
+    pub node: String,
+}
+
+impl JobStatus {
+    pub(super) fn new(
+        name: &str,
+        record: Record,
+        commands: Commands,
+        holder: Option<(String, FencingToken)>,
+    ) -> Self {
+        let Record { run, last, gave_up, .. } = &record;
+        let state = match run {
+            Some(run) if run.running && holder.is_some() => JobState::Running,
+            _ if commands.paused => JobState::Paused,
+            _ if holder.is_none() => JobState::NotOffered,
+            Some(_) => JobState::Retrying,
+            None if *gave_up > 0 => JobState::GaveUp,
+            None => JobState::Idle,
+        };
+        let failures = run
+            .as_ref()
+            .map(|run| run.failures)
+            .filter(|failures| *failures > 0)
+            .unwrap_or(*gave_up);
+        Self {
+            name: name.to_owned(),
+            state,
+            node: holder.as_ref().and_then(|(owner, _)| node_of(owner)).map(str::to_owned),
+            run: run.as_ref().map(|run| CurrentRun {
+                due_ms: run.due,
+                attempt: run.attempt,
+                error: run.error.clone(),
+                retry_ms: run.retry_at,
+            }),
+            last: last
+                .as_ref()
+                .map(|last| LastSuccess { ended_ms: last.at, node: last.node.clone() }),
+            failed_attempts: if commands.paused { 0 } else { failures },
+            is_paused: commands.paused,
+            is_run_requested: commands.run.is_some(),
+            ignores_commands: holder.is_some_and(|(_, token)| record.holder != Some(token.0)),
+            schedule: record.schedule,
+            next_ms: record.next,
+            missed: record.missed,
+            history: record.history,
+        }
+    }
+}

@@ -1,0 +1,138 @@
+//! [`Tenancy`]: waits for the lock of a job, holds it, and gives it up.
+
+use std::future::pending;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_core::{BootClock, Clock as _, FencingToken, Instant, Lease, LockService, Unanswered};
+use tokio::sync::{oneshot, watch};
+use tokio::task::JoinHandle;
+
+use super::keys;
+use super::store::Store;
+use crate::lock::{RELEASE_WITHIN, keep_until};
+use crate::{Lock, refresh};
+
+/// The held lock of a job. Dropping it releases the lock once the work has dropped its guards, too.
+pub(super) struct Tenancy<S> {
+    pub(super) lock: Arc<Lock<S>>,
+    orders: watch::Sender<Order>,
+    keeping: JoinHandle<()>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Order {
+    Hold,
+    End,
+    Release,
+}
+
+impl<S: LockService + Clone + 'static> Tenancy<S> {
+    /// Waits for the lock of the job. Each acquisition needs a new `owner`.
+    pub(super) async fn acquire(
+        store: &Store<S>,
+        owner: String,
+        ttl: Duration,
+    ) -> Result<Self, Unanswered> {
+        let claim = Claim {
+            store: store.clone(),
+            name: keys::lock(&store.job),
+            owner,
+            ttl,
+            since: BootClock.now(),
+        };
+        let (service, mut seen) = (&store.service, 0);
+        loop {
+            if let Some(tenancy) = claim.clone().try_in_task().await? {
+                return Ok(tenancy);
+            }
+            // Reading is cheaper than trying.
+            loop {
+                seen = store.patiently(|| service.changed(&claim.name, seen, ttl)).await?;
+                let holder = store.patiently(|| service.holder(&claim.name)).await?;
+                if holder.is_none_or(|(owner, _)| owner == claim.owner) {
+                    break;
+                }
+            }
+        }
+    }
+
+    /// Makes [`Lock::ends`] return.
+    pub(super) fn end(&self) {
+        self.orders.send_replace(Order::End);
+    }
+
+    /// Releases the lock, even if a task that the work has spawned still has a guard.
+    pub(super) async fn release(self) {
+        self.orders.send_replace(Order::Release);
+        // If the service does not respond, the release is repeated in the background.
+        let _ = tokio::time::timeout(RELEASE_WITHIN, self.keeping).await;
+    }
+}
+
+/// The attempts of one owner to get the lock.
+#[derive(Clone)]
+struct Claim<S> {
+    store: Store<S>,
+    name: String,
+    owner: String,
+    ttl: Duration,
+    /// Before the first attempt. Any of them may be the one that acquired the lock.
+    since: Instant,
+}
+
+impl<S: LockService + Clone + 'static> Claim<S> {
+    /// Tries in a task, so that the lock is released if this future is dropped while the outcome is unknown.
+    async fn try_in_task(self) -> Result<Option<Tenancy<S>>, Unanswered> {
+        let (mut caller, result) = oneshot::channel();
+        tokio::spawn(async move {
+            let abandoned = async {
+                caller.closed().await;
+                tokio::time::sleep(self.ttl).await;
+            };
+            let taken = tokio::select! {
+                biased;
+                taken = self.store.patiently(|| Box::pin(self.try_once())) => taken,
+                () = abandoned => return,
+            };
+            // If the caller has gone, this drops the guard.
+            let _ = caller.send(taken);
+        });
+        result.await.unwrap_or_else(|_| {
+            Err(Unanswered::Refused("the lock service has panicked".to_owned()))
+        })
+    }
+
+    async fn try_once(&self) -> Result<Option<Tenancy<S>>, Unanswered> {
+        let Self { store: Store { service, .. }, name, owner, ttl, since } = self;
+        let Some(token) = service.try_lock(name, owner, *ttl).await? else { return Ok(None) };
+        let since = refresh(Lease::new(*ttl, *since), BootClock.now() + *ttl, || {
+            service.extend(name, token)
+        })
+        .await?;
+        Ok(since.map(|since| self.hold(token, since)))
+    }
+
+    fn hold(&self, token: FencingToken, since: Instant) -> Tenancy<S> {
+        let (service, name) = (self.store.service.clone(), self.name.clone());
+        let (lock, keeper) =
+            Lock::new(service.clone(), name.clone(), token, Lease::new(self.ttl, since).until());
+        let orders = watch::Sender::new(Order::Hold);
+        let [end, release] =
+            [Order::End, Order::Release].map(|wanted| ordered(orders.subscribe(), wanted));
+        let keeping = tokio::spawn(keep_until(
+            service,
+            (name, token),
+            self.ttl,
+            keeper.aligned(),
+            (end, release),
+        ));
+        Tenancy { lock: Arc::new(lock), orders, keeping }
+    }
+}
+
+async fn ordered(mut orders: watch::Receiver<Order>, wanted: Order) {
+    if orders.wait_for(|order| *order >= wanted).await.is_err() {
+        pending::<()>().await;
+    }
+}
