@@ -52,14 +52,17 @@ impl Cron {
                 (record.done, record.next) = (due, self.calendar.next(due));
             }
         }
+        if record.schedule.as_deref() != Some(self.calendar.name()) {
+            self.change_schedule(&mut record, now);
+        }
         record
     }
 
     /// Opens the run that is due, if there is one. Returns the time until the next decision.
     pub(super) fn open_due_run(&self, record: &mut Record, now: u64) -> Duration {
-        if record.schedule.as_deref() != Some(self.calendar.name())
-            && let Some(owed) = self.change_schedule(record, now)
-        {
+        if let Some(owed) = record.owed.filter(|owed| {
+            *owed <= now && is_skipped(record, *owed) && !self.is_too_late(*owed, now)
+        }) {
             return self.open(record, owed, 0);
         }
         if doubt(record, now) == Some(Doubt::Behind) {
@@ -92,17 +95,14 @@ impl Cron {
         until(record.next, now)
     }
 
-    /// Lets the holder's schedule apply from `now` on. Returns a due time of an earlier schedule that still needs its run.
+    /// Lets the holder's schedule apply from `now` on. The next due time of the earlier schedule still gets its run.
     ///
     /// Without that, a rollout from 02:00 to 03:00 would skip a day if the new version held the job at 02:00 and the
     /// old one at 03:00.
-    fn change_schedule(&self, record: &mut Record, now: u64) -> Option<u64> {
+    fn change_schedule(&self, record: &mut Record, now: u64) {
         record.owed = record.owed.into_iter().chain(record.next).min();
         record.schedule = Some(self.calendar.name().to_owned());
         self.pass(record, now);
-        record.owed.filter(|owed| {
-            *owed <= now && is_skipped(record, *owed) && !self.is_too_late(*owed, now)
-        })
     }
 
     fn is_too_late(&self, due: u64, now: u64) -> bool {

@@ -227,7 +227,7 @@ impl<S: LockService + Clone + 'static> Holder<'_, S> {
                 Step::Wait(wait) if decided == before => self.idle(wait, clocks).await,
                 step => {
                     let carried_out =
-                        self.carry_out(step, (&before, decided), &ledger, work, clocks);
+                        self.carry_out((step, commands), (&before, decided), &ledger, work, clocks);
                     self.while_held(carried_out).await.transpose()? == Some(true)
                 }
             };
@@ -269,7 +269,7 @@ impl<S: LockService + Clone + 'static> Holder<'_, S> {
     /// Stores the decision and acts on it. Returns whether to keep the lock.
     async fn carry_out<F, W>(
         &self,
-        step: Step,
+        (step, commands): (Step, Commands),
         (before, mut decided): (&Record, Record),
         ledger: &Arc<Ledger<S>>,
         work: &mut F,
@@ -293,7 +293,12 @@ impl<S: LockService + Clone + 'static> Holder<'_, S> {
                 |commands: &mut Commands| _ = commands.run.take_if(|id| Some(*id) == run.request);
             store.patiently(|| Box::pin(edit(&store.service, &key, clear))).await?;
         }
-        let (ending, has_returned) = self.attempt(run, ledger, work).await?;
+        // A shutdown may have begun during these writes.
+        let (ending, has_returned) = if self.tenancy.lock.is_ending() {
+            (Ending::Interrupted, false)
+        } else {
+            self.attempt(run, commands.paused, ledger, work).await?
+        };
         let rests = ending == Ending::Succeeded && rules.is_continuous();
         let ending = if ending == Ending::Succeeded && mutant!("job-not-recorded") {
             Ending::Interrupted
@@ -315,6 +320,7 @@ impl<S: LockService + Clone + 'static> Holder<'_, S> {
     async fn attempt<F, W>(
         &self,
         run: &OpenRun,
+        was_paused: bool,
         ledger: &Arc<Ledger<S>>,
         work: &mut F,
     ) -> Result<(Ending, bool), LedgerError>
@@ -346,15 +352,14 @@ impl<S: LockService + Clone + 'static> Holder<'_, S> {
             }
             ending = timed_out => (ending, false),
             () = interrupted => (Ending::Interrupted, false),
-            cancelled = self.obey(run) => cancelled.map(|()| (Ending::Cancelled, false))?,
+            cancelled = self.obey(run, was_paused) => cancelled.map(|()| (Ending::Cancelled, false))?,
             Err(error) = self.forgive(ledger) => return Err(error),
         })
     }
 
     /// Follows the commands during an attempt. Returns when the run is cancelled.
-    async fn obey(&self, run: &OpenRun) -> Result<(), Unanswered> {
-        // An operator may ask for an attempt while the job is paused.
-        let mut was_paused = run.request.is_some() && self.commands().await?.paused;
+    /// `was_paused` is true if an operator asked for this attempt during a pause.
+    async fn obey(&self, run: &OpenRun, mut was_paused: bool) -> Result<(), Unanswered> {
         loop {
             self.commands_changed.notified().await;
             let commands = self.commands().await?;

@@ -63,7 +63,7 @@ impl<S: LockService> Ledger<S> {
         stored: &Stored,
         first: Record,
     ) -> Result<Self, LedgerError> {
-        let last = stored.last_version.map(|version| (first.done, version));
+        let last = stored.last_version.map(|version| (stored.last.unwrap_or(0), version));
         let ledger = Self {
             store,
             known: Mutex::new(Known { record: Record::default(), version: stored.version, last }),
@@ -109,6 +109,9 @@ impl<S: LockService> Ledger<S> {
             return Err(
                 Unanswered::Refused("the job's record would exceed 768 KiB".to_owned()).into()
             );
+        }
+        if may_refuse && Record::parse(&text).is_err() {
+            return Err(Unanswered::Refused("the value is nested too deeply".to_owned()).into());
         }
         // This key comes first, so that an older release never repeats a run that the record shows as finished.
         if let Some((_, version)) = known.last.filter(|(last, _)| *last != record.done) {

@@ -86,7 +86,12 @@ impl<S: LockService> Jobs<S> {
     /// As [`get`](Self::get).
     pub async fn pause(&self, name: &str) -> Result<(), JobError> {
         self.get(name).await?;
-        self.command(name, |commands| commands.paused = true).await
+        self.command(name, |commands| {
+            // A request from before the pause must not start an attempt during it.
+            commands.run.take_if(|_| !commands.paused);
+            commands.paused = true;
+        })
+        .await
     }
 
     /// Ends a pause. Its due times count as missed, as after an outage.

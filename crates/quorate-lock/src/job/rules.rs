@@ -106,6 +106,11 @@ impl Rules {
                 record.run.iter_mut().filter(|_| is_first).for_each(|run| run.retry_at = None);
             }
         }
+        // A clock that was ahead may have written this time.
+        if let Some(run) = &mut record.run {
+            let latest = now.saturating_add(millis(backoff(run.failures)));
+            run.retry_at = run.retry_at.map(|at| at.min(latest));
+        }
         record
     }
 

@@ -38,6 +38,18 @@ pub(super) fn scenes() -> Scenes {
             scene.jobs().resume(scene.name).await.unwrap();
             assert_eq!(attempts.next_due().await % 1_000, 0);
         },
+        "a pause after a request that a continuous job did not need" => {
+            let (begin, mut begun) = mpsc::channel(10);
+            scene.offers.spawn(scene.job().run(move |_| {
+                let _ = begin.try_send(());
+                std::future::pending::<()>()
+            }));
+            begun.recv().await;
+            scene.run_now().await;
+            scene.jobs().pause(scene.name).await.unwrap();
+            let job = scene.until(|job| job.state == JobState::Paused).await;
+            assert!(!job.is_run_requested && begun.is_empty());
+        },
         "a cancelled run and the next one" => {
             let mut attempts = scene.offer(scene.cron(FAR_AWAY), hang);
             scene.run_now().await;

@@ -161,6 +161,29 @@ fn a_death_is_a_failure_and_only_the_first_is_retried_at_once() {
 }
 
 #[test]
+fn a_schedule_that_arrives_during_a_pause_counts_from_its_arrival() {
+    let mut world = World::default();
+    world.hold(&cron("0 0 1 1 *", Missed::All), START, 99);
+    let daily = cron("0 2 * * *", Missed::All);
+    world.commands.paused = true;
+    world.hold(&daily, START + HOUR, 99);
+    world.commands.paused = false;
+    world.hold(&daily, START + 2 * DAY, 99);
+    let due: Vec<u64> = world.runs.iter().map(|run| run.due).collect();
+    assert_eq!(due, [START + 2 * HOUR, START + DAY + 2 * HOUR]);
+}
+
+#[test]
+fn a_takeover_limits_a_retry_time_that_a_fast_clock_wrote() {
+    let run = OpenRun { failures: 20, retry_at: Some(START + 365 * DAY), ..OpenRun::default() };
+    let record = Some(Record { run: Some(run), ..Record::default() });
+    let rules = Rules { schedule: Schedule::Continuous, attempts: None };
+    let first =
+        rules.take_over(Found { record, last: None, commands: Commands::default() }, 1, START);
+    assert_eq!(first.run.unwrap().retry_at, Some(START + 5 * MINUTE));
+}
+
+#[test]
 fn a_periodic_run_has_ended_if_its_separate_key_has_changed() {
     let rules = Rules { schedule: Schedule::Every(Duration::from_secs(60)), attempts: None };
     for (last, is_open) in [(START, true), (START + 60_000, false)] {
