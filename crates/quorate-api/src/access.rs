@@ -48,8 +48,12 @@ fn may_pass<B>(config: &ApiConfig, request: &Request<B>) -> bool {
     is(&config.token) || (is_read && is(&config.read_token))
 }
 
-/// The token in `Authorization: Bearer TOKEN`. Its comparison takes the same time for each wrong token.
+/// The token in `Quorate-Token: TOKEN` or `Authorization: Bearer TOKEN`. The first leaves `Authorization` to a proxy.
+/// Comparing tokens takes constant time.
 fn sent(headers: &HeaderMap) -> Option<ClientToken> {
+    if let Some(token) = headers.get("quorate-token") {
+        return str::from_utf8(token.as_bytes()).ok().map(ClientToken::new);
+    }
     let sent = str::from_utf8(headers.get(header::AUTHORIZATION)?.as_bytes()).ok()?;
     let (scheme, token) = sent.split_once(' ')?;
     scheme.eq_ignore_ascii_case("bearer").then(|| ClientToken::new(token))

@@ -76,6 +76,7 @@ mod keyring;
 mod kv;
 mod labels;
 mod leader;
+mod limit_metrics;
 mod lock_metrics;
 mod locks;
 mod member_changes;

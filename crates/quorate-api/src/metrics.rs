@@ -21,6 +21,7 @@ use super::failover_metrics::FailoverMetrics;
 use super::gossip_metrics::GossipMetrics;
 use super::job_metrics::JobMetrics;
 use super::labels::{Peer, escaped};
+use super::limit_metrics::LimitMetrics;
 use super::lock_metrics::LockMetrics;
 use super::merged_metrics::MergedMetrics;
 use super::metric_set::metric_set;
@@ -105,6 +106,7 @@ pub(super) struct Metrics {
     gossip: GossipMetrics,
     locks: LockMetrics,
     jobs: JobMetrics,
+    limits: LimitMetrics,
     certificates: CertificateMetrics,
     failover: FailoverMetrics,
     merged: MergedMetrics,
@@ -135,6 +137,7 @@ impl Metrics {
         self.gossip.register(r);
         self.locks.register(r);
         self.jobs.register(r);
+        self.limits.register(r);
         self.certificates.register(r);
         self.failover.register(r);
         self.merged.register(r);
@@ -234,6 +237,7 @@ impl Metrics {
         let registry = self.registry.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         self.observe(node, &replicas);
         self.jobs.observe(&jobs);
+        self.limits.observe(&node.limits());
         if let Ok(failover) = &failover {
             self.failover.observe(node.id(), failover);
         }

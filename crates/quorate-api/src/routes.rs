@@ -43,6 +43,7 @@ pub(crate) fn routes(app: App) -> Router {
         .route("/v1/members/{id}/kind", post(member_changes::set_kind))
         .route("/v1/backup", get(backup::download))
         .route("/v1/can-stop/{node}", get(can_stop::can_stop))
+        .route("/v1/dashboard", get(dashboard::view))
         .route("/v1/events", get(recorded::events))
         .route("/v1/health", get(health::overall))
         .route("/v1/health/{component}", get(health::component))

@@ -13,18 +13,18 @@ use hyper_util::server::graceful::{GracefulShutdown, Watcher};
 use quorate_tls::ServerTls;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpListener;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 
 use super::starting::{self, Started};
 use super::write_timeout::WriteTimeout;
 
-/// Serves the API until `stop`. Then it completes the open requests and closes the connections.
+/// Serves the API until `stop`. Then it closes the port, drops `bound`, and completes the open requests.
 ///
 /// Further connections than `connections_max` wait in the kernel's queue. Each accepted connection
 /// uses a file descriptor, which the journal may need for its next segment.
 pub(crate) async fn serve(
-    listener: TcpListener,
+    (listener, bound): (TcpListener, oneshot::Sender<()>),
     api: Started,
     tls: Option<ServerTls>,
     connections_max: usize,
@@ -71,7 +71,7 @@ pub(crate) async fn serve(
             drop(place);
         });
     }
-    drop(listener);
+    drop((listener, bound));
     graceful.shutdown().await;
 }
 

@@ -7,7 +7,7 @@ use quorate::{Config, Node, NodeBuilder};
 use quorate_tls::ServerTls;
 use rustix::process::{Resource, getrlimit};
 use tokio::net::TcpListener;
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
@@ -45,6 +45,8 @@ pub struct Server {
     /// The API, once the node has started. Without a sender the server ends.
     started: watch::Sender<Option<Api>>,
     closing: watch::Sender<bool>,
+    /// Ready when the port is closed.
+    unbound: oneshot::Receiver<()>,
     serving: JoinHandle<()>,
 }
 
@@ -69,11 +71,12 @@ impl Server {
         let address = listener.local_addr().map_err(wrong)?;
         let (started, is_started) = watch::channel(None);
         let (closing, mut closed) = watch::channel(false);
-        let used = tls.clone();
+        let (used, (bound, unbound)) = (tls.clone(), oneshot::channel());
         let serving = tokio::spawn(async move {
             // An error means that the node did not start.
             let until = async move { drop(closed.wait_for(|closed| *closed).await) };
-            let server = serve::serve(listener, is_started, tls.clone(), connections_max(), until);
+            let server =
+                serve::serve((listener, bound), is_started, tls.clone(), connections_max(), until);
             match tls {
                 None => server.await,
                 Some(tls) => tokio::select! {
@@ -83,7 +86,7 @@ impl Server {
                 },
             }
         });
-        Ok(Self { address, tls: used, drain_max: DRAIN_MAX, started, closing, serving })
+        Ok(Self { address, tls: used, drain_max: DRAIN_MAX, started, closing, unbound, serving })
     }
 
     /// The address of the port.
@@ -114,29 +117,42 @@ impl Server {
     /// As [`NodeBuilder::start`].
     pub async fn start<S>(self, node: NodeBuilder<S>) -> Result<Node<S>, StartError> {
         let published = node.config().api_address(self.address);
-        let node = node.api_address(published).start().await?;
+        let node = match node.api_address(published).start().await {
+            Ok(node) => node,
+            Err(error) => {
+                self.closing.send_replace(true);
+                let _ = self.unbound.await;
+                return Err(error.into());
+            }
+        };
         if let Some(tls) = &self.tls {
             node.set_api_certificate(tls.clone());
         }
         let own = node.config().api.advertise.clone();
         let own = own.unwrap_or_else(|| self.address.to_string());
         self.started.send_replace(Some(Api::new(App::new(node.untyped(), own))));
-        tokio::spawn(self.end_with(node.untyped()));
+        tokio::spawn(self.end_with(node.untyped(), node.hold_port()));
         Ok(node)
     }
 
     /// Ends the server when the node stops. The node answers the open requests first.
-    async fn end_with(self, node: Node) {
+    async fn end_with(self, node: Node, mut port: watch::Receiver<bool>) {
         let grace = node.drain_grace();
         let delay = node.delay_stop(grace.saturating_add(self.drain_max));
-        delay.stopping().await;
-        // Load balancers still send requests until they have read `/readyz` again.
+        let drained = async {
+            delay.stopping().await;
+            // Load balancers still send requests until they have read `/readyz` again.
+            sleep(grace).await;
+        };
         tokio::select! {
             biased;
-            () = sleep(grace) => {}
+            () = drained => {}
+            _ = port.wait_for(|must_close| *must_close) => {}
             _ = node.stopped() => {}
         }
         self.closing.send_replace(true);
+        let _ = self.unbound.await;
+        drop(port);
         let mut serving = self.serving;
         if timeout(self.drain_max, &mut serving).await.is_err() {
             serving.abort();

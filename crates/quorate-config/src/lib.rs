@@ -38,6 +38,7 @@ mod listing;
 mod notes;
 mod secret;
 mod spelling;
+mod state_machine;
 mod store;
 mod strategy;
 mod typed;
@@ -48,6 +49,7 @@ pub use layers::Origin;
 pub use listing::{ConfigFlag, ConfigOption};
 pub use secret::Secret;
 pub use spelling::text_of_file;
+pub use state_machine::StateMachineConfig;
 pub use store::{StoreConfig, StoreUse};
 pub use strategy::{HaConfig, Preset, Strategy};
 pub use typed::{

@@ -16,7 +16,9 @@ use serde::{Deserialize, Serialize};
 use crate::keys::KEYS;
 use crate::layers::Layers;
 use crate::spelling::plain_error;
-use crate::{ConfigError, HaConfig, Origin, Secret, StoreConfig, StoreUse, host};
+use crate::{
+    ConfigError, HaConfig, Origin, Secret, StateMachineConfig, StoreConfig, StoreUse, host,
+};
 
 /// A consistent configuration of a node. Everything is disabled by default.
 #[derive(Debug, Clone)]
@@ -39,6 +41,8 @@ pub struct Config {
     pub arbiter: ArbiterConfig,
     /// An outside store that takes over parts of the node.
     pub store: StoreConfig,
+    /// The program's own state machine.
+    pub state_machine: StateMachineConfig,
     /// Health checks.
     pub health: HealthConfig,
     /// The journal.
@@ -488,6 +492,7 @@ struct Sections {
     replication: ReplicationConfig,
     arbiter: ArbiterConfig,
     store: StoreConfig,
+    state_machine: StateMachineConfig,
     health: HealthConfig,
     storage: StorageConfig,
     api: ApiConfig,
@@ -526,6 +531,7 @@ impl Config {
             replication: sections.replication,
             arbiter: sections.arbiter,
             store: sections.store,
+            state_machine: sections.state_machine,
             health: sections.health,
             storage: sections.storage,
             api: sections.api,
@@ -697,6 +703,7 @@ impl Config {
             replication: self.replication.clone(),
             arbiter: self.arbiter.clone(),
             store: self.store.clone(),
+            state_machine: self.state_machine.clone(),
             health: self.health.clone(),
             storage: self.storage.clone(),
             api: self.api.clone(),

@@ -84,6 +84,27 @@ pub enum Failure {
     /// The cluster has another state machine than this program.
     #[error("{0}")]
     OtherStateMachine(OtherStateMachine),
+    /// The command needs a version of the state machine that is not active yet.
+    #[error(
+        "the command needs version {required} of the state machine, but {active} is active: call `finalize_upgrade`"
+    )]
+    UpgradePending {
+        /// The version that the command needs.
+        required: u32,
+        /// The active version.
+        active: u32,
+    },
+    /// An upgrade of the state machine cannot be finalized yet.
+    #[error(
+        "cannot finalize version {version}: start a program that supports it on {}",
+        listed(members)
+    )]
+    UpgradeBlocked {
+        /// The version to activate.
+        version: u32,
+        /// The data members that are down, or run an older program.
+        members: Vec<NodeId>,
+    },
 }
 
 impl From<&Failure> for Unanswered {

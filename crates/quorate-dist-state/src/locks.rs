@@ -332,6 +332,10 @@ impl Locks {
         Some(LockReply::Held { owner: owner.clone(), ticket, expires_in_ms })
     }
 
+    pub(crate) fn calls_len(&self) -> usize {
+        self.calls.len()
+    }
+
     fn has_room_for_a_call(&self) -> Result<(), Rejection> {
         let has_room = self.calls.len() < TICKETS_MAX;
         if has_room { Ok(()) } else { Err(Rejection::TooManyLocks { limit: TICKETS_MAX as u64 }) }

@@ -414,6 +414,12 @@ impl Store {
         if fits { Ok(()) } else { Err(Rejection::Full { limit: bytes_max }) }
     }
 
+    /// The number of calls that hold or wait for a lock.
+    #[must_use]
+    pub fn lock_calls_len(&self) -> usize {
+        self.locks.calls_len()
+    }
+
     /// Whether there are no keys.
     #[must_use]
     pub fn is_empty(&self) -> bool {

@@ -10,7 +10,7 @@ use quorate_membership::{MemberView, Tags};
 use quorate_replication as replication;
 
 use crate::members::Members;
-use crate::peers::{Peers, STATE_MACHINE_TAG, name_of};
+use crate::peers::{Peers, STATE_MACHINE_TAG, VERSION_TAG, name_of};
 use crate::raft::RaftReplica;
 use crate::{Effect, NamedStateMachine, NodeEvent};
 
@@ -38,10 +38,13 @@ pub(crate) enum Step {
     Begun,
 }
 
-/// Publishes the name of `own` by gossip.
+/// Publishes the name and version of `own` by gossip.
 pub(crate) fn publish(own: Option<&NamedStateMachine>, tags: &mut Tags) {
     if let Some(own) = own {
         tags.extra.insert(STATE_MACHINE_TAG.to_owned(), own.name().to_owned());
+        if own.supported_version() > 1 {
+            tags.extra.insert(VERSION_TAG.to_owned(), own.supported_version().to_string());
+        }
     }
 }
 
@@ -100,7 +103,11 @@ impl Beginning {
         }
         self.proposed_at = Some(now);
         // The driver has checked that the first state can be encoded.
-        let own = raft.applier().own().and_then(|own| Some((own.name(), own.encode().ok()?)));
+        let own = raft.applier().own().and_then(|own| {
+            let version =
+                Members::new(raft, peers).versions().fold(own.supported_version(), u32::min);
+            Some((own.name(), own.initial_state(version).ok()?))
+        });
         let Some((name, state)) = own else { return Step::None };
         let op = Op::StateMachine(StateMachineOp::Begin { name: name.to_owned(), state });
         if raft.propose_unasked(now, &Command { tag: None, op }) {

@@ -67,6 +67,7 @@ mod disk_trust;
 mod effect;
 mod event;
 mod expiry;
+mod fields;
 mod follower_reads;
 mod forwards;
 mod leadership_transfer;
@@ -88,8 +89,10 @@ mod setup;
 mod state;
 mod state_machine;
 mod status;
+mod supervision;
 mod turn;
 mod uptime;
+mod usage;
 mod vote_transfer;
 mod witness;
 
@@ -103,14 +106,19 @@ pub use request::RequestId;
 pub use setup::{AutopilotConfig, NodeError, NodeSetup};
 pub use state_machine::NamedStateMachine;
 pub use status::{GossipStatus, MemberChanges, NodeState, NodeStatus, PeerStatus};
+pub use usage::LimitUsage;
 
 /// Internals used by the runtime and the offline tools of `quorate`. Not covered by semantic versioning.
 #[doc(hidden)]
 pub mod internal {
     pub use crate::applier::Applier;
+    pub use crate::fields::is_same_data;
     pub use crate::peers::{BOOTSTRAP_TAG, MAY_CREATE};
     pub use crate::rolled_back::command;
+    #[cfg(feature = "tokio")]
+    pub use crate::running::dry_runs::{DryRuns, Echo};
     pub use crate::state_machine::Unreadable;
     pub use crate::status::CUT_OFF;
+    pub use crate::supervision::{CallTimer, StateMachinePanic, Supervision};
     pub use crate::witness::is_of_witness;
 }

@@ -10,7 +10,7 @@ use quorate_core::{
 use quorate_membership::{Info, MemberView, Membership, State};
 
 use crate::NamedStateMachine;
-use crate::peers::{Peers, name_of};
+use crate::peers::{Peers, name_of, version_of};
 use crate::raft::RaftReplica;
 
 /// A view of the log's configuration, of gossip, and of the connections.
@@ -78,6 +78,14 @@ impl<'a> Members<'a> {
         })
     }
 
+    /// The versions of the state machine that the members with data support.
+    pub(crate) fn versions(self) -> impl Iterator<Item = u32> {
+        let configuration = self.configuration();
+        let with_data =
+            configuration.ids().filter(|id| configuration.kind(id) != Some(MemberKind::Witness));
+        with_data.map(move |id| self.gossiped(id).map_or(1, |member| version_of(&member)))
+    }
+
     /// Whether gossip shows that `id` cannot read `format`.
     pub(crate) fn cannot_read(self, id: &NodeId, format: u32) -> bool {
         self.gossiped(id).is_some_and(|member| !member.info.protocol.reads_format(format))
@@ -103,6 +111,13 @@ impl<'a> Members<'a> {
         // Until the state machine begins, members without one may still be upgraded.
         let fits = theirs.map_or_else(|| begun.is_none(), |theirs| theirs == ours);
         let needs_it = member.info.tags.kind != MemberKind::Witness;
+        let (supported, active) =
+            (version_of(&member), self.raft.applier().active_version().unwrap_or(1));
+        if needs_it && fits && supported < active {
+            let [theirs, ours] =
+                [supported, active].map(|version| format!("{ours}, version {version}"));
+            return Some(ChangeRefused::OtherStateMachine { id: id.clone(), theirs, ours });
+        }
         (needs_it && !fits).then(|| ChangeRefused::OtherStateMachine {
             id: id.clone(),
             theirs: theirs.unwrap_or_default().to_owned(),

@@ -123,6 +123,7 @@ impl NodeMachine {
         if let Some(error) = node.raft.state().failure() {
             return Err(error.clone().into());
         }
+        node.raft.check_tail()?;
         node.update_peers(now, out);
         node.settle(now, out);
         node.raft.wake_rollback_check(now, out);
@@ -342,6 +343,7 @@ impl NodeMachine {
             requests.committed(&entry, reply, &mut turn);
             turn.raft.take_snapshot(now, turn.out);
         }
+        turn.raft.send_batch(turn.out);
         requests.state_changed(&mut turn);
     }
 
@@ -395,6 +397,8 @@ impl NodeMachine {
 
     /// Leaves the gossip, transfers leadership, and refuses the requests without an effect.
     fn stop(&mut self, now: Instant, out: &mut Outbox<Effect>) {
+        // The state must be whole for the last snapshot.
+        self.raft.use_batches(false);
         self.peers.step(now, membership::Input::Leave);
         if self.leadership.stop(now, &mut self.raft, &self.peers) {
             self.settle(now, out);
@@ -579,13 +583,32 @@ impl NodeMachine {
     pub fn own_state(&self) -> Option<&dyn Any> {
         let applier = self.raft.applier();
         let is_complete = self.raft.has_state() && applier.store().state_machine().is_some();
-        applier.own().filter(|_| is_complete).map(NamedStateMachine::state)
+        applier.own().filter(|_| is_complete && applier.is_whole()).map(NamedStateMachine::state)
+    }
+
+    /// From now on, commands of the program's state machine run in [`Effect::Decode`], outside of the node's loop.
+    #[doc(hidden)]
+    pub const fn run_commands_in_batches(&mut self) {
+        self.raft.use_batches(true);
+    }
+
+    /// Whether no batch of commands is in progress, so that the state can be read or copied.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn is_state_whole(&self) -> bool {
+        self.raft.applier().is_whole()
+    }
+
+    /// The active version of the program's state machine; `None` until it has begun here.
+    #[must_use]
+    pub fn state_machine_version(&self) -> Option<u32> {
+        self.raft.applier().active_version()
     }
 
     /// A copy of the state, which shares its memory; `None` if this node has no complete state.
     #[doc(hidden)]
     pub fn copy_state(&self) -> Option<crate::StateImage> {
-        self.raft.has_state().then(|| self.raft.applier().image())
+        (self.raft.has_state() && self.is_state_whole()).then(|| self.raft.applier().image())
     }
 
     /// The [keys](quorate_dist_state::LockImage::ticket_key) of the lock tickets that the entries after `index`
@@ -727,7 +750,8 @@ impl NodeMachine {
     /// Whether this stopping node still waits for another leader, or for the outcome of writes.
     #[must_use]
     pub fn is_finishing(&self) -> bool {
-        let has_open = self.leadership.is_stopping() && self.requests.has_open();
+        let has_open =
+            self.leadership.is_stopping() && (self.requests.has_open() || !self.is_state_whole());
         self.is_transferring_leadership() || has_open
     }
 }

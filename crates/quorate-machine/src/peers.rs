@@ -20,6 +20,14 @@ pub const BOOTSTRAP_TAG: &str = "bootstrap";
 /// See [`BOOTSTRAP_TAG`].
 pub const MAY_CREATE: &str = "1";
 
+/// The tag with the highest version of its state machine that a node supports. It is missing for version 1.
+pub(crate) const VERSION_TAG: &str = "state_machine_version";
+
+/// See [`VERSION_TAG`].
+pub(crate) fn version_of(member: &MemberView<'_>) -> u32 {
+    member.info.tags.extra.get(VERSION_TAG).and_then(|version| version.parse().ok()).unwrap_or(1)
+}
+
 /// The name of the state machine that a node publishes.
 pub(crate) fn name_of<'a>(member: &MemberView<'a>) -> Option<&'a str> {
     member.info.tags.extra.get(STATE_MACHINE_TAG).map(String::as_str)

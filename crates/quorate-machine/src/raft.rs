@@ -364,6 +364,24 @@ impl RaftReplica {
 
 /// The shared state.
 impl RaftReplica {
+    pub(crate) const fn use_batches(&mut self, uses_batches: bool) {
+        self.state.use_batches(uses_batches);
+    }
+
+    pub(crate) fn send_batch(&mut self, out: &mut Outbox<Effect>) {
+        self.state.send_batch(out);
+    }
+
+    /// Checks that this program could apply the uncommitted entries too. Otherwise the node would start and then stop, while a
+    /// rollback moves on to the next node.
+    pub(crate) fn check_tail(&self) -> Result<(), NodeError> {
+        let (applied, tip) = (self.applier().applied().index, self.log().tip().index);
+        if self.is_witness() || applied >= tip {
+            return Ok(());
+        }
+        Ok(self.applier().check_ahead(self.log().entries(applied.next()..=tip))?)
+    }
+
     /// Whether more entries can be applied now.
     pub(crate) fn goes_on_applying(&mut self, now: Instant) -> bool {
         self.state.goes_on(now)

@@ -707,7 +707,7 @@ impl Requests {
 
 /// Limit of the state, without entries under way: half of the limit of a snapshot, which is held in
 /// memory and written in one piece.
-const STATE_BYTES_MAX: u64 = 512 << 20;
+pub(crate) const STATE_BYTES_MAX: u64 = 512 << 20;
 
 /// The level at which `command` is written if a client asks for `wanted`.
 fn level_of(command: &Command, wanted: ConsistencyLevel) -> ConsistencyLevel {

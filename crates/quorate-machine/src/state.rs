@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
-use quorate_core::{Entry, Instant, LogIndex, LogView as _, Outbox, Snapshot, buggify, mutant};
+use quorate_core::{
+    Entry, Instant, LogIndex, LogView as _, Outbox, Payload, Snapshot, buggify, mutant,
+};
 use quorate_dist_state::{Answer, Failure, KeyChange, Query, Reply};
 use quorate_replication::Log;
 
-use crate::applier::{Applier, DecodedState, EncodedState, ReplacedState};
+use crate::applier::{Applier, Batch, DecodedState, Done, EncodedState, ReplacedState};
 use crate::recent_tickets::RecentTickets;
 use crate::state_machine::Unreadable;
 use crate::{Effect, NodeEvent};
@@ -34,13 +36,43 @@ pub(crate) struct State {
     /// When the rest of the committed entries is applied.
     rest_at: Option<Instant>,
     tickets: RecentTickets,
+    /// Whether the driver runs the commands of the state machine, in batches.
+    uses_batches: bool,
+    /// The version of the state machine at the last check for a snapshot.
+    version: Option<u32>,
+    /// The batch for the driver.
+    batch: Option<Batch>,
+    /// When an entry of a batch was last applied here.
+    replayed_at: Option<Instant>,
 }
 
 impl State {
-    pub(crate) const fn new(applier: Applier) -> Self {
+    pub(crate) fn new(applier: Applier) -> Self {
+        let version = applier.active_version();
         let applied = (Instant::ZERO, 0);
         let tickets = RecentTickets::new(applier.applied().index);
-        Self { applier, snapshot_at: None, failure: None, applied, rest_at: None, tickets }
+        let (snapshot_at, failure, rest_at) = (None, None, None);
+        Self {
+            applier,
+            snapshot_at,
+            failure,
+            applied,
+            rest_at,
+            tickets,
+            uses_batches: false,
+            batch: None,
+            replayed_at: None,
+            version,
+        }
+    }
+
+    pub(crate) const fn use_batches(&mut self, uses_batches: bool) {
+        self.uses_batches = uses_batches;
+    }
+
+    /// Passes a new batch to the driver.
+    pub(crate) fn send_batch(&mut self, out: &mut Outbox<Effect>) {
+        out.extend(self.batch.take().map(|batch| Effect::Decode(EncodedState::of_batch(batch))));
     }
 
     pub(crate) const fn recent_tickets(&self) -> &RecentTickets {
@@ -74,16 +106,31 @@ impl State {
     /// [`APPLIED_AT_ONCE_MAX`]: while a snapshot was decoded, many entries may have arrived.
     pub(crate) fn apply_next(&mut self, now: Instant, log: &Log) -> Option<(Entry, Option<Reply>)> {
         let end = if mutant!("apply-uncommitted") { log.tip().index } else { log.commit() };
-        if self.applier.reaches(end) || self.failure.is_some() {
+        if self.applier.reaches(end) || self.failure.is_some() || self.applier.waits_for_batch() {
             return None;
         }
         // An entry before the start of the log is part of a snapshot that is being installed.
         let entry = log.entry(self.applier.applied().index.next())?.clone();
         let (at, bytes) = self.applied;
         let bytes = if at == now { bytes } else { 0 };
-        if bytes >= APPLIED_AT_ONCE_MAX {
+        let starts_batch = self.uses_batches && self.applier.runs_own(&entry);
+        // Readers see the state machine at the end of a turn, so it stays that long between two batches.
+        if bytes >= APPLIED_AT_ONCE_MAX || starts_batch && self.replayed_at == Some(now) {
             self.rest_at = Some(now + Duration::from_nanos(1));
             return None;
+        }
+        if starts_batch {
+            let mut bytes = 0;
+            let entries = log.entries(entry.id.index..=end).take_while(|entry| {
+                let has_room = bytes < APPLIED_AT_ONCE_MAX;
+                bytes += entry.size_bytes();
+                has_room && matches!(entry.payload, Payload::Command(_))
+            });
+            self.batch = Some(self.applier.start_batch(entries.cloned().collect()));
+            return None;
+        }
+        if !self.applier.is_whole() {
+            self.replayed_at = Some(now);
         }
         self.applied = (now, bytes + entry.size_bytes());
         match self.applier.apply(&entry) {
@@ -137,9 +184,18 @@ impl State {
         }
     }
 
-    /// Replaces the state by a newer one of the leader.
+    /// Replaces the state by a newer one of the leader, or takes back the state machine from a batch.
     pub(crate) fn decoded(&mut self, state: DecodedState, out: &mut Outbox<Effect>) {
-        match state.into_applier() {
+        let decoded = match state.0 {
+            Done::Snapshot(_, decoded) => decoded.map(|applier| *applier),
+            Done::Batch(batch) => {
+                if let Err(error) = self.applier.finish_batch(*batch) {
+                    self.failure = Some(error);
+                }
+                return;
+            }
+        };
+        match decoded {
             Ok(newer)
                 if !self.applier.reaches(newer.applied().index)
                     || mutant!("snapshot-goes-back") =>
@@ -167,7 +223,16 @@ impl State {
     /// The wanted snapshot, as soon as the state has reached its index. The driver encodes that of a large
     /// state.
     pub(crate) fn take_snapshot(&mut self, out: &mut Outbox<Effect>) -> Option<Snapshot> {
-        self.snapshot_at.take_if(|at| self.applier.reaches(*at))?;
+        if !self.applier.is_whole() {
+            return None;
+        }
+        // After an upgrade, no restart should replay the commands of the earlier version.
+        let version = self.applier.active_version();
+        let is_upgraded = std::mem::replace(&mut self.version, version)
+            .is_some_and(|before| Some(before) < version);
+        if self.snapshot_at.take_if(|at| self.applier.reaches(*at)).is_none() && !is_upgraded {
+            return None;
+        }
         let image = self.applier.image();
         // The size of the program's own state is unknown.
         let store = self.applier.store();

@@ -5,9 +5,14 @@ use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorate_core::{Applied, RestoreError};
+use quorate_core::{Applied, ClusterTime, LogId, RawStateMachine, RestoreError};
 use quorate_dist_state::{Limits, OtherStateMachine, StateMachineOp};
-use quorate_raft::{StateMachine, decode, encode};
+use quorate_raft::{
+    EncodedStateMachine, StateMachine, decode, encode, finalization, split_version,
+};
+
+use crate::fields::lost_field;
+use crate::supervision::Supervision;
 
 /// A [`StateMachine`] with its name, for [`NodeMachine::with_state_machine`](crate::NodeMachine) and the
 /// offline tools.
@@ -16,6 +21,11 @@ pub struct NamedStateMachine {
     name: Arc<str>,
     /// Shared with the images of the state. A command copies the state while an image is in use.
     state: Arc<dyn Erased>,
+    /// The initial state, which stands in for `state` while commands run on another thread.
+    first: Arc<dyn Erased>,
+    /// The active version of `state`.
+    version: u32,
+    supervision: Arc<Supervision>,
 }
 
 impl NamedStateMachine {
@@ -25,7 +35,50 @@ impl NamedStateMachine {
     /// The state machine `name`. The state counts only until a cluster has begun the state machine: then
     /// the state in the cluster does.
     pub fn new(name: impl AsRef<str>, state: impl StateMachine) -> Self {
-        Self { name: name.as_ref().into(), state: Arc::new(state) }
+        let state: Arc<dyn Erased> = Arc::new(EncodedStateMachine::new(state));
+        let (name, first) = (name.as_ref().into(), Arc::clone(&state));
+        Self { name, state, first, version: 1, supervision: Arc::default() }
+    }
+
+    /// The same state machine under `supervision`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn supervised(self, supervision: Supervision) -> Self {
+        Self { supervision: Arc::new(supervision), ..self }
+    }
+
+    /// [`StateMachine::VERSION`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn supported_version(&self) -> u32 {
+        self.state.supported_version()
+    }
+
+    /// The name of the Rust type.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn type_name(&self) -> &'static str {
+        self.state.type_name()
+    }
+
+    /// Decodes a command and encodes it again.
+    #[doc(hidden)]
+    pub fn recode(&self, command: &[u8]) -> Result<Bytes, RestoreError> {
+        self.call("deserialize", || self.state.recode(command))
+    }
+
+    pub(crate) const fn active_version(&self) -> u32 {
+        self.version
+    }
+
+    /// Moves the state out, so that a command need not copy it.
+    pub(crate) fn take(&mut self) -> Self {
+        let stand_in = Self { state: Arc::clone(&self.first), ..self.clone() };
+        std::mem::replace(self, stand_in)
+    }
+
+    fn call<T>(&self, function: &str, code: impl FnOnce() -> T) -> T {
+        self.supervision.call(&self.name, function, None, code)
     }
 
     /// Checks the name and the first state.
@@ -68,13 +121,27 @@ impl NamedStateMachine {
         self.state.as_any()
     }
 
-    /// Checks that this program can read `op`.
+    /// Checks that this program can read `op` without losing data.
     pub(crate) fn check(&self, op: &StateMachineOp) -> Result<(), RestoreError> {
-        let checked = match op {
-            StateMachineOp::Begin { state, .. } => self.state.decode(state).map(drop),
-            StateMachineOp::Apply { command, .. } => self.state.check(command),
+        let command = match op {
+            StateMachineOp::Begin { state, .. } => return self.restored(state).map(drop),
+            StateMachineOp::Apply { command, .. } => command,
         };
-        checked.map_err(|error| self.is_older(&error))
+        if let (Some(version), []) = split_version(command) {
+            return self.check_version(version);
+        }
+        let recoded = self.recode(command).map_err(|error| self.is_older(&error))?;
+        self.supervision.check_loss(&self.name, command, &recoded)
+    }
+
+    fn check_version(&self, version: u32) -> Result<(), RestoreError> {
+        let (name, supported) = (&self.name, self.supported_version());
+        if version <= supported {
+            return Ok(());
+        }
+        Err(RestoreError(format!(
+            "`{name}` is at version {version}, but this program supports {supported}: deploy version {version} or later"
+        )))
     }
 
     fn is_older(&self, error: &RestoreError) -> RestoreError {
@@ -89,32 +156,67 @@ impl NamedStateMachine {
     pub(crate) fn run(&mut self, at: Applied, op: &StateMachineOp) -> Bytes {
         match op {
             StateMachineOp::Begin { state, .. } => {
-                self.state = self.state.decode(state).expect("the state was checked before");
+                *self = self.restored(state).expect("the state was checked before");
                 Bytes::new()
             }
-            StateMachineOp::Apply { command, .. } => {
-                if Arc::get_mut(&mut self.state).is_none() {
-                    self.state = self.state.copy();
-                }
-                let state = Arc::get_mut(&mut self.state).expect("a new copy is not shared");
-                state.apply(at, command)
-            }
+            StateMachineOp::Apply { command, .. } => self.apply(at, command),
         }
+    }
+
+    fn apply(&mut self, at: Applied, command: &[u8]) -> Bytes {
+        let Self { name, state, supervision, .. } = self;
+        let index = Some(at.id.index);
+        if Arc::get_mut(state).is_none() {
+            *state = supervision.call(name, "clone", index, || state.copy());
+        }
+        let state = Arc::get_mut(state).expect("a new copy is not shared");
+        let function = if split_version(command).0.is_some() { "upgrade" } else { "apply" };
+        let reply = supervision.call(name, function, index, || state.apply(at, command));
+        self.version = state.active_version();
+        reply
+    }
+
+    /// The encoded initial state of a cluster that starts at `version`.
+    pub(crate) fn initial_state(&self, version: u32) -> Result<Bytes, RestoreError> {
+        let mut initial = self.clone();
+        initial.apply(Applied { id: LogId::ZERO, time: ClusterTime::ZERO }, &finalization(version));
+        initial.encode_checked().or_else(|_| initial.encode())
     }
 
     /// Encodes the state. O(state).
     pub(crate) fn encode(&self) -> Result<Bytes, RestoreError> {
-        self.state.encode()
+        self.call("serialize", || self.state.encode())
+    }
+
+    /// Encodes the state, and makes sure that it can be decoded again. O(state).
+    pub(crate) fn encode_checked(&self) -> Result<Bytes, RestoreError> {
+        let read_back = |state: Bytes| {
+            let decoded = self.call("deserialize", || self.state.decode(&state))?;
+            let recoded = self.call("serialize", || decoded.encode())?;
+            // What this build itself skips when it reads, such as a cache, must not look like data of a newer one.
+            Ok(if lost_field(&state, &recoded, &[]).is_some() { recoded } else { state })
+        };
+        self.encode().and_then(read_back).map_err(|error| {
+            RestoreError(format!(
+                "the state machine `{}` cannot be saved and read back ({}): deploy a build that fixes its serde attributes",
+                self.name, error.0
+            ))
+        })
     }
 
     /// The state machine with another state, which [`encode`](Self::encode) has encoded.
-    pub(crate) fn restored(&self, state: &[u8]) -> Result<Self, RestoreError> {
-        let state = self.state.decode(state).map_err(|error| self.is_older(&error))?;
-        Ok(Self { name: Arc::clone(&self.name), state })
+    pub(crate) fn restored(&self, stored: &[u8]) -> Result<Self, RestoreError> {
+        let version = split_version(stored).0.unwrap_or(1);
+        self.check_version(version)?;
+        let state = self.call("deserialize", || self.state.decode(stored));
+        let restored =
+            Self { state: state.map_err(|error| self.is_older(&error))?, version, ..self.clone() };
+        self.supervision.check_loss(&self.name, stored, &restored.encode()?)?;
+        Ok(restored)
     }
 
-    pub(crate) fn digest(&self) -> u64 {
-        self.state.digest()
+    pub(crate) fn digest(&self, at: LogId) -> u64 {
+        self.supervision.call(&self.name, "digest", Some(at.index), || self.state.digest())
     }
 }
 
@@ -160,42 +262,54 @@ impl From<OtherStateMachine> for Unreadable {
 trait Erased: Send + Sync {
     fn as_any(&self) -> &dyn Any;
     fn copy(&self) -> Arc<dyn Erased>;
-    fn check(&self, command: &[u8]) -> Result<(), RestoreError>;
+    fn type_name(&self) -> &'static str;
+    fn supported_version(&self) -> u32;
+    fn active_version(&self) -> u32;
+    fn recode(&self, command: &[u8]) -> Result<Bytes, RestoreError>;
     fn apply(&mut self, at: Applied, command: &[u8]) -> Bytes;
     fn encode(&self) -> Result<Bytes, RestoreError>;
     fn decode(&self, state: &[u8]) -> Result<Arc<dyn Erased>, RestoreError>;
     fn digest(&self) -> u64;
 }
 
-impl<S: StateMachine> Erased for S {
+impl<S: StateMachine> Erased for EncodedStateMachine<S> {
     fn as_any(&self) -> &dyn Any {
-        self
+        &**self
     }
 
     fn copy(&self) -> Arc<dyn Erased> {
         Arc::new(self.clone())
     }
 
-    fn check(&self, command: &[u8]) -> Result<(), RestoreError> {
-        decode::<S::Command>(command).map(drop)
+    fn type_name(&self) -> &'static str {
+        std::any::type_name::<S>()
+    }
+
+    fn supported_version(&self) -> u32 {
+        S::VERSION.max(1)
+    }
+
+    fn active_version(&self) -> u32 {
+        Self::active_version(self)
+    }
+
+    fn recode(&self, command: &[u8]) -> Result<Bytes, RestoreError> {
+        encode(&decode::<S::Command>(command)?)
     }
 
     fn apply(&mut self, at: Applied, command: &[u8]) -> Bytes {
-        let command = decode(command).expect("the command was checked before");
-        let reply = StateMachine::apply(self, at, command);
-        // The caller cannot read an empty answer, and reports that.
-        encode(&reply).unwrap_or_default()
+        RawStateMachine::apply(self, at, command)
     }
 
     fn encode(&self) -> Result<Bytes, RestoreError> {
-        encode(self)
+        Self::encode_state(self)
     }
 
     fn decode(&self, state: &[u8]) -> Result<Arc<dyn Erased>, RestoreError> {
-        Ok(Arc::new(decode::<S>(state)?))
+        Ok(Arc::new(Self::decode_state(state)?))
     }
 
     fn digest(&self) -> u64 {
-        StateMachine::digest(self)
+        RawStateMachine::digest(self)
     }
 }

@@ -68,7 +68,7 @@ mod running;
 mod state_machine;
 
 pub use elected::Elected;
-pub use encoded_state_machine::EncodedStateMachine;
+pub use encoded_state_machine::{EncodedStateMachine, finalization, split_version};
 pub use quorate_core::{Applied, Change, DiskId, Member, MemberKind, NodeId};
 pub use quorate_election::Config as ElectionConfig;
 #[cfg(feature = "tokio")]

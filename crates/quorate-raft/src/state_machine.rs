@@ -14,8 +14,8 @@ use serde::de::DeserializeOwned;
 /// as a part of the reply.
 ///
 /// State, commands and replies are stored with the names of their fields and variants. A later version
-/// of the program can add variants, and fields with `#[serde(default)]`. Use new variants only when all
-/// nodes run that version: a node that cannot read a command stops.
+/// of the program can add variants, and fields with `#[serde(default)]`. To change what `apply` does, raise
+/// [`VERSION`](Self::VERSION). `docs/guides/state-machine.md` describes rolling upgrades.
 ///
 /// # Example
 ///
@@ -45,6 +45,22 @@ pub trait StateMachine: Clone + Serialize + DeserializeOwned + Send + Sync + 'st
     type Command: Serialize + DeserializeOwned + Send;
     /// The answer to a command.
     type Reply: Serialize + DeserializeOwned + Send;
+
+    /// The highest version that this program supports. Raising it changes nothing until you call `finalize_upgrade`.
+    /// After that, programs with a lower version can no longer run in the cluster.
+    const VERSION: u32 = 1;
+
+    /// Migrates the state to version `to`, or turns on a new rule. It runs once per version, in order, and at the same log
+    /// index on all replicas. The initial state is at version 1.
+    fn upgrade(&mut self, to: u32) {
+        let _ = to;
+    }
+
+    /// The version that must be active before `command` is accepted.
+    fn required_version(command: &Self::Command) -> u32 {
+        let _ = command;
+        1
+    }
 
     /// Applies a committed command and returns the answer for its caller.
     fn apply(&mut self, at: Applied, command: Self::Command) -> Self::Reply;

@@ -86,6 +86,7 @@ mod keyring;
 mod peer_events;
 mod resolver;
 mod run;
+mod runtime_thread;
 #[cfg(feature = "simulated")]
 mod simulated;
 mod start;
@@ -120,6 +121,7 @@ pub use quorate_wire::{
 };
 pub use resolver::{ResolveError, Resolver};
 pub use run::run;
+pub use runtime_thread::RuntimeThread;
 #[cfg(feature = "simulated")]
 pub use simulated::{Heard, Sent, SimulatedHost, connect_simulated};
 pub use start::boot_by_clock;

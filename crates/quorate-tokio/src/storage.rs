@@ -194,6 +194,25 @@ impl StorageThread {
             Thread::Simulated(host) => host.detach_disk().map(|disk| disk.stop()),
         }
     }
+
+    /// Like dropping the thread, but blocks for up to `limit` until the journal is closed. A simulated process does not
+    /// wait, because it drops its tasks when it crashes.
+    pub fn close_within(self, limit: Duration) {
+        drop(self.queue);
+        match self.thread {
+            Thread::Real(thread) => {
+                let end = BootClock.now() + limit;
+                while !thread.is_finished() && BootClock.now() < end {
+                    thread::park_timeout(Duration::from_millis(1));
+                }
+                if thread.is_finished() {
+                    drop(thread.join());
+                }
+            }
+            #[cfg(feature = "simulated")]
+            Thread::Simulated(_) => {}
+        }
+    }
 }
 
 /// A submitted record with its size in the queue.

@@ -152,6 +152,7 @@ fn metrics_have_rows() {
         "gossip_metrics",
         "lock_metrics",
         "job_metrics",
+        "limit_metrics",
         "failover_metrics",
         "merged_metrics",
         "certificates",

@@ -1,5 +1,7 @@
 //! Applies committed entries to the shared state, each once, in order.
 
+mod batch;
+
 use bytes::Bytes;
 use quorate_core::{
     Applied, ClusterTime, Configuration, Entry, LogId, LogIndex, Payload, RestoreError, Snapshot,
@@ -11,6 +13,8 @@ use quorate_dist_state::{
 };
 use quorate_wire::{DecodeError, Limit};
 
+use self::batch::Mode;
+pub(crate) use self::batch::{Batch, FinishedBatch};
 use crate::NamedStateMachine;
 use crate::state_machine::{Unreadable, named};
 
@@ -49,11 +53,24 @@ pub struct StateImage {
 }
 
 impl StateImage {
-    /// Encodes the state as a snapshot; `None` if it is larger than a snapshot may be, which the
-    /// limits of the state prevent. O(state).
+    /// Encodes the state as a snapshot; `None` if it is too large, or if the program's state machine cannot read its own
+    /// encoding. O(state).
     #[must_use]
     pub fn encode(self) -> Option<Snapshot> {
-        let Self { last, time, configuration, image, image_bytes, parts, own } = self;
+        self.try_encode().ok()
+    }
+
+    /// Like [`encode`](Self::encode), with the reason for a failure.
+    #[doc(hidden)]
+    pub fn try_encode(self) -> Result<Snapshot, RestoreError> {
+        let own = self.own.as_ref().filter(|_| self.parts.state_machine.is_some());
+        let own = own.map(NamedStateMachine::encode_checked).transpose()?;
+        self.encode_with(own)
+            .ok_or_else(|| RestoreError("the state is too large for a snapshot".to_owned()))
+    }
+
+    fn encode_with(self, own: Option<Bytes>) -> Option<Snapshot> {
+        let Self { last, time, configuration, image, image_bytes, parts, .. } = self;
         let ImageParts { format, locks, calls, session_keys, state_machine } = parts;
         // A growing buffer would take up to three times the memory for a moment.
         let mut state = Vec::with_capacity(image_bytes);
@@ -63,8 +80,7 @@ impl StateImage {
             if !locks.is_unused() && !mutant!("locks-not-in-snapshot") {
                 parts.push((LOCKS.to_owned(), Limit::Record.encode(&locks).ok()?.into()));
             }
-            if let Some((record, own)) = state_machine.zip(own) {
-                let part = (record, own.encode().ok()?);
+            if let Some(part) = state_machine.zip(own) {
                 parts.push((STATE_MACHINE.to_owned(), Limit::Record.encode(&part).ok()?.into()));
             }
             if format >= 4 {
@@ -92,34 +108,49 @@ impl PartialEq for StateImage {
 
 impl Eq for StateImage {}
 
-/// A state that the leader sent, not decoded yet. Decoding takes time in proportion to the size of the state.
+/// Slow work that yields a newer state: a snapshot from the leader, or commands for the program's state machine.
 #[derive(Debug, Clone)]
-pub struct EncodedState {
-    snapshot: Snapshot,
-    /// The state machine of this program.
-    own: Option<NamedStateMachine>,
+pub struct EncodedState(Work);
+
+#[derive(Debug, Clone)]
+enum Work {
+    /// With the state machine of this program.
+    Snapshot(Snapshot, Option<NamedStateMachine>),
+    Batch(Box<Batch>),
 }
 
 impl EncodedState {
     pub(crate) const fn new(snapshot: Snapshot, own: Option<NamedStateMachine>) -> Self {
-        Self { snapshot, own }
+        Self(Work::Snapshot(snapshot, own))
     }
 
-    /// Decodes the state. O(state).
+    pub(crate) fn of_batch(batch: Batch) -> Self {
+        Self(Work::Batch(Box::new(batch)))
+    }
+
+    /// Does the work. O(state).
     #[must_use]
     pub fn decode(self) -> DecodedState {
-        let Self { snapshot, own } = self;
-        let mut applier = Applier::new(Limits::default()).with(own);
-        DecodedState {
-            last: snapshot.last,
-            applier: applier.install(&snapshot).map(|()| Box::new(applier)),
-        }
+        DecodedState(match self.0 {
+            Work::Snapshot(snapshot, own) => {
+                let mut applier = Applier::new(Limits::default()).with(own);
+                Done::Snapshot(
+                    snapshot.last,
+                    applier.install(&snapshot).map(|()| Box::new(applier)),
+                )
+            }
+            Work::Batch(batch) => Done::Batch(Box::new(batch.run())),
+        })
     }
 }
 
 impl PartialEq for EncodedState {
     fn eq(&self, other: &Self) -> bool {
-        self.snapshot == other.snapshot
+        match (&self.0, &other.0) {
+            (Work::Snapshot(one, _), Work::Snapshot(other, _)) => one == other,
+            (Work::Batch(one), Work::Batch(other)) => one.after() == other.after(),
+            _ => false,
+        }
     }
 }
 
@@ -127,21 +158,24 @@ impl Eq for EncodedState {}
 
 /// The result of [`EncodedState::decode`].
 #[derive(Debug, Clone)]
-pub struct DecodedState {
-    /// The last entry that the state includes.
-    last: LogId,
-    applier: Result<Box<Applier>, Unreadable>,
-}
+pub struct DecodedState(pub(crate) Done);
 
-impl DecodedState {
-    pub(crate) fn into_applier(self) -> Result<Applier, Unreadable> {
-        self.applier.map(|applier| *applier)
-    }
+#[derive(Debug, Clone)]
+pub(crate) enum Done {
+    /// With the last entry that the state includes.
+    Snapshot(LogId, Result<Box<Applier>, Unreadable>),
+    Batch(Box<FinishedBatch>),
 }
 
 impl PartialEq for DecodedState {
     fn eq(&self, other: &Self) -> bool {
-        (self.last, self.applier.is_ok()) == (other.last, other.applier.is_ok())
+        match (&self.0, &other.0) {
+            (Done::Snapshot(last, one), Done::Snapshot(at, other)) => {
+                (last, one.is_ok()) == (at, other.is_ok())
+            }
+            (Done::Batch(one), Done::Batch(other)) => one.after == other.after,
+            _ => false,
+        }
     }
 }
 
@@ -173,9 +207,7 @@ pub struct Applier {
     store: Store,
     /// The state machine of this program.
     own: Option<NamedStateMachine>,
-    /// Whether this is a preview of entries that may be rolled back, for reads of keys. It applies no
-    /// commands to the state machine of the program, because that would copy the state.
-    is_preview: bool,
+    mode: Mode,
     /// Invariant: the last entry that `store` includes; never falls.
     applied: LogId,
     time: ClusterTime,
@@ -191,7 +223,7 @@ impl Applier {
         Self {
             store: Store::new(limits),
             own: None,
-            is_preview: false,
+            mode: Mode::Direct,
             applied: LogId::ZERO,
             time: ClusterTime::ZERO,
             configuration: Configuration::default(),
@@ -212,7 +244,7 @@ impl Applier {
     /// The digest of the whole state.
     pub(crate) fn digest(&self) -> u64 {
         let own = self.own.as_ref().filter(|_| self.store.state_machine().is_some());
-        self.store.digest() ^ own.map_or(0, NamedStateMachine::digest)
+        self.store.digest() ^ own.map_or(0, |own| own.digest(self.applied))
     }
 
     /// Takes the changes of keys by the entry that was applied last; `None` if it did not raise the revision.
@@ -275,9 +307,23 @@ impl Applier {
                         }
                         let (op, before) = (command.op.clone(), self.store.revision());
                         let ending = self.store.keys_of_ending(&op);
-                        let own = &mut self.own.as_mut().filter(|_| !self.is_preview);
+                        let (own, mode) = (&mut self.own, &mut self.mode);
                         let reply = self.store.apply_with(at, command, &mut |at, op| {
-                            own.as_mut().map_or_else(Bytes::new, |own| own.run(at, op))
+                            let mut run =
+                                || own.as_mut().map_or_else(Bytes::new, |own| own.run(at, op));
+                            match mode {
+                                Mode::Direct => run(),
+                                Mode::Preview => Bytes::new(),
+                                Mode::Recording(answers) => {
+                                    let answer = run();
+                                    answers.push_back(answer.clone());
+                                    answer
+                                }
+                                Mode::Replaying(_, answers) => {
+                                    answers.pop_front().expect("the batch ran this command")
+                                }
+                                Mode::Waiting => unreachable!("no entry is applied during a batch"),
+                            }
                         });
                         let revision = self.store.revision();
                         if revision != before {
@@ -304,7 +350,31 @@ impl Applier {
         };
         self.applied = entry.id;
         self.time = entry.time;
+        if matches!(self.mode, Mode::Replaying(last, _) if last == entry.id) {
+            self.mode = Mode::Direct;
+        }
         Ok(reply)
+    }
+
+    /// Checks that this program could apply the state machine's commands in `entries`.
+    pub(crate) fn check_ahead<'a>(
+        &self,
+        entries: impl Iterator<Item = &'a Entry>,
+    ) -> Result<(), Unreadable> {
+        for entry in entries.filter(|_| self.store.state_machine().is_some()) {
+            if let Payload::Command(bytes) = &entry.payload
+                && let Ok(command) = quorate_wire::decode::<Command>(bytes)
+                && let Some(op) = command.op.state_machine_op()
+            {
+                self.check_own(op)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The active version of the state machine; `None` until it has begun.
+    pub(crate) fn active_version(&self) -> Option<u32> {
+        self.store.state_machine().and(self.own.as_ref()).map(NamedStateMachine::active_version)
     }
 
     /// Checks that this program can apply `op`.
@@ -314,7 +384,7 @@ impl Applier {
             StateMachineOp::Begin { .. } => begun.is_none(),
             StateMachineOp::Apply { name, .. } => begun.is_some_and(|begun| begun.name() == name),
         };
-        if has_effect && !self.is_preview {
+        if has_effect && matches!(self.mode, Mode::Direct | Mode::Recording(_)) {
             named(self.own.as_ref(), op.name())?.check(op)?;
         }
         Ok(())
@@ -366,7 +436,7 @@ impl Applier {
 
     /// A copy of the state with the entries of `tail`, which follow, applied.
     pub(crate) fn ahead<'a>(&self, mut tail: impl Iterator<Item = &'a Entry>) -> Self {
-        let mut ahead = Self { is_preview: true, ..self.clone() };
+        let mut ahead = Self { mode: Mode::Preview, ..self.clone() };
         // An unreadable command ends the preview.
         let _ = tail.try_for_each(|entry| ahead.apply(entry).map(drop));
         ahead

@@ -1,4 +1,6 @@
-//! The link to the event loop of `quorate-tokio`.
+//! The parts of a node that need `quorate-tokio`.
+
+pub(crate) mod dry_runs;
 
 use quorate_tokio::WithPermit;
 

@@ -68,6 +68,7 @@ const WIDTH: usize = 80;
 
 /// Prints the rows below their heads, in columns.
 pub(crate) fn print_table<const N: usize>(heads: [&str; N], rows: Vec<[String; N]>) {
+    let rows = rows.into_iter().map(|row| row.map(|cell| printable(&cell)));
     let rows: Vec<_> = std::iter::once(heads.map(str::to_owned)).chain(rows).collect();
     let widths: [usize; N] = std::array::from_fn(|column| {
         rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0)
@@ -75,5 +76,23 @@ pub(crate) fn print_table<const N: usize>(heads: [&str; N], rows: Vec<[String; N
     for row in &rows {
         let cells = row.iter().zip(widths).map(|(cell, width)| format!("{cell:<width$}"));
         print_line(cells.collect::<Vec<_>>().join("  ").trim_end());
+    }
+}
+
+/// Escapes the characters with which a name could forge a row, reorder it, or control the terminal.
+fn printable(text: &str) -> String {
+    let is_unsafe = |it: char| {
+        it.is_control() || matches!(it, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+    };
+    text.chars()
+        .map(|it| if is_unsafe(it) { it.escape_default().to_string() } else { it.to_string() })
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_cell_cannot_control_the_terminal() {
+        assert_eq!(super::printable("größe\n\u{1b}[2J\u{202e}'a'"), r"größe\n\u{1b}[2J\u{202e}'a'");
     }
 }

@@ -41,6 +41,19 @@ pub enum ApplyError {
     /// The command took effect, but this version of the program cannot read the reply.
     #[error("the command took effect, but its reply cannot be read")]
     UnreadableReply(#[source] RestoreError),
+    /// The command needs a version that is not active yet, so it had no effect.
+    #[error(
+        "the command needs version {required}, but {active} is active: call `finalize_upgrade` once all nodes support it"
+    )]
+    UpgradePending {
+        /// The version that the command needs.
+        required: u32,
+        /// The active version.
+        active: u32,
+    },
+    /// The command needs a certain version, and the active one could not be read. The command had no effect.
+    #[error("cannot read the active version of the state machine")]
+    VersionUnknown(#[source] ReadError),
 }
 
 impl<S: StateMachine> Raft<S> {
@@ -107,8 +120,34 @@ impl<S: StateMachine> Raft<S> {
     ///
     /// Dropping the future does not cancel the command.
     pub async fn apply(&self, command: S::Command) -> Result<S::Reply, ApplyError> {
+        let required = S::required_version(&command);
         let command = encode(&command).map_err(ApplyError::Encoding)?;
+        if required > 1 {
+            let active = self.running.read(EncodedStateMachine::active_version, self.within).await;
+            let active = active.map_err(ApplyError::VersionUnknown)?;
+            if active < required {
+                return Err(ApplyError::UpgradePending { required, active });
+            }
+        }
         let reply = self.running.propose(command, self.within).await?;
+        decode(&reply).map_err(ApplyError::UnreadableReply)
+    }
+
+    /// Activates [`StateMachine::VERSION`], and returns the active version. Call it on the leader, and only when all nodes
+    /// run this program: a node with a lower version stops.
+    ///
+    /// # Errors
+    ///
+    /// [`ApplyError`]. It is safe to call this again.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future does not cancel the upgrade.
+    pub async fn finalize_upgrade(&self) -> Result<u32, ApplyError> {
+        if S::VERSION <= 1 {
+            return Ok(1);
+        }
+        let reply = self.running.propose(crate::finalization(S::VERSION), self.within).await?;
         decode(&reply).map_err(ApplyError::UnreadableReply)
     }
 

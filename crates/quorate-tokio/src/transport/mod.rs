@@ -279,6 +279,11 @@ impl Transport {
         TransportStats { clients, ..self.shared.counters.snapshot() }
     }
 
+    /// Releases the UDP port when the runtime shuts down, which closes all other sockets.
+    pub fn release_datagram_socket(&self) {
+        self.udp.lock().take();
+    }
+
     /// Sends the waiting messages for at most `limit`, then closes everything. The port is free
     /// afterwards, even if the transport is still referenced. Returns `true` if all messages were
     /// written in time. Do not set peers afterwards.

@@ -43,16 +43,29 @@ pub enum StopReason {
         "the state of this node diverged from the others': start the node again, and it rejoins"
     )]
     Diverged,
-    /// A bug; the log shows where. Acknowledged writes are on the disk, and the data directory will
-    /// be free in a moment.
+    /// A bug in quorate; the log shows where. Acknowledged writes are on the disk.
     #[error("the node panicked: this is a bug, and the log shows where; start the node again")]
     Panicked,
-    /// The tokio runtime of the node has ended. Acknowledged writes are on the disk, and the data
-    /// directory will be free in a moment.
+    /// The tokio runtime of the node has ended. Acknowledged writes are on the disk.
     #[error(
         "the tokio runtime of the node has shut down: start the node on a runtime that outlives it"
     )]
     RuntimeEnded,
+    /// The program's state machine panicked. A restart would apply the same command again, so deploy a fixed build.
+    #[error("{0}")]
+    StateMachinePanicked(String),
+}
+
+impl StopReason {
+    pub(crate) fn of_panic(panic: Box<dyn std::any::Any + Send>) -> Self {
+        let panic = panic.downcast::<quorate_machine::internal::StateMachinePanic>();
+        panic.map_or(Self::Panicked, |panic| Self::StateMachinePanicked(panic.0))
+    }
+}
+
+/// Runs `work`, and turns a panic into the reason to stop.
+pub(crate) fn catching<T>(work: impl FnOnce() -> T) -> Result<T, StopReason> {
+    std::panic::catch_unwind(std::panic::AssertUnwindSafe(work)).map_err(StopReason::of_panic)
 }
 
 /// Why a write did not succeed, and whether it may have taken effect.

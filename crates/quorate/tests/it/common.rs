@@ -1,5 +1,7 @@
 //! Configurations and waits that the tests of running nodes share.
 
+use std::net::SocketAddr;
+use std::path::Path;
 use std::time::Duration;
 
 use quorate::{Config, ConfigBuilder, Node};
@@ -37,4 +39,28 @@ pub(crate) async fn until(what: &str, mut condition: impl FnMut() -> bool) {
         }
     };
     tokio::time::timeout(PATIENCE, reached).await.unwrap_or_else(|_| panic!("never: {what}"));
+}
+
+/// A node `id` with a data directory below `directory`, which joins `seed` or else forms a cluster.
+pub(crate) fn member(directory: &Path, id: &str, seed: Option<SocketAddr>) -> ConfigBuilder {
+    let config = local(id)
+        .data_dir(directory.join(id))
+        .flag("cluster.stabilisation", "100ms")
+        .enable_state();
+    match seed {
+        Some(seed) => config.seeds([seed.to_string()]).join(),
+        None => config,
+    }
+}
+
+/// Waits until a step of the health summary contains `text`.
+pub(crate) async fn until_advised(node: &Node, text: &str) {
+    let advised = async {
+        while !node.cluster().verdict().await.next.iter().any(|step| step.contains(text)) {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    tokio::time::timeout(PATIENCE, advised)
+        .await
+        .unwrap_or_else(|_| panic!("never advised: {text}"));
 }

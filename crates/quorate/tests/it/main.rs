@@ -12,8 +12,10 @@ mod offline;
 mod one_node_down;
 mod released;
 mod running;
+mod separate_fates;
 mod session_keys;
 mod state_machine_calls;
+mod upgrades;
 mod watches;
 
 #[path = "../../../quorate-machine/tests/it/stock.rs"]

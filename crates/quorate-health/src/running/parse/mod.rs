@@ -131,7 +131,11 @@ fn read(text: &str) -> Result<(&str, Target, Options), InvalidCheck> {
         return Err(InvalidCheck::Form);
     }
     let kind = kind.split('+').next().unwrap_or_default();
-    let split = if kind == "exec" { Options::split_command } else { Options::split };
+    let split = match kind {
+        "exec" => Options::split_command,
+        "http" => Options::split_http,
+        _ => Options::split,
+    };
     let (target, options) = split(rest)?;
     // The rest of a URL or a command may contain any text. Elsewhere it is a wrong option.
     let is_free = matches!(kind, "http" | "exec");

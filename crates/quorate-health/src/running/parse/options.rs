@@ -21,6 +21,16 @@ pub(super) struct Options {
 impl Options {
     /// Separates the known options from a URL or a path. Its own parameters stay with it.
     pub(super) fn split(text: &str) -> Result<(String, Self), InvalidCheck> {
+        Self::split_keeping(text, |_| false)
+    }
+
+    /// Like [`split`](Self::split). Among other parameters of the URL, `timeout` is probably meant for the server, so it
+    /// stays. It still limits the check too.
+    pub(super) fn split_http(text: &str) -> Result<(String, Self), InvalidCheck> {
+        Self::split_keeping(text, |part| part.starts_with("timeout="))
+    }
+
+    fn split_keeping(text: &str, stays: fn(&str) -> bool) -> Result<(String, Self), InvalidCheck> {
         // Behind a second `?` there are no options, so those before it belong to the URL.
         if let Some(url) = text.strip_suffix('?').filter(|url| !url.contains(char::is_whitespace)) {
             return Ok((url.to_owned(), Self::default()));
@@ -32,7 +42,10 @@ impl Options {
         let (target, query) = (&text[..at], &text[at + 1..]);
         // A password may contain `?`, and an error must not repeat it.
         let hide = |error| if query.contains('@') { InvalidCheck::Credentials } else { error };
-        let rest = options.set_all(query).map_err(hide)?;
+        let mut rest = options.set_all(query).map_err(hide)?;
+        if !rest.is_empty() && !target.contains('?') {
+            rest = query.split('&').filter(|part| rest.contains(part) || stays(part)).collect();
+        }
         let separator = if rest.is_empty() { "" } else { &text[at..=at] };
         Ok((format!("{target}{separator}{}", rest.join("&")), options))
     }

@@ -91,6 +91,8 @@ fn each_kind_finds_its_target_in_a_typed_text() {
         ("http://a.example/h?url=http://b/?x=1", http("http://a.example/h?url=http://b/?x=1")),
         ("http://a.example/h?every=5&recover=a?b&c", http("http://a.example/h")),
         ("http://a.example#top", http("http://a.example#top")),
+        ("http://a/h?b=1&timeout=1s&every=5", http("http://a/h?b=1&timeout=1s")),
+        ("http://a/h?timeout=1s&every=5", http("http://a/h")),
         // Parameters with the name of an option, in front of a second `?`.
         ("http://a/h?b=1&timeout=50s?every=30s", http("http://a/h?b=1&timeout=50s")),
         ("http://a/h?b=1&timeout=50s?", http("http://a/h?b=1&timeout=50s")),

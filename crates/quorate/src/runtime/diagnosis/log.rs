@@ -11,11 +11,13 @@ use crate::runtime::handles::Node;
 pub(crate) async fn follow(node: Node) {
     let mut log = VerdictLog::new(node.now());
     loop {
+        let due = node.now() + LOOK_EVERY;
         tokio::select! {
             biased;
             () = node.stopping() => return,
             () = tokio::time::sleep(LOOK_EVERY) => {}
         }
+        report_stall(&node, node.now().since(due));
         let verdict = node.cluster().verdict().await;
         if !log.is_due(node.now(), &verdict) {
             continue;
@@ -30,6 +32,28 @@ pub(crate) async fn follow(node: Node) {
         }
     }
 }
+
+/// Reports that a timer of the program's runtime was `late`.
+fn report_stall(node: &Node, late: Duration) {
+    if late < STALL_MIN {
+        return;
+    }
+    if node.inner.symptoms.has_loop_run_for(late) {
+        let text = format!(
+            "the tokio runtime of {} was blocked for at least {late:.1?}, so its locks were not renewed: use `spawn_blocking`",
+            node.id()
+        );
+        node.inner.symptoms.incident("runtime", &text, Duration::from_secs(60));
+    } else {
+        tracing::warn!(
+            "the tokio runtime did not run for at least {late:.1?}: the process was paused, or a task blocked the runtime \
+             (see `NodeBuilder::own_thread`)"
+        );
+    }
+}
+
+/// A shorter stall causes no election.
+const STALL_MIN: Duration = Duration::from_millis(500);
 
 /// Decides which health summaries are worth a line.
 #[derive(Debug)]

@@ -79,6 +79,9 @@ impl Situation {
         });
         let nodes = [self.away(), self.stopped(), self.hanging(), self.unwell()];
         let mut problems: Vec<_> = primary.into_iter().chain(nodes.into_iter().flatten()).collect();
+        problems.extend(
+            self.limits.iter().cloned().map(|(title, step)| Problem::warning(title, vec![step])),
+        );
         if self.has_single_copy {
             let title = "New writes are on one disk only".to_owned();
             let next = format!(

@@ -61,6 +61,8 @@ pub(super) struct Situation {
     pub(super) is_behind: bool,
     /// The steps for certificates that have expired, which may be the cause of all other problems.
     pub(super) expired: Vec<String>,
+    /// The title and the next step for each limit that is almost reached.
+    pub(super) limits: Vec<(String, String)>,
     /// Further problems that need attention.
     pub(super) advice: Vec<String>,
     /// Advice that would make the cluster stronger.
@@ -159,9 +161,18 @@ impl Situation {
             is_behind: status.is_behind && members.has_witness(),
             expired: renewals.into_iter().filter(|it| it.has_expired).map(|it| it.text).collect(),
             advice,
-            hints: node.cluster().size_advice(),
+            limits: node.limits().iter().filter_map(crate::status::LimitUsage::problem).collect(),
+            hints: pending_upgrade(node).into_iter().chain(node.cluster().size_advice()).collect(),
         }
     }
+}
+
+fn pending_upgrade(node: &Node) -> Option<String> {
+    let runs = node.inner.dry_runs.as_ref()?;
+    let (name, active, supported) = (runs.own.name(), runs.active(), runs.own.supported_version());
+    (1..supported).contains(&active).then(|| {
+        format!("the state machine {name} is at version {active}: call `finalize_upgrade` to activate version {supported}")
+    })
 }
 
 fn names<'a>(ids: impl Iterator<Item = &'a NodeId>) -> Vec<String> {

@@ -28,6 +28,7 @@ pub(super) struct Parts {
     pub(super) disk: Option<Part<dyn Disk>>,
     pub(super) founders: Option<BootstrapProposal>,
     pub(super) initial_format: u32,
+    pub(super) own_thread: bool,
     /// `None` if this process serves no API of its own.
     pub(super) api: Option<String>,
     pub(super) master: Option<Part<dyn MasterSource>>,
@@ -75,6 +76,7 @@ impl NodeBuilder {
             disk: None,
             founders: None,
             initial_format: 2,
+            own_thread: false,
             api: None,
             master: None,
             disk_lease: None,
@@ -135,6 +137,14 @@ impl<S> NodeBuilder<S> {
     /// they learn each other's formats before they create the cluster.
     pub const fn initial_format(mut self, format: u32) -> Self {
         self.parts.initial_format = format;
+        self
+    }
+
+    /// Runs consensus and networking on a thread of their own, so that a blocked tokio runtime causes no election. Locks,
+    /// jobs and the primary role still depend on your runtime, and are lost while it is blocked. The node still ends with
+    /// that runtime.
+    pub const fn own_thread(mut self) -> Self {
+        self.parts.own_thread = true;
         self
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use quorate_core::{Instant, Lane, NodeId};
+use quorate_core::{Instant, Lane, NodeId, Record, Token};
 use quorate_election::BootstrapStatus;
 use quorate_membership::{self as membership, Channel};
 use quorate_replication::SnapshotHead;
@@ -23,18 +23,24 @@ use super::disk_lease::DiskLease;
 use super::known_peers::KnownPeers;
 use super::power_loss::PowerMark;
 use crate::runtime::diagnosis::SizeLog;
-use crate::runtime::error::StopReason;
+use crate::runtime::error::{StopReason, catching};
 use crate::runtime::inner::Inner;
-use crate::{Effect, EventDescription, NodeEvent, NodeInput, NodeMachine, NodeStatus, PeerMessage};
+use crate::status::LimitUsage;
+use crate::{
+    Answer, Effect, EventDescription, Failure, NodeEvent, NodeInput, NodeMachine, NodeStatus,
+    PeerMessage,
+};
 
 pub(super) struct Performer {
     pub(super) inner: Arc<Inner>,
-    pub(super) storage: StorageThread,
+    pub(super) storage: Storage,
     /// Stops the node.
     pub(super) failed: mpsc::Sender<StopReason>,
     pub(super) resolver: Resolver,
     pub(super) lookups: Arc<Mutex<Lookups>>,
     pub(super) size_log: SizeLog,
+    /// When to try a failed snapshot again. The log asks only once.
+    pub(super) snapshot_retry: Arc<Mutex<Option<Instant>>>,
     /// Whether the cluster was created since the last turn.
     pub(super) has_created_cluster: bool,
     /// Whether the configured priority has been compared with the one in the cluster.
@@ -48,6 +54,36 @@ pub(super) struct Performer {
     /// Until when this node is certainly the only user of its disk; `None` if the disk is locked.
     pub(super) disk_lease: Option<DiskLease>,
 }
+
+/// The storage thread. Dropping it waits until the data directory is free.
+pub(super) struct Storage(pub(super) Option<StorageThread>);
+
+impl Storage {
+    pub(super) const fn new(thread: StorageThread) -> Self {
+        Self(Some(thread))
+    }
+
+    pub(super) fn submit(
+        &self,
+        token: Token,
+        record: Record,
+        on_disk: bool,
+    ) -> Result<(), StorageEnded> {
+        let thread = self.0.as_ref().ok_or(StorageEnded)?;
+        if on_disk { thread.submit_to_disk(token, record) } else { thread.submit(token, record) }
+    }
+}
+
+impl Drop for Storage {
+    fn drop(&mut self) {
+        if let Some(thread) = self.0.take() {
+            thread.close_within(DISK_MAX);
+        }
+    }
+}
+
+/// How long a runtime that shuts down waits for a disk that hangs.
+const DISK_MAX: Duration = Duration::from_secs(5);
 
 impl Performer {
     /// Sends a message. If its queue is full the message is lost, and the transport counts it.
@@ -107,12 +143,7 @@ impl Perform<NodeMachine> for Performer {
                 self.inner.symptoms.disk().submit(token);
                 // The thread has reported separately why it ended.
                 let ended = |error: StorageEnded| StopReason::Storage(error.to_string());
-                let submitted = if on_disk {
-                    self.storage.submit_to_disk(token, record)
-                } else {
-                    self.storage.submit(token, record)
-                };
-                submitted.map_err(ended)?;
+                self.storage.submit(token, record, on_disk).map_err(ended)?;
             }
             Effect::Send { to, lane, message } => self.send(&to, lane, &message),
             Effect::Packet { to, over, packet } => match encode_packet(&packet) {
@@ -127,33 +158,48 @@ impl Perform<NodeMachine> for Performer {
                 tokio::spawn(resolve(name, resolver, lookups, self.inner.clone()));
             }
             Effect::Encode(image) => {
-                let inputs = self.inner.calls.inputs().clone();
+                let (inner, retry) = (self.inner.clone(), self.snapshot_retry.clone());
                 tokio::spawn(async move {
-                    let encode = || {
-                        let snapshot = image.encode()?;
-                        Some((SnapshotHead::of(&snapshot), snapshot))
-                    };
-                    match blocking(encode).await {
+                    let encode =
+                        || catching(|| image.try_encode().map(|it| (SnapshotHead::of(&it), it)));
+                    let error = match blocking(encode).await {
                         // An error means that the node has stopped.
-                        Ok(Some((head, snapshot))) => {
-                            drop(inputs.send(NodeInput::Encoded(snapshot).into()).await);
-                            drop(inputs.send(NodeInput::Described(head).into()).await);
+                        Ok(Ok(Ok((head, snapshot)))) => {
+                            drop(
+                                inner
+                                    .calls
+                                    .inputs()
+                                    .send(NodeInput::Encoded(snapshot).into())
+                                    .await,
+                            );
+                            drop(
+                                inner.calls.inputs().send(NodeInput::Described(head).into()).await,
+                            );
+                            inner.symptoms.set_outside_problem("snapshot", None);
+                            return;
                         }
-                        Ok(None) => tracing::error!(
-                            "the state is too large for a snapshot, so the log keeps growing"
-                        ),
-                        Err(error) => tracing::error!(%error, "could not take a snapshot"),
-                    }
+                        Ok(Ok(Err(error))) => error.0,
+                        Ok(Err(panic)) => panic.to_string(),
+                        Err(error) => error.to_string(),
+                    };
+                    let text = format!(
+                        "{} cannot take a snapshot, so its log keeps growing: {error}",
+                        inner.me
+                    );
+                    tracing::error!("{text}");
+                    inner.symptoms.set_outside_problem("snapshot", Some(text));
+                    *retry.lock() = Some(now + Duration::from_secs(30));
                 });
             }
             Effect::Decode(state) => {
                 let inputs = self.inner.calls.inputs().clone();
                 let failed = self.failed.clone();
                 tokio::spawn(async move {
-                    match blocking(|| state.decode()).await {
-                        Ok(state) => drop(inputs.send(NodeInput::Decoded(state).into()).await),
+                    match blocking(|| catching(|| state.decode())).await {
+                        Ok(Ok(state)) => drop(inputs.send(NodeInput::Decoded(state).into()).await),
                         // Without this state the node can apply nothing more.
-                        Err(_) => drop(failed.try_send(StopReason::Panicked)),
+                        Ok(Err(panic)) => drop(failed.try_send(panic)),
+                        Err(_) => drop(failed.try_send(StopReason::RuntimeEnded)),
                     }
                 });
             }
@@ -164,6 +210,10 @@ impl Perform<NodeMachine> for Performer {
             Effect::Disconnect { peer } => self.inner.network.transport().remove_peer(&peer),
             Effect::Belong { cluster } => self.inner.network.transport().set_cluster(cluster),
             Effect::Reply { id, answer } => {
+                if matches!(answer, Answer::Failed(Failure::Overloaded)) {
+                    let text = "requests are refused because too many are waiting: reduce the load, or check the disks";
+                    self.inner.symptoms.incident("overloaded", text, Duration::from_secs(10));
+                }
                 self.inner.calls.answer(id, answer);
             }
             Effect::Changed(changes) => self.inner.waits.keys().add(changes),
@@ -179,6 +229,12 @@ impl Perform<NodeMachine> for Performer {
                 if is_refusal(&event) {
                     let EventDescription { name, text, .. } = event.describe();
                     self.inner.symptoms.refusals().note(name, event.node(), text, now);
+                }
+                if let NodeEvent::StatesDiffer { peer, .. } = &event {
+                    let text = format!(
+                        "the data of `{peer}` differs from the leader's: check that both run the same program"
+                    );
+                    self.inner.symptoms.incident("diverged", &text, Duration::from_secs(30));
                 }
                 if matches!(event, NodeEvent::Founded { .. }) {
                     self.has_created_cluster = true;
@@ -227,6 +283,16 @@ impl Perform<NodeMachine> for Performer {
         }
         if !machine.is_finishing() {
             self.inner.stop.has_transferred();
+        }
+        let retry = self.snapshot_retry.lock().take_if(|at| *at <= now && machine.is_state_whole());
+        if let Some(image) = retry.and_then(|_| machine.copy_state()) {
+            self.perform(now, Effect::Encode(image))?;
+        }
+        self.inner.symptoms.turned(now, &LimitUsage::of(machine.store()));
+        if let Some((runs, version)) =
+            self.inner.dry_runs.as_ref().zip(machine.state_machine_version())
+        {
+            runs.saw_active(version);
         }
         self.inner.waits.locks().follow(machine);
         self.inner.waits.newest_state().serve(machine);

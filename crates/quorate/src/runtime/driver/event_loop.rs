@@ -1,72 +1,128 @@
-//! Runs the node's loop, and shuts the node down in order.
+//! Runs the node's loop, and shuts the node down in order. However it ends, its ports and its data directory are free before
+//! the end is reported.
 
-use std::future::Future;
+use std::future::poll_fn;
+use std::path::PathBuf;
+use std::pin::pin;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
-use quorate_core::{Clock as _, Machine as _, Outbox};
-use quorate_tokio::{BootClock, Perform as _, Transport, WithPermit, blocking, drive};
+use quorate_core::{Clock as _, Machine as _, Outbox, Record};
+use quorate_tokio::{
+    BootClock, Perform as _, StorageThread, Transport, WithPermit, blocking, drive,
+};
 use tokio::sync::mpsc;
 
 use super::effects::Performer;
-use crate::runtime::error::StopReason;
+use super::state_machine::complete_snapshot;
+use crate::runtime::error::{StopReason, catching};
 use crate::runtime::inner::Inner;
 use crate::{Effect, NodeInput, NodeMachine};
 
-/// Publishes the end of the node, even if its runtime ends. Dropped after the last turn of the
-/// loop, which may still publish a status.
+/// What a running node holds. If its runtime shuts down, the fields are dropped in this order.
+pub(super) struct Resources {
+    /// First, because the storage thread may wait for room in this queue.
+    pub(super) inputs: mpsc::Receiver<WithPermit<NodeInput>>,
+    pub(super) performer: Performer,
+    pub(super) stopped: StoppedOnDrop,
+}
+
+/// Publishes the end of the node, even if its runtime ends.
 pub(super) struct StoppedOnDrop(pub(super) Arc<Inner>);
 
 impl Drop for StoppedOnDrop {
     fn drop(&mut self) {
         self.0.published.clear_leader();
         self.0.calls.end();
-        // After a panic, `supervise` reports the end once the port is free.
-        if !std::thread::panicking() {
-            self.0.end(StopReason::RuntimeEnded);
-        }
+        self.0.network.transport().release_datagram_socket();
+        self.0.end(if std::thread::panicking() {
+            StopReason::Panicked
+        } else {
+            StopReason::RuntimeEnded
+        });
     }
 }
 
-/// Waits for the end of the node. After a panic, frees its port and reports the bug.
-pub(super) async fn supervise(
-    inner: Arc<Inner>,
-    running: impl Future<Output = ()> + Send + 'static,
-) {
-    if tokio::spawn(running).await.is_err_and(|error| error.is_panic()) {
-        inner.network.transport().close(Duration::ZERO).await;
-        inner.end(StopReason::Panicked);
-    }
-}
-
-/// Runs the node until it is asked to stop or its disk fails.
+/// Runs the node until it is asked to stop or fails. `directory` is the data directory.
 pub(super) async fn run(
-    stopped_on_drop: StoppedOnDrop,
+    mut resources: Resources,
     mut machine: NodeMachine,
-    mut performer: Performer,
     first: Vec<Effect>,
-    mut inputs: mpsc::Receiver<WithPermit<NodeInput>>,
     mut failure: mpsc::Receiver<StopReason>,
+    directory: Option<PathBuf>,
 ) {
-    let inner = performer.inner.clone();
-    let clock = BootClock;
-    let mut reason = None;
-    for effect in first {
-        if let Err(stop) = performer.perform(clock.now(), effect) {
-            reason = Some(stop);
-        }
+    let inner = resources.stopped.0.clone();
+    let ended = {
+        let mut serving = pin!(serve(&mut resources, &mut machine, first, &mut failure));
+        poll_fn(|context| {
+            catching(|| serving.as_mut().poll(context))
+                .unwrap_or_else(|panic| Poll::Ready(Err(panic)))
+        })
+        .await
+    };
+    let reason = ended.err().unwrap_or(StopReason::Asked);
+    // From now on another node may lead.
+    inner.published.clear_leader();
+    // Close the inputs first. Otherwise a request that arrived after the last turn would wait
+    // forever for an answer, and the storage thread for room in the queue.
+    resources.inputs.close();
+    while resources.inputs.try_recv().is_ok() {}
+    inner.calls.end();
+    let performer = &mut resources.performer;
+    // Close the transport before the disk, which may take long: otherwise peers would take a new
+    // process with this node id for a duplicate. If that process may run already, because the disk
+    // was taken over, send nothing more.
+    let is_replaced = performer.disk_lease.is_some() && reason != StopReason::Asked;
+    inner
+        .network
+        .transport()
+        .close(if is_replaced { Duration::ZERO } else { Transport::CLOSE_MAX })
+        .await;
+    let has_snapshot =
+        reason == StopReason::Asked && take_last_snapshot(&mut machine, performer).await;
+    #[cfg(feature = "multi-master")]
+    if let Some(data) = &inner.merged {
+        data.merged().clone().stop().await;
     }
-    if reason.is_none() {
-        let (stop, pulse) = (inner.stop.ordered(), inner.published.pulse());
-        let ended = quorate_tokio::run(
-            &mut machine,
-            &mut inputs,
-            &mut performer,
-            pulse,
-            stop,
-            &mut failure,
-        );
-        reason = ended.await.err();
+    if let Some((known_peers, writer)) = performer.known_peers.take() {
+        // The task writes the last state and ends.
+        drop(known_peers);
+        let _ = writer.await;
+    }
+    let (storage, mark) = (performer.storage.0.take(), performer.mark.take());
+    // Joining the thread blocks on the disk, so do it outside of the runtime's threads.
+    let stop = move || {
+        let Some(mut journal) = storage.and_then(StorageThread::stop) else { return };
+        if has_snapshot {
+            complete_snapshot(&mut journal, directory);
+        }
+        if let Some(mark) = mark {
+            mark.end(&journal);
+        }
+    };
+    let _ = blocking(stop).await;
+    inner.stop.release_ports().await;
+    // The last writes may have failed.
+    inner.end(match (reason, failure.try_recv()) {
+        (StopReason::Asked, Ok(why @ (StopReason::Storage(_) | StopReason::DiskFull))) => why,
+        (reason, _) => reason,
+    });
+}
+
+/// Runs the loop until the stop, and then while the node resigns and leaves.
+async fn serve(
+    Resources { inputs, performer, stopped: StoppedOnDrop(inner) }: &mut Resources,
+    machine: &mut NodeMachine,
+    first: Vec<Effect>,
+    failure: &mut mpsc::Receiver<StopReason>,
+) -> Result<(), StopReason> {
+    let (clock, pulse) = (BootClock, inner.published.pulse());
+    let mut ended = first.into_iter().try_for_each(|effect| performer.perform(clock.now(), effect));
+    if ended.is_ok() {
+        ended =
+            quorate_tokio::run(machine, inputs, performer, pulse, inner.stop.ordered(), failure)
+                .await;
     }
     // Resign and answer all open requests. After a failed write only the answers are sent.
     let mut out = Outbox::new();
@@ -76,68 +132,54 @@ pub(super) async fn run(
         let _ = tokio::time::timeout(Duration::ZERO, inner.stop.transferred()).await;
     }
     for effect in out.drain() {
-        if reason.is_none() || matches!(effect, Effect::Reply { .. }) {
+        if ended.is_ok() || matches!(effect, Effect::Reply { .. }) {
             let _ = performer.perform(clock.now(), effect);
         }
     }
-    if reason.is_none() {
-        // Run on for a while, so that the leave message spreads by gossip even if a datagram is
-        // lost, and a new leader with all entries takes over.
-        let transfer_max = machine.transfer_patience();
-        let leaving = async {
-            let left = tokio::time::timeout(LEAVE_SPREAD_MAX, inner.stop.left());
-            let transferred = tokio::time::timeout(transfer_max, inner.stop.transferred());
-            let _ = tokio::join!(left, transferred);
-        };
-        let ended = drive(
-            &mut machine,
-            &clock,
-            &mut inputs,
-            &mut performer,
-            inner.published.pulse(),
-            leaving,
-        )
-        .await;
-        reason = ended.err();
-    }
-    let reason = reason.unwrap_or(StopReason::Asked);
-    // From now on another node may lead.
-    inner.published.clear_leader();
-    let Performer { storage, known_peers, mark, disk_lease, .. } = performer;
-    // Close the inputs first. Otherwise a request that arrived after the last turn would wait
-    // forever for an answer, and the storage thread for room in the queue.
-    drop(inputs);
-    inner.calls.end();
-    // Close the transport before the disk, which may take long: otherwise peers would take a new
-    // process with this node id for a duplicate. If that process may run already, because the disk
-    // was taken over, send nothing more.
-    let is_replaced = disk_lease.is_some() && reason != StopReason::Asked;
-    inner
-        .network
-        .transport()
-        .close(if is_replaced { Duration::ZERO } else { Transport::CLOSE_MAX })
-        .await;
-    #[cfg(feature = "multi-master")]
-    if let Some(data) = &inner.merged {
-        data.merged().clone().stop().await;
-    }
-    if let Some((known_peers, writer)) = known_peers {
-        // The task writes the last state and ends.
-        drop(known_peers);
-        let _ = writer.await;
-    }
-    // Joining the thread blocks on the disk, so do it outside of the runtime's threads.
-    let stop = move || {
-        if let (Some(journal), Some(mark)) = (storage.stop(), mark) {
-            mark.end(&journal);
-        }
+    ended?;
+    // Run on for a while, so that the leave message spreads by gossip even if a datagram is
+    // lost, and a new leader with all entries takes over.
+    let transfer_max = machine.transfer_patience();
+    let leaving = async {
+        let left = tokio::time::timeout(LEAVE_SPREAD_MAX, inner.stop.left());
+        let transferred = tokio::time::timeout(transfer_max, inner.stop.transferred());
+        let _ = tokio::join!(left, transferred);
     };
-    let _ = blocking(stop).await;
-    // The last writes may have failed.
-    stopped_on_drop.0.end(match (reason, failure.try_recv()) {
-        (StopReason::Asked, Ok(why @ (StopReason::Storage(_) | StopReason::DiskFull))) => why,
-        (reason, _) => reason,
-    });
+    drive(machine, &clock, inputs, performer, pulse, leaving).await.map(drop)
+}
+
+/// Saves the program's state machine, so that the next build does not replay old commands under new rules. Returns whether
+/// a snapshot was submitted.
+async fn take_last_snapshot(machine: &mut NodeMachine, performer: &mut Performer) -> bool {
+    if !machine.is_state_whole() {
+        tracing::warn!(
+            "commands are still running, so there is no last snapshot and the next start replays the log"
+        );
+    }
+    let Some(image) = machine.state_machine_version().and_then(|_| machine.copy_state()) else {
+        return false;
+    };
+    let snapshot = match blocking(|| catching(|| image.try_encode())).await {
+        Ok(Ok(Ok(snapshot))) => snapshot,
+        Ok(Ok(Err(error))) => {
+            tracing::error!(
+                error = error.0,
+                "could not take a snapshot, so the next start replays the log"
+            );
+            return false;
+        }
+        // The panic hook has reported it.
+        _ => return false,
+    };
+    let (mut out, mut is_submitted) = (Outbox::new(), false);
+    machine.handle(BootClock.now(), NodeInput::Encoded(snapshot), &mut out);
+    for effect in out.drain() {
+        if let Effect::Persist { record, .. } = &effect {
+            let is_snapshot = matches!(record, Record::Snapshot(_));
+            is_submitted |= performer.perform(BootClock.now(), effect).is_ok() && is_snapshot;
+        }
+    }
+    is_submitted
 }
 
 /// How long a stopping node waits for its gossip to spread; shorter than the timeout after which it

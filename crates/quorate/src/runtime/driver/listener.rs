@@ -45,6 +45,14 @@ pub(super) async fn listen(
             TransportEvent::Message { from, disk, bytes, room } => {
                 match quorate_wire::decode(&bytes) {
                     Ok(message) => {
+                        let transport = inner.network.transport();
+                        if inner
+                            .dry_runs
+                            .as_ref()
+                            .is_some_and(|runs| runs.handle(transport, &from, &message))
+                        {
+                            continue;
+                        }
                         held = room;
                         NodeInput::Message { from, disk, message }
                     }
@@ -93,9 +101,13 @@ pub(super) async fn listen(
             }
             TransportEvent::Connected { peer, disk, .. } => {
                 inner.symptoms.refusals().forget(&peer);
+                inner.dry_runs.iter().for_each(|runs| runs.forget(&peer));
                 NodeInput::PeerConnected { peer, disk }
             }
-            TransportEvent::Lost { peer, refused } => NodeInput::PeerLost { peer, refused },
+            TransportEvent::Lost { peer, refused } => {
+                inner.dry_runs.iter().for_each(|runs| runs.forget(&peer));
+                NodeInput::PeerLost { peer, refused }
+            }
             TransportEvent::Refused { peer, refusal, .. } => {
                 tracing::warn!(%peer, %refusal, "a peer refused this node");
                 let text = format!("{peer} refused this node: {refusal}");

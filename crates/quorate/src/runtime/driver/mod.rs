@@ -12,6 +12,7 @@ mod named_master;
 mod power_loss;
 mod start;
 mod start_error;
+mod state_machine;
 
 pub use self::builder::NodeBuilder;
 pub use self::disk_lease::DiskLease;

@@ -8,8 +8,8 @@ use quorate_membership::Tags;
 use quorate_storage::{FileDisk, Journal, Options, PutAside};
 use quorate_tls::PeerTls;
 use quorate_tokio::{
-    BootClock, BoxedFuture, Resolver, StorageThread, Transport, TransportConfig, TransportLimits,
-    blocking, entropy,
+    BootClock, BoxedFuture, Resolver, RuntimeThread, StorageThread, Transport, TransportConfig,
+    TransportLimits, blocking, entropy,
 };
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
@@ -17,15 +17,16 @@ use tokio::sync::mpsc::error::TrySendError;
 
 use super::builder::{NodeBuilder, Part, Parts};
 use super::discovery::{self, Discovery};
-use super::effects::{Performer, storage_failed};
-use super::event_loop::{StoppedOnDrop, run, supervise};
+use super::effects::{Performer, Storage, storage_failed};
+use super::event_loop::{Resources, StoppedOnDrop, run};
 use super::identity::{handle_power_loss, identify, new_disk, wait_for_old_lease};
 use super::known_peers::KnownPeers;
 use super::listener::listen;
-use super::named_master;
 use super::power_loss::PowerMark;
 use super::start_error::StartError;
+use super::{named_master, state_machine};
 use crate::runtime::diagnosis::{SizeLog, log, own_warnings, unserved_api};
+use crate::runtime::error::catching;
 use crate::runtime::handles::{Node, failover, shutdown};
 #[cfg(feature = "multi-master")]
 use crate::runtime::inner::MergedData;
@@ -45,8 +46,18 @@ impl NodeBuilder {
     async fn launch(self) -> Result<Node, StartError> {
         let Self { config, parts, .. } = self;
         parts.check(&config)?;
-        let Parts { own, disk, founders, initial_format, api, master, disk_lease, peers, failover } =
-            parts;
+        let Parts {
+            own,
+            disk,
+            founders,
+            initial_format,
+            api,
+            master,
+            disk_lease,
+            peers,
+            failover,
+            own_thread,
+        } = parts;
         if !config.cluster_enabled() {
             return Err(StartError::NothingEnabled);
         }
@@ -120,10 +131,10 @@ impl NodeBuilder {
             mark.leave(durability).map_err(unwritten)?;
         }
 
-        #[cfg(feature = "multi-master")]
-        let merged = start_merged(&config, &identity.node).await?;
         let seed = entropy();
-        let (transport, events) = Transport::bind(TransportConfig {
+        let thread = own_thread.then(|| RuntimeThread::start("quorate-node")).transpose();
+        let thread = thread.map_err(StartError::Thread)?.flatten();
+        let binding = Transport::bind(TransportConfig {
             bind: config.cluster_bind(),
             advertise: config.cluster.advertise.clone().unwrap_or_default(),
             me: identity.node.clone(),
@@ -139,8 +150,15 @@ impl NodeBuilder {
             clients: client_access(&config),
             limits: TransportLimits::default(),
             seed,
-        })
-        .await?;
+        });
+        let (transport, events) = match &thread {
+            Some(thread) => thread
+                .handle()
+                .spawn(binding)
+                .await
+                .map_err(|error| StartError::Thread(error.into()))??,
+            None => binding.await?,
+        };
         let clock = BootClock::new();
         let setup = NodeSetup {
             me: identity.node.clone(),
@@ -159,8 +177,14 @@ impl NodeBuilder {
         };
         let address = setup.membership.address.clone();
         let own_calls = OwnCalls::new(own.as_ref().map_or("", NamedStateMachine::name));
+        let symptoms = Arc::new(Symptoms::new(clock.now()));
+        let (options, directory, noted) = (config.clone(), own_directory.clone(), symptoms.clone());
         // Applying a large log takes seconds.
-        let machine = run_blocking(move || {
+        let recover = move || {
+            let data = (directory.as_deref(), recovered.snapshot.is_none() && !was_used);
+            let dry_runs =
+                own.map(|own| state_machine::supervise(own, &options, data, noted, seed));
+            let own = dry_runs.as_ref().map(|runs| runs.own.clone());
             let (mut out, now) = (Outbox::new(), clock.now());
             let machine = NodeMachine::with_initial_format(
                 setup,
@@ -171,9 +195,27 @@ impl NodeBuilder {
                 now,
                 &mut out,
             )?;
-            Ok::<_, StartError>((machine, out, now))
-        });
-        let (mut machine, mut out, now) = machine.await??;
+            Ok::<_, StartError>((machine, dry_runs, out, now))
+        };
+        let started = async {
+            let recovered = run_blocking(|| catching(recover)).await?;
+            let recovered =
+                recovered.map_err(|panic| StartError::StateMachine(panic.to_string()))??;
+            #[cfg(feature = "multi-master")]
+            let recovered = (recovered, start_merged(&config, &identity.node).await?);
+            Ok(recovered)
+        };
+        let started = match started.await {
+            Ok(started) => started,
+            Err(error) => {
+                transport.close(std::time::Duration::ZERO).await;
+                return Err(error);
+            }
+        };
+        #[cfg(feature = "multi-master")]
+        let (started, merged) = started;
+        let (mut machine, dry_runs, mut out, now) = started;
+        machine.run_commands_in_batches();
         for (id, address) in known.into_iter().filter(|(id, _)| *id != identity.node) {
             let known = quorate_membership::Input::Known { id, address };
             machine.handle(now, NodeInput::Gossip(known), &mut out);
@@ -183,7 +225,6 @@ impl NodeBuilder {
         let (inputs, received) = mpsc::channel(INPUTS_MAX);
         let (failed, failure) = mpsc::channel(1);
         let (refused, undecoded) = (failed.clone(), failed.clone());
-        let symptoms = Arc::new(Symptoms::new(now));
         let (persisted, progress) = (inputs.clone(), symptoms.clone());
         let storage = StorageThread::start(journal, durability, move |done| match done {
             Ok(token) => {
@@ -198,11 +239,13 @@ impl NodeBuilder {
             }
             Err(error) => drop(failed.try_send(storage_failed(&error))),
         })
+        .map(Storage::new)
         .map_err(StartError::Thread)?;
         let inner = Arc::new(Inner {
             config,
             me: identity.node,
             calls: Calls::new(inputs.clone(), own_calls, Handle::current()),
+            dry_runs,
             published: Published::new(machine.status()),
             waits: Waits::default(),
             network: Arc::new(Network::new(transport, identity.boot, keyring, tls)),
@@ -213,12 +256,18 @@ impl NodeBuilder {
             merged,
         });
         let store = failover.map(|Part(store)| store.into());
-        let node = Node::new(inner.clone(), failover::start(&inner, store).await?);
+        let failover = failover::start(&inner, store).await;
+        if failover.is_err() {
+            inner.network.transport().close(std::time::Duration::ZERO).await;
+        }
+        let node = Node::new(inner.clone(), failover?);
         #[cfg(feature = "health")]
         crate::runtime::handles::health_checks::start_configured(&node);
         #[cfg(feature = "multi-master")]
         inner.merged.iter().for_each(|data| data.attach(&inner.network));
-        tokio::spawn(listen(events, inputs, inner.clone(), refused));
+        let runtime =
+            thread.as_ref().map_or_else(Handle::current, |thread| thread.handle().clone());
+        runtime.spawn(listen(events, inputs, inner.clone(), refused));
         if let Some(Part(source)) = master {
             tokio::spawn(named_master::follow(source, node.clone()));
         }
@@ -236,6 +285,7 @@ impl NodeBuilder {
             failed: undecoded,
             resolver,
             lookups: Arc::default(),
+            snapshot_retry: Arc::default(),
             size_log: SizeLog::new(now),
             has_created_cluster: false,
             priority_checked: false,
@@ -244,9 +294,14 @@ impl NodeBuilder {
             mark,
             disk_lease,
         };
-        let running =
-            run(StoppedOnDrop(inner.clone()), machine, performer, first, received, failure);
-        tokio::spawn(supervise(inner.clone(), running));
+        let resources =
+            Resources { inputs: received, performer, stopped: StoppedOnDrop(inner.clone()) };
+        runtime.spawn(run(resources, machine, first, failure, own_directory.clone()));
+        if let Some(thread) = thread {
+            // The thread ends with the node, or with the program's runtime.
+            let node = node.clone();
+            tokio::spawn(async move { drop((node.stopped().await, thread)) });
+        }
         tokio::spawn(shutdown::on_request(node.clone()));
         tokio::spawn(unserved_api::warn(inner.clone()));
         tokio::spawn(own_warnings::publish(inner.clone(), own_directory));

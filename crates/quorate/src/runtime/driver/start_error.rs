@@ -15,7 +15,7 @@ use crate::{ConfigError, NodeError};
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StartError {
-    /// The name of the state machine is empty or too long, or its first state is too large.
+    /// The name of the state machine is empty or too long, its first state is too large, or it panicked.
     #[error("{0}")]
     StateMachine(String),
     /// Neither the shared state nor the cluster is enabled.

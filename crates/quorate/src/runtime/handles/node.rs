@@ -101,6 +101,12 @@ impl<S> Node<S> {
         self.inner.published.leadership()
     }
 
+    /// How close this node's copy of the state is to each limit at which writes are refused.
+    #[must_use]
+    pub fn limits(&self) -> Vec<crate::status::LimitUsage> {
+        self.inner.symptoms.limits()
+    }
+
     /// Begins to describe the servers and tasks that run with this node, and stop before it.
     pub fn runner(&self) -> Runner {
         self.state().runner()

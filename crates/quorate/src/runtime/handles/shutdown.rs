@@ -50,9 +50,9 @@ impl<S> Node<S> {
         self.stopped().await;
     }
 
-    /// Runs the node until this process gets SIGTERM, SIGINT (Ctrl-C) or SIGHUP, then stops the node as
+    /// Runs the node until this process gets SIGTERM or SIGINT (Ctrl-C), then stops the node as
     /// [`shutdown`](Self::shutdown) does. At a second signal it returns at once, also if the disk
-    /// hangs.
+    /// hangs. SIGHUP is left to your program.
     ///
     /// # Errors
     ///
@@ -66,7 +66,7 @@ impl<S> Node<S> {
     ///
     /// Outside of a tokio runtime with I/O enabled, or if the system accepts no signal handler.
     pub async fn run_until_signal(&self) -> Result<(), StopReason> {
-        let mut signals = StopSignals::new().expect("the system takes a signal handler");
+        let mut signals = StopSignals::without_hangup().expect("the system takes a signal handler");
         let mut is_stopping = false;
         loop {
             tokio::select! {
@@ -121,6 +121,14 @@ impl<S> Node<S> {
     pub fn delay_stop(&self, max: Duration) -> StopDelay {
         let delays = self.inner.stop.delay(max);
         StopDelay { inner: self.inner.clone(), _delays: delays }
+    }
+
+    /// For the API server: the value becomes `true` when the node is about to report its end. The node waits until the
+    /// receiver is dropped, so that the port is free by then.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn hold_port(&self) -> watch::Receiver<bool> {
+        self.inner.stop.hold_port()
     }
 
     /// The option `api.drain_grace`, for a server that accepts connections for this long after

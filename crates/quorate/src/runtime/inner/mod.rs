@@ -16,6 +16,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use quorate_core::NodeId;
+use quorate_machine::internal::DryRuns;
 
 use crate::Config;
 use crate::runtime::error::StopReason;
@@ -39,6 +40,8 @@ pub(crate) struct Inner {
     pub(crate) config: Config,
     pub(crate) me: NodeId,
     pub(crate) calls: Calls,
+    /// `None` without a state machine.
+    pub(crate) dry_runs: Option<DryRuns>,
     pub(crate) published: Published,
     pub(crate) waits: Waits,
     pub(crate) network: Arc<Network>,

@@ -19,6 +19,8 @@ pub(crate) struct Stop {
     begun: watch::Sender<bool>,
     /// Has a receiver for each server that delays the stop of the node.
     delays: watch::Sender<()>,
+    /// Whether servers must close their ports now. Has a receiver for each port.
+    ports: watch::Sender<bool>,
     /// The longest delay.
     delay_max_ms: AtomicU64,
     /// Whether a server waits for `api.drain_grace` before it closes.
@@ -39,6 +41,7 @@ impl Stop {
         Self {
             begun: watch::Sender::default(),
             delays: watch::Sender::default(),
+            ports: watch::Sender::default(),
             delay_max_ms: AtomicU64::new(0),
             is_grace_honoured: AtomicBool::new(false),
             request: Notify::new(),
@@ -99,6 +102,16 @@ impl Stop {
         let delay_max = Duration::from_millis(self.delay_max_ms.load(Ordering::Relaxed));
         // An error means that a server does not finish.
         let _ = timeout(delay_max, self.delays.closed()).await;
+    }
+
+    pub(crate) fn hold_port(&self) -> watch::Receiver<bool> {
+        self.ports.subscribe()
+    }
+
+    pub(crate) async fn release_ports(&self) {
+        self.ports.send_replace(true);
+        // An error means that the runtime of a server is blocked.
+        let _ = timeout(Duration::from_secs(1), self.ports.closed()).await;
     }
 
     pub(crate) fn honour_grace(&self) {

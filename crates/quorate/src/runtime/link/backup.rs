@@ -21,6 +21,9 @@ pub enum BackupError {
     /// The state is larger than 1 GiB.
     #[error("the state is too large for a backup: copy the data directory of a stopped node")]
     TooLarge,
+    /// The program's state machine cannot be saved.
+    #[error("{0}")]
+    StateMachine(String),
 }
 
 impl CopyState for Local {
@@ -30,8 +33,14 @@ impl CopyState for Local {
         let copied = self.in_newest_state(wait, |machine| Some(machine.copy_state())).await?;
         let (Some(image), newest) = copied else { return Err(BackupError::Incomplete) };
         let cluster = self.inner.published.status().cluster.ok_or(BackupError::Incomplete)?;
-        let encoding = quorate_tokio::blocking(move || image.encode());
-        let snapshot = encoding.await.ok().flatten().ok_or(BackupError::TooLarge)?;
+        let encoding = quorate_tokio::blocking(move || image.try_encode());
+        let snapshot = encoding.await.map_err(|_| BackupError::Incomplete)?.map_err(|error| {
+            if self.inner.dry_runs.is_some() {
+                BackupError::StateMachine(error.0)
+            } else {
+                BackupError::TooLarge
+            }
+        })?;
         Ok(Backup { cluster, revision: newest, snapshot })
     }
 }

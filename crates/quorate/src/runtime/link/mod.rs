@@ -5,6 +5,7 @@ mod changed;
 mod locks;
 mod newest_state;
 mod state_machine;
+mod upgrades;
 mod watches;
 
 use std::fmt;

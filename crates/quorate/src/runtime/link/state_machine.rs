@@ -5,12 +5,13 @@ use std::marker::PhantomData;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::time::Duration;
 
+use bytes::Bytes;
 use quorate_core::{BootClock, Clock as _, Instant, millis};
 use quorate_dist_state::running::unexpected;
 use quorate_dist_state::{Command, Op, Rejection, Reply, StateMachineOp};
-use quorate_raft::{decode, encode};
+use quorate_raft::{decode, encode, finalization};
 
-use super::State;
+use super::{State, upgrades};
 use crate::runtime::error::{ReadError, WriteError};
 use crate::runtime::inner::{Number, OwnCalls};
 use crate::{Failure, NodeMachine, Ran, StateMachine, UnknownOutcome};
@@ -126,12 +127,43 @@ impl<S: StateMachine> StateMachineHandle<S> {
     ///
     /// Dropping the future does not cancel the command.
     pub async fn apply(&self, command: S::Command) -> Result<S::Reply, ApplyError> {
+        let required = S::required_version(&command);
         let command = encode(&command).map_err(|error| ApplyError::Encoding(error.0))?;
+        let end = BootClock.now() + self.state.timeout();
+        let agreed = upgrades::agree_on(&self.state.link().inner, command, required, end).await;
+        let reply = self.propose(agreed.map_err(ApplyError::Failed)?, end).await?;
+        decode(&reply).map_err(|error| ApplyError::UnreadableReply(error.0))
+    }
+
+    /// Activates [`StateMachine::VERSION`] of this program, and returns the active version. From then on, programs with a
+    /// lower version cannot run in this cluster, so call it once you no longer need to roll back. Repeating it is safe.
+    ///
+    /// # Errors
+    ///
+    /// [`ApplyError`]. [`Failure::UpgradeBlocked`] names the members that are down or run an older version.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future does not cancel the upgrade.
+    pub async fn finalize_upgrade(&self) -> Result<u32, ApplyError> {
+        let (inner, end) = (&self.state.link().inner, BootClock.now() + self.state.timeout());
+        let Some(runs) = inner.dry_runs.as_ref().filter(|runs| S::VERSION > runs.active().max(1))
+        else {
+            return Ok(S::VERSION.max(1));
+        };
+        upgrades::check_all_support(inner, S::VERSION, end).await.map_err(ApplyError::Failed)?;
+        let reply = self.propose(finalization(S::VERSION), end).await?;
+        let active = decode(&reply).map_err(|error| ApplyError::UnreadableReply(error.0))?;
+        runs.saw_active(active);
+        Ok(active)
+    }
+
+    /// Commits an encoded command exactly once, and returns the encoded reply.
+    async fn propose(&self, command: Bytes, end: Instant) -> Result<Bytes, ApplyError> {
         let op = Op::StateMachine(StateMachineOp::Apply {
             name: self.calls().name().to_owned(),
             command,
         });
-        let end = BootClock.now() + self.state.timeout();
         loop {
             let number = self.next_number(end).await?;
             let command = Command { tag: Some(number.tag), op: op.clone() };
@@ -143,9 +175,7 @@ impl<S: StateMachine> StateMachineHandle<S> {
                 ran => ran?.reply,
             };
             return match reply {
-                Reply::StateMachine { answer, .. } => {
-                    decode(&answer).map_err(|error| ApplyError::UnreadableReply(error.0))
-                }
+                Reply::StateMachine { answer, .. } => Ok(answer),
                 Reply::Pending => Err(ApplyError::UnreadableReply(
                     "it is larger than 8 MiB, so only the leader could return it".to_owned(),
                 )),

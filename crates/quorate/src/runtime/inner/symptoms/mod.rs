@@ -6,9 +6,11 @@ mod refusals;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use parking_lot::Mutex;
-use quorate_core::Instant;
+use quorate_core::{BootClock, Clock as _, Instant};
+use quorate_machine::LimitUsage;
 
 use self::disk_progress::DiskProgress;
 use self::gossip_heard::GossipHeard;
@@ -25,6 +27,11 @@ pub(crate) struct Symptoms {
     silent_seeds: Mutex<Vec<String>>,
     /// The problems of the parts that the program has plugged in, by part.
     outside: Mutex<BTreeMap<&'static str, String>>,
+    /// The newest incident of each kind, and until when the health summary shows it.
+    incidents: Mutex<BTreeMap<&'static str, (String, Instant)>>,
+    /// The last turn of the node's loop, and when the loop last resumed after a stall.
+    turns: Mutex<(Instant, Instant)>,
+    limits: Mutex<Option<[LimitUsage; 3]>>,
     /// Whether the crate `quorate-api` serves this node.
     has_api: AtomicBool,
 }
@@ -37,6 +44,9 @@ impl Symptoms {
             refusals: Refusals::default(),
             silent_seeds: Mutex::default(),
             outside: Mutex::default(),
+            incidents: Mutex::default(),
+            turns: Mutex::new((now, now)),
+            limits: Mutex::default(),
             has_api: AtomicBool::new(false),
         }
     }
@@ -62,7 +72,42 @@ impl Symptoms {
     }
 
     pub(crate) fn outside_problems(&self) -> Vec<String> {
-        self.outside.lock().values().cloned().collect()
+        let mut incidents = self.incidents.lock();
+        incidents.retain(|_, (_, until)| BootClock.now() < *until);
+        self.outside
+            .lock()
+            .values()
+            .chain(incidents.values().map(|(text, _)| text))
+            .cloned()
+            .collect()
+    }
+
+    /// Shows `text` in the health summary for a while. Of consecutive incidents of one kind, only the first is logged.
+    pub(crate) fn incident(&self, kind: &'static str, text: &str, shown_for: Duration) {
+        let now = BootClock.now();
+        let before = self.incidents.lock().insert(kind, (text.to_owned(), now + shown_for));
+        if before.is_none_or(|(_, until)| until <= now) {
+            tracing::warn!("{text}");
+        }
+    }
+
+    pub(crate) fn limits(&self) -> Vec<LimitUsage> {
+        self.limits.lock().iter().flatten().copied().collect()
+    }
+
+    /// Records a turn of the node's loop.
+    pub(crate) fn turned(&self, now: Instant, limits: &[LimitUsage; 3]) {
+        *self.limits.lock() = Some(*limits);
+        let (last, resumed) = &mut *self.turns.lock();
+        if now.since(std::mem::replace(last, now)) >= TURN_EVERY {
+            *resumed = now;
+        }
+    }
+
+    /// Whether the node's loop has run without a stall during the last `span`.
+    pub(crate) fn has_loop_run_for(&self, span: Duration) -> bool {
+        let (now, (last, resumed)) = (BootClock.now(), *self.turns.lock());
+        span >= TURN_EVERY && now.since(last) < TURN_EVERY && now.since(resumed) > span
     }
 
     /// Returns whether `part` has begun or ceased to have a problem.
@@ -81,3 +126,6 @@ impl Symptoms {
         self.has_api.store(true, Ordering::Relaxed);
     }
 }
+
+/// Even an idle loop runs more often.
+const TURN_EVERY: Duration = quorate_tokio::IDLE_MAX.saturating_add(Duration::from_millis(200));

@@ -35,8 +35,11 @@ impl NewestStateCalls {
         if calls.is_empty() {
             return;
         }
+        let is_whole = machine.is_state_whole();
         let here = machine.store().revision();
-        calls.retain_mut(|(revision, call)| !call((*revision <= here).then_some(machine)));
+        calls.retain_mut(|(revision, call)| {
+            !call((is_whole && *revision <= here).then_some(machine))
+        });
         self.0.lock().append(&mut calls);
     }
 

@@ -1,0 +1,12 @@
+//! The options for the program's own state machine.
+
+use serde::{Deserialize, Serialize};
+
+/// The program's own state machine. See `docs/guides/state-machine.md`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct StateMachineConfig {
+    /// The names of stored fields that this program may drop. It refuses data with any other field that it doesn't know.
+    pub drop_fields: Vec<String>,
+}

@@ -1,0 +1,96 @@
+//! Runs commands of the program's state machine outside of the node's loop, so that a slow one delays no heartbeat.
+//!
+//! A [`Batch`] takes the state machine and a copy of the store, which decides whether a command is a retry. It applies the
+//! entries and records the answers. The loop then applies the same entries to its own store, with those answers.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use quorate_core::{Entry, LogId, Payload};
+use quorate_dist_state::Command;
+
+use super::Applier;
+use crate::NamedStateMachine;
+use crate::state_machine::Unreadable;
+
+/// How an [`Applier`] handles commands of the state machine.
+#[derive(Debug, Clone)]
+pub(super) enum Mode {
+    /// It runs them.
+    Direct,
+    /// It skips them: this is a preview of uncommitted entries for reads of keys.
+    Preview,
+    /// It runs them in a batch, and keeps the answers.
+    Recording(VecDeque<Bytes>),
+    /// A batch has the state machine, so no entry can be applied.
+    Waiting,
+    /// The state machine has run the entries up to this one already, with these answers.
+    Replaying(LogId, VecDeque<Bytes>),
+}
+
+/// Committed entries, with the state to apply them to.
+#[derive(Debug, Clone)]
+pub(crate) struct Batch {
+    applier: Applier,
+    entries: Vec<Entry>,
+}
+
+/// A batch that has run.
+#[derive(Debug, Clone)]
+pub(crate) struct FinishedBatch {
+    /// The last entry before the batch.
+    pub(super) after: LogId,
+    result: Result<(Option<NamedStateMachine>, Mode), Unreadable>,
+}
+
+impl Batch {
+    pub(super) const fn after(&self) -> LogId {
+        self.applier.applied
+    }
+
+    pub(super) fn run(self) -> FinishedBatch {
+        let (after, Self { mut applier, entries }) = (self.after(), self);
+        let ran = entries.iter().try_for_each(|entry| applier.apply(entry).map(drop));
+        let Mode::Recording(answers) = applier.mode else { unreachable!("a batch records") };
+        let result = ran.map(|()| (applier.own, Mode::Replaying(applier.applied, answers)));
+        FinishedBatch { after, result }
+    }
+}
+
+impl Applier {
+    /// Whether the state machine is here, and at the same entry as the store.
+    pub(crate) const fn is_whole(&self) -> bool {
+        matches!(self.mode, Mode::Direct)
+    }
+
+    pub(crate) const fn waits_for_batch(&self) -> bool {
+        matches!(self.mode, Mode::Waiting)
+    }
+
+    /// Whether applying `entry` would run the state machine.
+    pub(crate) fn runs_own(&self, entry: &Entry) -> bool {
+        let Payload::Command(bytes) = &entry.payload else { return false };
+        self.is_whole()
+            && self.store.state_machine().is_some()
+            && quorate_wire::decode::<Command>(bytes)
+                .is_ok_and(|it| it.op.state_machine_op().is_some())
+    }
+
+    /// Hands the state machine to a batch of the next `entries`.
+    pub(crate) fn start_batch(&mut self, entries: Vec<Entry>) -> Batch {
+        let own = self.own.as_mut().map(NamedStateMachine::take);
+        self.mode = Mode::Waiting;
+        Batch {
+            applier: Self { own, mode: Mode::Recording(VecDeque::new()), ..self.clone() },
+            entries,
+        }
+    }
+
+    /// Takes the state machine back, unless a snapshot has replaced the state meanwhile.
+    pub(crate) fn finish_batch(&mut self, batch: FinishedBatch) -> Result<(), Unreadable> {
+        if self.waits_for_batch() && self.applied == batch.after {
+            (self.own, self.mode) = batch.result?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,109 @@
+//! Compares two encodings of a state or command. The order of entries is ignored, because hash maps have none.
+
+use std::collections::BTreeSet;
+
+use quorate_raft::split_version;
+use rmpv::Value;
+
+/// The path of a field that has data in `stored` and is missing from `recoded`. Fields named in `exempt` are ignored.
+pub(crate) fn lost_field(stored: &[u8], recoded: &[u8], exempt: &[String]) -> Option<String> {
+    if stored == recoded {
+        return None;
+    }
+    let (mut kept, mut lost) = (BTreeSet::new(), None);
+    visit(&parse(recoded)?, "", &[], &mut |path, _| kept.extend([path.to_owned()]));
+    visit(&parse(stored)?, "", exempt, &mut |path, value| {
+        if lost.is_none() && !is_empty(value) && !kept.contains(path) {
+            lost = Some(path.to_owned());
+        }
+    });
+    lost
+}
+
+/// Whether two encodings hold the same data.
+#[must_use]
+pub fn is_same_data(one: &[u8], other: &[u8]) -> bool {
+    one == other || parse(one).is_some_and(|one| Some(sorted(one)) == parse(other).map(sorted))
+}
+
+fn parse(bytes: &[u8]) -> Option<Value> {
+    rmpv::decode::read_value(&mut split_version(bytes).1).ok()
+}
+
+/// Calls `found` with the path and value of each field. The items of a list share one path.
+fn visit(value: &Value, path: &str, exempt: &[String], found: &mut dyn FnMut(&str, &Value)) {
+    for item in value.as_array().into_iter().flatten() {
+        visit(item, path, exempt, found);
+    }
+    for (key, value) in value.as_map().into_iter().flatten() {
+        let name = key.as_str().map_or_else(|| "*".to_owned(), str::to_owned);
+        if !exempt.contains(&name) {
+            let path = if path.is_empty() { name } else { format!("{path}.{name}") };
+            found(&path, value);
+            visit(value, &path, exempt, found);
+        }
+    }
+}
+
+fn is_empty(value: &Value) -> bool {
+    match value {
+        Value::Nil | Value::Boolean(false) => true,
+        Value::Array(items) => items.is_empty(),
+        Value::Map(entries) => entries.is_empty(),
+        _ => value.as_f64() == Some(0.0) || value.as_slice().is_some_and(<[u8]>::is_empty),
+    }
+}
+
+fn sorted(value: Value) -> String {
+    let (kind, mut parts): (_, Vec<_>) = match value {
+        Value::Array(items) => ("list", items.into_iter().map(sorted).collect()),
+        Value::Map(entries) => {
+            let entry = |(key, value)| format!("{}:{}", sorted(key), sorted(value));
+            ("map", entries.into_iter().map(entry).collect())
+        }
+        other => return format!("{other:?}"),
+    };
+    parts.sort_unstable();
+    format!("{kind}({})", parts.join(","))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn map<const N: usize>(fields: [(&str, Value); N]) -> Value {
+        Value::Map(fields.into_iter().map(|(name, value)| (name.into(), value)).collect())
+    }
+
+    fn bytes(value: &Value) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        rmpv::encode::write_value(&mut bytes, value).unwrap();
+        bytes
+    }
+
+    #[test]
+    fn only_a_missing_field_with_data_is_lost() {
+        let order = |line: Value| bytes(&map([("lines", Value::Array(vec![line]))]));
+        let without = order(map([("sum", 5.into())]));
+        let with = |tip: Value| order(map([("tip", tip), ("sum", 5.into())]));
+        let lists = [Value::Array(Vec::new()), map([])];
+        for empty in
+            [Value::Nil, false.into(), 0.into(), 0.0.into(), "".into()].into_iter().chain(lists)
+        {
+            assert_eq!(lost_field(&with(empty), &without, &[]), None);
+        }
+        for data in [true.into(), (-7).into(), 0.5.into(), "x".into(), map([("a", 0.into())])] {
+            let stored = with(data);
+            assert_eq!(lost_field(&stored, &without, &[]).as_deref(), Some("lines.tip"));
+            assert_eq!(lost_field(&stored, &without, &["tip".to_owned()]), None);
+            assert_eq!(lost_field(&without, &stored, &[]), None);
+        }
+    }
+
+    #[test]
+    fn the_order_of_fields_does_not_matter_but_their_values_do() {
+        let first = bytes(&map([("a", 1.into()), ("b", Value::Nil)]));
+        assert!(is_same_data(&first, &bytes(&map([("b", Value::Nil), ("a", 1.into())]))));
+        assert!(!is_same_data(&first, &bytes(&map([("b", 0.into()), ("a", 1.into())]))));
+    }
+}

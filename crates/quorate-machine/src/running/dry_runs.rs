@@ -1,0 +1,176 @@
+//! [`DryRuns`]: asks the other members how their builds read a command of the state machine.
+//!
+//! A dry run looks like a forwarded command, but starts with bytes that no state machine can decode. So an older release
+//! refuses it, and it never reaches the log.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, Read as _};
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use quorate_core::{ConsistencyLevel, Lane, LogId, NodeId};
+use quorate_dist_state::{Answer, Command, Op, Reply, Request, Revision, StateMachineOp};
+use quorate_tokio::Transport;
+use serde::{Deserialize, Serialize};
+use tokio::sync::oneshot;
+
+use crate::{NamedStateMachine, PeerMessage};
+
+const PREFIX: &[u8] = &[0xc1, 0xc1];
+
+/// The IDs of forwarded requests stay far below this one.
+const FIRST_ID: u64 = 1 << 63;
+
+/// A member's answer to a dry run.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Echo {
+    build: u32,
+    /// The highest version of the state machine that it supports.
+    pub supported: u32,
+    /// The active version, as far as it knows.
+    active: u32,
+    /// The command after decoding and encoding; `None` if the member cannot read it.
+    pub command: Option<Bytes>,
+}
+
+/// The dry runs of a node with a state machine.
+#[derive(Debug)]
+pub struct DryRuns {
+    /// The state machine, in its initial state.
+    pub own: NamedStateMachine,
+    /// Identifies the executable and the type of the state machine.
+    build: u32,
+    active: AtomicU32,
+    /// The peers that need no dry run on their current connection: they run this build, or a release without dry runs.
+    trusted: Mutex<BTreeSet<NodeId>>,
+    waiting: Mutex<BTreeMap<u64, oneshot::Sender<Option<Echo>>>>,
+    next: AtomicU64,
+}
+
+impl DryRuns {
+    /// `seed` keeps answers to an earlier process from matching. The first call reads the executable.
+    #[must_use]
+    pub fn new(own: NamedStateMachine, seed: u64) -> Self {
+        let build = crc32c::crc32c_append(executable_checksum(), own.type_name().as_bytes());
+        let (active, next) = (AtomicU32::new(0), AtomicU64::new(FIRST_ID + (seed >> 16)));
+        Self { own, build, active, trusted: Mutex::default(), waiting: Mutex::default(), next }
+    }
+
+    /// The highest version known to be active; 0 until the state machine has begun.
+    pub fn active(&self) -> u32 {
+        self.active.load(Ordering::Relaxed)
+    }
+
+    /// Records that `version` is active.
+    pub fn saw_active(&self, version: u32) {
+        self.active.fetch_max(version, Ordering::Relaxed);
+    }
+
+    /// Whether `peer` needs no dry run.
+    pub fn trusts(&self, peer: &NodeId) -> bool {
+        self.trusted.lock().contains(peer)
+    }
+
+    /// The connection to `peer` has changed, so it may run another build now.
+    pub fn forget(&self, peer: &NodeId) {
+        self.trusted.lock().remove(peer);
+    }
+
+    /// Sends `command` to `peer`. The answer is `None` if the peer takes no part in dry runs.
+    pub fn ask(
+        &self,
+        transport: &Transport,
+        peer: &NodeId,
+        command: &[u8],
+    ) -> oneshot::Receiver<Option<Echo>> {
+        let (id, (answer, answered)) =
+            (self.next.fetch_add(1, Ordering::Relaxed), oneshot::channel());
+        let mut waiting = self.waiting.lock();
+        waiting.retain(|_, caller| !caller.is_closed());
+        waiting.insert(id, answer);
+        drop(waiting);
+        let (name, command) = (self.own.name().to_owned(), [PREFIX, command].concat().into());
+        let command =
+            Command { tag: None, op: Op::StateMachine(StateMachineOp::Apply { name, command }) };
+        let request = Request::Write { command, level: ConsistencyLevel::Quorum };
+        send(transport, peer, &PeerMessage::Forward { id, wait_ms: 0, request });
+        answered
+    }
+
+    /// Handles `message` if it belongs to a dry run, and returns whether it did.
+    pub fn handle(&self, transport: &Transport, from: &NodeId, message: &PeerMessage) -> bool {
+        match message {
+            PeerMessage::Forward { id, request: Request::Write { command, .. }, .. }
+                if *id >= FIRST_ID =>
+            {
+                let Some(answer) = self.echo(&command.op) else { return false };
+                send(transport, from, &PeerMessage::Answer { id: *id, answer });
+            }
+            PeerMessage::Answer { id, answer } if *id >= FIRST_ID => {
+                let Some(caller) = self.waiting.lock().remove(id) else { return true };
+                let echo = match answer {
+                    Answer::Written { reply: Reply::StateMachine { answer, .. }, .. } => {
+                        quorate_raft::decode::<Echo>(answer).ok()
+                    }
+                    _ => None,
+                };
+                if echo.as_ref().is_none_or(|echo| echo.build == self.build) {
+                    self.trusted.lock().insert(from.clone());
+                }
+                self.saw_active(echo.as_ref().map_or(0, |echo| echo.active));
+                // An error means that the caller has given up.
+                let _ = caller.send(echo);
+            }
+            _ => return false,
+        }
+        true
+    }
+
+    fn echo(&self, op: &Op) -> Option<Answer> {
+        let Op::StateMachine(StateMachineOp::Apply { name, command }) = op else { return None };
+        let command = command.strip_prefix(PREFIX).filter(|_| name == self.own.name())?;
+        let recode = std::panic::AssertUnwindSafe(|| self.own.recode(command).ok());
+        let command = std::panic::catch_unwind(recode).ok().flatten();
+        let echo = Echo {
+            build: self.build,
+            supported: self.own.supported_version(),
+            active: self.active(),
+            command,
+        };
+        let reply = Reply::StateMachine {
+            answer: quorate_raft::encode(&echo).ok()?,
+            revision: Revision(0),
+        };
+        Some(Answer::Written {
+            reply,
+            at: LogId::ZERO,
+            reached: ConsistencyLevel::Quorum,
+            acked: Vec::new(),
+        })
+    }
+}
+
+/// If the message is lost, the dry run times out and is repeated.
+fn send(transport: &Transport, to: &NodeId, message: &PeerMessage) {
+    if let Ok(bytes) = quorate_wire::encode(message) {
+        let _ = transport.send(to, Lane::Live, bytes.into());
+    }
+}
+
+/// If the executable cannot be read, this is a random number, so every command gets a dry run.
+fn executable_checksum() -> u32 {
+    static CHECKSUM: OnceLock<u32> = OnceLock::new();
+    let read = || -> io::Result<u32> {
+        // On Linux this is the running program, even if a deployment has replaced its file.
+        let file = std::fs::File::open("/proc/self/exe");
+        let mut file = file.or_else(|_| std::fs::File::open(std::env::current_exe()?))?;
+        let (mut checksum, mut buffer) = (0, vec![0; 1 << 20]);
+        while let length @ 1.. = file.read(&mut buffer)? {
+            checksum = crc32c::crc32c_append(checksum, &buffer[..length]);
+        }
+        Ok(checksum)
+    };
+    *CHECKSUM.get_or_init(|| read().unwrap_or_else(|_| quorate_tokio::entropy() as u32))
+}

@@ -1,0 +1,94 @@
+//! The limits at which the state refuses writes. Metrics, the log and the health summary all use this table.
+
+use quorate_dist_state::{Store, TICKETS_MAX};
+
+use crate::requests::STATE_BYTES_MAX;
+
+/// How much of a limit is in use.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LimitUsage {
+    /// `state_bytes`, `sessions` or `locks`.
+    pub name: &'static str,
+    /// The amount in use.
+    pub used: u64,
+    /// The limit.
+    pub max: u64,
+    /// What is limited, what is refused at the limit, and how to make room.
+    texts: [&'static str; 3],
+}
+
+impl LimitUsage {
+    /// The usage of all limits of `store`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of(store: &Store) -> [Self; 3] {
+        let row = |name, used, max, texts| Self { name, used, max, texts };
+        [
+            row(
+                "state_bytes",
+                store.bytes(),
+                STATE_BYTES_MAX,
+                ["size of the state", "writes", "Delete keys"],
+            ),
+            row(
+                "sessions",
+                store.sessions_len() as u64,
+                store.limits().sessions_max,
+                [
+                    "number of sessions",
+                    "new sessions",
+                    "Close unused sessions, or shorten their TTL",
+                ],
+            ),
+            row(
+                "locks",
+                store.lock_calls_len() as u64,
+                TICKETS_MAX as u64,
+                ["number of locks and waiters", "new locks", "Release locks, or shorten their TTL"],
+            ),
+        ]
+    }
+
+    /// A title and the next step, from 80 % of the limit on.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn problem(&self) -> Option<(String, String)> {
+        let Self { used, max, texts: [what, refused, fix], .. } = self;
+        let title = match (used * 100).checked_div(*max)? {
+            ..80 => return None,
+            80..99 => format!("The {what} is close to its limit"),
+            _ => format!("The {what} has reached its limit"),
+        };
+        Some((title, format!("{fix}: the {what} is {used}, and {refused} are refused at {max}.")))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_core::{Applied, ClusterTime, LogId, LogIndex, Term};
+    use quorate_dist_state::{Command, Limits, Op, Reply};
+
+    use super::*;
+
+    #[test]
+    fn a_limit_is_reported_before_and_while_it_refuses() {
+        let mut store = Store::new(Limits { sessions_max: 10, ..Limits::default() });
+        let titles = (1..=11).map(|index| {
+            let at = Applied {
+                id: LogId { term: Term(1), index: LogIndex(index) },
+                time: ClusterTime::ZERO,
+            };
+            let reply =
+                store.apply(at, Command { tag: None, op: Op::OpenSession { ttl_ms: 5_000 } });
+            assert_eq!(matches!(reply, Reply::Rejected(_)), index == 11);
+            LimitUsage::of(&store).iter().filter_map(LimitUsage::problem).map(|it| it.0).collect()
+        });
+        let titles: Vec<String> = titles.collect();
+        let (close, reached) = (
+            "The number of sessions is close to its limit",
+            "The number of sessions has reached its limit",
+        );
+        assert_eq!(titles[6..], ["", close, close, reached, reached]);
+    }
+}

@@ -1,0 +1,127 @@
+//! Keeps a command out of the log until all members can apply it.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_core::{BootClock, Clock as _, Instant, MemberKind, NodeId};
+use quorate_machine::internal::{DryRuns, Echo, is_same_data};
+
+use crate::runtime::inner::Inner;
+use crate::{Failure, NodeStatus};
+
+/// How long a dry run waits for a member that hangs.
+const ECHO_MAX: Duration = Duration::from_millis(500);
+const RETRY_AFTER: Duration = Duration::from_millis(20);
+
+/// Returns the encoding of `command` to propose: the shortest one that means the same to all builds.
+pub(super) async fn agree_on(
+    inner: &Inner,
+    mut command: Bytes,
+    required: u32,
+    end: Instant,
+) -> Result<Bytes, Failure> {
+    let Some(runs) = &inner.dry_runs else { return Ok(command) };
+    let original = command.clone();
+    loop {
+        let status = inner.published.status();
+        // Echoes also carry the active version, which a witness or a lagging node does not know.
+        let needs_version = required > runs.active().max(1);
+        let needs_echo = |id: &NodeId| {
+            *id != inner.me && has_data(&status, id) && (needs_version || !runs.trusts(id))
+        };
+        let asked = status
+            .configuration
+            .ids()
+            .filter(|id| status.connected.contains(*id) && needs_echo(id));
+        let echoes = ask(inner, runs, asked, &original, end).await;
+        let active = runs.active();
+        if required > active && active > 0 {
+            return Err(Failure::UpgradePending { required, active });
+        }
+        let mut members = Vec::new();
+        for (id, echo) in echoes.iter().filter_map(|(id, echo)| Some((id, echo.as_ref()?))) {
+            let is_lossless = |echo: &&Bytes| {
+                runs.own.recode(echo).is_ok_and(|read| is_same_data(&read, &original))
+            };
+            match echo.command.as_ref().filter(|echo| **echo == original || is_lossless(echo)) {
+                Some(echo) if echo.len() < command.len() => command = echo.clone(),
+                Some(_) => {}
+                None => members.push(id.clone()),
+            }
+        }
+        if !members.is_empty() {
+            return Err(Failure::StateMachineMissing { members });
+        }
+        let agrees = |id: &NodeId| !needs_echo(id) || echoes.iter().any(|(echoed, _)| echoed == id);
+        // Before this node has joined, only the leader can check the command.
+        let is_agreed = status.configuration.is_empty() || status.configuration.has_quorum(agrees);
+        if is_agreed && required <= active.max(1) {
+            return Ok(command);
+        }
+        if inner.stop.ended().is_set() {
+            return Err(Failure::Stopping);
+        }
+        if BootClock.now() + RETRY_AFTER >= end {
+            return Err(Failure::NoLeader);
+        }
+        inner.calls.sleep(RETRY_AFTER).await;
+    }
+}
+
+/// Asks every data member whether it supports `version`. Gossip would be stale just after a rollback.
+pub(super) async fn check_all_support(
+    inner: &Inner,
+    version: u32,
+    end: Instant,
+) -> Result<(), Failure> {
+    let status = inner.published.status();
+    let Some(runs) = inner.dry_runs.as_ref().filter(|_| !status.configuration.is_empty()) else {
+        return Err(Failure::NoLeader);
+    };
+    let others =
+        || status.configuration.ids().filter(|id| **id != inner.me && has_data(&status, id));
+    let echoes =
+        ask(inner, runs, others().filter(|id| status.connected.contains(*id)), &[], end).await;
+    let supports = |id: &NodeId| {
+        echoes.iter().any(|(from, echo)| {
+            from == id && echo.as_ref().is_some_and(|it| it.supported >= version)
+        })
+    };
+    let members: Vec<NodeId> = others().filter(|id| !supports(id)).cloned().collect();
+    if members.is_empty() || runs.active() >= version {
+        Ok(())
+    } else {
+        Err(Failure::UpgradeBlocked { version, members })
+    }
+}
+
+fn has_data(status: &NodeStatus, id: &NodeId) -> bool {
+    status.configuration.kind(id) != Some(MemberKind::Witness)
+}
+
+/// The answers of those `peers` that respond in time.
+fn ask<'a, I: Iterator<Item = &'a NodeId>>(
+    inner: &'a Inner,
+    runs: &DryRuns,
+    peers: I,
+    command: &[u8],
+    end: Instant,
+) -> impl Future<Output = Vec<(NodeId, Option<Echo>)>> + use<'a, I> {
+    let asked: Vec<_> =
+        peers.map(|id| (id.clone(), runs.ask(inner.network.transport(), id, command))).collect();
+    async move {
+        let mut echoes = Vec::new();
+        if asked.is_empty() {
+            return echoes;
+        }
+        let mut late = std::pin::pin!(inner.calls.sleep(ECHO_MAX.min(end.since(BootClock.now()))));
+        for (id, answer) in asked {
+            tokio::select! {
+                biased;
+                Ok(echo) = answer => echoes.push((id, echo)),
+                () = &mut late => {}
+            }
+        }
+        echoes
+    }
+}

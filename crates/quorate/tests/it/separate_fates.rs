@@ -1,0 +1,134 @@
+//! A slow, blocked or panicking program does not harm its cluster, and a node that has ended holds nothing.
+
+use std::net::SocketAddr;
+use std::path::Path;
+use std::time::Duration;
+
+use quorate::{Applied, Node, NodeBuilder, StateMachine, StopReason};
+use serde::{Deserialize, Serialize};
+use tokio::runtime::Builder;
+
+use crate::common::{PATIENCE, member, until, until_advised};
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Counter(u64);
+
+#[derive(Serialize, Deserialize)]
+enum Step {
+    Count,
+    Block(Duration),
+    Panic,
+}
+
+impl StateMachine for Counter {
+    type Command = Step;
+    type Reply = u64;
+    fn apply(&mut self, _: Applied, step: Step) -> u64 {
+        match step {
+            Step::Count => self.0 += 1,
+            Step::Block(time) => block(time),
+            Step::Panic => panic!("no such step"),
+        }
+        self.0
+    }
+}
+
+#[expect(clippy::disallowed_methods, reason = "blocking is the fault under test")]
+fn block(time: Duration) {
+    std::thread::sleep(time);
+}
+
+fn counter(directory: &Path, id: &str, seed: Option<SocketAddr>) -> NodeBuilder<Counter> {
+    // Far below the times for which these tests block, and far above the delays of a busy machine.
+    let config = member(directory, id, seed)
+        .flag("election.timeout_min", "700ms")
+        .flag("election.timeout_max", "1400ms");
+    Node::builder(config.build().expect("a whole configuration"))
+        .state_machine("counter", Counter(0))
+}
+
+#[tokio::test]
+async fn neither_a_slow_command_nor_a_blocked_runtime_causes_an_election() {
+    let directory = tempfile::tempdir().unwrap();
+    let a = counter(directory.path(), "a", None).own_thread().start().await.unwrap();
+    let mut others = Vec::new();
+    for id in ["b", "c"] {
+        others.push(
+            counter(directory.path(), id, Some(a.address())).own_thread().start().await.unwrap(),
+        );
+    }
+    until("three voters", || a.cluster().info().voters == 3).await;
+    let machine = a.machine().within(PATIENCE);
+    assert_eq!(machine.apply(Step::Count).await, Ok(1));
+    let term = a.status().term;
+
+    assert_eq!(machine.apply(Step::Block(Duration::from_secs(2))).await, Ok(1));
+    until_advised(&a.untyped(), "the state machine `counter` took 2.").await;
+    // This runtime has one thread.
+    block(Duration::from_secs(5));
+    until_advised(&a.untyped(), "the tokio runtime of a was blocked").await;
+    assert_eq!(others[0].machine().within(PATIENCE).apply(Step::Count).await, Ok(2));
+    assert_eq!([&a, &others[0], &others[1]].map(|node| node.status().term), [term; 3]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn concurrent_commands_get_their_own_replies_and_reads_are_not_starved() {
+    let directory = tempfile::tempdir().unwrap();
+    let node = counter(directory.path(), "a", None).start().await.unwrap();
+    let mut callers = tokio::task::JoinSet::new();
+    for _ in 0..16 {
+        let (machine, state) = (node.machine().within(PATIENCE), node.state().within(PATIENCE));
+        callers.spawn(async move {
+            let mut replies = Vec::new();
+            for _ in 0..25 {
+                let reply = machine.apply(Step::Count).await.unwrap();
+                state.set("between", "commands").await.unwrap();
+                assert!(machine.read(|counter| counter.0).await.unwrap() >= reply);
+                replies.push(reply);
+            }
+            replies
+        });
+    }
+    let mut replies = callers.join_all().await.concat();
+    replies.sort_unstable();
+    assert_eq!(replies, (1..=400).collect::<Vec<u64>>());
+}
+
+#[tokio::test]
+async fn a_panic_names_the_state_machine_and_frees_the_port_and_the_directory() {
+    let directory = tempfile::tempdir().unwrap();
+    let node = counter(directory.path(), "a", None).start().await.unwrap();
+    assert!(node.machine().within(PATIENCE).apply(Step::Panic).await.is_err());
+    let StopReason::StateMachinePanicked(text) = node.stopped().await else {
+        panic!("another reason")
+    };
+    assert!(
+        text.starts_with("the state machine `counter` panicked in `apply` at log index"),
+        "{text}"
+    );
+    assert!(text.contains("(no such step)"), "{text}");
+    assert_holds_nothing(&node);
+}
+
+fn assert_holds_nothing(node: &Node<Counter>) {
+    quorate::offline::lock(node.config().node.data_dir.as_ref().expect("a data directory"))
+        .expect("the directory is free");
+    std::net::UdpSocket::bind(node.address()).expect("the port is free");
+}
+
+#[test]
+fn a_node_holds_nothing_once_its_runtime_is_dropped() {
+    let directory = tempfile::tempdir().unwrap();
+    for round in 1..=6 {
+        let runtime = Builder::new_current_thread().enable_all().build().unwrap();
+        let node = runtime.block_on(async {
+            let builder = counter(directory.path(), "a", None);
+            let node =
+                if round % 2 == 0 { builder.own_thread() } else { builder }.start().await.unwrap();
+            assert_eq!(node.machine().within(PATIENCE).apply(Step::Count).await, Ok(round));
+            node
+        });
+        drop(runtime);
+        assert_holds_nothing(&node);
+    }
+}

@@ -1,0 +1,283 @@
+//! Rolling upgrades and rollbacks of the program's state machine.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::Path;
+
+use quorate::{
+    Applied, ApplyError, ConfigBuilder, Failure, Node, NodeId, StateMachine, StateMachineHandle,
+};
+use serde::{Deserialize, Serialize};
+
+use crate::common::{PATIENCE, member, until, until_advised};
+
+/// The first build. With a `FEE`, it is a build that changes the rule and forgets to raise `VERSION`.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Old<const FEE: u64 = 0> {
+    sum: u64,
+}
+
+#[derive(Serialize, Deserialize)]
+enum OldOrder {
+    Pay { amount: u64 },
+}
+
+impl<const FEE: u64> StateMachine for Old<FEE> {
+    type Command = OldOrder;
+    type Reply = u64;
+    fn apply(&mut self, _: Applied, OldOrder::Pay { amount }: OldOrder) -> u64 {
+        self.sum += amount - FEE;
+        self.sum
+    }
+}
+
+/// Version 2 has a fee and refunds. Tips and the other new fields are not tied to the version.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct New {
+    sum: u64,
+    #[serde(default)]
+    fee: u64,
+    #[serde(default)]
+    tips: u64,
+}
+
+#[derive(Serialize, Deserialize)]
+enum Order {
+    Pay {
+        amount: u64,
+        #[serde(default)]
+        tip: Option<u64>,
+        #[serde(default = "three")]
+        days: u8,
+    },
+    Refund,
+    Audit,
+}
+
+const fn three() -> u8 {
+    3
+}
+
+impl StateMachine for New {
+    const VERSION: u32 = 2;
+    type Command = Order;
+    type Reply = u64;
+
+    fn upgrade(&mut self, _: u32) {
+        self.fee += 1;
+    }
+
+    fn required_version(order: &Order) -> u32 {
+        if matches!(order, Order::Refund) { 2 } else { 1 }
+    }
+
+    fn apply(&mut self, _: Applied, order: Order) -> u64 {
+        match order {
+            Order::Pay { amount, tip, .. } => {
+                self.sum += amount - self.fee;
+                self.tips += tip.unwrap_or(0);
+            }
+            Order::Refund => self.sum = 0,
+            Order::Audit => {}
+        }
+        self.sum
+    }
+}
+
+const fn pay(tip: Option<u64>) -> Order {
+    Order::Pay { amount: 100, tip, days: 3 }
+}
+
+async fn try_start<S: StateMachine + Default>(config: ConfigBuilder) -> Result<Node<S>, String> {
+    let builder = Node::builder(config.build().expect("a whole configuration"))
+        .state_machine("shop", S::default());
+    builder.start().await.map_err(|error| format!("{error:?}"))
+}
+
+async fn start<S: StateMachine + Default>(
+    directory: &Path,
+    id: &str,
+    seed: Option<SocketAddr>,
+) -> Node<S> {
+    try_start(member(directory, id, seed)).await.expect("it starts")
+}
+
+/// Replaces `node` with another build, and waits until it is connected to `peers` others.
+async fn redeploy<Before, S: StateMachine + Default>(node: Node<Before>, peers: usize) -> Node<S> {
+    let config = node.config().clone();
+    node.shutdown().await;
+    let node =
+        Node::builder(config).state_machine("shop", S::default()).start().await.expect("it starts");
+    until("its peers", || node.status().connected.len() == peers && node.status().leader.is_some())
+        .await;
+    node
+}
+
+fn shop<S: StateMachine>(node: &Node<S>) -> StateMachineHandle<S> {
+    node.machine().within(PATIENCE)
+}
+
+fn ids(names: &[&str]) -> Vec<NodeId> {
+    names.iter().map(|name| NodeId::new(name).expect("an id")).collect()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_upgrade_can_be_rolled_back_until_it_is_finalized() {
+    let directory = tempfile::tempdir().unwrap();
+    let a = start::<Old>(directory.path(), "a", None).await;
+    let b = start::<Old>(directory.path(), "b", Some(a.address())).await;
+    let c = start::<Old>(directory.path(), "c", Some(a.address())).await;
+    until("three voters", || a.cluster().info().voters == 3).await;
+    assert_eq!(shop(&a).apply(OldOrder::Pay { amount: 100 }).await, Ok(100));
+
+    let c = redeploy::<_, New>(c, 2).await;
+    let mut sum = 100;
+    for leader in ["c", "a"] {
+        let to = NodeId::new(leader).unwrap();
+        while [a.status(), c.status()].iter().any(|status| status.leader.as_ref() != Some(&to)) {
+            let _ = c.cluster().transfer_leadership(Some(to.clone()), PATIENCE).await;
+        }
+        let refused =
+            Err(ApplyError::Failed(Failure::StateMachineMissing { members: ids(&["a", "b"]) }));
+        for order in [pay(Some(7)), pay(Some(0)), Order::Audit] {
+            assert_eq!(shop(&c).apply(order).await, refused, "led by {leader}");
+        }
+        sum += 100;
+        assert_eq!(
+            shop(&c).apply(pay(None)).await,
+            Ok(sum),
+            "`days` is at its default, and there is no fee yet"
+        );
+    }
+    let pending = Err(ApplyError::Failed(Failure::UpgradePending { required: 2, active: 1 }));
+    assert_eq!(shop(&c).apply(Order::Refund).await, pending);
+    let blocked = |members| {
+        Err(ApplyError::Failed(Failure::UpgradeBlocked { version: 2, members: ids(members) }))
+    };
+    assert_eq!(shop(&c).finalize_upgrade().await, blocked(&["a", "b"]));
+
+    let b = redeploy::<_, New>(b, 2).await;
+    let b = redeploy::<_, Old>(b, 2).await;
+    assert_eq!(shop(&b).read(|shop| shop.sum).await, Ok(300));
+    let b = redeploy::<_, New>(b, 2).await;
+    until("c reaches b", || c.status().connected.len() == 2).await;
+    assert_eq!(shop(&c).finalize_upgrade().await, blocked(&["a"]));
+    let a = redeploy::<_, New>(a, 2).await;
+    until("c reaches a", || c.status().connected.len() == 2).await;
+    until_advised(&c.untyped(), "call `finalize_upgrade`").await;
+    for node in [&c, &a] {
+        assert_eq!(shop(node).finalize_upgrade().await, Ok(2));
+    }
+    assert_eq!(shop(&a).apply(pay(Some(7))).await, Ok(399), "only later payments have the fee");
+    assert_eq!(shop(&b).apply(Order::Refund).await, Ok(0));
+
+    b.shutdown().await;
+    let refused =
+        try_start::<Old>(member(directory.path(), "b", Some(a.address()))).await.unwrap_err();
+    assert!(refused.contains("`shop` is at version 2, but this program supports 1"), "{refused}");
+    let b = start::<New>(directory.path(), "b", Some(a.address())).await;
+    assert_eq!(shop(&b).read(|shop| (shop.fee, shop.tips)).await, Ok((1, 7)));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_cluster_starts_at_its_version_and_a_witness_learns_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let a = start::<New>(directory.path(), "a", None).await;
+    assert_eq!(shop(&a).apply(Order::Refund).await, Ok(0));
+    let witness = member(directory.path(), "w", Some(a.address())).flag("cluster.witness", "true");
+    let _b = start::<New>(directory.path(), "b", Some(a.address())).await;
+    let witness = try_start::<New>(witness).await.unwrap();
+    until("the witness is a member", || {
+        witness.status().configuration.member(witness.id()).is_some()
+    })
+    .await;
+    assert_eq!(shop(&witness).apply(Order::Refund).await, Ok(0));
+    assert_eq!(shop(&witness).apply(pay(None)).await, Ok(99));
+}
+
+#[tokio::test]
+async fn a_restart_does_not_replay_old_commands_under_a_new_rule() {
+    let directory = tempfile::tempdir().unwrap();
+    let node = start::<Old>(directory.path(), "a", None).await;
+    assert_eq!(shop(&node).apply(OldOrder::Pay { amount: 100 }).await, Ok(100));
+    let node = redeploy::<_, Old<1>>(node, 0).await;
+    assert_eq!(shop(&node).apply(OldOrder::Pay { amount: 100 }).await, Ok(199));
+}
+
+/// The first build with more fields.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Noted {
+    sum: u64,
+    #[serde(default)]
+    note: String,
+    #[serde(skip_deserializing)]
+    cache: BTreeMap<String, u8>,
+    /// Without `default`, an empty list cannot be read back.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    list: Option<List>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+struct List {
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    items: Vec<u8>,
+}
+
+impl StateMachine for Noted {
+    type Command = Option<String>;
+    type Reply = ();
+    fn apply(&mut self, _: Applied, note: Option<String>) {
+        match note {
+            Some(note) => (self.cache, self.note) = ([(note.clone(), 1)].into(), note),
+            None => self.list = Some(List { items: Vec::new() }),
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_build_that_would_drop_a_field_needs_permission_unless_the_data_is_from_an_earlier_release()
+ {
+    for is_earlier_release in [false, true] {
+        let directory = tempfile::tempdir().unwrap();
+        let config = || member(directory.path(), "a", None);
+        let node = try_start::<Noted>(config()).await.unwrap();
+        shop(&node).apply(Some("keep".to_owned())).await.unwrap();
+        node.shutdown().await;
+        try_start::<Noted>(config())
+            .await
+            .expect("a build accepts its own snapshot")
+            .shutdown()
+            .await;
+        let refused = try_start::<Old>(config()).await.unwrap_err();
+        assert!(refused.contains("the field `note`"), "{refused}");
+        let allowed = if is_earlier_release {
+            std::fs::remove_dir_all(directory.path().join("a/state-machine")).unwrap();
+            config()
+        } else {
+            config().flag("state_machine.drop_fields", "note")
+        };
+        let node = try_start::<Old>(allowed).await.unwrap();
+        assert_eq!(shop(&node).read(|shop| shop.sum).await, Ok(0));
+        node.shutdown().await;
+        try_start::<Old>(config())
+            .await
+            .expect("the last snapshot no longer has the field")
+            .shutdown()
+            .await;
+    }
+}
+
+#[tokio::test]
+async fn a_state_that_cannot_be_read_back_does_not_replace_the_log() {
+    let directory = tempfile::tempdir().unwrap();
+    let config = || member(directory.path(), "a", None).flag("storage.compact_bytes", "65536");
+    let node = try_start::<Noted>(config()).await.unwrap();
+    shop(&node).apply(None).await.unwrap();
+    for _ in 0..10 {
+        node.state().set("filler", vec![0; 30_000]).await.unwrap();
+    }
+    until_advised(&node.untyped(), "cannot be saved and read back").await;
+    node.shutdown().await;
+    let node = try_start::<Noted>(config()).await.unwrap();
+    assert_eq!(shop(&node).read(|shop| shop.list.is_some()).await, Ok(true));
+}
