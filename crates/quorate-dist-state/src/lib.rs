@@ -24,9 +24,10 @@
 //! fn main() {
 //!     let (mut store, mut index) = (Store::new(Limits::default()), 0);
 //!     store.begin_format(4); // the newest log format, which has all operations
-//!     let mut apply = |millis, op| {
+//!     let mut apply = |millis: u64, op| {
 //!         index += 1;
-//!         store.apply(Applied { id: LogId::new(1, index), time: ClusterTime(millis) }, Command { tag: None, op })
+//!         let time = ClusterTime(millis * 1_000); // in microseconds
+//!         store.apply(Applied { id: LogId::new(1, index), time }, Command { tag: None, op })
 //!     };
 //!     let lock = LockOp::Acquire { name: "report".into(), owner: "a".into(), ttl_ms: 1_000, wait_ms: 0 };
 //!     let Reply::Lock(LockReply::Acquired { ticket, .. }) = apply(0, Op::Lock(lock)) else { panic!() };

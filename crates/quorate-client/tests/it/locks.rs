@@ -1,5 +1,6 @@
 //! Locks, transactions and watches of a remote client, with a real node.
 
+use std::task::{Context, Waker};
 use std::time::Duration;
 
 use quorate::{
@@ -153,7 +154,8 @@ async fn a_lock_that_its_caller_does_not_receive_is_given_back() {
     let (node, _data_dir) = node(|config| config).await;
     let client = client(&node).await;
     let mut lock = Box::pin(client.lock("x", Duration::from_secs(60 * 60)));
-    assert!(tokio::time::timeout(Duration::ZERO, &mut lock).await.is_err());
+    // Exactly one poll: even a timeout of zero lasts until the next tick, and the node may answer before that.
+    assert!(lock.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
     until(|| node.lock_stats().held > 0).await;
     // By this answer, the client has that of its lock.
     client.get("k").await.expect("an answer");
