@@ -58,6 +58,9 @@ impl<L: Link> State<L> {
     }
 }
 
+// Keeps `State` unwind-safe. A panic leaves nothing half-changed here, because each field is replaced as a whole.
+impl std::panic::RefUnwindSafe for OutsideStore {}
+
 impl OutsideStore {
     pub(super) fn election_max(&self) -> Duration {
         self.store.election_max()
