@@ -160,11 +160,13 @@ impl<S: LockService + Clone + 'static> Holder<'_, S> {
                 "could not record the end of an attempt before the shutdown"
             );
         };
+        // Runs don't wait for the contended index, but a job that stops at once must still be listed.
+        let registered = async { Ok::<_, LedgerError>(self.register().await?) };
+        let held = async { tokio::try_join!(biased; self.follow(work, clocks), registered) };
         tokio::select! {
             biased;
             () = shutdown => Ok(Duration::ZERO),
-            held = self.follow(work, clocks) => held,
-            Err(error) = self.register() => Err(error.into()),
+            held = held => held.map(|(pause, ())| pause),
             Err(error) = self.watch_commands() => Err(error.into()),
         }
     }
