@@ -26,6 +26,8 @@ pub(super) fn scenes() -> Scenes {
             let mut attempts = scene.offer(scene.cron(EACH_SECOND), succeed);
             attempts.next().await;
             scene.jobs().pause(scene.name).await.unwrap();
+            // A holder that dies before it has added the job to the index leaves that to the next one.
+            while !scene.jobs().list().await.unwrap().iter().any(|job| job.name == scene.name) {}
             scene.offers.shutdown().await;
             let mut attempts = scene.offer(scene.cron(EACH_SECOND), succeed);
             let paused = scene.until(|job| job.state == JobState::Paused && job.node.is_some() && !job.ignores_commands).await;
