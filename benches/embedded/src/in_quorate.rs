@@ -1,15 +1,35 @@
-//! A node of quorate with its shared state.
+//! A quorate node, with its shared state or with a state machine of the program.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use quorate::{Config, Found, Node, Query, ReadLevel, State};
+use quorate::{Applied, Config, Found, Node, NodeBuilder, Query, ReadLevel, State, StateMachine};
+use serde::{Deserialize, Serialize};
+use serde_bytes::ByteBuf;
 
 use crate::system::{Embedded, Status};
 
 /// The default of jobs.
 const LOCK_TTL: Duration = Duration::from_secs(10);
+
+pub(crate) fn builder(number: usize, directory: &Path, ports: &[u16]) -> Result<NodeBuilder> {
+    let addresses: Vec<String> = ports.iter().map(|port| format!("127.0.0.1:{port}")).collect();
+    let config = Config::builder()
+        .node_id(format!("n{number}"))
+        .data_dir(directory)
+        .bind(addresses[number].parse()?)
+        .seeds(addresses)
+        .enable_state()
+        .build()?;
+    Ok(Node::builder(config))
+}
+
+fn status<S>(node: &Node<S>) -> Status {
+    let is_leader = node.status().leader.as_ref() == Some(node.id());
+    Status { is_ready: node.is_ready(), is_leader }
+}
 
 #[derive(Debug, Clone)]
 pub(crate) struct Quorate {
@@ -18,24 +38,15 @@ pub(crate) struct Quorate {
 }
 
 impl Quorate {
-    pub(crate) async fn start(number: usize, directory: &Path, ports: &[u16]) -> Result<Self> {
-        let addresses: Vec<String> = ports.iter().map(|port| format!("127.0.0.1:{port}")).collect();
-        let config = Config::builder()
-            .node_id(format!("n{number}"))
-            .data_dir(directory)
-            .bind(addresses[number].parse()?)
-            .seeds(addresses)
-            .enable_state()
-            .build()?;
-        let node = Node::builder(config).start().await?;
+    pub(crate) async fn start(builder: NodeBuilder) -> Result<Self> {
+        let node = builder.start().await?;
         Ok(Self { state: node.state(), node: node.into() })
     }
 }
 
 impl Embedded for Quorate {
     async fn status(&self) -> Status {
-        let is_leader = self.node.status().leader.as_ref() == Some(self.node.id());
-        Status { is_ready: self.node.is_ready(), is_leader }
+        status(&self.node)
     }
 
     async fn put(&self, key: String, value: Vec<u8>) -> Result<()> {
@@ -56,6 +67,49 @@ impl Embedded for Quorate {
 
     async fn lock(&self, name: &'static str) -> Result<()> {
         self.state.lock(name, LOCK_TTL).await?.release().await?;
+        Ok(())
+    }
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+struct Map(BTreeMap<String, ByteBuf>);
+
+#[derive(Debug, Serialize, Deserialize)]
+struct Put {
+    key: String,
+    value: ByteBuf,
+}
+
+impl StateMachine for Map {
+    type Command = Put;
+    type Reply = ();
+
+    fn apply(&mut self, _: Applied, Put { key, value }: Put) {
+        self.0.insert(key, value);
+    }
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct OwnStateMachine(Node<Map>);
+
+impl OwnStateMachine {
+    pub(crate) async fn start(builder: NodeBuilder) -> Result<Self> {
+        Ok(Self(builder.state_machine("map", Map::default()).start().await?))
+    }
+}
+
+impl Embedded for OwnStateMachine {
+    async fn status(&self) -> Status {
+        status(&self.0)
+    }
+
+    async fn put(&self, key: String, value: Vec<u8>) -> Result<()> {
+        Ok(self.0.machine().apply(Put { key, value: value.into() }).await?)
+    }
+
+    async fn get(&self, key: String) -> Result<()> {
+        let exists = self.0.machine().read(move |map| map.0.contains_key(&key)).await?;
+        ensure!(exists, "the key does not exist");
         Ok(())
     }
 }

@@ -76,7 +76,7 @@ struct Options {
     #[arg(long, value_name = "N", default_value_t = 10)]
     kills: usize,
     /// The systems to compare.
-    #[arg(long, value_name = "LIST", value_delimiter = ',', default_values_t = System::ALL)]
+    #[arg(long, value_name = "LIST", value_delimiter = ',', default_values_t = System::DEFAULT)]
     systems: Vec<System>,
 }
 

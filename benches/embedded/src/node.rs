@@ -12,7 +12,7 @@ use tokio::io::{AsyncBufReadExt as _, BufReader, Lines, Stdin, stdin};
 
 use crate::in_hiqlite::{Cache, Sqlite};
 use crate::in_openraft::Openraft;
-use crate::in_quorate::Quorate;
+use crate::in_quorate::{self, OwnStateMachine, Quorate};
 use crate::load::{self, Load};
 use crate::system::{Embedded, System};
 
@@ -53,8 +53,14 @@ impl Order {
 #[tokio::main]
 pub(crate) async fn run(arguments: &NodeArgs) -> Result<()> {
     let NodeArgs { system, number, directory, ports } = arguments;
+    let quorate = || in_quorate::builder(*number, directory, ports);
     match system {
-        System::Quorate => serve(Quorate::start(*number, directory, ports).await?).await,
+        System::Quorate => serve(Quorate::start(quorate()?).await?).await,
+        System::QuorateShared => serve(Quorate::start(quorate()?.share_runtime()).await?).await,
+        System::QuorateSharedStateMachine => {
+            serve(OwnStateMachine::start(quorate()?.share_runtime()).await?).await
+        }
+        System::QuorateStateMachine => serve(OwnStateMachine::start(quorate()?).await?).await,
         System::HiqliteSqlite => serve(Sqlite::start(*number, directory, ports).await?).await,
         System::HiqliteCache => serve(Cache::start(*number, directory, ports).await?).await,
         System::Openraft => serve(Openraft::start(*number, directory, ports).await?).await,

@@ -11,19 +11,29 @@ use crate::load::Work;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum System {
     Quorate,
+    /// quorate with `NodeBuilder::share_runtime`.
+    QuorateShared,
+    /// quorate with a map as the program's own state machine.
+    QuorateStateMachine,
+    /// Both of these.
+    QuorateSharedStateMachine,
     HiqliteSqlite,
     HiqliteCache,
     Openraft,
 }
 
 impl System {
-    pub(crate) const ALL: [Self; 4] =
+    /// The systems that are compared by default.
+    pub(crate) const DEFAULT: [Self; 4] =
         [Self::Quorate, Self::HiqliteSqlite, Self::HiqliteCache, Self::Openraft];
 
     /// The name in the tables.
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Quorate => "quorate",
+            Self::QuorateShared => "quorate, shared runtime",
+            Self::QuorateSharedStateMachine => "quorate, shared runtime, state machine",
+            Self::QuorateStateMachine => "quorate, state machine",
             Self::HiqliteSqlite => "hiqlite, SQLite",
             Self::HiqliteCache => "hiqlite, cache",
             Self::Openraft => "openraft, raft-log",
@@ -33,7 +43,11 @@ impl System {
     /// The number of ports that a node needs.
     pub(crate) const fn ports(self) -> usize {
         match self {
-            Self::Quorate | Self::Openraft => 1,
+            Self::Quorate
+            | Self::QuorateShared
+            | Self::QuorateStateMachine
+            | Self::QuorateSharedStateMachine
+            | Self::Openraft => 1,
             Self::HiqliteSqlite | Self::HiqliteCache => 2,
         }
     }
@@ -41,9 +55,12 @@ impl System {
     /// Whether the system has such requests.
     pub(crate) const fn supports(self, work: Work) -> bool {
         match work {
-            Work::Put | Work::LocalGet => true,
+            Work::Put => true,
+            Work::LocalGet => {
+                !matches!(self, Self::QuorateStateMachine | Self::QuorateSharedStateMachine)
+            }
             Work::Get => !matches!(self, Self::HiqliteCache),
-            Work::Lock => matches!(self, Self::Quorate | Self::HiqliteCache),
+            Work::Lock => matches!(self, Self::Quorate | Self::QuorateShared | Self::HiqliteCache),
         }
     }
 }
@@ -53,6 +70,9 @@ impl fmt::Display for System {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Quorate => "quorate",
+            Self::QuorateShared => "quorate-shared",
+            Self::QuorateSharedStateMachine => "quorate-shared-state-machine",
+            Self::QuorateStateMachine => "quorate-state-machine",
             Self::HiqliteSqlite => "hiqlite-sqlite",
             Self::HiqliteCache => "hiqlite-cache",
             Self::Openraft => "openraft",
@@ -82,7 +102,9 @@ pub(crate) trait Embedded: Clone + Send + Sync + 'static {
     }
 
     /// Reads `key` from the data of this node. The key must exist.
-    fn get_local(&self, key: String) -> impl Future<Output = Result<()>> + Send;
+    fn get_local(&self, _key: String) -> impl Future<Output = Result<()>> + Send {
+        async { bail!("this system has no local get") }
+    }
 
     /// Waits for the lock `name`, and releases it.
     fn lock(&self, _name: &'static str) -> impl Future<Output = Result<()>> + Send {

@@ -72,6 +72,7 @@ mod machine;
 mod master_source;
 #[cfg(feature = "mutants")]
 mod mutants;
+mod panic_message;
 mod peer_source;
 mod persist_barrier;
 mod progress;
@@ -117,6 +118,7 @@ pub use machine::{Lane, Machine, Outbox};
 pub use master_source::{FixedMaster, MasterNomination, MasterSource, NamedMaster};
 #[cfg(feature = "mutants")]
 pub use mutants::{choose_mutant, chosen_mutant, mutant_active, mutant_reached};
+pub use panic_message::panic_message;
 pub use peer_source::{DnsPeers, PeerSource};
 pub use persist_barrier::{PersistBarrier, Token};
 pub use progress::{Lag, PeerState, Position, Replica};

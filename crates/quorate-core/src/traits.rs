@@ -60,6 +60,12 @@ pub trait RawStateMachine: Send {
     /// Encodes the whole state.
     fn snapshot(&self) -> Bytes;
 
+    /// Like [`snapshot`](Self::snapshot), but `None` if the state cannot be saved now. The node then keeps its log, and
+    /// asks again later.
+    fn try_snapshot(&self) -> Option<Bytes> {
+        Some(self.snapshot())
+    }
+
     /// Replaces the state with a state that [`snapshot`](Self::snapshot) encoded.
     ///
     /// # Errors

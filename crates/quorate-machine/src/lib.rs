@@ -67,7 +67,6 @@ mod disk_trust;
 mod effect;
 mod event;
 mod expiry;
-mod fields;
 mod follower_reads;
 mod forwards;
 mod leadership_transfer;
@@ -89,7 +88,6 @@ mod setup;
 mod state;
 mod state_machine;
 mod status;
-mod supervision;
 mod turn;
 mod uptime;
 mod usage;
@@ -111,14 +109,14 @@ pub use usage::LimitUsage;
 /// Internals used by the runtime and the offline tools of `quorate`. Not covered by semantic versioning.
 #[doc(hidden)]
 pub mod internal {
+    pub use quorate_raft::internal::*;
+
     pub use crate::applier::Applier;
-    pub use crate::fields::is_same_data;
     pub use crate::peers::{BOOTSTRAP_TAG, MAY_CREATE};
     pub use crate::rolled_back::command;
     #[cfg(feature = "tokio")]
     pub use crate::running::dry_runs::{DryRuns, Echo};
     pub use crate::state_machine::Unreadable;
     pub use crate::status::CUT_OFF;
-    pub use crate::supervision::{CallTimer, StateMachinePanic, Supervision};
     pub use crate::witness::is_of_witness;
 }

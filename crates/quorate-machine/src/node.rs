@@ -124,6 +124,14 @@ impl NodeMachine {
             return Err(error.clone().into());
         }
         node.raft.check_tail()?;
+        // New nodes are strict, so they must get the state without that field.
+        if node.raft.applier().own().is_some_and(NamedStateMachine::has_dropped_field) {
+            node.raft.snapshot_wanted(
+                now,
+                quorate_core::LogView::tip(node.log()).index.next(),
+                out,
+            );
+        }
         node.update_peers(now, out);
         node.settle(now, out);
         node.raft.wake_rollback_check(now, out);

@@ -3,16 +3,15 @@
 use std::any::Any;
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use quorate_core::{Applied, ClusterTime, LogId, RawStateMachine, RestoreError};
 use quorate_dist_state::{Limits, OtherStateMachine, StateMachineOp};
+use quorate_raft::internal::Supervision;
 use quorate_raft::{
     EncodedStateMachine, StateMachine, decode, encode, finalization, split_version,
 };
-
-use crate::fields::lost_field;
-use crate::supervision::Supervision;
 
 /// A [`StateMachine`] with its name, for [`NodeMachine::with_state_machine`](crate::NodeMachine) and the
 /// offline tools.
@@ -69,6 +68,11 @@ impl NamedStateMachine {
 
     pub(crate) const fn active_version(&self) -> u32 {
         self.version
+    }
+
+    /// Whether this program has dropped a field of the stored data, with only a warning.
+    pub(crate) fn has_dropped_field(&self) -> bool {
+        self.supervision.has_warned.load(Ordering::Relaxed)
     }
 
     /// Moves the state out, so that a command need not copy it.
@@ -190,13 +194,7 @@ impl NamedStateMachine {
 
     /// Encodes the state, and makes sure that it can be decoded again. O(state).
     pub(crate) fn encode_checked(&self) -> Result<Bytes, RestoreError> {
-        let read_back = |state: Bytes| {
-            let decoded = self.call("deserialize", || self.state.decode(&state))?;
-            let recoded = self.call("serialize", || decoded.encode())?;
-            // What this build itself skips when it reads, such as a cache, must not look like data of a newer one.
-            Ok(if lost_field(&state, &recoded, &[]).is_some() { recoded } else { state })
-        };
-        self.encode().and_then(read_back).map_err(|error| {
+        self.call("serialize", || self.state.encode_checked()).map_err(|error| {
             RestoreError(format!(
                 "the state machine `{}` cannot be saved and read back ({}): deploy a build that fixes its serde attributes",
                 self.name, error.0
@@ -268,6 +266,7 @@ trait Erased: Send + Sync {
     fn recode(&self, command: &[u8]) -> Result<Bytes, RestoreError>;
     fn apply(&mut self, at: Applied, command: &[u8]) -> Bytes;
     fn encode(&self) -> Result<Bytes, RestoreError>;
+    fn encode_checked(&self) -> Result<Bytes, RestoreError>;
     fn decode(&self, state: &[u8]) -> Result<Arc<dyn Erased>, RestoreError>;
     fn digest(&self) -> u64;
 }
@@ -303,6 +302,10 @@ impl<S: StateMachine> Erased for EncodedStateMachine<S> {
 
     fn encode(&self) -> Result<Bytes, RestoreError> {
         Self::encode_state(self)
+    }
+
+    fn encode_checked(&self) -> Result<Bytes, RestoreError> {
+        Self::encode_and_read_back(self)
     }
 
     fn decode(&self, state: &[u8]) -> Result<Arc<dyn Erased>, RestoreError> {

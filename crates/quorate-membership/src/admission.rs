@@ -8,6 +8,7 @@ use quorate_core::{ClusterId, NodeId, mutant};
 use crate::Event;
 use crate::node::{Node, Route};
 use crate::packet::{Body, Packet};
+use crate::seed_list::SeedList;
 use crate::throttle::Throttle;
 use crate::update::Protocol;
 
@@ -30,13 +31,20 @@ impl Admission {
     }
 
     /// Whether a packet is accepted.
-    pub(crate) fn admits(&mut self, from: Route, packet: &Packet, node: &mut Node) -> bool {
+    pub(crate) fn admits(
+        &mut self,
+        from: Route,
+        packet: &Packet,
+        seeds: &mut SeedList,
+        node: &mut Node,
+    ) -> bool {
         if !Protocol::SUPPORTED.reads(packet.version) {
             self.other_version(from.0, packet.version, node);
             return false;
         }
         if packet.name != node.own().name && !mutant!("foreign-name-accepted") {
             node.counters.foreign_name += 1;
+            seeds.foreign_at(from.0, node.now());
             if self.sources.allows(node.now(), from.0) {
                 report_foreign_name(from, &packet.body, node);
             }
@@ -53,6 +61,7 @@ impl Admission {
         let (our_hash, their_hash) = (node.own().cluster, packet.cluster);
         if (our_hash != 0 && their_hash != 0 && our_hash != their_hash) || node.is_foreign(theirs) {
             node.counters.foreign_cluster += 1;
+            seeds.foreign_at(from.0, node.now());
             if self.ids.allows(node.now(), (Warning::Cluster, packet.from.clone())) {
                 if matches!(packet.body, Body::Announce { .. }) {
                     send_foreign(from, node);

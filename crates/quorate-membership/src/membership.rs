@@ -162,6 +162,11 @@ impl Membership {
         self.seeds.seeds(&self.node.names)
     }
 
+    /// The addresses of the seed list at which a node of another cluster has answered recently.
+    pub fn foreign_seeds(&self) -> impl Iterator<Item = SocketAddr> {
+        self.seeds.foreign(self.node.now())
+    }
+
     /// Equal on two nodes exactly if their live members and incarnations are equal (except with a
     /// probability of 2^-64).
     #[must_use]
@@ -253,7 +258,7 @@ impl Membership {
     /// Handles a packet from the network. O(updates log members).
     fn receive(&mut self, from: Route, packet: Packet) {
         self.node.counters.received += 1;
-        if !self.admission.admits(from, &packet, &mut self.node) {
+        if !self.admission.admits(from, &packet, &mut self.seeds, &mut self.node) {
             return;
         }
         if packet.from == self.node.own().me {

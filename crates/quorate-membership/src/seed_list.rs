@@ -38,6 +38,8 @@ struct SeedAddress {
     answered: Option<(NodeId, Instant)>,
     /// The pause before the next announce while the seed is silent.
     wait: Duration,
+    /// When a node of another cluster last sent a packet from this address.
+    foreign_at: Option<Instant>,
 }
 
 impl SeedAddress {
@@ -97,7 +99,7 @@ impl SeedList {
             self.addresses.entry(address).or_insert_with(|| {
                 node.set_timer(Timer::Seed(address), Duration::ZERO);
                 let (name, wait) = (name.clone(), node.config().announce_min);
-                SeedAddress { name, seq: None, asked: 0, answered: None, wait }
+                SeedAddress { name, seq: None, asked: 0, answered: None, wait, foreign_at: None }
             });
         }
     }
@@ -155,11 +157,25 @@ impl SeedList {
     pub(crate) fn answered_at(&mut self, address: SocketAddr, id: &NodeId, node: &mut Node) {
         let Some(seed) = self.addresses.get_mut(&address) else { return };
         seed.answered = Some((id.clone(), node.now()));
-        seed.wait = node.config().announce_min;
+        (seed.wait, seed.foreign_at) = (node.config().announce_min, None);
         if seed.seq.take().is_some() {
             self.waits = self.addresses.values().any(|seed| seed.seq.is_some());
         }
         node.set_timer(Timer::Seed(address), check_interval(node));
+    }
+
+    /// A node of another cluster sent a packet from `address`, which may be the address of a seed.
+    pub(crate) fn foreign_at(&mut self, address: SocketAddr, now: Instant) {
+        if let Some(seed) = self.addresses.get_mut(&address) {
+            seed.foreign_at = Some(now);
+        }
+    }
+
+    /// The addresses at which a node of another cluster has answered recently.
+    pub(crate) fn foreign(&self, now: Instant) -> impl Iterator<Item = SocketAddr> {
+        let is_foreign =
+            move |seed: &SeedAddress| seed.foreign_at.is_some_and(|at| now.since(at) < FOREIGN_FOR);
+        self.addresses.iter().filter(move |(_, seed)| is_foreign(seed)).map(|(address, _)| *address)
     }
 
     /// Whether the seed list of `id`, with the digest `theirs`, differs from this one in a way that
@@ -215,3 +231,6 @@ fn advertises(id: &NodeId, address: SocketAddr, node: &Node) -> bool {
 
 /// The number of checks that a seed may miss before it counts as silent.
 const MISSED_CHECKS_MAX: u32 = 3;
+
+/// Another cluster answers at most once a minute, and announces are up to half a minute apart.
+const FOREIGN_FOR: Duration = Duration::from_secs(100);

@@ -231,7 +231,10 @@ async fn start(server: Server, mut config: quorate::Config) -> Result<Node, (Exi
         config.storage = arbiter::STORAGE;
         disk = Some(arbiter::open(config.arbiter.clone()).await?);
     }
-    let mut node = store::plug_in(Node::builder(config)).await.map_err(|why| (Exit::Usage, why))?;
+    // Nothing in this program blocks the runtime.
+    let mut node = store::plug_in(Node::builder(config).share_runtime())
+        .await
+        .map_err(|why| (Exit::Usage, why))?;
     if let Some((disk, lease)) = disk {
         node = node.disk(disk).disk_lease(lease);
     }

@@ -4,10 +4,14 @@
 //! prefix too. Its first byte is reserved in `MessagePack`, so older code rejects both.
 
 use std::ops::Deref;
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use quorate_core::{Applied, RestoreError};
 
+use crate::fields::lost_field;
+use crate::supervision::Supervision;
 use crate::{StateMachine, decode, encode};
 
 const VERSION_MARK: u8 = 0xc1;
@@ -34,12 +38,19 @@ pub const fn split_version(bytes: &[u8]) -> (Option<u32>, &[u8]) {
 pub struct EncodedStateMachine<S> {
     state: S,
     version: u32,
+    /// Set by `Raft`. A node of the crate `quorate` checks the data itself.
+    supervision: Option<Arc<AssertUnwindSafe<Supervision>>>,
 }
 
 impl<S: StateMachine> EncodedStateMachine<S> {
     /// The state machine with this state, at version 1.
     pub const fn new(state: S) -> Self {
-        Self { state, version: 1 }
+        Self { state, version: 1, supervision: None }
+    }
+
+    #[cfg(feature = "tokio")]
+    pub(crate) fn supervised(state: S, supervision: Supervision) -> Self {
+        Self { supervision: Some(Arc::new(AssertUnwindSafe(supervision))), ..Self::new(state) }
     }
 
     /// Encodes `command`.
@@ -68,12 +79,21 @@ impl<S: StateMachine> EncodedStateMachine<S> {
         })
     }
 
+    /// Encodes the state, and makes sure that it can be decoded again.
+    #[doc(hidden)]
+    pub fn encode_and_read_back(this: &Self) -> Result<Bytes, RestoreError> {
+        let state = Self::encode_state(this)?;
+        let recoded = Self::encode_state(&Self::decode_state(&state)?)?;
+        // What this build itself skips when it reads, such as a cache, must not look like data of a newer one.
+        Ok(if lost_field(&state, &recoded, &[]).is_some() { recoded } else { state })
+    }
+
     /// Decodes a state with its version.
     #[doc(hidden)]
     pub fn decode_state(bytes: &[u8]) -> Result<Self, RestoreError> {
         let (version, state) = split_version(bytes);
         let version = Self::supported(version.unwrap_or(1))?;
-        Ok(Self { state: decode(state)?, version })
+        Ok(Self { state: decode(state)?, version, supervision: None })
     }
 
     fn supported(version: u32) -> Result<u32, RestoreError> {
@@ -86,10 +106,22 @@ impl<S: StateMachine> EncodedStateMachine<S> {
         )))
     }
 
+    fn check_loss(
+        &self,
+        stored: &[u8],
+        recode: impl FnOnce() -> Result<Bytes, RestoreError>,
+    ) -> Result<(), RestoreError> {
+        self.supervision
+            .as_ref()
+            .map_or(Ok(()), |it| it.check_loss(std::any::type_name::<S>(), stored, &recode()?))
+    }
+
     fn try_apply(&mut self, at: Applied, command: &[u8]) -> Result<Bytes, RestoreError> {
         // The caller cannot read an empty answer, and reports that.
         let (Some(to), []) = split_version(command) else {
-            return Ok(encode(&self.state.apply(at, decode(command)?)).unwrap_or_default());
+            let decoded = decode::<S::Command>(command)?;
+            self.check_loss(command, || encode(&decoded))?;
+            return Ok(encode(&self.state.apply(at, decoded)).unwrap_or_default());
         };
         while self.version < Self::supported(to)? {
             self.version += 1;
@@ -113,6 +145,7 @@ impl<S: StateMachine> quorate_core::RawStateMachine for EncodedStateMachine<S> {
     /// If a newer version of the program wrote `command`, because skipping it would let the states
     /// differ.
     fn apply(&mut self, at: Applied, command: &[u8]) -> Bytes {
+        let _culprit = self.supervision.is_some().then(|| Culprit(std::any::type_name::<S>(), at));
         self.try_apply(at, command).unwrap_or_else(|error| {
             panic!("this program cannot read a command of a newer version: upgrade it ({error})")
         })
@@ -125,12 +158,39 @@ impl<S: StateMachine> quorate_core::RawStateMachine for EncodedStateMachine<S> {
         Self::encode_state(self).expect("the state has an encoding")
     }
 
+    fn try_snapshot(&self) -> Option<Bytes> {
+        let report = |error: &RestoreError| {
+            tracing::error!(
+                error = error.0,
+                "the state machine cannot be saved and read back, so the log keeps growing: deploy a build that fixes its \
+                 serde attributes"
+            );
+        };
+        Self::encode_and_read_back(self).inspect_err(report).ok()
+    }
+
     fn restore(&mut self, snapshot: &[u8]) -> Result<(), RestoreError> {
-        *self = Self::decode_state(snapshot)?;
+        let restored = Self::decode_state(snapshot)?;
+        self.check_loss(snapshot, || Self::encode_state(&restored))?;
+        (self.state, self.version) = (restored.state, restored.version);
         Ok(())
     }
 
     fn digest(&self) -> u64 {
         self.state.digest()
+    }
+}
+
+/// Names the state machine and the log entry if it is dropped by a panic.
+struct Culprit(&'static str, Applied);
+
+impl Drop for Culprit {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            let (name, index) = (self.0, self.1.id.index.0);
+            tracing::error!(
+                "the state machine `{name}` panicked at log index {index}: deploy a build that fixes this"
+            );
+        }
     }
 }

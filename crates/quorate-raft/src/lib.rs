@@ -63,9 +63,11 @@
 
 mod elected;
 mod encoded_state_machine;
+mod fields;
 #[cfg(feature = "tokio")]
 mod running;
 mod state_machine;
+mod supervision;
 
 pub use elected::Elected;
 pub use encoded_state_machine::{EncodedStateMachine, finalization, split_version};
@@ -78,3 +80,10 @@ pub use state_machine::{StateMachine, decode, encode};
 /// The errors of a running node, and the reason why it stopped.
 #[cfg(feature = "tokio")]
 pub use quorate_replication::{End, ProposeError, ReadError, StartError};
+
+/// Internals used by `quorate-machine`. Not covered by semantic versioning.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::fields::{is_same_data, lost_field};
+    pub use crate::supervision::{CHECKED, CallTimer, StateMachinePanic, Supervision};
+}

@@ -89,6 +89,7 @@ mod deprecated;
 mod error;
 mod examine;
 mod file_disk;
+mod flag;
 mod format;
 mod frame;
 mod free_space;

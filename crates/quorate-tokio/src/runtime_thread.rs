@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
+use tracing::dispatcher;
+use tracing::subscriber::NoSubscriber;
 
 /// A runtime that keeps running while the program's runtime is blocked. Dropping it drops its tasks, and waits for that.
 #[derive(Debug)]
@@ -35,6 +37,13 @@ impl RuntimeThread {
                 runtime.shutdown_timeout(BLOCKING_MAX);
             }
             Err(error) => drop(started.send(Err(error))),
+        };
+        // The caller's subscriber may be local to its thread, as in tests.
+        let subscriber =
+            Some(dispatcher::get_default(Clone::clone)).filter(|it| !it.is::<NoSubscriber>());
+        let run = move || {
+            let _logging = subscriber.as_ref().map(dispatcher::set_default);
+            run();
         };
         let thread = thread::Builder::new().name(name.to_owned()).spawn(run)?;
         let handle = start.recv().map_err(io::Error::other)??;

@@ -1,6 +1,5 @@
 //! The errors and panics of a job's work as text, and the pauses after them.
 
-use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
 use std::task::Poll;
@@ -32,15 +31,12 @@ pub(super) async fn catch<W: Future>(work: W) -> Result<W::Output, String> {
     std::future::poll_fn(|context| {
         match catch_unwind(AssertUnwindSafe(|| work.as_mut().poll(context))) {
             Ok(polled) => polled.map(Ok),
-            Err(panic) => Poll::Ready(Err(format!("panicked: {}", text(&*panic)))),
+            Err(panic) => {
+                Poll::Ready(Err(format!("panicked: {}", quorate_core::panic_message(&*panic))))
+            }
         }
     })
     .await
-}
-
-fn text(panic: &(dyn Any + Send)) -> &str {
-    let formatted = panic.downcast_ref::<String>().map(String::as_str);
-    formatted.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("no message")
 }
 
 /// The pause after so many failed attempts in a row: it doubles from one second to five minutes.

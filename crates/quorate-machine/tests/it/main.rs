@@ -20,4 +20,5 @@ mod stock;
 mod sync_policy;
 mod test_node;
 mod two_nodes;
+mod upgrades;
 mod witness;

@@ -8,12 +8,14 @@ use quorate_election::Voter;
 use quorate_replication::{
     End, PeerState, Progress, ProposeError, ReadError, Replicated, Running, StartError,
 };
+use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 mod options;
 
 pub use options::Options;
 
+use crate::supervision::{CHECKED, Supervision};
 use crate::{Elected, EncodedStateMachine, StateMachine, decode, encode};
 
 /// A state machine on several nodes, which elect a leader. Clones refer to the same node; dropping the last
@@ -73,13 +75,27 @@ impl<S: StateMachine> Raft<S> {
     /// Outside of a tokio runtime with time and network, and if a newer version of the program wrote a
     /// command in the data directory that this one cannot read.
     pub async fn start(options: Options, state: S) -> Result<Self, StartError> {
-        let Options { log, election } = options;
+        let Options { log, election, data_dir, drop_fields } = options;
         election.validate().map_err(|error| StartError::Leadership(error.to_string()))?;
         let transfer_max = election.election_max * 2;
         let lead = |me: &NodeId, ballot, rng, now| {
             Elected(Voter::new(me.clone(), election, ballot, rng, now))
         };
-        let running = Running::start(log, EncodedStateMachine::new(state), lead).await?;
+        let mark = data_dir.join(CHECKED);
+        let is_new = move || !data_dir.read_dir().is_ok_and(|mut files| files.next().is_some());
+        let (is_new, mark) = spawn_blocking(move || (is_new(), mark))
+            .await
+            .map_err(|error| StartError::Disk(error.to_string()))?;
+        let supervision = Supervision {
+            refuses_loss: is_new || mark.exists(),
+            drop_fields,
+            ..Supervision::default()
+        };
+        let running =
+            Running::start(log, EncodedStateMachine::supervised(state, supervision), lead).await?;
+        if is_new && let Ok(Err(error)) = spawn_blocking(|| std::fs::write(mark, "")).await {
+            tracing::warn!(%error, "could not mark the data of the state machine as checked");
+        }
         Ok(Self { running, transfer_max, within: WITHIN })
     }
 

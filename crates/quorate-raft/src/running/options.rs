@@ -11,14 +11,29 @@ use quorate_core::NodeId;
 pub struct Options {
     pub(super) log: quorate_replication::Options,
     pub(super) election: quorate_election::Config,
+    pub(super) data_dir: PathBuf,
+    pub(super) drop_fields: Vec<String>,
 }
 
 impl Options {
     /// The node `me` of the cluster `cluster_name`, with its journal in `data_dir`, which no other
     /// node may use. It listens on loopback, on a free port.
     pub fn new(cluster_name: impl Into<String>, me: NodeId, data_dir: impl Into<PathBuf>) -> Self {
-        let log = quorate_replication::Options::new(cluster_name, me, data_dir);
-        Self { log, election: quorate_election::Config::default() }
+        let data_dir = data_dir.into();
+        let log = quorate_replication::Options::new(cluster_name, me, &data_dir);
+        Self {
+            log,
+            election: quorate_election::Config::default(),
+            data_dir,
+            drop_fields: Vec::new(),
+        }
+    }
+
+    /// The names of stored fields that this program may drop, like the option `state_machine.drop_fields` of a full node.
+    /// The node stops at data with any other field that it doesn't know. On a data directory that an earlier release of
+    /// quorate created, it only logs a warning.
+    pub fn drop_fields<N: Into<String>>(self, names: impl IntoIterator<Item = N>) -> Self {
+        Self { drop_fields: names.into_iter().map(Into::into).collect(), ..self }
     }
 
     /// The address to listen on. Messages are neither encrypted nor authenticated: keep strangers

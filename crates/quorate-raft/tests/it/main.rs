@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test fails where it finds the fault")]
 
 mod transfer;
+mod upgrades;
 
 use std::future::Future;
 use std::net::{Ipv4Addr, TcpListener};

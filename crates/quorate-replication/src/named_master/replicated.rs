@@ -333,7 +333,11 @@ impl<S: RawStateMachine, L: Leadership> Replicated<S, L> {
             return;
         }
         self.snapshot_at = None;
-        let (at, state) = (self.applied.index, self.state.snapshot());
+        let at = self.applied.index;
+        let Some(state) = self.state.try_snapshot() else {
+            self.snapshot_at = Some(LogIndex(at.0 + SNAPSHOT_RETRY_ENTRIES));
+            return;
+        };
         if let Some(snapshot) = self.log().snapshot_of(at, state) {
             self.consensus.step_log(now, Input::Snapshotted(snapshot));
         }
@@ -442,3 +446,6 @@ fn to_output<L: Leadership>(effect: ConsensusEffect<L>) -> Option<ReplicatedOutp
 /// The longest chain: a leader leaves a joint configuration, is no member of the next one, and asks
 /// for the leader.
 const ROUNDS: usize = 3;
+
+/// How many entries are applied before a failed snapshot is tried again.
+const SNAPSHOT_RETRY_ENTRIES: u64 = 1_000;

@@ -203,9 +203,7 @@ impl<'a, W: World> Sim<'a, W> {
     pub fn run_caught(mut self) -> (Report, W) {
         // Unwind safe, because only the trace and the counters are read afterwards.
         if let Err(payload) = panic::catch_unwind(AssertUnwindSafe(|| self.advance())) {
-            let text = payload.downcast_ref::<String>().map(String::as_str);
-            let message = text.or_else(|| payload.downcast_ref::<&str>().copied());
-            let message = message.unwrap_or("a panic without a message");
+            let message = quorate_core::panic_message(&*payload);
             self.violation = Some(Violation::new(Violation::PANIC, message));
         }
         self.conclude()

@@ -118,6 +118,7 @@ where
         always: Vec::new(),
         finally: Vec::new(),
         minimise_runs: 1_000,
+        all_return: false,
     };
     Simulation(test, PhantomData)
 }
@@ -135,6 +136,8 @@ struct Test {
     always: Vec<Condition>,
     finally: Vec<Condition>,
     minimise_runs: u64,
+    /// Whether every process runs again after the last fault, instead of only a majority.
+    all_return: bool,
 }
 
 /// The outside world.
@@ -161,6 +164,12 @@ impl<S: Debug + 'static> Simulation<S> {
     /// Adds a condition that must become true after the last fault.
     pub fn finally(mut self, text: &str, holds: impl Fn(&S) -> bool + Send + 'static) -> Self {
         self.0.finally.push(condition(text, holds));
+        self
+    }
+
+    /// Brings every process back after the last fault. By default a minority may stay down.
+    pub const fn all_processes_return(mut self) -> Self {
+        self.0.all_return = true;
         self
     }
 

@@ -1,12 +1,11 @@
 //! [`Process`]: runs a service in its own runtime, as a [`Program`] of the engine.
 
-use std::any::Any;
 use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_core::Instant;
+use quorate_core::{Instant, panic_message};
 use quorate_sim_engine::internal::shorten;
 use tokio::task::JoinHandle;
 
@@ -91,7 +90,7 @@ impl Process {
             self.end = Some(match runtime.runtime.block_on(service) {
                 Ok(None) => End::Done,
                 Ok(Some(why)) => End::Failed(why),
-                Err(error) => End::Panicked(message(&*error.into_panic())),
+                Err(error) => End::Panicked(panic_message(&*error.into_panic()).to_owned()),
             });
             self.machine.host.end_process();
             let service = self.service.take();
@@ -157,11 +156,4 @@ impl Program for Process {
     fn leads(&self) -> bool {
         self.active.get() == Some(self.seat)
     }
-}
-
-/// The message of a panic.
-fn message(payload: &(dyn Any + Send)) -> String {
-    let text = payload.downcast_ref::<String>().map(String::as_str);
-    let text = text.or_else(|| payload.downcast_ref::<&str>().copied());
-    text.unwrap_or("a panic without a message").to_owned()
 }

@@ -226,7 +226,11 @@ impl World for ServiceWorld<'_> {
 
     fn core(&mut self, nodes: u8, rng: &mut Rng) -> SeatSet {
         // A cluster exists only once all its first members have met.
-        if self.have_met { random_majority(nodes, rng) } else { SeatSet::first(nodes) }
+        if self.have_met && !self.test.all_return {
+            random_majority(nodes, rng)
+        } else {
+            SeatSet::first(nodes)
+        }
     }
 
     fn calm(&mut self, _: SeatSet, cx: &mut Context<Answer>) {

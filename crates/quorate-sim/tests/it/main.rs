@@ -20,6 +20,7 @@ mod runner;
 mod scene;
 mod sources;
 mod tricky_link;
+mod upgrade;
 mod verdict;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

@@ -8,7 +8,7 @@ use quorate::{Applied, Node, NodeBuilder, StateMachine, StopReason};
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Builder;
 
-use crate::common::{PATIENCE, member, until, until_advised};
+use crate::common::{PATIENCE, member, started, until, until_advised};
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct Counter(u64);
@@ -50,12 +50,10 @@ fn counter(directory: &Path, id: &str, seed: Option<SocketAddr>) -> NodeBuilder<
 #[tokio::test]
 async fn neither_a_slow_command_nor_a_blocked_runtime_causes_an_election() {
     let directory = tempfile::tempdir().unwrap();
-    let a = counter(directory.path(), "a", None).own_thread().start().await.unwrap();
+    let a = counter(directory.path(), "a", None).start().await.unwrap();
     let mut others = Vec::new();
     for id in ["b", "c"] {
-        others.push(
-            counter(directory.path(), id, Some(a.address())).own_thread().start().await.unwrap(),
-        );
+        others.push(counter(directory.path(), id, Some(a.address())).start().await.unwrap());
     }
     until("three voters", || a.cluster().info().voters == 3).await;
     let machine = a.machine().within(PATIENCE);
@@ -123,12 +121,30 @@ fn a_node_holds_nothing_once_its_runtime_is_dropped() {
         let runtime = Builder::new_current_thread().enable_all().build().unwrap();
         let node = runtime.block_on(async {
             let builder = counter(directory.path(), "a", None);
-            let node =
-                if round % 2 == 0 { builder.own_thread() } else { builder }.start().await.unwrap();
+            let node = if round % 2 == 0 { builder.share_runtime() } else { builder }
+                .start()
+                .await
+                .unwrap();
             assert_eq!(node.machine().within(PATIENCE).apply(Step::Count).await, Ok(round));
             node
         });
         drop(runtime);
         assert_holds_nothing(&node);
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_seed_of_another_cluster_is_reported_although_this_one_works() {
+    let directory = tempfile::tempdir().unwrap();
+    let foreign = started(member(directory.path(), "foreign", None).cluster_name("other")).await;
+    let a = started(member(directory.path(), "a", None)).await;
+    let b = started(
+        member(directory.path(), "b", None)
+            .seeds([a.address(), foreign.address()].map(|it| it.to_string()))
+            .join(),
+    )
+    .await;
+    until("b is a member", || b.is_ready()).await;
+    until_advised(&b, &format!("the seed {} belongs to another cluster", foreign.address())).await;
+    assert_eq!(b.cluster().verdict().await.level, quorate::status::Level::Warning);
 }

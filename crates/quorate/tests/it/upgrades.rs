@@ -5,7 +5,8 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use quorate::{
-    Applied, ApplyError, ConfigBuilder, Failure, Node, NodeId, StateMachine, StateMachineHandle,
+    Applied, ApplyError, ConfigBuilder, Failure, NamedStateMachine, Node, NodeId, StateMachine,
+    StateMachineHandle,
 };
 use serde::{Deserialize, Serialize};
 
@@ -251,7 +252,7 @@ async fn a_build_that_would_drop_a_field_needs_permission_unless_the_data_is_fro
         let refused = try_start::<Old>(config()).await.unwrap_err();
         assert!(refused.contains("the field `note`"), "{refused}");
         let allowed = if is_earlier_release {
-            std::fs::remove_dir_all(directory.path().join("a/state-machine")).unwrap();
+            std::fs::remove_file(directory.path().join("a/state-machine-checked")).unwrap();
             config()
         } else {
             config().flag("state_machine.drop_fields", "note")
@@ -280,4 +281,94 @@ async fn a_state_that_cannot_be_read_back_does_not_replace_the_log() {
     node.shutdown().await;
     let node = try_start::<Noted>(config()).await.unwrap();
     assert_eq!(shop(&node).read(|shop| shop.list.is_some()).await, Ok(true));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_command_waits_for_the_dry_run_of_a_quorum() {
+    let directory = tempfile::tempdir().unwrap();
+    let a = start::<Old>(directory.path(), "a", None).await;
+    let b = start::<Old>(directory.path(), "b", Some(a.address())).await;
+    let c = start::<Old>(directory.path(), "c", Some(a.address())).await;
+    until("three voters", || a.cluster().info().voters == 3).await;
+    assert_eq!(shop(&c).apply(OldOrder::Pay { amount: 100 }).await, Ok(100));
+    let c = redeploy::<_, New>(c, 2).await;
+    assert_eq!(shop(&c).apply(pay(None)).await, Ok(200), "this opens the session");
+    let configs = [&a, &b].map(|node| node.config().clone());
+    let addresses = [a.address(), b.address()];
+    a.shutdown().await;
+    b.shutdown().await;
+    until("c is alone", || c.status().connected.is_empty()).await;
+
+    // No member can object yet. Without the quorum, the command would be queued and reach the log once they are back.
+    let machine = shop(&c);
+    let mut tipping = std::pin::pin!(machine.apply(pay(Some(7))));
+    assert!(tokio::time::timeout(std::time::Duration::ZERO, &mut tipping).await.is_err());
+    let mut back = Vec::new();
+    for (mut config, address) in configs.into_iter().zip(addresses) {
+        config.cluster.port = address.port();
+        config.cluster.seeds = vec![c.address().to_string()];
+        back.push(
+            Node::builder(config).state_machine("shop", Old::<0>::default()).start().await.unwrap(),
+        );
+    }
+    let refused = tipping.await;
+    assert!(
+        matches!(refused, Err(ApplyError::Failed(Failure::StateMachineMissing { .. }))),
+        "{refused:?}"
+    );
+    assert_eq!(shop(&c).read(|shop| (shop.sum, shop.tips)).await, Ok((200, 0)));
+    assert_eq!(c.status().states_differ, 0);
+}
+
+#[tokio::test]
+async fn a_restored_backup_has_the_version_at_which_it_was_taken() {
+    let directory = tempfile::tempdir().unwrap();
+    let node = start::<Old>(directory.path(), "a", None).await;
+    assert_eq!(shop(&node).apply(OldOrder::Pay { amount: 100 }).await, Ok(100));
+    let node = redeploy::<_, New>(node, 0).await;
+    let before = node.state().within(PATIENCE).backup().await.unwrap();
+    assert_eq!(shop(&node).finalize_upgrade().await, Ok(2));
+    let after = node.state().within(PATIENCE).backup().await.unwrap();
+    let restore = |id: &str, backup, own| {
+        let restored = quorate::offline::restore_with(
+            directory.path().join(id),
+            ids(&[id]).remove(0),
+            backup,
+            0,
+            Some(own),
+        );
+        restored.and_then(quorate::offline::Recovery::carry_out)
+    };
+    let refused =
+        restore("old", &after, NamedStateMachine::new("shop", Old::<0>::default())).unwrap_err();
+    assert!(format!("{refused:?}").contains("is at version 2"), "{refused:?}");
+    for (id, backup, sum) in [("before", &before, 200), ("after", &after, 199)] {
+        restore(id, backup, NamedStateMachine::new("shop", New::default())).unwrap();
+        assert_eq!(
+            shop(&start::<New>(directory.path(), id, None).await).apply(pay(None)).await,
+            Ok(sum)
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_node_joins_a_cluster_whose_old_data_has_a_removed_field() {
+    let directory = tempfile::tempdir().unwrap();
+    let node = start::<Old>(directory.path(), "a", None).await;
+    assert_eq!(shop(&node).apply(OldOrder::Pay { amount: 1 }).await, Ok(1));
+    let node = redeploy::<_, New>(node, 0).await;
+    assert_eq!(shop(&node).apply(pay(Some(7))).await, Ok(101));
+    node.shutdown().await;
+    std::fs::remove_file(directory.path().join("a/state-machine-checked")).unwrap();
+    let a = start::<Old>(directory.path(), "a", None).await;
+    let applied = shop(&a).read(|shop| shop.sum).await;
+    let saved = || {
+        quorate::offline::inspect(directory.path().join("a"))
+            .unwrap()
+            .snapshot
+            .map(|(last, _)| last.term)
+    };
+    until("a new snapshot", || saved() == Some(a.status().term)).await;
+    let b = start::<Old>(directory.path(), "b", Some(a.address())).await;
+    assert_eq!([applied, shop(&b).read(|shop| shop.sum).await], [Ok(101), Ok(101)]);
 }

@@ -46,8 +46,7 @@ fn report_stall(node: &Node, late: Duration) {
         node.inner.symptoms.incident("runtime", &text, Duration::from_secs(60));
     } else {
         tracing::warn!(
-            "the tokio runtime did not run for at least {late:.1?}: the process was paused, or a task blocked the runtime \
-             (see `NodeBuilder::own_thread`)"
+            "the tokio runtime did not run for at least {late:.1?}: the process was paused, or a task blocked the runtime"
         );
     }
 }

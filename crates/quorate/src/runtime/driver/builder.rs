@@ -76,7 +76,7 @@ impl NodeBuilder {
             disk: None,
             founders: None,
             initial_format: 2,
-            own_thread: false,
+            own_thread: true,
             api: None,
             master: None,
             disk_lease: None,
@@ -140,11 +140,13 @@ impl<S> NodeBuilder<S> {
         self
     }
 
-    /// Runs consensus and networking on a thread of their own, so that a blocked tokio runtime causes no election. Locks,
-    /// jobs and the primary role still depend on your runtime, and are lost while it is blocked. The node still ends with
-    /// that runtime.
-    pub const fn own_thread(mut self) -> Self {
-        self.parts.own_thread = true;
+    /// Runs the whole node on the current tokio runtime, and your state machine's `apply` in its event loop.
+    ///
+    /// By default, consensus has a thread of its own and `apply` another one, so that neither a blocked runtime nor a slow
+    /// command causes an election. Choose this only if your program never blocks: it saves a thread, and speeds up a state
+    /// machine with very cheap commands.
+    pub const fn share_runtime(mut self) -> Self {
+        self.parts.own_thread = false;
         self
     }
 
@@ -195,7 +197,8 @@ impl<S> NodeBuilder<S> {
         self
     }
 
-    /// Opens the journal and the ports, and starts the node on the current tokio runtime.
+    /// Opens the journal and the ports, and starts the node. It runs on a thread of its own, and stops at the latest
+    /// when the current tokio runtime does.
     ///
     /// # Errors
     ///

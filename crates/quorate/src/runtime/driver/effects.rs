@@ -301,6 +301,12 @@ impl Perform<NodeMachine> for Performer {
         if !matches!(status.bootstrap, BootstrapStatus::Formed(_)) {
             self.note_silent_seeds(machine);
         }
+        if status.gossip.counters.foreign_name + status.gossip.counters.foreign_cluster > 0 {
+            let problem = machine.membership().foreign_seeds().next().map(|seed| {
+                format!("the seed {seed} belongs to another cluster: correct `cluster.seeds`, or reset that node")
+            });
+            self.inner.symptoms.set_outside_problem("seeds", problem);
+        }
         self.size_log.check(now, &self.inner.config, &status.configuration);
         #[cfg(feature = "multi-master")]
         if let Some(data) = &self.inner.merged {

@@ -2,7 +2,6 @@
 //! the end is reported.
 
 use std::future::poll_fn;
-use std::path::PathBuf;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
@@ -44,13 +43,12 @@ impl Drop for StoppedOnDrop {
     }
 }
 
-/// Runs the node until it is asked to stop or fails. `directory` is the data directory.
+/// Runs the node until it is asked to stop or fails.
 pub(super) async fn run(
     mut resources: Resources,
     mut machine: NodeMachine,
     first: Vec<Effect>,
     mut failure: mpsc::Receiver<StopReason>,
-    directory: Option<PathBuf>,
 ) {
     let inner = resources.stopped.0.clone();
     let ended = {
@@ -95,7 +93,7 @@ pub(super) async fn run(
     let stop = move || {
         let Some(mut journal) = storage.and_then(StorageThread::stop) else { return };
         if has_snapshot {
-            complete_snapshot(&mut journal, directory);
+            complete_snapshot(&mut journal);
         }
         if let Some(mark) = mark {
             mark.end(&journal);

@@ -6,11 +6,11 @@ use quorate_core::{
     BootEpoch, ClusterId, DiskId, DiskLossRisk, Identity, LeaseTiming, LogView as _, NodeId,
     Recovered,
 };
+use quorate_offline::log_of;
 use quorate_tokio::{boot_by_clock, entropy};
 
 use super::start_error::StartError;
 use crate::Config;
-use crate::offline::log_of;
 
 /// A random disk id. 0 stands for an unknown disk, so it is never used.
 pub(super) fn new_disk() -> DiskId {

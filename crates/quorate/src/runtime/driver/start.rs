@@ -119,12 +119,15 @@ impl NodeBuilder {
         wait_for_old_lease(recovered.identity.as_ref().map(|before| before.lease), identity.lease)
             .await;
         let record = Record::Identity(identity.clone());
+        let (has_own, is_new) =
+            (own.is_some(), recovered.snapshot.is_none() && recovered.identity.is_none());
         let journal = run_blocking(move || {
+            let is_checked = has_own && state_machine::is_checked(&mut journal, is_new);
             journal.write(&record)?;
             journal.sync()?;
-            Ok::<_, StartError>(journal)
+            Ok::<_, StartError>((journal, is_checked))
         });
-        let journal = journal.await??;
+        let (journal, is_checked) = journal.await??;
         let was_used = recovered.identity.replace(identity.clone()).is_some();
         if let Some(mark) = &mut mark {
             let unwritten = |source| quorate_storage::WriteError::Disk { source };
@@ -178,12 +181,11 @@ impl NodeBuilder {
         let address = setup.membership.address.clone();
         let own_calls = OwnCalls::new(own.as_ref().map_or("", NamedStateMachine::name));
         let symptoms = Arc::new(Symptoms::new(clock.now()));
-        let (options, directory, noted) = (config.clone(), own_directory.clone(), symptoms.clone());
+        let (options, noted) = (config.clone(), symptoms.clone());
         // Applying a large log takes seconds.
         let recover = move || {
-            let data = (directory.as_deref(), recovered.snapshot.is_none() && !was_used);
             let dry_runs =
-                own.map(|own| state_machine::supervise(own, &options, data, noted, seed));
+                own.map(|own| state_machine::supervise(own, &options, is_checked, noted, seed));
             let own = dry_runs.as_ref().map(|runs| runs.own.clone());
             let (mut out, now) = (Outbox::new(), clock.now());
             let machine = NodeMachine::with_initial_format(
@@ -215,7 +217,9 @@ impl NodeBuilder {
         #[cfg(feature = "multi-master")]
         let (started, merged) = started;
         let (mut machine, dry_runs, mut out, now) = started;
-        machine.run_commands_in_batches();
+        if own_thread {
+            machine.run_commands_in_batches();
+        }
         for (id, address) in known.into_iter().filter(|(id, _)| *id != identity.node) {
             let known = quorate_membership::Input::Known { id, address };
             machine.handle(now, NodeInput::Gossip(known), &mut out);
@@ -296,7 +300,7 @@ impl NodeBuilder {
         };
         let resources =
             Resources { inputs: received, performer, stopped: StoppedOnDrop(inner.clone()) };
-        runtime.spawn(run(resources, machine, first, failure, own_directory.clone()));
+        runtime.spawn(run(resources, machine, first, failure));
         if let Some(thread) = thread {
             // The thread ends with the node, or with the program's runtime.
             let node = node.clone();

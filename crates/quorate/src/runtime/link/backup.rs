@@ -41,6 +41,6 @@ impl CopyState for Local {
                 BackupError::TooLarge
             }
         })?;
-        Ok(Backup { cluster, revision: newest, snapshot })
+        Ok(Backup::new(cluster, newest, snapshot))
     }
 }

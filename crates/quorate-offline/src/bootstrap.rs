@@ -8,7 +8,7 @@ use quorate_core::{
 };
 use quorate_storage::{Journal, Options};
 
-use super::{OfflineError, log_of, read};
+use crate::{OfflineError, log_of, read};
 
 /// A prepared abort of a bootstrap; nothing has changed yet. Locks the data directory.
 ///

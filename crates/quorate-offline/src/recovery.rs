@@ -4,17 +4,17 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 use std::{fmt, io};
 
+use quorate_core::entropy;
 use quorate_core::{
     Ballot, BootstrapPromise, ClusterId, Configuration, Disk, DiskId, Identity, LogId, LogIndex,
     LogView as _, Member, MemberKind, NodeId, Payload, Recovered, Snapshot, Term,
 };
 use quorate_dist_state::{Limits, Revision};
+use quorate_machine::NamedStateMachine;
 use quorate_machine::internal::{Applier, is_of_witness};
 use quorate_storage::{Journal, Opened, Options, Torn};
-use quorate_tokio::entropy;
 
-use super::{OfflineError, log_of, read};
-use crate::NamedStateMachine;
+use crate::{OfflineError, log_of, read};
 
 /// How much higher the new term is than the last known one: 2^32.
 const TERM_STRIDE: u64 = 1 << 32;
@@ -106,7 +106,7 @@ impl Recovery {
     }
 
     /// Prepares a recovery from an identity and a log. The journal on `disk` may be empty.
-    pub(super) fn of(
+    pub(crate) fn of(
         disk: Box<dyn Disk>,
         (before, recovered, opened): (Identity, Recovered, Opened),
         earlier: u32,
@@ -177,7 +177,7 @@ impl Recovery {
     }
 
     /// The same for a disk without a journal.
-    pub(super) fn on_new_disk(self) -> Self {
+    pub(crate) fn on_new_disk(self) -> Self {
         Self { is_disk_new: true, ..self }
     }
 
@@ -257,7 +257,7 @@ fn record_statement(disk: &mut dyn Disk, statement: &Statement) -> io::Result<()
 }
 
 /// The lines written by [`record_statement`]; none if they cannot be read.
-pub(super) fn statements(disk: &mut dyn Disk) -> Vec<String> {
+pub(crate) fn statements(disk: &mut dyn Disk) -> Vec<String> {
     let mut read = || {
         if !disk.names().ok()?.iter().any(|name| name == STATEMENTS) {
             return None;

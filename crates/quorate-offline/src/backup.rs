@@ -2,26 +2,26 @@
 
 use std::path::Path;
 
+use quorate_core::entropy;
 use quorate_core::{
     Ballot, BootEpoch, ClusterId, Disk, DiskId, Identity, LeaseTiming, NodeId, Recovered, Snapshot,
 };
 use quorate_dist_state::Revision;
+use quorate_machine::NamedStateMachine;
 use quorate_storage::{Examined, FileDisk, Journal, OpenError, Opened};
-use quorate_tokio::entropy;
 use quorate_wire::Limit;
 use serde::{Deserialize, Serialize};
 
-use super::{OfflineError, Recovery};
-use crate::NamedStateMachine;
+use crate::{OfflineError, Recovery};
 
-/// The shared state of a cluster at one moment: see [`State::backup`](crate::State::backup).
+/// The shared state of a cluster at one moment: see `State::backup` in the crate `quorate`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Backup {
     /// The cluster.
-    pub(crate) cluster: ClusterId,
+    cluster: ClusterId,
     /// All writes up to this revision are included, and perhaps later ones.
-    pub(crate) revision: Revision,
-    pub(crate) snapshot: Snapshot,
+    revision: Revision,
+    snapshot: Snapshot,
 }
 
 /// Why bytes are not a backup.
@@ -40,6 +40,13 @@ pub enum InvalidBackup {
 const HEAD: &[u8] = b"quorate backup 1\n";
 
 impl Backup {
+    /// The backup of `cluster` with this snapshot.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn new(cluster: ClusterId, revision: Revision, snapshot: Snapshot) -> Self {
+        Self { cluster, revision, snapshot }
+    }
+
     /// All writes up to this revision are included, and perhaps later ones.
     #[must_use]
     pub const fn revision(&self) -> Revision {

@@ -2,11 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use quorate_raft::split_version;
 use rmpv::Value;
 
+use crate::split_version;
+
 /// The path of a field that has data in `stored` and is missing from `recoded`. Fields named in `exempt` are ignored.
-pub(crate) fn lost_field(stored: &[u8], recoded: &[u8], exempt: &[String]) -> Option<String> {
+#[must_use]
+pub fn lost_field(stored: &[u8], recoded: &[u8], exempt: &[String]) -> Option<String> {
     if stored == recoded {
         return None;
     }

@@ -1,17 +1,20 @@
 //! The boundary around the code of the program's state machine: names it in panics, times it, and checks that it loses
 //! no data.
 
-use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use quorate_core::{Instant, LogIndex, RestoreError};
+use quorate_core::{Instant, LogIndex, RestoreError, panic_message};
 
 use crate::fields::lost_field;
 
 /// A call that takes this long is reported, because all later writes wait for it.
 const SLOW: Duration = Duration::from_millis(500);
+
+/// The file that marks a data directory as checked. Earlier releases dropped unknown fields silently, so their data may
+/// have fields that the program removed long ago. Without this file, those only cause a warning.
+pub const CHECKED: &str = "state-machine-checked";
 
 /// How a node supervises its state machine.
 #[derive(Default)]
@@ -47,7 +50,7 @@ pub struct StateMachinePanic(pub String);
 impl Supervision {
     /// Runs `code`, which calls `function` of the state machine `name`. A panic continues as [`StateMachinePanic`]. Calls
     /// for a log entry, `at`, are timed.
-    pub(crate) fn call<T>(
+    pub fn call<T>(
         &self,
         name: &str,
         function: &str,
@@ -64,7 +67,7 @@ impl Supervision {
             resume_unwind(Box::new(StateMachinePanic(format!(
                 "the state machine `{name}` panicked in {} ({}): deploy a build that fixes this",
                 place(),
-                message(&*panic)
+                panic_message(&*panic)
             ))))
         });
         if let Some((timer, began)) = timer.zip(began)
@@ -80,7 +83,11 @@ impl Supervision {
     }
 
     /// Checks that `recoded`, which this program made of `stored`, still has all its fields.
-    pub(crate) fn check_loss(
+    ///
+    /// # Errors
+    ///
+    /// The first field that would be lost.
+    pub fn check_loss(
         &self,
         name: &str,
         stored: &[u8],
@@ -89,7 +96,7 @@ impl Supervision {
         let Some(field) = lost_field(stored, recoded, &self.drop_fields) else { return Ok(()) };
         let text = format!(
             "the data of the state machine `{name}` has the field `{field}`, which this program would drop: deploy a build \
-             that knows it, or add its name to `state_machine.drop_fields`"
+             that knows it, or add its name to the option `state_machine.drop_fields`"
         );
         if self.refuses_loss {
             return Err(RestoreError(text));
@@ -99,9 +106,4 @@ impl Supervision {
         }
         Ok(())
     }
-}
-
-fn message(panic: &(dyn Any + Send)) -> &str {
-    let text = panic.downcast_ref::<String>().map(String::as_str);
-    text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("no message")
 }

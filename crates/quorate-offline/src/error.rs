@@ -3,10 +3,9 @@
 use std::io;
 
 use quorate_core::{ClusterId, RestoreError};
+use quorate_dist_state::OtherStateMachine;
 use quorate_machine::internal::Unreadable;
 use quorate_storage::{DataDirError, OpenError, WriteError};
-
-use crate::OtherStateMachine;
 
 /// Why a data directory was not read or changed. It is unchanged, except perhaps after
 /// [`Self::Write`].

@@ -1,0 +1,254 @@
+//! Simulates a rolling upgrade of the program's state machine, with a rollback on the way.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::marker::PhantomData;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate::{Applied, Config, Node, StartError, StateMachine, StopReason};
+use quorate_raft::{decode, encode};
+use serde::{Deserialize, Serialize};
+
+use crate::service::{Me, Simulation, service};
+
+/// Tests the upgrade from the state machine `Old` to `New` on three real nodes, under faults.
+///
+/// Each run deploys `New` node by node, rolls back to `Old`, deploys `New` again, and calls `finalize_upgrade`. All the
+/// while, every process sends commands of its own build: `old_command` and `new_command` turn a number into one. `first`
+/// is the initial state.
+///
+/// A run fails if two replicas differ in a reply or in their state (decoded as `New`), if a build cannot start or stops,
+/// or if the upgrade never completes. Commands that a mixed cluster refuses are fine.
+///
+/// # Example
+///
+/// ```
+/// use quorate::{Applied, StateMachine};
+/// use serde::{Deserialize, Serialize};
+///
+/// #[derive(Clone, Serialize, Deserialize)]
+/// struct Shop<const FEE: u32> { sum: u32 }
+/// impl<const FEE: u32> StateMachine for Shop<FEE> {
+///     type Command = u32;
+///     type Reply = ();
+///     fn apply(&mut self, _: Applied, amount: u32) { self.sum += amount.saturating_sub(FEE); }
+/// }
+///
+/// // The new build charges a fee, but doesn't raise `VERSION`.
+/// let upgrade = quorate_sim::cluster::upgrade::<Shop<0>, Shop<1>>(Shop { sum: 0 }, |n| n % 9, |n| n % 9);
+/// let hunt = upgrade.minimise_runs(0).seeds(0..10);
+/// assert!(hunt.to_string().contains("the builds reach different states"), "{hunt}");
+/// ```
+pub fn upgrade<Old: StateMachine, New: StateMachine>(
+    first: Old,
+    old_command: impl Fn(u32) -> Old::Command + Send + Sync + 'static,
+    new_command: impl Fn(u32) -> New::Command + Send + Sync + 'static,
+) -> Simulation<Rollout> {
+    let builds = Arc::new((first, old_command, new_command));
+    let process = move |me: Me<Rollout>| {
+        let builds = Arc::clone(&builds);
+        async move {
+            let ((first, old_command, new_command), index) = (&*builds, me.index());
+            let ended = if me.outside().call(move |rollout| rollout.is_new(index)).await {
+                match as_new::<New>(first) {
+                    Ok(first) => run::<New, New>(&me, first, true, new_command).await,
+                    Err(problem) => Err(problem),
+                }
+            } else {
+                run::<Old, New>(&me, first.clone(), false, old_command).await
+            };
+            if let Err(problem) = ended {
+                me.outside().call(|rollout| rollout.problem = Some(problem)).await;
+            }
+            Err::<(), _>("it restarts with the build that is deployed now")
+        }
+    };
+    let outside = || {
+        AUDIT.take();
+        Rollout { step: 0, problem: None }
+    };
+    service(NODES as u8, outside, process)
+        .all_processes_return()
+        .always("the builds are compatible", |rollout| rollout.problem.is_none())
+        .finally("the upgrade is finalized", |rollout| rollout.step > FINALIZE)
+}
+
+/// The progress of the deployment in a run of [`upgrade`].
+pub struct Rollout {
+    /// The number of completed steps. Each of those before [`FINALIZE`] redeploys one node.
+    step: usize,
+    problem: Option<String>,
+}
+
+const NODES: usize = 3;
+const FINALIZE: usize = 3 * NODES;
+/// The commands that a process sends before the rollout moves on.
+const COMMANDS: u32 = 4;
+const COMMAND_EVERY: Duration = Duration::from_millis(100);
+
+impl Rollout {
+    /// Whether process `index` should run the new build.
+    const fn is_new(&self, index: usize) -> bool {
+        let redeployments = (self.step + NODES - index) / NODES;
+        redeployments >= 3 || redeployments == 1
+    }
+
+    /// Process `index` works with this build. Returns whether it should keep that build, and whether it should finalize.
+    fn works(&mut self, index: usize, is_new: bool) -> (bool, bool) {
+        self.problem =
+            self.problem.take().or_else(|| AUDIT.with_borrow(|audit| audit.problem.clone()));
+        if self.step < FINALIZE && self.step % NODES == index && self.is_new(index) == is_new {
+            self.step += 1;
+        }
+        (self.is_new(index) == is_new, self.step == FINALIZE)
+    }
+}
+
+impl fmt::Debug for Rollout {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let phases = [
+            "during the first rollout",
+            "during the rollback",
+            "during the second rollout",
+            "at finalization",
+        ];
+        f.write_str(phases[self.step / NODES])?;
+        self.problem.iter().try_for_each(|problem| write!(f, ", {problem}"))
+    }
+}
+
+/// Runs one build until it must be replaced or a fault ends it. An error is an incompatibility.
+async fn run<S: StateMachine, New: StateMachine>(
+    me: &Me<Rollout>,
+    first: S,
+    is_new: bool,
+    command: impl Fn(u32) -> S::Command,
+) -> Result<(), String> {
+    let build = if is_new { "new" } else { "old" };
+    let config = Config::builder().enable_state().build().map_err(|error| error.to_string())?;
+    let node = match me
+        .builder(config)
+        .state_machine("tested", Checked::<S, New>(first, PhantomData))
+        .start()
+        .await
+    {
+        Ok(node) => node,
+        Err(StartError::Node(error)) => {
+            return Err(format!("the {build} build cannot start: {error:?}"));
+        }
+        Err(StartError::StateMachine(why)) => {
+            return Err(format!("the {build} build cannot start: {why}"));
+        }
+        Err(_) => return Ok(()),
+    };
+    let reason = tokio::select! {
+        biased;
+        reason = node.run_until_signal() => reason.err(),
+        () = work(me, &node, is_new, command) => None,
+    };
+    node.shutdown().await;
+    match reason {
+        Some(
+            why @ (StopReason::Snapshot(_)
+            | StopReason::StateMachinePanicked(_)
+            | StopReason::Diverged),
+        ) => Err(format!("the {build} build stops: {why}")),
+        _ => Ok(()),
+    }
+}
+
+/// Sends commands until another build is deployed.
+async fn work<S: StateMachine>(
+    me: &Me<Rollout>,
+    node: &Node<S>,
+    is_new: bool,
+    command: impl Fn(u32) -> S::Command,
+) {
+    let (machine, index) = (node.machine().within(Duration::from_secs(1)), me.index());
+    let mut numbers = quorate_core::Rng::seeded(me.seed());
+    loop {
+        for _ in 0..COMMANDS {
+            // The audit sees every command that takes effect.
+            let _ = machine.apply(command(numbers.below(1_000) as u32)).await;
+            tokio::time::sleep(COMMAND_EVERY).await;
+        }
+        if machine.read(|_| ()).await.is_err() {
+            continue;
+        }
+        let (stays, finalizes) =
+            me.outside().call(move |rollout| rollout.works(index, is_new)).await;
+        if !stays {
+            return;
+        }
+        if finalizes && machine.finalize_upgrade().await.is_ok() {
+            me.outside().call(|rollout| rollout.step = FINALIZE + 1).await;
+        }
+    }
+}
+
+/// `S`, which reports each command to the audit.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(transparent)]
+struct Checked<S, New>(S, #[serde(skip)] PhantomData<New>);
+
+impl<S: StateMachine, New: StateMachine> StateMachine for Checked<S, New> {
+    const VERSION: u32 = S::VERSION;
+    type Command = S::Command;
+    type Reply = S::Reply;
+
+    fn upgrade(&mut self, to: u32) {
+        self.0.upgrade(to);
+    }
+
+    fn required_version(command: &S::Command) -> u32 {
+        S::required_version(command)
+    }
+
+    fn apply(&mut self, at: Applied, command: S::Command) -> S::Reply {
+        let reply = self.0.apply(at, command);
+        let state = as_new::<New>(&self.0).map(|state| encode(&state).unwrap_or_default());
+        AUDIT.with_borrow_mut(|audit| {
+            audit.applied(at.id.index.0, encode(&reply).unwrap_or_default(), state);
+        });
+        reply
+    }
+
+    fn digest(&self) -> u64 {
+        self.0.digest()
+    }
+}
+
+fn as_new<New: StateMachine>(state: &impl Serialize) -> Result<New, String> {
+    let decoded = encode(state).and_then(|bytes| decode(&bytes));
+    decoded.map_err(|error| format!("the new build cannot read the state: {}", error.0))
+}
+
+thread_local! {
+    /// A state machine has no place for a handle, but all processes of a run share one thread.
+    static AUDIT: RefCell<Audit> = RefCell::default();
+}
+
+/// The reply and the state after each log index, from the first replica that reached it.
+#[derive(Default)]
+struct Audit {
+    known: BTreeMap<u64, (Bytes, Bytes)>,
+    problem: Option<String>,
+}
+
+impl Audit {
+    fn applied(&mut self, index: u64, reply: Bytes, state: Result<Bytes, String>) {
+        let compared = state.and_then(|state| {
+            let known = self.known.entry(index).or_insert_with(|| (reply.clone(), state.clone()));
+            let what = match (known.0 == reply, known.1 == state) {
+                (true, true) => return Ok(()),
+                (_, false) => "reach different states",
+                (false, true) => "give different replies",
+            };
+            Err(format!("the builds {what} at log index {index}: raise `VERSION`, and make the change in `upgrade`"))
+        });
+        self.problem = self.problem.take().or_else(|| compared.err());
+    }
+}

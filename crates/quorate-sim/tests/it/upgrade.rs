@@ -1,0 +1,89 @@
+//! `cluster::upgrade` passes safe changes to a state machine, and reports the others.
+
+use quorate::{Applied, StateMachine};
+use quorate_sim::cluster::upgrade;
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Serialize, Deserialize)]
+struct Old {
+    sum: u32,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Pay {
+    amount: u32,
+}
+
+impl StateMachine for Old {
+    type Command = Pay;
+    type Reply = u32;
+    fn apply(&mut self, _: Applied, Pay { amount }: Pay) -> u32 {
+        self.sum += amount;
+        amount
+    }
+}
+
+const GATED_RULE: u8 = 0;
+const UNGATED_RULE: u8 = 1;
+const OTHER_REPLY: u8 = 2;
+const USED_FIELD: u8 = 3;
+
+/// Every variant has new fields, which only [`USED_FIELD`] fills before the upgrade is finalized.
+#[derive(Clone, Serialize, Deserialize)]
+struct New<const CHANGE: u8> {
+    sum: u32,
+    #[serde(default)]
+    fee: u32,
+    #[serde(default)]
+    tips: u32,
+}
+
+#[derive(Serialize, Deserialize)]
+struct PayAndTip {
+    amount: u32,
+    #[serde(default)]
+    tip: u32,
+}
+
+impl<const CHANGE: u8> StateMachine for New<CHANGE> {
+    const VERSION: u32 = 2;
+    type Command = PayAndTip;
+    type Reply = u32;
+    fn upgrade(&mut self, _: u32) {
+        self.fee = 1;
+    }
+    fn required_version(pay: &PayAndTip) -> u32 {
+        if pay.tip > 0 && CHANGE != USED_FIELD { 2 } else { 1 }
+    }
+    fn apply(&mut self, _: Applied, PayAndTip { amount, tip }: PayAndTip) -> u32 {
+        self.sum += amount.saturating_sub(self.fee + u32::from(CHANGE == UNGATED_RULE));
+        self.tips += tip;
+        amount + u32::from(CHANGE == OTHER_REPLY)
+    }
+}
+
+/// The violation that a seed finds.
+fn violation<const CHANGE: u8>(seeds: u64) -> Option<String> {
+    let old = |amount| Pay { amount };
+    let new = |amount| PayAndTip { amount, tip: amount % 2 };
+    let hunt =
+        upgrade::<Old, New<CHANGE>>(Old { sum: 0 }, old, new).minimise_runs(0).seeds(0..seeds);
+    hunt.found.map(|found| format!("seed {}: {}", found.whole.seed, found.small.violation))
+}
+
+#[test]
+fn a_gated_rule_and_a_harmless_field_pass() {
+    let seeds = std::env::var("SEEDS").map_or(12, |seeds| seeds.parse().unwrap());
+    assert_eq!(violation::<GATED_RULE>(seeds), None);
+}
+
+#[test]
+fn an_ungated_rule_a_changed_reply_and_a_field_that_blocks_the_rollback_are_reported() {
+    for (found, expected) in [
+        (violation::<UNGATED_RULE>(3), "the builds reach different states"),
+        (violation::<OTHER_REPLY>(3), "the builds give different replies"),
+        (violation::<USED_FIELD>(3), "which this program would drop"),
+    ] {
+        assert!(found.as_ref().is_some_and(|found| found.contains(expected)), "{found:?}");
+    }
+}
