@@ -9,7 +9,8 @@
 //! curl localhost:8203/instances
 //! ```
 //!
-//! The dashboard is at <http://localhost:8201/cluster/>, and the readiness probe at `/cluster/readyz`.
+//! The dashboard is at <http://localhost:8201/cluster/>, and the readiness probe at `/cluster/readyz`. As
+//! `shop kubernetes`, it runs in a plain Deployment, `deploy/kubernetes-shop.yaml`.
 //!
 //! In a project of your own, beside a checkout of quorate:
 //!
@@ -19,6 +20,7 @@
 //! axum = { version = "0.8", default-features = false, features = ["http1", "json", "tokio"] }
 //! quorate = { path = "../quorate/crates/quorate", features = ["cron"] }
 //! quorate-api = { path = "../quorate/crates/quorate-api" }
+//! quorate-kubernetes = { path = "../quorate/crates/quorate-kubernetes" }
 //! serde = { version = "1", features = ["derive"] }
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! ```
@@ -32,7 +34,9 @@ use axum::http::StatusCode;
 use axum::response::Result;
 use axum::routing::{get, post, put};
 use axum::{Json, Router};
+use quorate::parts::Registry;
 use quorate::{Collection, Config, Node};
+use quorate_kubernetes::KubernetesLocks;
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -65,23 +69,42 @@ fn setting(name: &str, default: &str) -> String {
     env::var(name).unwrap_or_else(|_| default.to_owned())
 }
 
-#[tokio::main]
-pub(crate) async fn main() -> anyhow::Result<()> {
-    let n: usize =
-        env::args().nth(1).and_then(|n| n.parse().ok()).context("usage: shop <1|2|3>")?;
-    let nodes = setting("SHOP_NODES", "127.0.0.1:7201,127.0.0.1:7202,127.0.0.1:7203");
-    let address = setting("SHOP_LISTEN", &format!("127.0.0.1:820{n}"));
+/// Starts the node of `instance`, and returns it with the address at which this process serves HTTP.
+async fn start(instance: &str) -> anyhow::Result<(Node, String)> {
     let config = Config::builder()
-        .node_id(format!("n{n}"))
-        .data_dir(env::temp_dir().join(format!("quorate-shop/n{n}")))
-        .bind(nodes.split(',').nth(n.wrapping_sub(1)).context("usage: shop <1|2|3>")?.parse()?)
-        .seeds(nodes.split(','))
+        .cluster_name("shop")
         .enable_state()
         .api_token(env::var("SHOP_TOKEN").context("set SHOP_TOKEN, the password of the dashboard")?)
-        .api_advertise(format!("{address}/cluster"))
-        .drain_grace(Duration::from_secs(2))
-        .build()?;
-    let node = Node::builder(config).start().await?;
+        .drain_grace(Duration::from_secs(2));
+    if instance == "kubernetes" {
+        // Every pod has a new name, a new address and an empty disk. The pods find each other through the API server.
+        let address = env::var("SHOP_LISTEN").context("set SHOP_LISTEN to POD_IP:8080")?;
+        let bind = env::var("SHOP_NODE").context("set SHOP_NODE to POD_IP:7946")?;
+        let config = config
+            .ephemeral()
+            .flag("bind", &bind)
+            .insecure()
+            .api_advertise(format!("{address}/cluster"));
+        let registry = Registry::new(KubernetesLocks::connect().await?, "shop");
+        return Ok((Node::builder(config.build()?).peers(registry).start().await?, address));
+    }
+    let n: usize = instance.parse().context(USAGE)?;
+    let nodes = setting("SHOP_NODES", "127.0.0.1:7201,127.0.0.1:7202,127.0.0.1:7203");
+    let address = setting("SHOP_LISTEN", &format!("127.0.0.1:820{n}"));
+    let config = config
+        .node_id(format!("n{n}"))
+        .data_dir(env::temp_dir().join(format!("quorate-shop/n{n}")))
+        .bind(nodes.split(',').nth(n.wrapping_sub(1)).context(USAGE)?.parse()?)
+        .seeds(nodes.split(','))
+        .api_advertise(format!("{address}/cluster"));
+    Ok((Node::builder(config.build()?).start().await?, address))
+}
+
+const USAGE: &str = "usage: shop <1|2|3|kubernetes>";
+
+#[tokio::main]
+pub(crate) async fn main() -> anyhow::Result<()> {
+    let (node, address) = start(&env::args().nth(1).context(USAGE)?).await?;
 
     let products = node.state().collection::<Product>("product/");
     let instances = node.state().collection::<String>("service/shop/");
@@ -105,7 +128,7 @@ pub(crate) async fn main() -> anyhow::Result<()> {
 
     node.runner()
         .server("http", |stop| axum::serve(listener, app).with_graceful_shutdown(stop))
-        .task("registration", instances.register(&n.to_string(), &address))
+        .task("registration", instances.register(node.id().as_str(), &address))
         .task("inventory", inventory)
         .run_until_signal()
         .await?;

@@ -10,6 +10,9 @@ use serde_json::json;
 #[path = "../../examples/examples/shop.rs"]
 mod example;
 
+#[path = "shop/deployment.rs"]
+mod deployment;
+
 const TOKEN: &str = "the-token-of-this-test";
 
 fn main() {
@@ -19,6 +22,8 @@ fn main() {
     let mut shop = Shop::start();
     sixty_buyers_get_fifty_items_while_the_leader_is_killed(&mut shop);
     a_rolling_restart_fails_no_request(&mut shop);
+    drop(shop);
+    deployment::the_shop_survives_a_rollout_with_kubernetes_discovery();
 }
 
 struct Shop {
@@ -66,7 +71,8 @@ impl Shop {
     }
 
     fn wait_for_all_instances(&self) {
-        let all = json!({ "1": self.addresses[0], "2": self.addresses[1], "3": self.addresses[2] });
+        let all =
+            json!({ "n1": self.addresses[0], "n2": self.addresses[1], "n3": self.addresses[2] });
         let knows_all = |client: Client| {
             client.probe("/cluster/readyz")
                 && client.call("GET", "/instances", None) == Some((200, all.clone()))

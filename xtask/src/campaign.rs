@@ -23,7 +23,7 @@ Usage: cargo xtask campaign [PART]
   bugs         Finds each seeded bug by simulation, without debug assertions
   exhaust      Model checks small clusters within large bounds
   members      Simulates gossip in a cluster of 1,000 nodes
-  scenarios    Runs each named scenario with 20 seeds, also the two slow ones
+  scenarios    Runs each named scenario with 20 seeds, and `deployment` with 10,000
   outside      Packages and documents all crates
   demo         Builds and runs the demo with its own profile, as users do
   benches      Lints and tests the benchmarks";
@@ -43,7 +43,8 @@ const PARTS: &[Part] = &[
     ("members", || vec![tools("memberships", &Build::CHECKED, &["sim", "--members", "1000"])]),
     ("scenarios", || {
         let all = cargo("scenarios", &["test", "--test=it"], PROJECT).filtered(&["scenarios::"]);
-        vec![all.with("SEEDS", "20")]
+        let deployment = ["sim", "--scenario=deployment", "--seeds=0..10000"];
+        vec![all.with("SEEDS", "20"), tools("deployments", &Build::CHECKED, &deployment)]
     }),
     ("outside", || vec![own("outside")]),
     ("demo", || vec![own("demo")]),

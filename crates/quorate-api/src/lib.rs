@@ -63,6 +63,7 @@ mod certificates;
 mod checked;
 mod cluster;
 mod dashboard;
+mod ephemeral;
 mod error;
 mod events;
 mod failover;

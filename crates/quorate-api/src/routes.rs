@@ -8,9 +8,9 @@ use axum::routing::{MethodRouter, delete, get, post};
 use crate::app::App;
 use crate::problem::Problem;
 use crate::{
-    backup, can_stop, cluster, dashboard, failover, health, jobs, keyring, kv, leader, locks,
-    member_changes, members, merged, probes, recorded, replication, rolled_back, sessions, txn,
-    watch, writes,
+    backup, can_stop, cluster, dashboard, ephemeral, failover, health, jobs, keyring, kv, leader,
+    locks, member_changes, members, merged, probes, recorded, replication, rolled_back, sessions,
+    txn, watch, writes,
 };
 
 /// The routes of the API.
@@ -41,6 +41,8 @@ pub(crate) fn routes(app: App) -> Router {
         .route("/v1/members/{id}/replace", post(member_changes::replace))
         .route("/v1/members/{id}/priority", post(member_changes::set_priority))
         .route("/v1/members/{id}/kind", post(member_changes::set_kind))
+        .route("/v1/init", post(ephemeral::init))
+        .route("/v1/recover", post(ephemeral::recover))
         .route("/v1/backup", get(backup::download))
         .route("/v1/can-stop/{node}", get(can_stop::can_stop))
         .route("/v1/dashboard", get(dashboard::view))

@@ -195,6 +195,14 @@ impl ConfigBuilder {
         self.with("cluster.join", Value::Boolean(true))
     }
 
+    /// Makes this node ephemeral, like a pod of a Kubernetes Deployment: it starts with an empty directory, and hands over
+    /// its vote and leaves the cluster when it stops. Needs [`seeds`](Self::seeds) or peer discovery.
+    ///
+    /// The data lives only as long as some node runs. `docs/operations/ephemeral.md` lists the limits.
+    pub fn ephemeral(self) -> Self {
+        self.with("cluster.ephemeral", Value::Boolean(true))
+    }
+
     /// The election timing: a faster one detects the loss of a leader sooner, but tolerates less
     /// delay. Default `lan`.
     pub fn timing(self, timing: Timing) -> Self {

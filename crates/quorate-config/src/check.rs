@@ -17,6 +17,7 @@ impl Config {
         if self.state.enabled && self.cluster.enabled == Some(false) {
             return Err(ConfigError::ClusterOff);
         }
+        self.check_ephemeral()?;
         self.election_config().validate()?;
         if self.failover.enabled {
             if !self.state.enabled {

@@ -263,6 +263,14 @@ pub enum ConfigError {
         /// The fix.
         fix: &'static str,
     },
+    /// An option does not work on an ephemeral node.
+    #[error("`{option}` does not work with `cluster.ephemeral`, because {why}: remove one of them")]
+    NotWithEphemeral {
+        /// The option.
+        option: &'static str,
+        /// The reason.
+        why: &'static str,
+    },
 }
 
 // The wrapped errors are no `source`: their texts name struct fields, which `by_option` replaces by

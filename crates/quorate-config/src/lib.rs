@@ -27,6 +27,7 @@
 mod builder;
 mod check;
 mod deprecated;
+mod ephemeral;
 mod error;
 mod failover;
 mod flags;
@@ -44,6 +45,7 @@ mod strategy;
 mod typed;
 
 pub use builder::ConfigBuilder;
+pub use ephemeral::EphemeralConfig;
 pub use error::ConfigError;
 pub use layers::Origin;
 pub use listing::{ConfigFlag, ConfigOption};

@@ -17,7 +17,8 @@ use crate::keys::KEYS;
 use crate::layers::Layers;
 use crate::spelling::plain_error;
 use crate::{
-    ConfigError, HaConfig, Origin, Secret, StateMachineConfig, StoreConfig, StoreUse, host,
+    ConfigError, EphemeralConfig, HaConfig, Origin, Secret, StateMachineConfig, StoreConfig,
+    StoreUse, host,
 };
 
 /// A consistent configuration of a node. Everything is disabled by default.
@@ -29,6 +30,8 @@ pub struct Config {
     pub node: NodeConfig,
     /// Finding peers, membership and gossip.
     pub cluster: ClusterConfig,
+    /// Nodes that never return, such as the pods of a Deployment.
+    pub ephemeral: EphemeralConfig,
     /// Leader election.
     pub election: ElectionConfig,
     /// The shared state.
@@ -518,13 +521,18 @@ impl Config {
         let (cluster, api) = (ClusterConfig::default().port, ApiConfig::default().port);
         layers.resolve_address("cluster", cluster, host::addresses_of)?;
         layers.resolve_address("api", api, host::addresses_of)?;
-        let sections = Sections::deserialize(layers.tables()).map_err(|error| {
+        let unreadable = |error: toml::de::Error| {
             ConfigError::Syntax(layers.without_secrets(&plain_error(&error.to_string())))
-        })?;
+        };
+        let mut tables = layers.tables();
+        let ephemeral =
+            EphemeralConfig::deserialize(EphemeralConfig::take(&mut tables)).map_err(unreadable)?;
+        let sections = Sections::deserialize(tables).map_err(unreadable)?;
         let mut config = Self {
             ha: sections.ha,
             node: sections.node,
             cluster: sections.cluster,
+            ephemeral,
             election: sections.election,
             state: sections.state,
             failover: sections.failover,
@@ -537,8 +545,10 @@ impl Config {
             api: sections.api,
             layers,
         };
-        config.api.advertise = config.api.advertise.as_deref().map(without_scheme);
+        config.api.advertise =
+            config.api.advertise.as_deref().map(|it| without_brackets(&without_scheme(it)));
         config.cluster.advertise = config.cluster.advertise.as_deref().map(without_brackets);
+        config.node.data_dir = config.node.data_dir.take().or_else(|| config.temporary_data_dir());
         config.check()?;
         Ok(config)
     }
@@ -550,11 +560,11 @@ impl Config {
         self.cluster.enabled.unwrap_or(self.state.enabled)
     }
 
-    /// How many nodes create the cluster together; 1 with `cluster.join`, where this node never
-    /// creates one.
+    /// How many nodes create the cluster together; 1 with `cluster.join` or `cluster.ephemeral`, where seeds never
+    /// create one.
     #[must_use]
     pub fn min_nodes(&self) -> u32 {
-        if self.cluster.join {
+        if self.cluster.join || self.ephemeral.enabled {
             return 1;
         }
         let has_source = self.store.uses.contains(&StoreUse::Peers);
@@ -708,7 +718,9 @@ impl Config {
             storage: self.storage.clone(),
             api: self.api.clone(),
         };
-        toml::Table::try_from(sections).unwrap_or_default()
+        let mut table = toml::Table::try_from(sections).unwrap_or_default();
+        self.ephemeral.add_to(&mut table);
+        table
     }
 
     /// The origin of an option; `None` for a default.

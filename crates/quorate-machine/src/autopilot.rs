@@ -1,12 +1,14 @@
 //! Autopilot: the leader adds, promotes, replaces and removes members by itself. It makes one
 //! change at a time, and none that would cost the quorum.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_core::{Change, Configuration, DiskId, Instant, Member, MemberKind, NodeId};
 use quorate_membership::{Info, State};
 
+use crate::ephemeral::voter_set::{self, Seat, Standing};
 use crate::members::Members;
 use crate::setup::AutopilotConfig;
 
@@ -70,7 +72,25 @@ impl Autopilot {
         };
         let configuration = members.configuration();
         let stable = |id: &NodeId| due(&self.well, id, config.stabilisation);
-        let lost = |id: &NodeId| due(&self.gone, id, config.replace_after);
+        let lost = |id: &NodeId| {
+            due(&self.gone, id, members.ephemeral_patience(id).unwrap_or(config.replace_after))
+        };
+        let is_allowed = |change: &Change| members.keeps_quorum(change).is_ok();
+        let repairs = self.returned(members).chain(wrong_kind(members));
+        // A witness cannot change its kind, so the usual rules replace it first.
+        if !configuration.has_witness()
+            && configuration.voters().any(|id| members.ephemeral_patience(id).is_some())
+        {
+            let is_data_node = |change: &Change| !matches!(change, Change::Add { member, .. } if member.kind == MemberKind::Witness);
+            let voters = voter_set::change(self.seats(members, stable, lost), config.max_voters);
+            let mut changes = repairs
+                .chain(voters)
+                .chain(removals(configuration, lost))
+                .chain(newcomers(members).filter(is_data_node));
+            return changes.find(is_allowed);
+        }
+        // More voters need a larger majority, so the ones that are away must return or be replaced first.
+        let may_grow = configuration.voters().all(|id| members.responds(id));
         // A single copy soon needs a second one, and a stable learner already has the data.
         let patience = if configuration.is_single_copy() {
             config.stabilisation.min(config.replace_after)
@@ -79,14 +99,12 @@ impl Autopilot {
         };
         let replaceable = |id: &NodeId| due(&self.gone, id, patience);
         let awaits_witness = config.max_voters > 2 && awaits_witness(members);
-        let coming = awaits_witness.then_some(1);
+        let coming = (awaits_witness && may_grow).then_some(1);
         // Try all candidates, because the log may refuse some. New members come last: there may be
         // more than can join.
-        let mut changes = self
-            .returned(members)
-            .chain(wrong_kind(members))
+        let mut changes = repairs
             .chain(replacement(configuration, stable, replaceable))
-            .chain(promotion(configuration, stable, config.max_voters, 0))
+            .chain(promotion(configuration, stable, config.max_voters, 0).filter(|_| may_grow))
             // The second voter is promoted only because a waiting witness makes them three.
             .chain(coming.and_then(|it| promotion(configuration, stable, config.max_voters, it)))
             .chain(witness_replacement(configuration, stable, |id| members.reaches(id)))
@@ -99,7 +117,36 @@ impl Autopilot {
                     .filter(|_| !awaits_witness),
             )
             .chain(newcomers(members));
-        changes.find(|change| members.keeps_quorum(change).is_ok())
+        changes.find(is_allowed)
+    }
+
+    /// The voters and learners: this leader first, and then by priority.
+    fn seats<'a>(
+        &self,
+        members: Members<'a>,
+        stable: impl Fn(&NodeId) -> bool,
+        lost: impl Fn(&NodeId) -> bool,
+    ) -> Vec<Seat<'a>> {
+        let mut all: Vec<_> = members
+            .configuration()
+            .members
+            .iter()
+            .filter(|(_, it)| it.kind.leads() || it.kind.learns())
+            .collect();
+        all.sort_by_key(|(id, member)| (*id != members.me(), Reverse(member.priority)));
+        let seat = |(id, member): (&'a NodeId, &Member)| {
+            let votes = member.kind.votes();
+            let standing = match () {
+                () if members.is_leaving(id) => Standing::Leaving,
+                () if lost(id) => Standing::Lost,
+                () if !members.responds(id) => Standing::Away,
+                () if votes || stable(id) => Standing::Stable,
+                () if self.well.contains_key(id) => Standing::CaughtUp,
+                () => Standing::Away,
+            };
+            Seat { id, votes, standing }
+        };
+        all.into_iter().map(seat).collect()
     }
 
     /// Updates since when members have been healthy or unreachable.
@@ -112,6 +159,7 @@ impl Autopilot {
                 gone.insert(id.clone(), since);
             } else if members.reaches(id)
                 && state == Some(State::Alive)
+                && !members.is_leaving(id)
                 && members.cannot_join(id).is_none()
                 && members.has_caught_up(id)
             {

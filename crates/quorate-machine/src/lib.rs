@@ -65,6 +65,7 @@ mod copies;
 mod deprecated;
 mod disk_trust;
 mod effect;
+mod ephemeral;
 mod event;
 mod expiry;
 mod follower_reads;
@@ -96,6 +97,7 @@ mod witness;
 
 pub use applier::{DecodedState, EncodedState, ReplacedState, StateImage};
 pub use effect::{Effect, NodeInput};
+pub use ephemeral::{Remedy, is_ephemeral, make_ephemeral};
 pub use event::{EventDescription, NodeEvent};
 pub use leadership_transfer::TransferReason;
 pub use message::PeerMessage;

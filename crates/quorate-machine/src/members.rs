@@ -2,6 +2,7 @@
 //! are possible.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use quorate_core::{
     Change, ChangeRefused, ClusterId, Configuration, DiskId, Member, MemberKind, NodeId,
@@ -9,9 +10,9 @@ use quorate_core::{
 };
 use quorate_membership::{Info, MemberView, Membership, State};
 
-use crate::NamedStateMachine;
 use crate::peers::{Peers, name_of, version_of};
 use crate::raft::RaftReplica;
+use crate::{NamedStateMachine, ephemeral};
 
 /// A view of the log's configuration, of gossip, and of the connections.
 #[derive(Debug, Clone, Copy)]
@@ -47,6 +48,23 @@ impl<'a> Members<'a> {
     /// `id` as gossip knows it.
     pub(crate) fn gossiped(self, id: &NodeId) -> Option<MemberView<'a>> {
         self.membership.member(id)
+    }
+
+    /// Whether `id` is reachable, and has answered this leader lately.
+    pub(crate) fn responds(self, id: &NodeId) -> bool {
+        let has_left = self.gossiped(id).is_some_and(|member| member.state == State::Left);
+        id == self.me() || (self.reaches(id) && self.raft.voter().hears(id) && !has_left)
+    }
+
+    /// Whether `id` is an ephemeral node that is shutting down.
+    pub(crate) fn is_leaving(self, id: &NodeId) -> bool {
+        self.gossiped(id).is_some_and(|member| ephemeral::is_leaving(&member.info.tags))
+    }
+
+    /// How long `id` may be unreachable, if it is ephemeral. A member that died before this node heard of it is taken to be
+    /// like this node.
+    pub(crate) fn ephemeral_patience(self, id: &NodeId) -> Option<Duration> {
+        ephemeral::replace_after(&self.gossiped(id).or_else(|| self.gossiped(self.me()))?.info.tags)
     }
 
     /// Whether `id` is this node, or is connected from the disk that the configuration names.
@@ -144,6 +162,7 @@ impl<'a> Members<'a> {
             let is_new = ours
                 && id != self.me()
                 && peer.state == State::Alive
+                && !ephemeral::is_leaving(&peer.info.tags)
                 && configuration.member(id).is_none()
                 && self.cannot_join(id).is_none()
                 && !configuration.removed.contains(id);

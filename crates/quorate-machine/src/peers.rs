@@ -4,12 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_core::{ClusterId, Configuration, Instant, Machine as _, MemberKind, NodeId, Outbox};
+use quorate_core::{
+    ClusterId, Configuration, Instant, Machine as _, MemberKind, NodeId, Outbox, mutant,
+};
 use quorate_election::{Candidate, Discovery};
 use quorate_membership::{self as membership, HealthDigest, MemberView, Membership, State, Tags};
 
 use crate::raft::RaftReplica;
-use crate::{Effect, GossipStatus, MemberChanges, NodeEvent, PeerStatus};
+use crate::{Effect, GossipStatus, MemberChanges, NodeEvent, PeerStatus, is_ephemeral};
 
 /// The tag in gossip with the name of a node's state machine.
 pub(crate) const STATE_MACHINE_TAG: &str = "state_machine";
@@ -56,6 +58,8 @@ pub(crate) struct Peers {
     view: Arc<BTreeMap<NodeId, PeerStatus>>,
     gossip: GossipStatus,
     changes: MemberChanges,
+    /// The node of another cluster that gossip reported last.
+    foreign: Option<NodeId>,
 }
 
 impl Peers {
@@ -74,6 +78,7 @@ impl Peers {
             view: Arc::default(),
             gossip: GossipStatus::default(),
             changes: MemberChanges::default(),
+            foreign: None,
         }
     }
 
@@ -99,6 +104,10 @@ impl Peers {
     /// Whether `id` has announced that it stops.
     pub(crate) fn has_left(&self, id: &NodeId) -> bool {
         self.membership.member(id).is_some_and(|member| member.state == State::Left)
+    }
+
+    pub(crate) const fn take_foreign(&mut self) -> Option<NodeId> {
+        self.foreign.take()
     }
 
     pub(crate) fn has_live_witness(&self) -> bool {
@@ -142,6 +151,9 @@ impl Peers {
                     match &event {
                         membership::Event::Reachable { id } => {
                             self.revived.insert(id.clone());
+                        }
+                        membership::Event::ForeignCluster { id, .. } => {
+                            self.foreign = Some(id.clone());
                         }
                         // The next start must have a higher boot epoch, too.
                         membership::Event::ClockBehind { boot, .. } => {
@@ -247,6 +259,8 @@ impl Peers {
     /// members.
     pub(crate) fn discovery(&self, raft: &RaftReplica) -> Discovery {
         let seeds = match self.tags.extra.get(BOOTSTRAP_TAG) {
+            // New nodes cannot tell a first installation from the loss of all data.
+            _ if is_ephemeral(&self.tags) && !mutant!("seeds-create-ephemeral") => vec![None],
             Some(value) => vec![(value == MAY_CREATE).then(|| raft.me().clone())],
             None => self.membership.seeds().into_iter().map(|seed| seed.node).collect(),
         };
@@ -263,6 +277,7 @@ impl Peers {
                 discovery.cluster.get_or_insert(tags.cluster);
             } else if member.state == State::Alive
                 && tags.kind == MemberKind::Voter
+                && (!is_ephemeral(tags) || mutant!("seeds-create-ephemeral"))
                 && (id == raft.me() || raft.connected().contains_key(id))
             {
                 let (priority, address) = (tags.priority, member.info.address.clone());

@@ -253,6 +253,10 @@ impl RaftReplica {
         self.consensus.bootstrap_in_format(now, configuration, format);
     }
 
+    pub(crate) fn bootstrap_at(&mut self, now: Instant, snapshot: Snapshot) {
+        self.consensus.bootstrap_at(now, snapshot);
+    }
+
     pub(crate) const fn is_quiet(&self) -> bool {
         self.consensus.is_quiet()
     }

@@ -370,6 +370,11 @@ impl Requests {
         out.push(Effect::Send { to: leader, lane: FORWARD_LANE, message });
     }
 
+    /// A number that no forwarded request has.
+    pub(crate) const fn reserve_number(&mut self) -> u64 {
+        self.forwards.next_number()
+    }
+
     /// The leader answered a forwarded request.
     pub(crate) fn answered(&mut self, from: &NodeId, id: u64, answer: Answer, turn: &mut Turn<'_>) {
         let Some(sent) = self.forwards.answered(from, id) else { return };

@@ -20,6 +20,9 @@ pub(crate) struct Conflicts(BTreeMap<NodeId, Conflict>);
 #[derive(Debug)]
 struct Conflict {
     newcomer: Newcomer,
+    /// The known process. Gossip from other nodes may replace it in the view with the newcomer, which must not answer for it.
+    holder_address: String,
+    holder_boot: BootEpoch,
     /// The sequence number of the pings to the known process.
     seq: u32,
     asked: u32,
@@ -67,10 +70,14 @@ impl Conflicts {
         if self.0.len() >= CONFLICTS_MAX || self.0.contains_key(id) {
             return true;
         }
+        let (holder_address, holder_boot) = (holder.info.address.clone(), holder.incarnation.boot);
         node.counters.vetted += 1;
         let announce = announce.unwrap_or_default();
         let newcomer = Newcomer { update: update.clone(), at, announce };
-        self.0.insert(id.clone(), Conflict { newcomer, seq: node.seq(), asked: 0 });
+        self.0.insert(
+            id.clone(),
+            Conflict { newcomer, holder_address, holder_boot, seq: node.seq(), asked: 0 },
+        );
         self.ask_holder(id, node);
         true
     }
@@ -84,6 +91,7 @@ impl Conflicts {
         conflict.asked += 1;
         let pause = node.config().probe_timeout * 5 / HOLDER_PINGS;
         node.set_timer(Timer::AskHolder(id.clone()), pause);
+        node.view.get(id).filter(|peer| peer.info.address == conflict.holder_address)?;
         let (at, over) = node.route_to(id, 0)?;
         let body = Body::ping(conflict.seq, id);
         node.send((at, over), body.clone(), &[]);
@@ -120,14 +128,14 @@ impl Conflicts {
         boot: BootEpoch,
         node: &mut Node,
     ) -> Option<Newcomer> {
+        let (address, holder_boot) =
+            self.0.get(id).map(|it| (it.holder_address.clone(), it.holder_boot))?;
         let newcomer = self.take(id, node)?;
-        let holder = node.view.get(id);
         // A host may have several addresses. A later boot epoch in the answer means that the
         // newcomer itself answered at the old address.
-        if holder.is_some_and(|holder| holder.incarnation.boot < boot) {
+        if holder_boot < boot {
             return Some(newcomer);
         }
-        let address = holder.map(|holder| holder.info.address.clone()).unwrap_or_default();
         node.refuse(newcomer.at, newcomer.announce, address);
         None
     }

@@ -74,7 +74,7 @@ fn main() -> ExitCode {
 enum End {
     /// A signal asked it to stop.
     Requested,
-    /// Its data was restored from an old copy or has diverged. It must join the cluster again.
+    /// Its data was restored from an old copy, has diverged, or was recovered. It must join the cluster again.
     Rejoin,
 }
 
@@ -114,7 +114,10 @@ fn run(cli: &Cli) -> Result<End, (Exit, String)> {
         for note in config.notes() {
             tracing::warn!("{}", flags::named_in(&note));
         }
-        return Ok(End::Requested);
+        return config
+            .check_ephemeral_peers()
+            .map(|()| End::Requested)
+            .map_err(|error| (Exit::Usage, chain(&error)));
     }
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(workers())
@@ -144,7 +147,10 @@ async fn serve(config: quorate::Config, drain: Duration) -> Result<End, (Exit, S
     let mut signals = StopSignals::new().map_err(|error| (Exit::Internal, chain(&error)))?;
     file_limit::raise();
     let patience = drain.max(DISK_WAIT);
-    let drain_all = config.api.drain_grace.saturating_add(drain).saturating_add(patience);
+    let leave =
+        if config.ephemeral.enabled { config.ephemeral.leave_timeout } else { Duration::ZERO };
+    let drain_all =
+        config.api.drain_grace.saturating_add(drain).max(leave).saturating_add(patience);
     // Bound before the node starts: without its API port a node must not join the cluster.
     let server =
         Server::bind(&config).await.map_err(|error| (Exit::of_api(&error), chain(&error)))?;
@@ -210,10 +216,9 @@ async fn serve(config: quorate::Config, drain: Duration) -> Result<End, (Exit, S
             Ok(End::Requested)
         }
         // The node joins the cluster again at its next start.
-        StopReason::RestoredFromOldCopy | StopReason::Diverged if is_requested => {
-            Ok(End::Requested)
+        StopReason::RestoredFromOldCopy | StopReason::Diverged | StopReason::Recovered => {
+            Ok(if is_requested { End::Requested } else { End::Rejoin })
         }
-        StopReason::RestoredFromOldCopy | StopReason::Diverged => Ok(End::Rejoin),
         reason => Err((Exit::of_stop(&reason), reason.to_string())),
     }
 }

@@ -151,5 +151,5 @@ pub fn restore_to(
         ..Recovered::default()
     };
     let found = (identity, recovered, Opened::default());
-    Ok(Recovery::of(disk, found, earlier, state_machine)?.on_new_disk())
+    Ok(Recovery::of(disk, found, Some(earlier), state_machine)?.on_new_disk())
 }

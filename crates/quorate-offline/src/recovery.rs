@@ -1,13 +1,12 @@
 //! Disaster recovery: turns one data directory into a new cluster of one node, after the quorum of
 //! the old cluster is permanently lost.
 
-use std::time::{SystemTime, UNIX_EPOCH};
 use std::{fmt, io};
 
-use quorate_core::entropy;
 use quorate_core::{
     Ballot, BootstrapPromise, ClusterId, Configuration, Disk, DiskId, Identity, LogId, LogIndex,
-    LogView as _, Member, MemberKind, NodeId, Payload, Recovered, Snapshot, Term,
+    LogView as _, Member, MemberKind, NodeId, Payload, Recovered, Snapshot, Term, entropy,
+    since_1970,
 };
 use quorate_dist_state::{Limits, Revision};
 use quorate_machine::NamedStateMachine;
@@ -21,6 +20,10 @@ const TERM_STRIDE: u64 = 1 << 32;
 /// How much higher the new log index and revision are than the last known ones: 2^40. That is more
 /// than a cluster writes in years, so they exceed all that the lost nodes had.
 const INDEX_STRIDE: u64 = 1 << 40;
+
+/// An index above 2^50 is a Unix time in microseconds: the cluster is ephemeral. It may lose all its data, and its
+/// successor then starts from the clock, so a recovery must not get ahead of the clock.
+const CLOCK_INDEX_MIN: u64 = 1 << 50;
 
 /// A prepared recovery; nothing has changed yet. Locks the data directory.
 pub struct Recovery {
@@ -56,7 +59,7 @@ pub struct Statement {
     /// The highest term of the old cluster in this directory, and the first of the new one.
     pub terms: (Term, Term),
     /// Higher than that of every earlier recovery of the cluster. Pass it as `earlier` when you
-    /// recover a directory that does not descend from this one.
+    /// recover a directory that does not descend from this one. It is 0 for an ephemeral cluster, which needs none.
     pub number: u64,
     /// All other members. Data that only they had is lost.
     pub cut_off: Vec<NodeId>,
@@ -102,14 +105,26 @@ impl Recovery {
         state_machine: Option<NamedStateMachine>,
     ) -> Result<Self, OfflineError> {
         let found = read(&mut *disk)?;
-        Self::of(disk, found, earlier, state_machine)
+        Self::of(disk, found, Some(earlier), state_machine)
     }
 
-    /// Prepares a recovery from an identity and a log. The journal on `disk` may be empty.
+    /// Like [`prepare_with`](Self::prepare_with), for an ephemeral node. Log index and revision continue at the Unix time
+    /// in microseconds.
+    #[doc(hidden)]
+    pub fn prepare_ephemeral(
+        mut disk: Box<dyn Disk>,
+        state_machine: Option<NamedStateMachine>,
+    ) -> Result<Self, OfflineError> {
+        let found = read(&mut *disk)?;
+        Self::of(disk, found, None, state_machine)
+    }
+
+    /// Prepares a recovery from an identity and a log. The journal on `disk` may be empty. Without `earlier`, the new
+    /// numbers come from the clock.
     pub(crate) fn of(
         disk: Box<dyn Disk>,
         (before, recovered, opened): (Identity, Recovered, Opened),
-        earlier: u32,
+        earlier: Option<u32>,
         state_machine: Option<NamedStateMachine>,
     ) -> Result<Self, OfflineError> {
         let replicator = log_of(&before, &recovered);
@@ -141,11 +156,18 @@ impl Recovery {
         let in_doubt = in_doubt.filter(|entry| matches!(entry.payload, Payload::Command(_)));
 
         let term = recovered.ballot.term.max(tip.term);
-        let next_term = Term(raised(term.0, TERM_STRIDE, earlier)?);
-        let last =
-            LogId { term: next_term, index: LogIndex(raised(tip.index.0, INDEX_STRIDE, earlier)?) };
+        let next_term = Term(raised(term.0, TERM_STRIDE, earlier.unwrap_or(0))?);
+        let earlier = earlier.filter(|_| tip.index.0 < CLOCK_INDEX_MIN);
+        let now = u64::try_from(since_1970().as_micros()).map_err(|_| OfflineError::Spent)?;
+        let next = |last: u64| {
+            earlier.map_or_else(
+                || Ok(now.max(last + 1)),
+                |earlier| raised(last, INDEX_STRIDE, earlier),
+            )
+        };
+        let last = LogId { term: next_term, index: LogIndex(next(tip.index.0)?) };
         let revision = applier.store().revision();
-        let next_revision = Revision(raised(revision.0, INDEX_STRIDE, earlier)?);
+        let next_revision = Revision(next(revision.0)?);
         // A new cluster id and disk id. Members with the old configuration then ignore this node's
         // votes and log, even those that do not know the name of their cluster yet.
         let identity = Identity {
@@ -162,7 +184,7 @@ impl Recovery {
             in_doubt: in_doubt.count() as u64,
             revisions: (revision, next_revision),
             terms: (term, next_term),
-            number: last.index.0 / INDEX_STRIDE,
+            number: earlier.map_or(0, |_| last.index.0 / INDEX_STRIDE),
             cut_off: members.ids().filter(|id| **id != before.node).cloned().collect(),
             is_voters: members.kind(&before.node) == Some(MemberKind::Voter)
                 && members.accepts_disk(&before.node, before.disk),
@@ -245,8 +267,7 @@ fn raised(last: u64, stride: u64, earlier: u32) -> Result<u64, OfflineError> {
 
 /// Appends a line to the record of recoveries; durable on return.
 fn record_statement(disk: &mut dyn Disk, statement: &Statement) -> io::Result<()> {
-    #[expect(clippy::disallowed_methods, reason = "people ask when it was")]
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+    let now = since_1970().as_secs();
     let mut file = disk.open(STATEMENTS)?;
     let size = file.size()?;
     // The previous line may be incomplete.

@@ -145,10 +145,12 @@ impl<S: StateMachine> quorate_core::RawStateMachine for EncodedStateMachine<S> {
     /// If a newer version of the program wrote `command`, because skipping it would let the states
     /// differ.
     fn apply(&mut self, at: Applied, command: &[u8]) -> Bytes {
-        let _culprit = self.supervision.is_some().then(|| Culprit(std::any::type_name::<S>(), at));
-        self.try_apply(at, command).unwrap_or_else(|error| {
+        let culprit = self.supervision.is_some().then(|| Culprit(std::any::type_name::<S>(), at));
+        let reply = self.try_apply(at, command).unwrap_or_else(|error| {
             panic!("this program cannot read a command of a newer version: upgrade it ({error})")
-        })
+        });
+        std::mem::forget(culprit);
+        reply
     }
 
     /// # Panics
@@ -181,16 +183,14 @@ impl<S: StateMachine> quorate_core::RawStateMachine for EncodedStateMachine<S> {
     }
 }
 
-/// Names the state machine and the log entry if it is dropped by a panic.
+/// Names the state machine and the log entry when it is dropped, which only a panic does.
 struct Culprit(&'static str, Applied);
 
 impl Drop for Culprit {
     fn drop(&mut self) {
-        if std::thread::panicking() {
-            let (name, index) = (self.0, self.1.id.index.0);
-            tracing::error!(
-                "the state machine `{name}` panicked at log index {index}: deploy a build that fixes this"
-            );
-        }
+        let (name, index) = (self.0, self.1.id.index.0);
+        tracing::error!(
+            "the state machine `{name}` panicked at log index {index}: deploy a build that fixes this"
+        );
     }
 }

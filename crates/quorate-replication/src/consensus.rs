@@ -226,6 +226,12 @@ impl<L: Leadership> Consensus<L> {
         self.replicator.bootstrap_in_format(now, configuration, format, &mut self.log_out)
     }
 
+    /// See [`Replicator::bootstrap_at`].
+    #[doc(hidden)]
+    pub fn bootstrap_at(&mut self, now: Instant, snapshot: quorate_core::Snapshot) {
+        self.replicator.bootstrap_at(now, snapshot, &mut self.log_out);
+    }
+
     /// Applies one input to the leadership.
     pub fn step_leadership(&mut self, now: Instant, input: L::Input) {
         self.leadership.step(now, input, &self.replicator, &mut self.leadership_out);

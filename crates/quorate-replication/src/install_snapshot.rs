@@ -2,7 +2,7 @@
 //! with it. The leader's side is `Peer::send_snapshot`.
 
 use bytes::{Bytes, BytesMut};
-use quorate_core::{LogId, LogView as _, NodeId, Outbox, Record, Snapshot, Term, mutant};
+use quorate_core::{Instant, LogId, LogView as _, NodeId, Outbox, Record, Snapshot, Term, mutant};
 
 use crate::checksum::RunningChecksum;
 use crate::io::{Distrust, Output};
@@ -96,11 +96,23 @@ impl Replicator {
         // them all. For entries of other terms that is unknown until the snapshot is installed.
         let stays = |id: LogId| id.term == last.term && id.index <= last.index;
         self.persist_rolled_back(LogId { term, index: self.log.commit().next() }, stays, out);
-        let snapshot = Snapshot { last, time, configuration, state };
-        self.log.install(snapshot.clone());
+        self.begin_at(Snapshot { last, time, configuration, state }, out);
         self.log.describe_snapshot(head);
+    }
+
+    /// Like [`bootstrap`](Self::bootstrap), for a cluster of this node alone whose log begins with `snapshot`.
+    #[doc(hidden)]
+    pub fn bootstrap_at(&mut self, now: Instant, snapshot: Snapshot, out: &mut Outbox<Output>) {
+        self.now = self.now.max(now);
+        if self.log.tip() == LogId::ZERO {
+            self.begin_at(snapshot, out);
+        }
+    }
+
+    fn begin_at(&mut self, snapshot: Snapshot, out: &mut Outbox<Output>) {
+        self.log.install(snapshot.clone());
         (self.tip_seen, self.marker_seen) = (self.now, self.now);
-        self.commit_persisted(last.index);
+        self.commit_persisted(snapshot.last.index);
         self.snapshot_asked = false;
         out.push(Output::Persist(Record::Snapshot(snapshot.clone())));
         out.push(Output::Install(snapshot));

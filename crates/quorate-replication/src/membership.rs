@@ -54,10 +54,11 @@ impl Replicator {
         if self.is_transferring_leadership() && !mutant!("changes-while-handing-over") {
             return Err(ChangeRefused::NotReady);
         }
-        let next = self.log.configuration().after(change)?;
+        // This comes first, so that `UnknownNode` proves a removal to be committed.
         if self.log.configured_at() > commit && !mutant!("two-changes-at-once") {
             return Err(ChangeRefused::UnderWay);
         }
+        let next = self.log.configuration().after(change)?;
         match change {
             Change::Promote { ids } => ids.iter().try_for_each(|id| self.has_caught_up(id))?,
             Change::Replace { new, .. } => self.has_caught_up(new)?,

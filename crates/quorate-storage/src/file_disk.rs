@@ -75,6 +75,29 @@ impl FileDisk {
         }
     }
 
+    /// Like [`open`](Self::open), for a predictable path in a shared directory such as `/tmp`, where another user could
+    /// have prepared the data.
+    ///
+    /// # Errors
+    ///
+    /// Also [`DataDirError::Unusable`] if `path` is a symbolic link, belongs to another user, or is writable by everybody.
+    pub fn open_own(path: impl AsRef<Path>) -> Result<Self, DataDirError> {
+        use std::os::unix::fs::MetadataExt as _;
+        let path = path.as_ref();
+        let unusable = |source| DataDirError::Unusable { path: path.to_owned(), source };
+        create_directory(path, &private_directory()).map_err(unusable)?;
+        let found = path.symlink_metadata().map_err(unusable)?;
+        if !found.is_dir()
+            || found.uid() != rustix::process::geteuid().as_raw()
+            || found.mode() & 0o002 != 0
+        {
+            return Err(unusable(io::Error::other(
+                "it is not a private directory of this user: remove it, or set node.data_dir",
+            )));
+        }
+        Self::open(path)
+    }
+
     /// The path of the directory.
     #[must_use]
     pub fn path(&self) -> &Path {

@@ -8,6 +8,13 @@ use crate::journal::Journal;
 use crate::snapshot;
 
 impl Journal {
+    /// Closes the journal, and keeps its disk locked.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn into_disk(self) -> Box<dyn quorate_core::Disk> {
+        self.disk
+    }
+
     /// Replaces the whole state of the journal and closes it. For tools that repair a data
     /// directory while its node is stopped.
     ///

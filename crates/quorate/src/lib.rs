@@ -180,10 +180,10 @@ pub use quorate_raft::{EncodedStateMachine, StateMachine};
 pub use quorate_replication::ConsistencyLevel;
 #[cfg(feature = "tokio")]
 pub use runtime::{
-    ApplyError, Cluster, ClusterInfo, Collection, Failover, Keyring, LeaderNode, Leadership, Lock,
-    Node, NodeBuilder, NotReady, ReadError, Replication, ReplicationStatus, Runner, Session,
-    StartError, State, StateMachineHandle, StopDelay, StopGuard, StopReason, TransferError,
-    Transferred, Watch, WriteError,
+    ApplyError, Cluster, ClusterInfo, Collection, Failover, InitError, Keyring, LeaderNode,
+    Leadership, Lock, Node, NodeBuilder, NotReady, ReadError, RecoverError, Replication,
+    ReplicationStatus, Runner, Session, StartError, State, StateMachineHandle, StopDelay,
+    StopGuard, StopReason, TransferError, Transferred, Watch, WriteError,
 };
 
 // Keeps the root paths of these items working for existing programs.

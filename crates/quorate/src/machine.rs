@@ -14,6 +14,6 @@ pub use quorate_machine::{
     AutopilotConfig, DecodedState, Effect, EncodedState, EventDescription, GossipStatus,
     MemberChanges, NamedStateMachine, NodeError, NodeEvent, NodeInput, NodeMachine, NodeSetup,
     NodeState, NodeStatus, PeerMessage, PeerStatus, ReplacedState, RequestId, StateImage,
-    TransferReason,
+    TransferReason, is_ephemeral, make_ephemeral,
 };
 pub use quorate_wire::CLIENT_VERSIONS;

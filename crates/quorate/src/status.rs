@@ -9,7 +9,7 @@ pub use crate::runtime::{
 pub use quorate_election::{BootstrapStatus, Role};
 #[cfg(feature = "health")]
 pub use quorate_health::{ComponentType, InvalidCheck, Overall, Recovery};
-pub use quorate_machine::LimitUsage;
+pub use quorate_machine::{LimitUsage, Remedy};
 pub use quorate_membership::{
     Counters as GossipCounters, Event as MemberEvent, HealthDigest, State as GossipState,
 };

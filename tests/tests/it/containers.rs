@@ -135,6 +135,27 @@ fn the_pods_of_each_manifest_find_each_other() {
 }
 
 #[test]
+fn the_pods_of_the_deployment_are_ephemeral() {
+    let documents: Vec<Value> =
+        serde_saphyr::from_multiple(&deploy("kubernetes-deployment.yaml")).expect("it is YAML");
+    assert_eq!(documents[0]["spec"]["publishNotReadyAddresses"], true);
+    let container = &documents[2]["spec"]["template"]["spec"]["containers"][0];
+    let argument = |it: &String| it.replace("$(NAMESPACE)", "shop").replace("$(IP)", "10.0.0.7");
+    let arguments: Vec<String> = texts(&container["args"]).iter().map(argument).collect();
+    let options = options(&arguments, &[("TMPDIR".to_owned(), "/tmp".to_owned())].into());
+    assert!(
+        options["cluster.ephemeral"].starts_with("true")
+            && options["cluster.seeds"].contains("quorate:7946")
+    );
+    assert_eq!(
+        [&options["cluster.advertise"], &options["api.advertise"]],
+        ["10.0.0.7:7946", "10.0.0.7:8080"]
+    );
+    assert_eq!(options["node.data_dir"], "/tmp/quorate-shop.quorate-7946");
+    assert_eq!(container["volumeMounts"][0]["mountPath"], "/tmp");
+}
+
+#[test]
 fn the_pod_for_offline_commands_has_the_volume_of_a_node() {
     let pod: Value =
         serde_saphyr::from_str(&deploy("kubernetes-offline.yaml")).expect("it is YAML");

@@ -9,6 +9,7 @@ mod configurations;
 mod containers;
 mod dashboard;
 mod embedded;
+mod ephemeral;
 mod exercises;
 mod failover;
 mod firewalls;

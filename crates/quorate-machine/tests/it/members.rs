@@ -321,3 +321,17 @@ fn x8_with_a_witness_a_single_disk_never_satisfies_strong() {
     let answered: Vec<u64> = scene.replies.iter().map(|(number, _)| *number).collect();
     assert_eq!(answered, [2]);
 }
+
+#[test]
+fn the_voters_do_not_grow_while_one_is_away() {
+    let voters = ["a", "b", "c"].map(|name| (name, MemberKind::Voter));
+    let mut scene = Scene::new(&voters, AutopilotConfig::default());
+    for name in ["b", "d", "e"] {
+        scene.start(name, FIRST, MemberKind::Voter);
+    }
+    scene.run(20);
+    scene.has(&[&voters[..], &[("d", MemberKind::Learner), ("e", MemberKind::Learner)]].concat());
+    scene.start("c", FIRST, MemberKind::Voter);
+    scene.run(2);
+    scene.has(&["a", "b", "c", "d", "e"].map(|name| (name, MemberKind::Voter)));
+}

@@ -264,3 +264,14 @@ fn the_earlier_of_two_processes_keeps_the_id_until_the_cluster_is_formed() {
         assert_eq!(refused, refuses, "{cluster} {boot}");
     }
 }
+
+#[test]
+fn a_node_that_moved_is_not_refused_as_a_duplicate_of_itself() {
+    let (mut node, mut sent) = node_with_conflict(moved());
+    // Another node has accepted it meanwhile, and gossips that.
+    receive_packet(&mut node, Instant::ZERO, packet("c", gossip(), vec![moved()]));
+    let answer = ack(&sent);
+    sent = receive_packet(&mut node, Instant::ZERO, packet_of_moved(answer, Vec::new()));
+    let bodies = bodies(sent);
+    assert!(bodies.iter().any(|body| matches!(body, Body::Welcome { seq: 1, .. })), "{bodies:?}");
+}

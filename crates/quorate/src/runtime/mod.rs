@@ -22,9 +22,9 @@ pub use diagnosis::{Level, StopGuard, Verdict};
 pub use driver::{DiskLease, NodeBuilder, StartError};
 pub use error::{ReadError, StopReason, TransferError, WriteError};
 pub use handles::{
-    Cluster, ClusterInfo, Failover, LeaderNode, Node, NodeLag, NotReady, Replication,
-    ReplicationStatus, Resubmitted, RolledBackBatch, RolledBackWrite, RolledBackWrites, StopDelay,
-    Transferred,
+    Cluster, ClusterInfo, Failover, InitError, LeaderNode, Node, NodeLag, NotReady, RecoverError,
+    Replication, ReplicationStatus, Resubmitted, RolledBackBatch, RolledBackWrite,
+    RolledBackWrites, StopDelay, Transferred,
 };
 pub use inner::{
     KeyStatus, Keyring, KeyringError, Leadership, LockStats, OperationKindStats, OperationStats,

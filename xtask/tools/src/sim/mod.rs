@@ -2,6 +2,7 @@
 
 mod args;
 mod campaign;
+mod deployment;
 mod exhaust;
 mod failure_report;
 mod members;
@@ -18,11 +19,12 @@ use std::time::Duration;
 
 use clap::Args;
 use quorate_core::choose_mutant as choose;
-use quorate_sim::cluster::{MUTANTS, Scenario};
+use quorate_sim::cluster::MUTANTS;
 
 use crate::terminal::{USAGE, say};
 use args::Kind;
 use campaign::Campaign;
+use scenario::Chosen;
 use single_run::SingleRun;
 use state::State;
 
@@ -55,7 +57,7 @@ pub(crate) struct Sim {
     /// Run only this scenario; see --list.
     #[arg(long, value_name = "NAME", value_parser = scenario::scenario, global = true,
         conflicts_with_all = ["short", "long", "birth"])]
-    scenario: Option<&'static Scenario>,
+    scenario: Option<Chosen>,
     /// List the scenarios.
     #[arg(long)]
     list: bool,
@@ -128,6 +130,9 @@ impl Sim {
         if let Some(nodes) = self.members.filter(|_| self.single_run.is_none()) {
             return members::run(nodes, self.only.as_deref(), self.seeds.as_ref(), self.jobs);
         }
+        if matches!(self.scenario, Some(Chosen::Deployment)) {
+            return self.run_deployment();
+        }
         if let Some(name) = &self.mutant
             && !MUTANTS.iter().any(|mutant| mutant.name == name)
         {
@@ -149,6 +154,21 @@ impl Sim {
             return self.run_one(&SingleRun::Replay { what: file.display().to_string() });
         }
         if self.mutants { self.find_all_bugs() } else { self.run_campaign() }
+    }
+
+    fn run_deployment(&self) -> ExitCode {
+        if self.single_run.is_some()
+            || self.nodes.is_some()
+            || self.plan.is_some()
+            || self.mutants
+            || self.hashes
+        {
+            say(
+                "`--scenario deployment` takes only --seeds, --jobs and --mutant; a single seed prints its timeline",
+            );
+            return ExitCode::from(USAGE);
+        }
+        deployment::run(self.seeds.clone().unwrap_or(0..1_000), self.jobs, self.mutant.as_deref())
     }
 
     /// An error message for an option that has no effect on a single run.

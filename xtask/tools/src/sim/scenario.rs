@@ -6,20 +6,37 @@ use comfy_table::{Table, presets};
 use quorate_sim::Seat;
 use quorate_sim::cluster::{Profile, Scenario, scenarios};
 
-use super::Sim;
+use super::{Sim, deployment};
 use crate::terminal::say;
 
 /// How many seeds must show the expected result of a scenario.
 const SEEDS_CHECKED: u64 = 20;
 
+/// A scenario of the cluster simulator, or the one that has a simulator of its own.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Chosen {
+    Cluster(&'static Scenario),
+    Deployment,
+}
+
 /// The scenario with this name, if it is supported.
-pub(super) fn scenario(name: &str) -> Result<&'static Scenario, String> {
-    let known = || scenarios().iter().map(|known| known.name).collect::<Vec<_>>().join(", ");
+pub(super) fn scenario(name: &str) -> Result<Chosen, String> {
+    if name == deployment::NAME {
+        return Ok(Chosen::Deployment);
+    }
+    let known = || {
+        scenarios()
+            .iter()
+            .map(|known| known.name)
+            .chain([deployment::NAME])
+            .collect::<Vec<_>>()
+            .join(", ")
+    };
     let scenario = Scenario::named(name)
         .ok_or_else(|| format!("unknown scenario `{name}`; choose one of {}", known()))?;
     match scenario.awaits {
         Some(part) => Err(format!("`{name}` cannot run: the cluster simulator has no {part}")),
-        None => Ok(scenario),
+        None => Ok(Chosen::Cluster(scenario)),
     }
 }
 
@@ -41,14 +58,20 @@ pub(super) fn list() -> ExitCode {
         };
         table.add_row([scenario.name, &format!("{}\n{shows}", scenario.story)]);
     }
+    table.add_row([deployment::NAME, deployment::ABOUT]);
     say(&table.to_string());
     ExitCode::SUCCESS
 }
 
 impl Sim {
+    pub(super) const fn cluster_scenario(&self) -> Option<&'static Scenario> {
+        if let Some(Chosen::Cluster(scenario)) = self.scenario { Some(scenario) } else { None }
+    }
+
     /// The settings of the runs, from the scenario or the kind of runs.
     pub(super) fn profile(&self, mutant: Option<&str>) -> Profile {
-        let told = self.scenario.and_then(|told| told.profile(self.nodes.unwrap_or(told.nodes)));
+        let told =
+            self.cluster_scenario().and_then(|told| told.profile(self.nodes.unwrap_or(told.nodes)));
         let mut profile = told.unwrap_or_else(|| self.kind(mutant).profile());
         if let Some(nodes) = self.nodes {
             profile.set_nodes(nodes);
@@ -60,7 +83,7 @@ impl Sim {
     pub(super) fn options(&self, mutant: Option<&str>) -> String {
         let kind = self.kind(mutant).option();
         let mut options = self
-            .scenario
+            .cluster_scenario()
             .map_or_else(|| kind.to_owned(), |scenario| format!(" --scenario {}", scenario.name));
         if let Some(nodes) = self.nodes {
             options += &format!(" --nodes {nodes}");
@@ -70,7 +93,7 @@ impl Sim {
 
     /// Whether the first seeds of the scenario show the expected result.
     pub(super) fn shows_expected_result(&self) -> bool {
-        let Some(scenario) = self.scenario else { return true };
+        let Some(scenario) = self.cluster_scenario() else { return true };
         // The expected result is defined only for the scenario's own number of nodes.
         if self.nodes.is_some_and(|nodes| nodes != scenario.nodes) {
             return true;

@@ -7,6 +7,7 @@ use quorate::offline::{Recovery, Statement};
 
 use super::{confirm, join_names, lock_data_dir};
 use crate::exit::CommandError;
+use crate::online::{Api, recover_live};
 use crate::output::print_line;
 
 /// Turns one node into a new cluster when the quorum of its cluster is permanently lost
@@ -22,15 +23,22 @@ use crate::output::print_line;
 ///   systemctl stop quorated
 ///   cp -a /var/lib/quorate /var/lib/quorate.before
 ///   quoratectl recover --from-this-node --data-dir /var/lib/quorate
+///
+/// Ephemeral nodes recover while they run, on the node that `quoratectl status` names:
+///
+///   kubectl exec POD -- quoratectl recover --live
 #[derive(Debug, Args)]
 #[command(verbatim_doc_comment)]
 pub(crate) struct Recover {
     /// Confirms that the cluster is recovered from this data directory
-    #[arg(long, required = true)]
+    #[arg(long, required_unless_present = "live")]
     from_this_node: bool,
     /// The data directory of the node; the node must be stopped
-    #[arg(long, value_name = "DIRECTORY")]
-    data_dir: PathBuf,
+    #[arg(long, value_name = "DIRECTORY", required_unless_present = "live")]
+    data_dir: Option<PathBuf>,
+    /// Recovers on a running ephemeral node, which then restarts
+    #[arg(long, conflicts_with_all = ["from_this_node", "data_dir", "earlier_recoveries", "confirm"])]
+    live: bool,
     /// How often the cluster was recovered from other data directories before, or the number that
     /// the last recovery printed, whichever is higher
     #[arg(long, value_name = "N", default_value_t = 0)]
@@ -41,9 +49,10 @@ pub(crate) struct Recover {
 }
 
 impl Recover {
-    pub(crate) fn run(self) -> Result<(), CommandError> {
-        debug_assert!(self.from_this_node, "clap requires it");
-        let recovery = Recovery::prepare(lock_data_dir(&self.data_dir)?, self.earlier_recoveries)?;
+    pub(crate) fn run(self, api: &Api) -> Result<(), CommandError> {
+        let Some(data_dir) = self.data_dir else { return recover_live(api) };
+        debug_assert!(self.from_this_node && !self.live, "clap requires it");
+        let recovery = Recovery::prepare(lock_data_dir(&data_dir)?, self.earlier_recoveries)?;
         announce(recovery.statement());
         confirm(self.confirm.as_deref(), &recovery.statement().node)?;
         let Statement { node, cut_off, number, .. } = recovery.carry_out()?;
@@ -56,8 +65,12 @@ impl Recover {
             ));
             print_line("   these nodes with --join in place of --min-nodes.");
         }
-        print_line("If you ever recover the cluster from a data directory that is older than this");
-        print_line(&format!("recovery, add --earlier-recoveries {number}."));
+        if number > 0 {
+            print_line(
+                "If you ever recover the cluster from a data directory that is older than this",
+            );
+            print_line(&format!("recovery, add --earlier-recoveries {number}."));
+        }
         Ok(())
     }
 }

@@ -56,8 +56,10 @@ impl Restore {
         print_line(&format!("1. Start {node} as usual, and wait until /readyz answers with 200."));
         print_line("2. Empty the data directories of the other nodes, and start them with --join");
         print_line("   in place of --min-nodes.");
-        print_line("If you restore or recover this cluster again from older data, add");
-        print_line(&format!("--earlier-recoveries {}.", statement.number));
+        if statement.number > 0 {
+            print_line("If you restore or recover this cluster again from older data, add");
+            print_line(&format!("--earlier-recoveries {}.", statement.number));
+        }
         Ok(())
     }
 }

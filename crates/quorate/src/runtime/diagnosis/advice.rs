@@ -3,6 +3,7 @@
 use quorate_core::{Instant, MemberKind, NodeId, since_1970};
 use quorate_election::BootstrapStatus;
 
+use super::ephemeral;
 use super::own_warnings::{DATA_DIR, FULL, HANGS, NO_LEADER};
 use super::renewals::{Renewal, renewals};
 use crate::runtime::handles::{Cluster, Node};
@@ -35,6 +36,7 @@ pub(super) fn problems(node: &Node, renewals: &[Renewal]) -> Vec<String> {
     advice.splice(0..0, node.inner.symptoms.outside_problems());
     advice.extend(of_links(&status, now, is_refused));
     advice.extend(of_peers(&status));
+    advice.extend(ephemeral::mixed_voters(&status));
     if node.lacks_datagrams() {
         let open = "gossip arrives over TCP only: allow UDP to the cluster port as well";
         advice.push(open.to_owned());
@@ -46,6 +48,11 @@ pub(super) fn problems(node: &Node, renewals: &[Renewal]) -> Vec<String> {
 /// Why this node is in no cluster yet.
 fn without_cluster(node: &Node, status: &NodeStatus) -> Vec<String> {
     let (me, cluster) = (&status.node, &node.config().cluster);
+    let silent = node.inner.symptoms.silent_seeds().join(", ");
+    let silent = (!silent.is_empty()).then(|| format!("these seeds are not responding: {silent}"));
+    if node.config().ephemeral.enabled {
+        return ephemeral::without_leader(status, node.now()).into_iter().chain(silent).collect();
+    }
     let why = match &status.bootstrap {
         // Only a node with a `PeerSource` is in these states without seeds.
         BootstrapStatus::WaitingForSeeds { .. } | BootstrapStatus::OnlyJoins if cluster.seeds.is_empty() => {
@@ -69,8 +76,6 @@ fn without_cluster(node: &Node, status: &NodeStatus) -> Vec<String> {
         }
         why => format!("not a member of a cluster yet: {why}"),
     };
-    let silent = node.inner.symptoms.silent_seeds().join(", ");
-    let silent = (!silent.is_empty()).then(|| format!("these seeds are not responding: {silent}"));
     std::iter::once(why).chain(silent).collect()
 }
 

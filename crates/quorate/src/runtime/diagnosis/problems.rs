@@ -141,6 +141,12 @@ impl Situation {
             "Start {silent} again. If a node exits immediately, the last line of its log says why. If it \
              is running, fix its network. If it hangs, kill it first."
         );
+        let start = match self.ephemeral_steps {
+            Some(_) => format!(
+                "Start another node if none is starting. It replaces {silent} automatically."
+            ),
+            None => start,
+        };
         let steps = if silent.is_empty() { Vec::new() } else { vec![start] };
         (!self.away.is_empty())
             .then(|| Problem::warning(format!("{names} {verb} not responding"), steps))
@@ -195,6 +201,9 @@ impl Situation {
     }
 
     fn without_leader(&self) -> Vec<String> {
+        if let Some(steps) = &self.ephemeral_steps {
+            return steps.clone();
+        }
         let Self { me, lost, data_dir, .. } = self;
         let missing = self.needed.saturating_sub(self.reachable);
         if self.away.iter().any(|it| it.votes && it.runs) {
@@ -224,6 +233,12 @@ impl Situation {
             format!("Otherwise start {}.", join(lost.iter(), "and"))
         };
         let mut steps = if lost.is_empty() { Vec::new() } else { vec![ask, start] };
+        if let Some(stopped) = self.stopped.first() {
+            steps.push(format!(
+                "A stopped node is still a voter. To scale down, start the stopped nodes again, and retire each one before you \
+                 stop it: `quoratectl remove {stopped}`. With `cluster.ephemeral`, nodes retire by themselves."
+            ));
+        }
         // Nodes that refuse each other are not lost, nor are those that start together with this one.
         if self.refusals.is_empty() && self.is_lasting {
             let recover = format!("`quoratectl recover --from-this-node --data-dir {data_dir}`");

@@ -67,6 +67,8 @@ pub(super) struct Situation {
     pub(super) advice: Vec<String>,
     /// Advice that would make the cluster stronger.
     pub(super) hints: Vec<String>,
+    /// On an ephemeral node, the steps in case it has no leader.
+    pub(super) ephemeral_steps: Option<Vec<String>>,
 }
 
 /// A member that does not answer.
@@ -161,6 +163,11 @@ impl Situation {
             is_behind: status.is_behind && members.has_witness(),
             expired: renewals.into_iter().filter(|it| it.has_expired).map(|it| it.text).collect(),
             advice,
+            ephemeral_steps: inner
+                .config
+                .ephemeral
+                .enabled
+                .then(|| super::ephemeral::without_leader(&status, now)),
             limits: node.limits().iter().filter_map(crate::status::LimitUsage::problem).collect(),
             hints: pending_upgrade(node).into_iter().chain(node.cluster().size_advice()).collect(),
         }

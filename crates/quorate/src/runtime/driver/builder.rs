@@ -41,6 +41,7 @@ impl Parts {
     /// Fails if the configuration relies on a part that is missing. Without its source of peers, for example, each node
     /// would create a cluster of its own.
     pub(super) fn check(&self, config: &Config) -> Result<(), ConfigError> {
+        config.check_ephemeral_peers()?;
         let parts = [
             (StoreUse::Peers, self.peers.is_some(), "NodeBuilder::peers"),
             (StoreUse::Leader, self.master.is_some(), "NodeBuilder::master"),

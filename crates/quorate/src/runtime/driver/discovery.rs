@@ -11,6 +11,7 @@ use quorate_tokio::Resolver;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
+use crate::runtime::handles::ephemeral;
 use crate::runtime::inner::Inner;
 use crate::{Config, NodeInput};
 
@@ -104,7 +105,11 @@ impl Discovery {
 
     async fn allow_bootstrap(&self) {
         let config = &self.inner.config;
-        if self.can_bootstrap() {
+        if self.can_bootstrap() && config.ephemeral.enabled {
+            // Polling must go on meanwhile, so that this node hears of an existing cluster. Then it joins that one.
+            let inner = self.inner.clone();
+            tokio::spawn(async move { drop(ephemeral::init(&inner).await) });
+        } else if self.can_bootstrap() {
             // Without the tag, a cluster of one begins as it does on any node without seeds.
             let value = (config.min_nodes() > 1).then(|| MAY_CREATE.to_owned());
             self.send(NodeInput::Tag { name: BOOTSTRAP_TAG.to_owned(), value }).await;

@@ -114,6 +114,7 @@ impl Performer {
             && is_alone
             && cluster.seeds.is_empty()
             && cluster.min_nodes.is_none()
+            && !self.inner.config.ephemeral.enabled
         {
             tracing::warn!(
                 "this node has created a cluster alone, because no seeds are set. If there are other \
@@ -281,6 +282,9 @@ impl Perform<NodeMachine> for Performer {
         if let Some((known_peers, _)) = &mut self.known_peers {
             known_peers.update(machine.membership());
         }
+        if machine.has_left() {
+            self.inner.stop.was_removed();
+        }
         if !machine.is_finishing() {
             self.inner.stop.has_transferred();
         }
@@ -355,7 +359,9 @@ async fn resolve(
         Ok(addresses) => {
             lookups.lock().unresolved.remove(&name);
             let cluster = &inner.config.cluster;
-            let may_create = !cluster.join && inner.published.status().cluster.is_none();
+            let may_create = !cluster.join
+                && !inner.config.ephemeral.enabled
+                && inner.published.status().cluster.is_none();
             if may_create
                 && addresses.len() > 1
                 && cluster.seeds.contains(&name)

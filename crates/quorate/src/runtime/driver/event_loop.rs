@@ -8,6 +8,9 @@ use std::task::Poll;
 use std::time::Duration;
 
 use quorate_core::{Clock as _, Machine as _, Outbox, Record};
+use quorate_machine::Remedy;
+use quorate_offline::Recovery;
+use quorate_storage::Journal;
 use quorate_tokio::{
     BootClock, Perform as _, StorageThread, Transport, WithPermit, blocking, drive,
 };
@@ -17,7 +20,7 @@ use super::effects::Performer;
 use super::state_machine::complete_snapshot;
 use crate::runtime::error::{StopReason, catching};
 use crate::runtime::inner::Inner;
-use crate::{Effect, NodeInput, NodeMachine};
+use crate::{Effect, NamedStateMachine, NodeInput, NodeMachine};
 
 /// What a running node holds. If its runtime shuts down, the fields are dropped in this order.
 pub(super) struct Resources {
@@ -89,23 +92,46 @@ pub(super) async fn run(
         let _ = writer.await;
     }
     let (storage, mark) = (performer.storage.0.take(), performer.mark.take());
+    let recovers = reason == StopReason::Asked && inner.stop.is_recovering();
+    // A leader may have returned while this node drained.
+    let is_due = recovers
+        && machine.status().remedy(BootClock.now()) == Some(Remedy::Recover(inner.me.clone()));
+    let own = inner.dry_runs.as_ref().map(|runs| runs.own.clone());
     // Joining the thread blocks on the disk, so do it outside of the runtime's threads.
     let stop = move || {
-        let Some(mut journal) = storage.and_then(StorageThread::stop) else { return };
+        let mut journal = storage.and_then(StorageThread::stop).ok_or("the journal has failed")?;
         if has_snapshot {
             complete_snapshot(&mut journal);
         }
         if let Some(mark) = mark {
             mark.end(&journal);
         }
+        if is_due {
+            recover(journal, own)
+        } else {
+            Err("another node has a leader or newer data now".to_owned())
+        }
     };
-    let _ = blocking(stop).await;
+    let reason = match blocking(stop).await.unwrap_or_else(|error| Err(error.to_string())) {
+        _ if !recovers => reason,
+        Ok(()) => StopReason::Recovered,
+        Err(why) => StopReason::NotRecovered(why),
+    };
     inner.stop.release_ports().await;
     // The last writes may have failed.
     inner.end(match (reason, failure.try_recv()) {
         (StopReason::Asked, Ok(why @ (StopReason::Storage(_) | StopReason::DiskFull))) => why,
         (reason, _) => reason,
     });
+}
+
+/// Turns the data of a stopped ephemeral node into a new cluster. Blocks.
+fn recover(journal: Journal, own: Option<NamedStateMachine>) -> Result<(), String> {
+    let statement =
+        Recovery::prepare_ephemeral(journal.into_disk(), own).and_then(Recovery::carry_out);
+    let statement = statement.map_err(|error| error.to_string())?;
+    tracing::warn!(%statement, "recovered the cluster from this node's data; replace all other old nodes");
+    Ok(())
 }
 
 /// Runs the loop until the stop, and then while the node resigns and leaves.

@@ -83,6 +83,9 @@ impl NodeBuilder {
         if peers.is_some() {
             discovery::forbid_bootstrap(&config, &mut tags);
         }
+        if let Some(replace_after) = config.ephemeral_replace_after() {
+            quorate_machine::make_ephemeral(&mut tags, replace_after);
+        }
         tags.validate()?;
         let srv = config.cluster.seeds.iter().find(|seed| Resolver::is_srv(seed));
         if let Some(seed) = srv.filter(|_| !Resolver::knows_srv()) {
@@ -93,8 +96,9 @@ impl NodeBuilder {
         let options = Options::default().segment_bytes(config.storage.segment_bytes);
         let own_directory = disk.is_none();
         let directory = config.node.data_dir.clone();
+        let is_temporary = directory == config.temporary_data_dir();
         let (mut journal, mut recovered) =
-            run_blocking(move || open(disk, directory, options)).await??;
+            run_blocking(move || open(disk, (directory, is_temporary), options)).await??;
         if let Some(PutAside { prefix, why }) = &journal.opened().put_aside {
             tracing::error!(
                 damage = why,
@@ -337,12 +341,15 @@ async fn run_blocking<T: Send + 'static>(
 
 fn open(
     disk: Option<Part<dyn Disk>>,
-    directory: Option<PathBuf>,
+    (directory, is_temporary): (Option<PathBuf>, bool),
     options: Options,
 ) -> Result<(Journal, Recovered), StartError> {
     let disk = match disk {
         Some(Part(disk)) => disk,
-        None => Box::new(FileDisk::open(&directory.ok_or(StartError::NoDataDir)?)?),
+        None => {
+            let open = if is_temporary { FileDisk::open_own } else { FileDisk::open };
+            Box::new(open(directory.ok_or(StartError::NoDataDir)?)?)
+        }
     };
     Ok(Journal::open_or_put_aside(disk, options, new_disk())?)
 }

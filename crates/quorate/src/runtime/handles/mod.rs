@@ -1,6 +1,7 @@
 //! The public handles to a running node.
 
 mod cluster;
+pub(super) mod ephemeral;
 pub(super) mod failover;
 #[cfg(feature = "health")]
 pub(super) mod health_checks;
@@ -11,6 +12,7 @@ mod rolled_back;
 pub(super) mod shutdown;
 
 pub use self::cluster::{Cluster, ClusterInfo, LeaderNode, Transferred};
+pub use self::ephemeral::{InitError, RecoverError};
 pub use self::failover::Failover;
 pub use self::node::Node;
 pub use self::readiness::NotReady;

@@ -33,6 +33,9 @@ pub enum NotReady {
     /// Its event loop hangs.
     #[error("stuck")]
     Stuck,
+    /// It is ephemeral, and could not take over a vote yet.
+    #[error("joining: not a member of the cluster yet")]
+    Joining,
 }
 
 impl<S> Node<S> {
@@ -95,6 +98,10 @@ impl Inner {
         }
         if status.leader.is_none() {
             return Err(NotReady::NoLeader);
+        }
+        // A rollout stops the next node as soon as this one is ready.
+        if self.config.ephemeral.enabled && !status.is_member() {
+            return Err(NotReady::Joining);
         }
         if self.published.lags_for(BootClock.now()) >= BEHIND_MAX {
             return Err(NotReady::Behind);

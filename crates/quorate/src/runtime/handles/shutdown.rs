@@ -9,8 +9,8 @@ use quorate_tokio::StopSignals;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::failover;
 use super::node::Node;
+use super::{ephemeral, failover};
 use crate::runtime::error::StopReason;
 use crate::runtime::inner::Inner;
 
@@ -40,7 +40,7 @@ impl<S> Node<S> {
     }
 
     /// Stops the node: it [drains](Self::drain), transfers its leadership, answers all open requests and
-    /// completes its writes.
+    /// completes its writes. An ephemeral node also hands over its vote and leaves the cluster.
     ///
     /// # Cancel safety
     ///
@@ -155,16 +155,23 @@ impl<S> Node<S> {
 /// Waits for the request to stop, and then drains and stops the node.
 pub(crate) async fn on_request(node: Node) {
     let Inner { stop, config, .. } = &*node.inner;
+    let drained = async {
+        stop.requested().await;
+        if !config.api.drain_grace.is_zero() && !stop.is_grace_honoured() {
+            tracing::warn!("`api.drain_grace` has no effect: run your server with `Node::runner`");
+        }
+        tokio::join!(drain(node.clone()), stop.servers_ended());
+    };
+    let left = async {
+        if let (Some(end), ()) = tokio::join!(ephemeral::begin_leaving(&node.inner), drained) {
+            ephemeral::leave(&node.inner, end).await;
+        }
+    };
     tokio::select! {
         biased;
-        _ = stop.ended().wait() => return,
-        () = stop.requested() => {}
+        _ = stop.ended().wait() => {}
+        () = left => stop.order(),
     }
-    if !config.api.drain_grace.is_zero() && !stop.is_grace_honoured() {
-        tracing::warn!("`api.drain_grace` has no effect: run your server with `Node::runner`");
-    }
-    tokio::join!(drain(node.clone()), stop.servers_ended());
-    stop.order();
 }
 
 async fn drain(node: Node) {

@@ -33,6 +33,10 @@ pub(crate) struct Stop {
     left: Notify,
     /// A stopping node has transferred its leadership, or does not lead, and has answered all writes.
     transferred: Notify,
+    /// The removal of an ephemeral node is committed.
+    removed: Notify,
+    /// Whether the node stops to recover its cluster.
+    is_recovering: AtomicBool,
     ended: Ended<StopReason>,
 }
 
@@ -48,6 +52,8 @@ impl Stop {
             order: Notify::new(),
             left: Notify::new(),
             transferred: Notify::new(),
+            removed: Notify::new(),
+            is_recovering: AtomicBool::new(false),
             ended: Ended::new(),
         }
     }
@@ -124,6 +130,23 @@ impl Stop {
 
     pub(crate) fn request(&self) {
         self.request.notify_one();
+    }
+
+    pub(crate) fn request_recovery(&self) {
+        self.is_recovering.store(true, Ordering::SeqCst);
+        self.request();
+    }
+
+    pub(crate) fn is_recovering(&self) -> bool {
+        self.is_recovering.load(Ordering::SeqCst)
+    }
+
+    pub(crate) fn was_removed(&self) {
+        self.removed.notify_one();
+    }
+
+    pub(crate) fn removed(&self) -> Notified<'_> {
+        self.removed.notified()
     }
 
     pub(crate) fn requested(&self) -> Notified<'_> {

@@ -1,21 +1,22 @@
 //! [`NodeMachine`]: composes the parts of a node. In one step it turns the output of one part into the
 //! input of another, and emits one ordered stream of effects.
 
-use std::any::Any;
-use std::time::Duration;
+mod view;
 
 use quorate_core::{
-    ClusterId, DiskId, Instant, LogId, Machine, NodeId, Outbox, Recovered, Rng, Token, mutant,
+    ClusterId, DiskId, Instant, LogView as _, Machine, NodeId, Outbox, Recovered, Rng, Token,
+    mutant,
 };
 use quorate_dist_state::{Answer, Failure, UnknownOutcome};
-use quorate_election::{self as election, RollbackCheckInput, Voter};
+use quorate_election::{self as election, RollbackCheckInput};
 use quorate_membership::{self as membership, HealthDigest, Membership, Tags};
 use quorate_raft::Elected;
-use quorate_replication::{self as replication, ConsensusEffect, Leadership as _, Replicator};
+use quorate_replication::{self as replication, ConsensusEffect, Leadership as _};
 
 use crate::autopilot::Autopilot;
 use crate::beginning::publish;
 use crate::bootstrapping::Bootstrapping;
+use crate::ephemeral::Lifecycle;
 use crate::expiry::Expiry;
 use crate::leadership_transfer::LeadershipTransfer;
 use crate::members::Members;
@@ -23,10 +24,8 @@ use crate::peers::Peers;
 use crate::raft::RaftReplica;
 use crate::requests::Requests;
 use crate::setup::{NodeError, NodeSetup};
-use crate::status::status_of;
 use crate::turn::Turn;
-use crate::vote_transfer::VOTE_MOVES_MAX;
-use crate::{Effect, NamedStateMachine, NodeEvent, NodeInput, NodeStatus, PeerMessage};
+use crate::{Effect, NamedStateMachine, NodeEvent, NodeInput, PeerMessage, Remedy, is_ephemeral};
 
 /// A node without I/O of its own: all protocols as one [`Machine`]. Drivers and the simulator run
 /// this very type.
@@ -39,6 +38,8 @@ pub struct NodeMachine {
     leadership: LeadershipTransfer,
     requests: Requests,
     expiry: Expiry,
+    /// `None` unless this node is ephemeral.
+    lifecycle: Option<Lifecycle>,
 }
 
 impl NodeMachine {
@@ -99,19 +100,22 @@ impl NodeMachine {
         let first_forward = if mutant!("forward-numbers-restart") { 0 } else { random };
         // Held writes have the same limit as uncommitted ones.
         let held_bytes_max = setup.replication.uncommitted_bytes;
+        let mut requests =
+            Requests::new(setup.limits, held_bytes_max, &recovered.rejected, first_forward);
+        let lifecycle =
+            is_ephemeral(&tags).then(|| Lifecycle::new(seed, requests.reserve_number()));
         let mut node = Self {
             raft,
             peers: Peers::new(membership, tags),
             bootstrapping,
-            leadership: LeadershipTransfer::new(now, setup.autopilot.is_some()),
-            autopilot: Autopilot::new(setup.autopilot),
-            requests: Requests::new(
-                setup.limits,
-                held_bytes_max,
-                &recovered.rejected,
-                first_forward,
+            leadership: LeadershipTransfer::new(
+                now,
+                setup.autopilot.is_some() && lifecycle.is_none(),
             ),
+            autopilot: Autopilot::new(setup.autopilot),
+            requests,
             expiry: Expiry::new(),
+            lifecycle,
         };
         if let Some(proposal) = proposal {
             node.bootstrapping.create(now, proposal, &mut node.raft, &mut node.peers, out);
@@ -126,11 +130,7 @@ impl NodeMachine {
         node.raft.check_tail()?;
         // New nodes are strict, so they must get the state without that field.
         if node.raft.applier().own().is_some_and(NamedStateMachine::has_dropped_field) {
-            node.raft.snapshot_wanted(
-                now,
-                quorate_core::LogView::tip(node.log()).index.next(),
-                out,
-            );
+            node.raft.snapshot_wanted(now, node.log().tip().index.next(), out);
         }
         node.update_peers(now, out);
         node.settle(now, out);
@@ -187,6 +187,10 @@ impl NodeMachine {
                 requests.forwarded(from, id, wait_ms, request, &mut turn);
             }
             PeerMessage::Answer { id, answer } => {
+                if self.lifecycle.as_mut().is_some_and(|lifecycle| lifecycle.answered(id, &answer))
+                {
+                    return;
+                }
                 let (requests, mut turn) = self.requests(now, out);
                 requests.answered(&from, id, answer, &mut turn);
             }
@@ -403,6 +407,23 @@ impl NodeMachine {
         }
     }
 
+    /// Handles an input that only ephemeral nodes take.
+    fn ordered(
+        &mut self,
+        now: Instant,
+        name: String,
+        value: Option<String>,
+        out: &mut Outbox<Effect>,
+    ) {
+        let Some((lifecycle, value)) = self.lifecycle.as_mut().zip(value) else { return };
+        if let Some(cluster) = lifecycle.ordered(now, name, value, &mut self.peers)
+            && self.raft.configuration().is_empty()
+            && self.status().remedy(now) == Some(Remedy::Init)
+        {
+            self.bootstrapping.create_alone(now, cluster, &mut self.raft, &mut self.peers, out);
+        }
+    }
+
     /// Leaves the gossip, transfers leadership, and refuses the requests without an effect.
     fn stop(&mut self, now: Instant, out: &mut Outbox<Effect>) {
         // The state must be whole for the last snapshot.
@@ -434,6 +455,10 @@ impl NodeMachine {
         let (requests, mut turn) = self.requests(now, out);
         requests.answer_levels(&mut turn);
         self.check_leadership(now, out);
+        if let Some(lifecycle) = &mut self.lifecycle {
+            lifecycle.step(now, &self.raft, &mut self.peers, out);
+            self.settle(now, out);
+        }
     }
 }
 
@@ -490,6 +515,9 @@ impl Machine for NodeMachine {
                 let is_diverged = self.raft.is_diverged();
                 let health = if is_diverged { HealthDigest::Unhealthy } else { health };
                 self.peers.set_health(now, health);
+            }
+            NodeInput::Tag { name, value } if Lifecycle::takes(&name) => {
+                self.ordered(now, name, value, out);
             }
             NodeInput::Tag { name, value } => self.peers.set_tag(now, name, value),
             NodeInput::Stop => self.stop(now, out),
@@ -552,214 +580,10 @@ impl Machine for NodeMachine {
             self.bootstrapping.deadline(),
             self.raft.disk_trust().deadline(),
             self.leadership.deadline(&self.raft),
+            self.lifecycle.as_ref().and_then(Lifecycle::deadline),
         ]
         .into_iter()
         .flatten()
         .min()
-    }
-}
-
-/// The view of a node for drivers, tests and checks.
-impl NodeMachine {
-    /// The status of the node now.
-    #[must_use]
-    pub fn status(&self) -> NodeStatus {
-        let waits_for = self.lacking_next_format().cloned().collect();
-        let bootstrap = self.bootstrapping.status(&self.peers);
-        status_of(&self.raft, &self.peers, bootstrap, waits_for, self.requests.open())
-    }
-
-    const fn members(&self) -> Members<'_> {
-        Members::new(&self.raft, &self.peers)
-    }
-
-    /// The shared state as far as it is applied.
-    #[must_use]
-    pub const fn store(&self) -> &quorate_dist_state::Store {
-        self.raft.applier().store()
-    }
-
-    /// The last entry that the shared state contains.
-    #[must_use]
-    pub const fn applied(&self) -> LogId {
-        self.raft.applier().applied()
-    }
-
-    /// The state of the program's state machine. `None` until it has begun, on a witness, and while this
-    /// node repairs its state.
-    #[must_use]
-    pub fn own_state(&self) -> Option<&dyn Any> {
-        let applier = self.raft.applier();
-        let is_complete = self.raft.has_state() && applier.store().state_machine().is_some();
-        applier.own().filter(|_| is_complete && applier.is_whole()).map(NamedStateMachine::state)
-    }
-
-    /// From now on, commands of the program's state machine run in [`Effect::Decode`], outside of the node's loop.
-    #[doc(hidden)]
-    pub const fn run_commands_in_batches(&mut self) {
-        self.raft.use_batches(true);
-    }
-
-    /// Whether no batch of commands is in progress, so that the state can be read or copied.
-    #[doc(hidden)]
-    #[must_use]
-    pub const fn is_state_whole(&self) -> bool {
-        self.raft.applier().is_whole()
-    }
-
-    /// The active version of the program's state machine; `None` until it has begun here.
-    #[must_use]
-    pub fn state_machine_version(&self) -> Option<u32> {
-        self.raft.applier().active_version()
-    }
-
-    /// A copy of the state, which shares its memory; `None` if this node has no complete state.
-    #[doc(hidden)]
-    pub fn copy_state(&self) -> Option<crate::StateImage> {
-        (self.raft.has_state() && self.is_state_whole()).then(|| self.raft.applier().image())
-    }
-
-    /// The [keys](quorate_dist_state::LockImage::ticket_key) of the lock tickets that the entries after `index`
-    /// changed; `None` if there were too many, or if a snapshot has replaced the state.
-    #[doc(hidden)]
-    pub fn tickets_after(
-        &self,
-        index: quorate_core::LogIndex,
-    ) -> Option<impl Iterator<Item = bytes::Bytes>> {
-        let tickets = self.raft.state().recent_tickets().after(index)?;
-        Some(tickets.map(|(name, ticket)| quorate_dist_state::LockImage::ticket_key(name, *ticket)))
-    }
-
-    /// The log, for tests and checks.
-    #[must_use]
-    pub const fn log(&self) -> &replication::Log {
-        self.raft.log()
-    }
-
-    /// The progress of each replica, as this leader reports it; empty on other nodes.
-    #[must_use]
-    pub fn replicas(&self, now: Instant) -> Vec<replication::Replica> {
-        self.raft.replicas(now)
-    }
-
-    /// The replication, which knows the progress of each peer.
-    #[must_use]
-    pub const fn replicator(&self) -> &Replicator {
-        self.raft.replicator()
-    }
-
-    /// The election, for tests and checks.
-    #[must_use]
-    pub const fn voter(&self) -> &Voter {
-        self.raft.voter()
-    }
-
-    /// The gossip membership, for tests and checks.
-    #[must_use]
-    pub const fn membership(&self) -> &Membership {
-        self.peers.membership()
-    }
-
-    /// Whether this node is a witness.
-    #[must_use]
-    pub const fn is_witness(&self) -> bool {
-        self.raft.is_witness()
-    }
-
-    /// The error that keeps the node from going on; the driver must stop it.
-    #[must_use]
-    pub fn failure(&self) -> Option<&quorate_core::RestoreError> {
-        self.raft.state().failure().map(|why| &why.error)
-    }
-
-    /// How many records the journal has not confirmed yet.
-    #[must_use]
-    pub fn records_in_flight(&self) -> usize {
-        self.raft.records_in_flight()
-    }
-
-    /// The format in force, from 2 to 4. The next one begins once every member has shown that it reads it. Until
-    /// then, refuse commands that need it, and name [`Self::lacking_next_format`] in the error.
-    #[must_use]
-    pub const fn format(&self) -> u32 {
-        self.raft.log().format()
-    }
-
-    /// The members that this node does not reach, or that do not report by gossip that they read the next format.
-    /// An unreachable member may come back with an older release. Empty in the newest format.
-    pub fn lacking_next_format(&self) -> impl Iterator<Item = &NodeId> {
-        self.members().lacking_next_format()
-    }
-
-    /// The members that do not run the state machine of this program, as far as this node knows, or that
-    /// it does not reach. The state machine begins when there are none. Witnesses do not need it.
-    pub fn lacking_state_machine(&self) -> impl Iterator<Item = &NodeId> {
-        self.members().lacking_state_machine()
-    }
-
-    /// Whether the disk can be trusted: it holds everything that the reachable peers remember of
-    /// this node's promises. Until then the node does not vote and acknowledges nothing.
-    #[must_use]
-    pub const fn is_disk_trusted(&self) -> bool {
-        self.raft.disk_trust().is_there()
-    }
-
-    /// Whether the disk has a new id, durably, because it was restored from an old copy or its
-    /// state diverged ([`Self::has_diverged`]). The driver must restart the node, so that its
-    /// handshakes name the new id.
-    #[must_use]
-    pub const fn must_restart(&self) -> bool {
-        self.raft.disk_trust().is_renamed()
-    }
-
-    /// Whether the disk was restored from an old copy or its state diverged, but the configuration
-    /// names no disk for this node ([`DiskLossRisk::UnnamedDisk`](quorate_core::DiskLossRisk::UnnamedDisk)),
-    /// so it cannot rejoin by itself. The driver must stop the node permanently and report the reason.
-    #[must_use]
-    pub const fn is_stranded(&self) -> bool {
-        self.raft.disk_trust().is_stranded()
-    }
-
-    /// Whether this node's state differs from the one that a quorum computed from the same log.
-    #[must_use]
-    pub const fn has_diverged(&self) -> bool {
-        self.raft.replicator().has_diverged()
-    }
-
-    /// How long a leader's disk may hang before another voter should lead: the longest election
-    /// timeout, or 3 times as long as the followers take.
-    #[must_use]
-    pub fn disk_patience(&self, now: Instant) -> Duration {
-        self.leadership.disk_patience(now, &self.raft)
-    }
-
-    /// Until when this leader looks for no better leader, because a transfer failed before.
-    #[must_use]
-    pub const fn keeps_leadership_until(&self) -> Instant {
-        self.leadership.keeps_until()
-    }
-
-    /// Whether this stopping node still waits for another leader, or for another voter to take over
-    /// its vote.
-    #[must_use]
-    pub fn is_transferring_leadership(&self) -> bool {
-        self.leadership.is_transferring(&self.raft, &self.peers)
-    }
-
-    /// How long a stopping node waits until another node leads: the longest election timeout, and 3
-    /// s more if the others have no quorum without this node.
-    #[must_use]
-    pub fn transfer_patience(&self) -> Duration {
-        let patience = self.raft.config().election_max;
-        let is_needed = self.leadership.votes(&self.raft, &self.peers).are_needed();
-        if is_needed { patience + VOTE_MOVES_MAX } else { patience }
-    }
-
-    /// Whether this stopping node still waits for another leader, or for the outcome of writes.
-    #[must_use]
-    pub fn is_finishing(&self) -> bool {
-        let has_open =
-            self.leadership.is_stopping() && (self.requests.has_open() || !self.is_state_whole());
-        self.is_transferring_leadership() || has_open
     }
 }

@@ -1,0 +1,130 @@
+//! Computes all voters at once, so that one joint configuration handles any number of nodes that come and go.
+
+use quorate_core::{Change, MemberKind, NodeId, mutant};
+
+/// A data member, as the leader sees it.
+#[derive(Debug, Clone)]
+pub(crate) struct Seat<'a> {
+    pub(crate) id: &'a NodeId,
+    pub(crate) votes: bool,
+    pub(crate) standing: Standing,
+}
+
+/// Whether a member can have a vote. The best candidates come first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Standing {
+    /// A reachable voter, or a learner that has been caught up for `stabilisation`.
+    Stable,
+    /// A learner that has caught up only recently.
+    CaughtUp,
+    /// Unreachable or behind.
+    Away,
+    /// Unreachable for `replace_after`.
+    Lost,
+    Leaving,
+}
+
+/// The change that leads to the right voters; `None` if there is nothing to do, or no candidate. `seats` are ordered by
+/// preference.
+pub(crate) fn change(mut seats: Vec<Seat<'_>>, max_voters: usize) -> Option<Change> {
+    let count = |wanted: fn(&Seat<'_>) -> bool| seats.iter().filter(|seat| wanted(seat)).count();
+    let voters = count(|seat| seat.votes);
+    let must_change = count(|seat| seat.votes && seat.standing >= Standing::Lost) > 0;
+    if !must_change && count(|seat| seat.votes && seat.standing == Standing::Away) > 0 {
+        return None;
+    }
+    let (stable, candidates) = (
+        count(|seat| seat.standing == Standing::Stable),
+        count(|seat| seat.standing <= Standing::CaughtUp),
+    );
+    // A successor takes a seat at once, but a new seat needs a stable node. Two voters tolerate no failure, so they don't wait.
+    let seats_max = stable.max(if voters == 2 { 3 } else { voters }).min(max_voters);
+    let size = match candidates.min(seats_max) {
+        0 => return None,
+        // A second voter would make the cluster depend on a new node, which is the more likely one to fail.
+        2 if voters > 1 || mutant!("single-voter-grows-to-two") => 2,
+        size => size - usize::from(size.is_multiple_of(2)),
+    };
+    seats.sort_by_key(|seat| (seat.standing > Standing::CaughtUp, !seat.votes, seat.standing));
+    let mut chosen: Vec<&NodeId> = seats[..size].iter().map(|seat| seat.id).collect();
+    let unreachable = seats
+        .iter()
+        .filter(|seat| seat.votes && matches!(seat.standing, Standing::Away | Standing::Lost));
+    // Two voters need each other. With a third seat, either of them may fail once its owner is back.
+    if size == 2 && max_voters > 2 && !mutant!("third-seat-dropped") {
+        chosen.extend(unreachable.take(1).map(|seat| seat.id));
+    } else if mutant!("only-the-leaver-is-replaced") {
+        chosen
+            .extend(unreachable.filter(|seat| seat.standing == Standing::Away).map(|seat| seat.id));
+    }
+    let changed = seats.iter().filter(|seat| seat.votes != chosen.contains(&seat.id));
+    let kind = |seat: &Seat<'_>| if seat.votes { MemberKind::Learner } else { MemberKind::Voter };
+    let kinds: std::collections::BTreeMap<_, _> =
+        changed.map(|seat| (seat.id.clone(), kind(seat))).collect();
+    (!kinds.is_empty()).then_some(Change::Recast { kinds })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Capital letters vote. `s` is stable, `c` caught up, `a` away, `l` lost, and `x` is leaving.
+    fn after(before: &str, max_voters: usize) -> String {
+        let ids: Vec<NodeId> =
+            (0..before.len()).map(|n| NodeId::new(&format!("n{n}")).unwrap()).collect();
+        let seat = |(id, letter): (_, char)| {
+            let all = [
+                Standing::Stable,
+                Standing::CaughtUp,
+                Standing::Away,
+                Standing::Lost,
+                Standing::Leaving,
+            ];
+            Seat {
+                id,
+                votes: letter.is_uppercase(),
+                standing: all["scalx".find(letter.to_ascii_lowercase()).unwrap()],
+            }
+        };
+        let Some(Change::Recast { kinds }) =
+            change(ids.iter().zip(before.chars()).map(seat).collect(), max_voters)
+        else {
+            return before.to_owned();
+        };
+        let letter = |(id, letter): (&NodeId, char)| match kinds.get(id) {
+            Some(MemberKind::Voter) => letter.to_ascii_uppercase(),
+            Some(_) => letter.to_ascii_lowercase(),
+            None => letter,
+        };
+        ids.iter().zip(before.chars()).map(letter).collect()
+    }
+
+    #[test]
+    fn the_voters_are_the_largest_odd_number_of_candidates() {
+        for (before, expected, why) in [
+            ("SSSs", "SSSs", "four would tolerate no more"),
+            ("SSScc", "SSScc", "growth waits"),
+            ("SSSssss", "SSSSSss", "up to `max_voters`"),
+            ("SSAss", "SSAss", "no growth while a voter is away"),
+            ("SSc", "SSC", "two voters don't wait"),
+            ("Ss", "Ss", "a single voter does not grow to two"),
+            ("Scc", "Scc", "growth waits"),
+            ("Sss", "SSS", "it grows to three"),
+            ("SSXc", "SSxC", "a successor does not wait"),
+            ("SSXcs", "SSxcS", "a stable successor is better"),
+            ("SSXccc", "SSxCcc", "a succession is no growth"),
+            ("SSX", "SSx", "both remaining nodes vote"),
+            ("XSA", "xSa", "two voters of which one is away have no quorum"),
+            ("SSL", "SSL", "the third seat is kept"),
+            ("XSLc", "xSLC", "the third seat is kept"),
+            ("SSLc", "SSlC", "a lost voter is replaced"),
+            ("SSSSL", "SSSsl", "four become three"),
+            ("XXXXXcc", "xxxxxCC", "all voters leave"),
+            ("Xcc", "xCc", "a single voter has one successor"),
+            ("XXXax", "XXXax", "without a candidate the voters stay"),
+        ] {
+            assert_eq!(after(before, 5), expected, "{why}");
+        }
+        assert_eq!([after("SSXs", 1), after("Sss", 1)], ["Ssxs", "Sss"]);
+    }
+}

@@ -1,0 +1,225 @@
+//! What drivers, tests and checks can see of a [`NodeMachine`].
+
+use std::any::Any;
+use std::time::Duration;
+
+use quorate_core::{Instant, LogId, NodeId, mutant};
+use quorate_election::Voter;
+use quorate_membership::Membership;
+use quorate_replication::{self as replication, Replicator};
+
+use super::NodeMachine;
+use crate::members::Members;
+use crate::status::status_of;
+use crate::vote_transfer::VOTE_MOVES_MAX;
+use crate::{NamedStateMachine, NodeStatus};
+
+impl NodeMachine {
+    /// The status of the node now.
+    #[must_use]
+    pub fn status(&self) -> NodeStatus {
+        let waits_for = self.lacking_next_format().cloned().collect();
+        let bootstrap = self.bootstrapping.status(&self.peers);
+        status_of(&self.raft, &self.peers, bootstrap, waits_for, self.requests.open())
+    }
+
+    const fn members(&self) -> Members<'_> {
+        Members::new(&self.raft, &self.peers)
+    }
+
+    /// The shared state as far as it is applied.
+    #[must_use]
+    pub const fn store(&self) -> &quorate_dist_state::Store {
+        self.raft.applier().store()
+    }
+
+    /// The last entry that the shared state contains.
+    #[must_use]
+    pub const fn applied(&self) -> LogId {
+        self.raft.applier().applied()
+    }
+
+    /// The state of the program's state machine. `None` until it has begun, on a witness, and while this
+    /// node repairs its state.
+    #[must_use]
+    pub fn own_state(&self) -> Option<&dyn Any> {
+        let applier = self.raft.applier();
+        let is_complete = self.raft.has_state() && applier.store().state_machine().is_some();
+        applier.own().filter(|_| is_complete && applier.is_whole()).map(NamedStateMachine::state)
+    }
+
+    /// From now on, commands of the program's state machine run in [`Effect::Decode`], outside of the node's loop.
+    #[doc(hidden)]
+    pub const fn run_commands_in_batches(&mut self) {
+        self.raft.use_batches(true);
+    }
+
+    /// Whether no batch of commands is in progress, so that the state can be read or copied.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn is_state_whole(&self) -> bool {
+        self.raft.applier().is_whole()
+    }
+
+    /// The active version of the program's state machine; `None` until it has begun here.
+    #[must_use]
+    pub fn state_machine_version(&self) -> Option<u32> {
+        self.raft.applier().active_version()
+    }
+
+    /// A copy of the state, which shares its memory; `None` if this node has no complete state.
+    #[doc(hidden)]
+    pub fn copy_state(&self) -> Option<crate::StateImage> {
+        (self.raft.has_state() && self.is_state_whole()).then(|| self.raft.applier().image())
+    }
+
+    /// The [keys](quorate_dist_state::LockImage::ticket_key) of the lock tickets that the entries after `index`
+    /// changed; `None` if there were too many, or if a snapshot has replaced the state.
+    #[doc(hidden)]
+    pub fn tickets_after(
+        &self,
+        index: quorate_core::LogIndex,
+    ) -> Option<impl Iterator<Item = bytes::Bytes>> {
+        let tickets = self.raft.state().recent_tickets().after(index)?;
+        Some(tickets.map(|(name, ticket)| quorate_dist_state::LockImage::ticket_key(name, *ticket)))
+    }
+
+    /// The log, for tests and checks.
+    #[must_use]
+    pub const fn log(&self) -> &replication::Log {
+        self.raft.log()
+    }
+
+    /// The progress of each replica, as this leader reports it; empty on other nodes.
+    #[must_use]
+    pub fn replicas(&self, now: Instant) -> Vec<replication::Replica> {
+        self.raft.replicas(now)
+    }
+
+    /// The replication, which knows the progress of each peer.
+    #[must_use]
+    pub const fn replicator(&self) -> &Replicator {
+        self.raft.replicator()
+    }
+
+    /// The election, for tests and checks.
+    #[must_use]
+    pub const fn voter(&self) -> &Voter {
+        self.raft.voter()
+    }
+
+    /// The gossip membership, for tests and checks.
+    #[must_use]
+    pub const fn membership(&self) -> &Membership {
+        self.peers.membership()
+    }
+
+    /// Whether this node is a witness.
+    #[must_use]
+    pub const fn is_witness(&self) -> bool {
+        self.raft.is_witness()
+    }
+
+    /// The error that keeps the node from going on; the driver must stop it.
+    #[must_use]
+    pub fn failure(&self) -> Option<&quorate_core::RestoreError> {
+        self.raft.state().failure().map(|why| &why.error)
+    }
+
+    /// How many records the journal has not confirmed yet.
+    #[must_use]
+    pub fn records_in_flight(&self) -> usize {
+        self.raft.records_in_flight()
+    }
+
+    /// The format in force, from 2 to 4. The next one begins once every member has shown that it reads it. Until
+    /// then, refuse commands that need it, and name [`Self::lacking_next_format`] in the error.
+    #[must_use]
+    pub const fn format(&self) -> u32 {
+        self.raft.log().format()
+    }
+
+    /// The members that this node does not reach, or that do not report by gossip that they read the next format.
+    /// An unreachable member may come back with an older release. Empty in the newest format.
+    pub fn lacking_next_format(&self) -> impl Iterator<Item = &NodeId> {
+        self.members().lacking_next_format()
+    }
+
+    /// The members that do not run the state machine of this program, as far as this node knows, or that
+    /// it does not reach. The state machine begins when there are none. Witnesses do not need it.
+    pub fn lacking_state_machine(&self) -> impl Iterator<Item = &NodeId> {
+        self.members().lacking_state_machine()
+    }
+
+    /// Whether the disk can be trusted: it holds everything that the reachable peers remember of
+    /// this node's promises. Until then the node does not vote and acknowledges nothing.
+    #[must_use]
+    pub const fn is_disk_trusted(&self) -> bool {
+        self.raft.disk_trust().is_there()
+    }
+
+    /// Whether the disk has a new id, durably, because it was restored from an old copy or its
+    /// state diverged ([`Self::has_diverged`]). The driver must restart the node, so that its
+    /// handshakes name the new id.
+    #[must_use]
+    pub const fn must_restart(&self) -> bool {
+        self.raft.disk_trust().is_renamed()
+    }
+
+    /// Whether the disk was restored from an old copy or its state diverged, but the configuration
+    /// names no disk for this node ([`DiskLossRisk::UnnamedDisk`](quorate_core::DiskLossRisk::UnnamedDisk)),
+    /// so it cannot rejoin by itself. The driver must stop the node permanently and report the reason.
+    #[must_use]
+    pub const fn is_stranded(&self) -> bool {
+        self.raft.disk_trust().is_stranded()
+    }
+
+    /// Whether this node's state differs from the one that a quorum computed from the same log.
+    #[must_use]
+    pub const fn has_diverged(&self) -> bool {
+        self.raft.replicator().has_diverged()
+    }
+
+    /// How long a leader's disk may hang before another voter should lead: the longest election
+    /// timeout, or 3 times as long as the followers take.
+    #[must_use]
+    pub fn disk_patience(&self, now: Instant) -> Duration {
+        self.leadership.disk_patience(now, &self.raft)
+    }
+
+    /// Until when this leader looks for no better leader, because a transfer failed before.
+    #[must_use]
+    pub const fn keeps_leadership_until(&self) -> Instant {
+        self.leadership.keeps_until()
+    }
+
+    /// Whether this stopping node still waits for another leader, or for another voter to take over
+    /// its vote.
+    #[must_use]
+    pub fn is_transferring_leadership(&self) -> bool {
+        self.leadership.is_transferring(&self.raft, &self.peers)
+    }
+
+    /// How long a stopping node waits until another node leads: the longest election timeout, and 3
+    /// s more if the others have no quorum without this node.
+    #[must_use]
+    pub fn transfer_patience(&self) -> Duration {
+        let patience = self.raft.config().election_max;
+        let is_needed = self.leadership.votes(&self.raft, &self.peers).are_needed();
+        if is_needed { patience + VOTE_MOVES_MAX } else { patience }
+    }
+
+    /// Whether this ephemeral node [has drained](crate::NodeInput::drained), and its removal is committed.
+    #[must_use]
+    pub fn has_left(&self) -> bool {
+        self.lifecycle.as_ref().is_some_and(|lifecycle| lifecycle.has_left(&self.raft))
+    }
+
+    /// Whether this stopping node still waits for another leader, or for the outcome of writes.
+    #[must_use]
+    pub fn is_finishing(&self) -> bool {
+        let has_open =
+            self.leadership.is_stopping() && (self.requests.has_open() || !self.is_state_whole());
+        (self.is_transferring_leadership() && !mutant!("leaves-during-joint")) || has_open
+    }
+}

@@ -1,0 +1,82 @@
+# Three ephemeral nodes as a plain Deployment; docs/operations/ephemeral.md has the limits. Replace the image name, then:
+#   kubectl apply -f deploy/kubernetes-deployment.yaml
+#   kubectl exec deploy/quorate -- quoratectl init
+apiVersion: v1
+kind: Service
+metadata: { name: quorate }
+spec:
+  clusterIP: None
+  # Nodes must find each other before any of them is ready.
+  publishNotReadyAddresses: true
+  selector: { app: quorate }
+  ports:
+    - { name: cluster, port: 7946 }
+    - { name: api, port: 8080 }
+---
+# For clients: http://quorate-api:8080 routes to a ready node.
+apiVersion: v1
+kind: Service
+metadata: { name: quorate-api }
+spec:
+  selector: { app: quorate }
+  ports:
+    - { name: api, port: 8080 }
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: { name: quorate }
+spec:
+  # An autoscaler needs `minReplicas: 3`, because the disruption budget limits only evictions.
+  replicas: 3
+  # A pod stops only after its successor has the data.
+  strategy: { rollingUpdate: { maxSurge: 1, maxUnavailable: 0 } }
+  minReadySeconds: 10
+  selector: { matchLabels: { app: quorate } }
+  template:
+    metadata: { labels: { app: quorate } }
+    spec:
+      terminationGracePeriodSeconds: 45
+      # Keep quorate from reading the variables of this namespace's services as settings.
+      enableServiceLinks: false
+      securityContext: { runAsUser: 10001, runAsNonRoot: true, seccompProfile: { type: RuntimeDefault } }
+      # Spread the pods over machines where possible.
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector: { matchLabels: { app: quorate } }
+      containers:
+        - name: quorated
+          image: registry.example/quorate:0.1.0
+          args:
+            - --ephemeral
+            # Pod addresses are reused, so the name must differ from that of every other cluster.
+            - --cluster-name=$(NAMESPACE).quorate
+            - --bind=0.0.0.0:7946
+            - --advertise=[$(IP)]:7946
+            - --api-bind=0.0.0.0:8080
+            - --api-advertise=[$(IP)]:8080
+            - --seeds=quorate
+            - --insecure-cluster
+            - --insecure-api
+          env:
+            - { name: NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
+            - { name: IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
+          startupProbe: { httpGet: { path: /livez, port: 8080 }, periodSeconds: 2, failureThreshold: 150 }
+          livenessProbe: { httpGet: { path: /livez, port: 8080 }, failureThreshold: 6 }
+          readinessProbe: { httpGet: { path: /readyz, port: 8080 }, periodSeconds: 2 }
+          lifecycle:
+            # Load balancers stop using the pod before the node closes its port.
+            preStop: { exec: { command: [sleep, "5"] } }
+          securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
+          resources: { requests: { cpu: 100m, memory: 256Mi } }
+          # The data directory is below /tmp. A container that restarts keeps it, and with it its vote.
+          volumeMounts: [{ name: tmp, mountPath: /tmp }]
+      volumes: [{ name: tmp, emptyDir: {} }]
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: { name: quorate }
+spec:
+  maxUnavailable: 1
+  selector: { matchLabels: { app: quorate } }

@@ -1,0 +1,64 @@
+# The example `shop` as a plain Deployment, without seeds or volumes. Build an image with it, replace the image name, then:
+#   kubectl apply -f crates/quorate-kubernetes/src/rbac.yaml
+#   kubectl create secret generic shop --from-literal=token="$(openssl rand -hex 32)"
+#   kubectl apply -f deploy/kubernetes-shop.yaml
+apiVersion: v1
+kind: Service
+metadata: { name: shop }
+spec:
+  selector: { app: shop }
+  ports:
+    - { name: http, port: 8080 }
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: { name: shop }
+spec:
+  # An autoscaler needs `minReplicas: 3`, because the disruption budget limits only evictions.
+  replicas: 3
+  # A pod stops only after its successor has the data.
+  strategy: { rollingUpdate: { maxSurge: 1, maxUnavailable: 0 } }
+  minReadySeconds: 10
+  selector: { matchLabels: { app: shop } }
+  template:
+    metadata: { labels: { app: shop } }
+    spec:
+      serviceAccountName: quorate
+      terminationGracePeriodSeconds: 45
+      # Keep quorate from reading the variables of this namespace's services as settings.
+      enableServiceLinks: false
+      securityContext: { runAsUser: 10001, runAsNonRoot: true, seccompProfile: { type: RuntimeDefault } }
+      # Spread the pods over machines where possible.
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector: { matchLabels: { app: shop } }
+      containers:
+        - name: shop
+          image: registry.example/shop:0.1.0
+          args: [kubernetes]
+          env:
+            - { name: IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
+            # With IPv6, write [$(IP)].
+            - { name: SHOP_NODE, value: "$(IP):7946" }
+            - { name: SHOP_LISTEN, value: "$(IP):8080" }
+            - { name: SHOP_TOKEN, valueFrom: { secretKeyRef: { name: shop, key: token } } }
+          startupProbe: { httpGet: { path: /cluster/livez, port: 8080 }, periodSeconds: 2, failureThreshold: 150 }
+          livenessProbe: { httpGet: { path: /cluster/livez, port: 8080 }, failureThreshold: 6 }
+          readinessProbe: { httpGet: { path: /cluster/readyz, port: 8080 }, periodSeconds: 2 }
+          lifecycle:
+            # Load balancers stop using the pod before the node closes its port.
+            preStop: { exec: { command: [sleep, "5"] } }
+          securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
+          resources: { requests: { cpu: 100m, memory: 256Mi } }
+          # The data directory is below /tmp. A container that restarts keeps it, and with it its vote.
+          volumeMounts: [{ name: tmp, mountPath: /tmp }]
+      volumes: [{ name: tmp, emptyDir: {} }]
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: { name: shop }
+spec:
+  maxUnavailable: 1
+  selector: { matchLabels: { app: shop } }
