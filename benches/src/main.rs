@@ -15,6 +15,7 @@ mod merged;
 mod native;
 mod paused_process;
 mod postgres;
+mod postgres_state;
 mod programs;
 mod redis;
 mod replicated_system;
@@ -57,6 +58,7 @@ enum Bench {
     Replication(replication::Bench),
     Sizes(sizes::Bench),
     Typed(typed::Bench),
+    Postgres(postgres_state::Bench),
 }
 
 impl Bench {
@@ -69,6 +71,7 @@ impl Bench {
             Self::Merged(bench) => bench.run().await,
             Self::Replication(bench) => bench.run().await,
             Self::Sizes(bench) => bench.run().await,
+            Self::Postgres(bench) => bench.run().await.map_err(|error| format!("{error:#}")),
             Self::Typed(bench) => bench.run().await.map_err(|error| format!("{error:#}")),
         }
     }

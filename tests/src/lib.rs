@@ -40,7 +40,7 @@ pub use process::{Daemon, binary, run_to_end};
 pub use raw_http::{RawHttp, Reply};
 pub use rcgen;
 pub use say::say;
-pub use server::{Server, postgres, start_postgres};
+pub use server::{Server, pgbouncer, postgres, start_postgres, start_postgres_with};
 pub use skip::{SKIPPED, skip};
 pub use small_disk::SmallDisk;
 pub use stable_leader::with_stable_leader;

@@ -168,7 +168,33 @@ pub fn postgres() -> Option<Server> {
 
 /// Starts a server of [`postgres`] without a password.
 pub fn start_postgres(server: &mut Server) {
+    start_postgres_with(server, "-c fsync=off");
+}
+
+/// As [`start_postgres`], with these `flags` instead of `-c fsync=off`.
+pub fn start_postgres_with(server: &mut Server, flags: &str) {
     let program = postgres_programs().join("postgres");
-    let options = "-c listen_addresses=127.0.0.1 -c unix_socket_directories= -c fsync=off";
-    server.start(&format!("{} -D DIR/data -p PORT {options}", program.display()), &[]);
+    let options = "-c listen_addresses=127.0.0.1 -c unix_socket_directories=";
+    server.start(&format!("{} -D DIR/data -p PORT {options} {flags}", program.display()), &[]);
+}
+
+/// Starts a PgBouncer in transaction mode for the PostgreSQL at `port`; `None` if it is not installed.
+///
+/// # Panics
+///
+/// If the system does not permit it.
+#[must_use]
+pub fn pgbouncer(port: u16) -> Option<Server> {
+    let mut server = Server::of(Path::new("/usr/sbin/pgbouncer"))?;
+    let settings = format!(
+        "[databases]\n* = host=127.0.0.1 port={port} user=postgres\n[pgbouncer]\nlisten_addr = 127.0.0.1\n\
+         listen_port = {}\nunix_socket_dir =\nauth_type = any\npool_mode = transaction\nmax_client_conn = 1000\n",
+        server.port
+    );
+    fs::write(server.path("pgbouncer.ini"), settings).expect("the directory is writable");
+    server.start("/usr/sbin/pgbouncer DIR/pgbouncer.ini", &[]);
+    let listens =
+        wait_until(PATIENCE, || std::net::TcpStream::connect(("127.0.0.1", server.port)).ok());
+    assert!(listens.is_some(), "{}", server.log());
+    Some(server)
 }

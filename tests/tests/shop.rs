@@ -13,12 +13,19 @@ mod example;
 #[path = "shop/deployment.rs"]
 mod deployment;
 
+#[path = "shop/postgres.rs"]
+mod postgres;
+
 const TOKEN: &str = "the-token-of-this-test";
 
 fn main() {
+    if std::env::var_os("SHOP_POSTGRES").is_some() {
+        return postgres::example::main().expect("the shop stops in order");
+    }
     if std::env::var_os("SHOP_LISTEN").is_some() {
         return example::main().expect("the shop stops in order");
     }
+    postgres::the_shop_oversells_nothing_while_processes_and_the_database_fail();
     let mut shop = Shop::start();
     sixty_buyers_get_fifty_items_while_the_leader_is_killed(&mut shop);
     a_rolling_restart_fails_no_request(&mut shop);

@@ -15,6 +15,7 @@ Usage: cargo xtask bench <BENCH> [OPTIONS]
   embedded                       real processes, compared with hiqlite and openraft
   sizes                          one node with many callers that wait for a lock or watch keys
   typed                          collections, compared with the raw calls
+  postgres                       the shared state in PostgreSQL, compared with plain upserts
   merged                         memory, disk and idle traffic of two equal masters
   membership                     simulated gossip with thousands of nodes, compared with foca
   sim                            the simulator, compared with turmoil and madsim

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use quorate_core::{
     Configuration, ConsistencyLevel, FencingToken, LogId, NodeId, Replica, RolledBackEntries, Term,
-    WriteStatus,
+    Unanswered, WriteStatus,
 };
 use serde::{Deserialize, Serialize};
 
@@ -73,6 +73,15 @@ pub enum NotDone {
     /// The request may have taken effect, or may still do so.
     #[error(transparent)]
     Unknown(UnknownOutcome),
+}
+
+impl From<NotDone> for Unanswered {
+    fn from(error: NotDone) -> Self {
+        match &error {
+            NotDone::Failed(failure) => failure.into(),
+            NotDone::Unknown(outcome) => Self::Unknown(outcome.to_string()),
+        }
+    }
 }
 
 impl Answer {

@@ -16,7 +16,7 @@ pub(crate) struct StoredAnswer {
     /// The fingerprint of the command.
     fingerprint: u64,
     /// The answer; `None` if it was too large. The entry still records that the number was used.
-    reply: Option<Reply>,
+    pub(crate) reply: Option<Reply>,
 }
 
 /// The stored answers by session and number.

@@ -105,6 +105,12 @@ pub enum Failure {
         /// The data members that are down, or run an older program.
         members: Vec<NodeId>,
     },
+    /// The external store that holds the state, such as PostgreSQL, is unavailable or refuses the request.
+    #[error("{0}")]
+    Store(String),
+    /// The external store that holds the state does not offer this.
+    #[error("{0}")]
+    Unsupported(String),
 }
 
 impl From<&Failure> for Unanswered {
@@ -116,7 +122,7 @@ impl From<&Failure> for Unanswered {
             Failure::Rejected(Rejection::Full { .. } | Rejection::TooManyLocks { .. }) => {
                 Self::Unknown(text)
             }
-            Failure::Rejected(_) => Self::Refused(text),
+            Failure::Rejected(_) | Failure::Unsupported(_) => Self::Refused(text),
             _ => Self::Unknown(text),
         }
     }
@@ -163,6 +169,9 @@ pub enum UnknownOutcome {
     /// it may still do so.
     #[error("the transfer target did not take over in time, but may still do so")]
     TransferPending,
+    /// The external store that holds the state, such as PostgreSQL, did not confirm the commit.
+    #[error("the commit was not confirmed: {0}")]
+    Store(String),
 }
 
 /// The cluster has a state machine that this program does not have.

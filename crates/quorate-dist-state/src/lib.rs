@@ -171,5 +171,5 @@ pub use sequence_numbers::SequenceNumbers;
 pub use session_keys::{SESSION_KEYS_MAX, SessionKeysImage};
 pub use sessions::Session;
 pub use state_machine::{RunStateMachine, StateMachineOp, StateMachineRecord};
-pub use store::Store;
+pub use store::{Rows, SessionRow, Store};
 pub use ticket_calls::CallImage;

@@ -142,6 +142,26 @@ impl Reply {
         }
     }
 
+    /// Replaces each revision in the answer. For a store that learns the real revisions of a batch only when it commits.
+    pub fn renumber(&mut self, renumber: &impl Fn(Revision) -> Revision) {
+        match self {
+            Self::Swapped { current: Some(item), .. } => {
+                item.create_revision = renumber(item.create_revision);
+                item.mod_revision = renumber(item.mod_revision);
+            }
+            Self::Txn { replies, .. } => replies.iter_mut().for_each(|it| it.renumber(renumber)),
+            _ => {}
+        }
+        if let Self::Set { mod_revision: revision, .. }
+        | Self::Deleted { revision, .. }
+        | Self::Swapped { revision, .. }
+        | Self::Txn { revision, .. }
+        | Self::StateMachine { revision, .. } = self
+        {
+            *revision = renumber(*revision);
+        }
+    }
+
     /// Adds the answer to `digest`.
     pub(crate) fn digest(&self, digest: Digest) -> Digest {
         match self {

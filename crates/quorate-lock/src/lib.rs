@@ -72,6 +72,7 @@ mod memory;
 mod registry;
 mod renewal;
 mod source_conformance;
+mod store_id;
 
 pub use conformance::{check_lock_service, check_lock_service_pair};
 pub use job::{
@@ -86,3 +87,4 @@ pub use quorate_core::{Lease, certain};
 pub use registry::Registry;
 pub use renewal::{reached, refresh, renew, repeat};
 pub use source_conformance::{check_master_source, check_peer_source};
+pub use store_id::{STORE_ID, STORE_ID_PREFIX, store_id};

@@ -173,6 +173,17 @@ impl<S> Lock<S> {
     }
 }
 
+impl<S: LockService> Lock<S> {
+    /// The [ID of the store](crate::store_id) that issued the token.
+    ///
+    /// # Errors
+    ///
+    /// Those of the store.
+    pub async fn store_id(&self) -> Result<Vec<u8>, Unanswered> {
+        crate::store_id(&self.service).await
+    }
+}
+
 impl<S: Fenced> Lock<S> {
     /// The service, for writes that take effect only while this lock is held.
     #[must_use]

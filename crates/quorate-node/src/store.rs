@@ -46,9 +46,7 @@ async fn connect(url: &str) -> Result<Arc<dyn LockService>, String> {
     };
     match feature {
         #[cfg(feature = "postgres")]
-        "postgres" => {
-            shared(quorate_postgres::PostgresLocks::connect_lazy(url, tokio_postgres::NoTls))
-        }
+        "postgres" => shared(quorate_postgres::PostgresLocks::from_url(url)),
         "etcd" | "kubernetes" if rest.contains('@') => {
             Err(format!("a URL of {feature} takes no user or password"))
         }

@@ -1,35 +1,38 @@
-//! A PostgreSQL backend for quorate's locks, jobs and failover, with fencing tokens that the database enforces.
+//! quorate's shared state, locks, jobs and failover on PostgreSQL, with fencing tokens that the database enforces.
 //!
-//! The crate has two parts, which you can use together or separately:
+//! The crate has three parts, which you can use together or separately:
 //!
-//! - [`PostgresLocks`] stores the locks in the database. Use it with `quorate-lock` or `quorate-failover`, instead of
-//!   embedding `quorate`, if your service already has PostgreSQL and needs no cluster of its own.
-//! - [`Fence`] makes the database reject the transactions of a process that has lost its lock. A process that was
+//! - [`connect`] returns the whole shared state without any node: collections, transactions, watches, locks, service
+//!   registration and jobs. Use it if your instances have no disks, or your data outgrows a cluster's memory.
+//! - [`PostgresLocks`] is only the lock store, for `quorate-lock` and `quorate-failover`.
+//! - [`Fence`] makes the database reject your own transactions once their process has lost its lock. A process that was
 //!   paused doesn't know that its lock has expired, and keeps writing. No lock service can prevent that, but the
 //!   database can: each transaction presents its fencing token, and fails if the database has seen a higher one.
+//!
+//! It needs PostgreSQL 12 or later, and works through PgBouncer in transaction mode. `docs/guides/postgres.md` is the
+//! manual.
 //!
 //! # Example
 //!
 //! ```toml
 //! [dependencies]
-//! quorate-lock = { path = "../quorate/crates/quorate-lock", features = ["cron"] }
-//! quorate-postgres = { path = "../quorate/crates/quorate-postgres" }
+//! quorate-postgres = { path = "../quorate/crates/quorate-postgres", features = ["cron"] }
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! tokio-postgres = "0.7"
 //! ```
 //!
 //! ```no_run
-//! use quorate_lock::Job;
-//! use quorate_postgres::{Fence as _, PostgresLocks};
-//! use tokio_postgres::NoTls;
+//! use quorate_postgres::Fence as _;
 //!
 //! #[tokio::main]
 //! async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //!     let url = "postgresql://shop@db/shop";
-//!     let locks = PostgresLocks::connect(url, NoTls).await?;
-//!     let job = Job::new(locks, "payroll").cron("0 6 1 * *", "Europe/Berlin");
+//!     let state = quorate_postgres::connect(url).await?;
+//!     state.collection::<u64>("visits/").update_or_default("home", |count| *count += 1).await?;
+//!
+//!     let job = state.job("payroll").cron("0 6 1 * *", "Europe/Berlin");
 //!     job.run(|run| async move {
-//!         let (mut database, connection) = tokio_postgres::connect(url, NoTls).await?;
+//!         let (mut database, connection) = tokio_postgres::connect(url, tokio_postgres::NoTls).await?;
 //!         tokio::spawn(connection);
 //!         let transaction = database.transaction().await?;
 //!         run.fence(&transaction).await?; // must come first in the transaction
@@ -46,43 +49,107 @@
 //!
 //! # Invariants
 //!
-//! - **B1** After a holder's first fenced transaction, no transaction of an earlier holder takes effect.
+//! - **B1** After a holder's [claim](Claim) or first fenced transaction, no transaction of an earlier holder takes effect.
 //! - **B2** An earlier holder that stalls inside a transaction does not block a later holder forever.
-//! - **B3** At most one process relies on a lock. This does not depend on any machine's wall clock.
+//! - **B3** At most one process relies on a lock.
+//! - **B4** The shared state responds as a `Store` does, and is linearizable. A write that is reported as failed has no
+//!   effect.
 //!
-//! To guarantee B2, the first transaction of a new holder terminates the connections on which earlier holders have open
-//! transactions, provided that they use the same database role. With `SET quorate.old_holder = 'wait'`, it waits for
-//! them instead.
+//! For B2, a claim terminates the connections on which earlier holders have open transactions. If its role may not do
+//! that, it fails after 3 s and names them.
 //!
-//! To guarantee B3, the holder sends heartbeats, and another process takes the lock only after it has seen none for a
-//! full TTL. Waiting processes poll four times per second.
+//! For B3, the holder sends heartbeats, and another process takes the lock only after it has seen none for a full TTL on
+//! its own clock. Short-lived programs use the server's clock instead: one records that the heartbeat is overdue, and a
+//! TTL later another may take the lock.
+//!
+//! For B4, no rule is repeated in SQL. Each process loads the rows that a batch of commands names, applies the commands
+//! to a partial `Store`, and commits the result if none of those rows has changed.
 //!
 //! # Out of scope
 //!
-//! Transactions that don't call the fence aren't protected. Locks also don't survive the loss of the database's most
-//! recent transactions, so if a standby server can take over, configure [synchronous replication][synchronous].
+//! Transactions that don't call the fence aren't protected. Nothing survives the loss of the database's most recent
+//! transactions, so if a standby server can take over, configure [synchronous replication][synchronous].
 //!
 //! # Sources
 //!
-//! The PostgreSQL manual, "Explicit Locking": row locks, and advisory locks with two keys.
+//! - The PostgreSQL manual: "Explicit Locking", "Transaction Management" in PL/pgSQL, and "Connection Strings".
+//! - Kung and Robinson 1981: optimistic concurrency control.
 //!
 //! [synchronous]: https://www.postgresql.org/docs/current/warm-standby.html#SYNCHRONOUS-REPLICATION
 
+mod connection;
 mod fence;
 mod locks;
-mod servers;
-mod session;
+mod state;
 
-pub use fence::{FENCE, Fence, FenceError, arguments};
+use quorate_core::Unanswered;
+use quorate_dist_state::running;
+use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
+use tokio_postgres::{Config, Socket};
+
+use self::connection::Database;
+pub use fence::{CLAIM, Claim, FENCE, Fence, FenceError, arguments, claim_arguments};
 pub use locks::PostgresLocks;
+pub use quorate_dist_state::running::{Error, ErrorKind, Event};
+pub use quorate_dist_state::{Failure, LockError, NotDone, Watched};
+pub use state::Postgres;
 
-/// The SQL script that creates this crate's tables and functions. It is idempotent. Run it once, as the role that owns
-/// your other tables.
-pub const SETUP: &str = include_str!("setup.sql");
+/// The shared state in a database: see [`connect`].
+pub type State = running::State<Postgres>;
+
+/// Values of one type under a common prefix: see [`State::collection`](running::State::collection).
+pub type Collection<T> = running::Collection<T, Postgres>;
+
+/// Connects to the shared state in a database, and creates or migrates its [tables](SETUP).
+///
+/// `url` is a connection string of libpq or sqlx, such as `postgresql://shop@db/shop?sslmode=verify-full` or
+/// `host=db user=shop`. The `PG*` variables and `~/.pgpass` supply what it leaves out. Of several hosts, the one that
+/// accepts writes is used.
+///
+/// # Errors
+///
+/// [`Unanswered::Refused`] names the setting or privilege that you must change. [`Unanswered::Unknown`] if the server
+/// cannot be reached, or does not accept writes.
+///
+/// # Cancel safety
+///
+/// Safe.
+pub async fn connect(url: &str) -> Result<State, Unanswered> {
+    Postgres::connect(Database::from_url(url)?).await
+}
+
+/// Like [`connect`], with a configuration and a TLS connector of your own.
+///
+/// # Errors
+///
+/// As [`connect`].
+pub async fn connect_with<T>(config: Config, tls: T) -> Result<State, Unanswered>
+where
+    T: MakeTlsConnect<Socket> + Clone + Send + Sync + 'static,
+    T::Stream: Send,
+    T::TlsConnect: Send,
+    <T::TlsConnect as TlsConnect<Socket>>::Future: Send,
+{
+    Postgres::connect(Database::new(config, tls)).await
+}
+
+/// The SQL script that creates or migrates this crate's tables and functions. It is idempotent. Connecting runs it for
+/// you; if your service's role may not create tables, run it in one transaction as the owner of the schema.
+pub const SETUP: &str = concat!(
+    include_str!("sql/tables.sql"),
+    include_str!("sql/fence.sql"),
+    include_str!("sql/locks.sql"),
+    include_str!("sql/state.sql"),
+);
 
 /// Escapes a name for storage. Job names contain NUL bytes, which PostgreSQL can't store in text.
 fn stored(name: &str) -> String {
     name.replace('\\', r"\\").replace('\0', r"\0")
+}
+
+/// Reverses [`stored`].
+fn unescaped(name: &str) -> String {
+    name.split(r"\\").map(|part| part.replace(r"\0", "\0")).collect::<Vec<_>>().join(r"\")
 }
 
 /// Converts with saturation, because PostgreSQL has only signed integers.

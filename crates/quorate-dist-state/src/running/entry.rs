@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use quorate_core::{BootClock, Clock as _, Lease};
 use quorate_lock::{reached, renew};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 use super::{Link, Session, State, WriteFailure as _, unexpected};
 use crate::{IntoKey, Op, Reply, SessionId, UnknownOutcome};
@@ -14,16 +14,28 @@ use crate::{IntoKey, Op, Reply, SessionId, UnknownOutcome};
 #[must_use = "the key expires when the session is no longer renewed"]
 pub struct Entry {
     lease: watch::Receiver<Lease>,
+    is_gone: watch::Receiver<bool>,
 }
 
+/// The keys of a session's entries, and whether each is gone.
+pub(super) type Kept = watch::Sender<Vec<(Bytes, watch::Sender<bool>)>>;
+
 impl Entry {
-    /// Returns when the session may have ended, and the key with it: write it again in a new session.
+    /// Returns when the key is gone, or its session may have ended: write it again in a new session.
+    ///
+    /// Each renewal of the session checks the key. An overwrite does not count as a loss, because two live processes
+    /// would keep evicting each other.
     ///
     /// # Cancel safety
     ///
     /// Safe.
     pub async fn lost(&self) {
-        reached(self.lease.clone(), Lease::until).await;
+        let mut is_gone = self.is_gone.clone();
+        tokio::select! {
+            biased;
+            () = reached(self.lease.clone(), Lease::until) => {}
+            Ok(_) = is_gone.wait_for(|is_gone| *is_gone) => {}
+        }
     }
 }
 
@@ -55,22 +67,37 @@ impl<L: Link> Session<L> {
         key: impl IntoKey<M> + Send,
         value: impl Into<Bytes> + Send,
     ) -> Result<Entry, L::WriteError> {
-        let sent = BootClock.now();
-        let op = Op::Keep { session: self.id, key: key.into_key(), value: value.into() };
+        let (sent, key) = (BootClock.now(), key.into_key());
+        let op = Op::Keep { session: self.id, key: key.clone(), value: value.into() };
         let reply = self.state.run(op).await?;
         let Reply::Set { .. } = reply else { return Err(unexpected(&reply)) };
         self.lease.send_modify(|lease| lease.renewed(sent));
         let lease = self.renewal.get_or_init(|| {
             let receiver = self.lease.subscribe();
-            self.state.link.spawn(keep_alive(self.state.clone(), self.id, self.lease.clone()));
+            self.state.link.spawn(keep_alive(
+                self.state.clone(),
+                self.id,
+                self.lease.clone(),
+                self.kept.clone(),
+            ));
             receiver
         });
-        Ok(Entry { lease: lease.clone() })
+        let (gone, is_gone) = watch::channel(false);
+        self.kept.send_modify(|kept| {
+            kept.retain(|(_, gone)| !gone.is_closed());
+            kept.push((key, gone));
+        });
+        Ok(Entry { lease: lease.clone(), is_gone })
     }
 }
 
 /// Renews a session until it has ended, or until its handle and all its entries are dropped.
-async fn keep_alive<L: Link>(state: State<L>, session: SessionId, shared: watch::Sender<Lease>) {
+async fn keep_alive<L: Link>(
+    state: State<L>,
+    session: SessionId,
+    shared: watch::Sender<Lease>,
+    kept: Kept,
+) {
     let lease = *shared.borrow();
     let state = state.within(lease.renewal_timeout());
     let extend = || async {
@@ -85,7 +112,21 @@ async fn keep_alive<L: Link>(state: State<L>, session: SessionId, shared: watch:
             Err(error) => Err(error.into()),
         }
     };
+    let check = Notify::new();
+    let check_keys = async {
+        loop {
+            check.notified().await;
+            let kept = kept.borrow().clone();
+            for (key, gone) in kept.into_iter().filter(|(_, gone)| !gone.is_closed()) {
+                // If the read fails, so does the next renewal, which is logged.
+                if matches!(state.get(key).await, Ok(None)) {
+                    gone.send_replace(true);
+                }
+            }
+        }
+    };
     let renewed = |lease: &Lease| {
+        check.notify_one();
         if let Some(sent) = lease.since() {
             shared.send_modify(|shared| shared.renewed(sent));
         }
@@ -94,5 +135,6 @@ async fn keep_alive<L: Link>(state: State<L>, session: SessionId, shared: watch:
         biased;
         () = shared.closed() => {}
         () = renew(lease, extend, renewed) => shared.send_modify(Lease::lose),
+        () = check_keys => {}
     }
 }

@@ -130,6 +130,7 @@ impl From<&Failure> for ErrorKind {
             ) => Self::Unavailable,
             Failure::Rejected(_)
             | Failure::LevelNotOffered { .. }
+            | Failure::Unsupported(_)
             | Failure::OtherStateMachine(_) => Self::Rejected,
             _ => Self::Unavailable,
         }

@@ -92,6 +92,11 @@ pub trait Link: Clone + fmt::Debug + Send + Sync + 'static {
         None
     }
 
+    /// As [`LockService::election_max`](quorate_core::LockService::election_max).
+    fn election_max(&self) -> Duration {
+        Duration::ZERO
+    }
+
     /// Returns when a shutdown of this process begins, or its node has failed. By default never.
     fn stopping(&self) -> BoxFuture<'_, ()> {
         Box::pin(std::future::pending())
@@ -163,6 +168,11 @@ pub trait Link: Clone + fmt::Debug + Send + Sync + 'static {
     /// Begins a shutdown: [`stopping`](Self::stopping) returns from now on, but reads and writes still work.
     fn begin_stop(&self) {}
 
+    /// How long [`stop`](Self::stop) may wait for another node to take over, on top of the usual time for a stop.
+    fn leave_timeout(&self) -> Duration {
+        Duration::ZERO
+    }
+
     /// Stops the node in this process. Fails with the cause if it has failed.
     fn stop(&self) -> Asked<'_, ()> {
         Box::pin(async { Ok(()) })
@@ -183,6 +193,16 @@ pub trait WriteFailure:
     /// Why the cluster did not perform the write, if it said so.
     fn failure(&self) -> Option<&Failure> {
         None
+    }
+}
+
+impl WriteFailure for NotDone {
+    fn unknown_outcome(&self) -> Option<&UnknownOutcome> {
+        if let Self::Unknown(outcome) = self { Some(outcome) } else { None }
+    }
+
+    fn failure(&self) -> Option<&Failure> {
+        if let Self::Failed(failure) = self { Some(failure) } else { None }
     }
 }
 

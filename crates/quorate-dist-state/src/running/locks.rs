@@ -361,7 +361,9 @@ impl<L: Link> LockService for State<L> {
     }
 
     fn election_max(&self) -> Duration {
-        self.outside.as_ref().map_or(Duration::ZERO, |outside| outside.election_max())
+        self.outside
+            .as_ref()
+            .map_or_else(|| self.link.election_max(), |outside| outside.election_max())
     }
 
     fn stopping(&self) -> BoxFuture<'_, ()> {

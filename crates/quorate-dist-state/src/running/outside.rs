@@ -13,6 +13,8 @@ use quorate_core::{
     Asked, BootClock, Clock as _, FencingToken, Instant, LockService, Unanswered, entropy,
 };
 
+use quorate_lock::{STORE_ID, STORE_ID_PREFIX as STORE, store_id};
+
 use super::{Link, State};
 use crate::{Failure, Found, LOCK_TTL_MS_MAX, NotDone, Query, ReadLevel, lock_calls};
 
@@ -69,7 +71,7 @@ impl OutsideStore {
     /// The store, once it is known to be the one that the group uses.
     pub(super) async fn bound<L: Link>(&self, link: &L) -> Result<&dyn LockService, Unanswered> {
         if self.bound_id.lock().is_none() {
-            let id = self.id().await?;
+            let id = store_id(&*self.store).await?;
             let binding = self.read_binding(&State::over(link.clone()), &id).await?;
             if binding != id {
                 return Err(mismatch(&binding));
@@ -87,17 +89,6 @@ impl OutsideStore {
         let mut bound_id = self.bound_id.lock();
         bound_id.take_if(|bound| Some(&*bound) != id.as_ref());
         if bound_id.is_some() { Ok(granted) } else { Err(mismatch(STORE.as_bytes())) }
-    }
-
-    /// The random ID of the store, which its first user creates.
-    async fn id(&self) -> Result<Vec<u8>, Unanswered> {
-        loop {
-            if let Some((id, _)) = self.store.get(STORE_ID).await? {
-                return Ok(id);
-            }
-            let id = format!("{STORE}{:016x}{:016x}", entropy(), entropy());
-            self.store.compare_and_swap(STORE_ID, 0, id.into_bytes()).await?;
-        }
     }
 
     /// The value of the binding, which becomes `id` if there is none yet.
@@ -213,12 +204,6 @@ fn mismatch(binding: &[u8]) -> Unanswered {
          store. To change the store, stop all nodes and start them with a new `failover.group`"
     ))
 }
-
-/// The record with the ID of a store.
-const STORE_ID: &str = "\0quorate/store";
-
-/// How the ID of a store begins. `quorate-failover` recognises it in place of its record.
-const STORE: &str = "store ";
 
 /// The proxy is renewed only when it is used, so it lasts as long as a lock can.
 const PROXY_TTL: Duration = Duration::from_millis(LOCK_TTL_MS_MAX);

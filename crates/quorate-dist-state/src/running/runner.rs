@@ -229,7 +229,10 @@ impl<L: Link> Runner<L> {
             Err(Unanswered::Unknown("the node did not stop in time: check its disk".to_owned()))
         };
         // If the node has failed, that is also why the tasks have.
-        timeout(STOP_TIMEOUT, link.stop()).await.unwrap_or_else(late).map_err(RunnerError::Node)?;
+        timeout(STOP_TIMEOUT.saturating_add(link.leave_timeout()), link.stop())
+            .await
+            .unwrap_or_else(late)
+            .map_err(RunnerError::Node)?;
         running.error.take().map_or(Ok(()), Err)
     }
 }

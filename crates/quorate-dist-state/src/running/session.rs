@@ -6,6 +6,7 @@ use std::time::Duration;
 use quorate_core::Lease;
 use tokio::sync::watch;
 
+use super::entry::Kept;
 use super::{Link, State, WriteFailure as _, unexpected};
 use crate::{Command, Op, Reply, SequenceNumbers, SessionId, Tag};
 
@@ -18,12 +19,21 @@ pub struct Session<L> {
     pub(super) lease: watch::Sender<Lease>,
     /// Set once a task renews the session. The task ends with the last receiver.
     pub(super) renewal: OnceLock<watch::Receiver<Lease>>,
+    /// The keys of [`keep`](Self::keep), which each renewal checks.
+    pub(super) kept: Kept,
 }
 
 impl<L: Link> Session<L> {
     pub(super) fn new(state: State<L>, id: SessionId, ttl: Duration) -> Self {
         let (numbers, renewal) = (SequenceNumbers::default(), OnceLock::new());
-        Self { state, id, numbers, lease: watch::Sender::new(Lease::unconfirmed(ttl)), renewal }
+        Self {
+            state,
+            id,
+            numbers,
+            lease: watch::Sender::new(Lease::unconfirmed(ttl)),
+            renewal,
+            kept: Kept::default(),
+        }
     }
 
     /// The id of the session. The cluster chose it.

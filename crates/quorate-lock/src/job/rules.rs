@@ -9,6 +9,8 @@ use super::due_times::Cron;
 use super::failures::backoff;
 use super::record::{Commands, OpenRun, Outcome, Record, Success};
 
+const TAKEOVER_PAUSE_MS_MAX: u64 = 10_000;
+
 /// When a job is due.
 #[derive(Debug)]
 pub(super) enum Schedule {
@@ -104,6 +106,11 @@ impl Rules {
                 let is_first = run.failures == 0;
                 self.end_attempt(&mut record, Ending::Failed(NODE_DIED.to_owned()), now);
                 record.run.iter_mut().filter(|_| is_first).for_each(|run| run.retry_at = None);
+                // Repeated pauses or partitions must not stop continuous work for minutes.
+                for run in record.run.iter_mut().filter(|_| self.is_continuous()) {
+                    run.retry_at =
+                        run.retry_at.min(Some(now.saturating_add(TAKEOVER_PAUSE_MS_MAX)));
+                }
             }
         }
         // A clock that was ahead may have written this time.

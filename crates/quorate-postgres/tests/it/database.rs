@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use quorate_postgres::State;
 use quorate_tests::{PATIENCE, Server, postgres, start_postgres};
 use tokio_postgres::{Client, NoTls};
 
-pub(crate) struct Database(Server);
+pub(crate) struct Database(pub(crate) Server);
 
 impl Database {
     /// `None` if PostgreSQL is not installed.
@@ -26,6 +27,25 @@ impl Database {
         format!("host=127.0.0.1 port={} dbname=postgres user={user}", self.0.port)
     }
 
+    /// A new link to the shared state.
+    pub(crate) async fn state(&self) -> State {
+        self.connect().await;
+        quorate_postgres::connect(&self.address("postgres")).await.expect("the server runs")
+    }
+
+    pub(crate) async fn run(&self, sql: &str) {
+        self.connect().await.batch_execute(sql).await.expect("it is valid SQL");
+    }
+
+    pub(crate) async fn count(&self, rows: &str) -> i64 {
+        self.connect()
+            .await
+            .query_one(&format!("SELECT count(*) FROM {rows}"), &[])
+            .await
+            .expect("it is valid SQL")
+            .get(0)
+    }
+
     pub(crate) async fn connect(&self) -> Client {
         let address = self.address("postgres");
         let deadline = tokio::time::Instant::now() + PATIENCE;
@@ -41,5 +61,13 @@ impl Database {
                 }
             }
         }
+    }
+}
+
+pub(crate) async fn until(what: &str, condition: impl AsyncFn() -> bool) {
+    let deadline = tokio::time::Instant::now() + PATIENCE;
+    while !condition().await {
+        assert!(tokio::time::Instant::now() < deadline, "never: {what}");
+        tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }

@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
-use quorate_core::{FencingToken, Instant, NodeId};
+use quorate_core::{FencingToken, Instant, LockService as _, NodeId};
 use quorate_failover::{Failover, FailoverOptions, FailoverRole};
 use quorate_lock::{Keeper, Lock, MemoryLocks};
-use quorate_postgres::{FENCE, Fence as _, FenceError, PostgresLocks, SETUP, arguments};
+use quorate_postgres::{
+    Claim as _, FENCE, Fence as _, FenceError, PostgresLocks, SETUP, arguments,
+};
 use quorate_tests::PATIENCE;
 use tokio::sync::{mpsc, oneshot};
 use tokio_postgres::{Client, NoTls};
@@ -84,6 +86,86 @@ async fn b2_a_new_holder_waits_for_its_row() {
     row.rollback().await.expect("the server runs");
     let written = tokio::time::timeout(PATIENCE, writing).await.expect("the row is free again");
     written.expect("no panic").expect("it has got the lock");
+}
+
+fn lock_of(store: &MemoryLocks, token: u64) -> Lock<MemoryLocks> {
+    Lock::new(store.clone(), "x".to_owned(), FencingToken(token), Instant::FAR).0
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn b1_a_claim_shuts_out_an_older_snapshot_at_every_isolation_level() {
+    let Some(database) = start().await else { return };
+    let (store, old, new) =
+        (MemoryLocks::new(), database.connect().await, database.connect().await);
+    for (token, level) in [(1, "READ COMMITTED"), (3, "REPEATABLE READ"), (5, "SERIALIZABLE")] {
+        lock_of(&store, token).claim(&old).await.unwrap();
+        let fence = format!("SELECT quorate_fence('x', {token})");
+        old.batch_execute(&format!("BEGIN ISOLATION LEVEL {level}; {fence}; COMMIT"))
+            .await
+            .unwrap();
+        old.batch_execute(&format!("BEGIN ISOLATION LEVEL {level}; TABLE writes")).await.unwrap();
+        lock_of(&store, token + 1).claim(&new).await.unwrap();
+        let code =
+            old.batch_execute(&fence).await.expect_err(level).code().map(|it| it.code().to_owned());
+        assert_eq!(code.as_deref(), Some(if token == 1 { "QR001" } else { "40001" }));
+        old.batch_execute("ROLLBACK").await.unwrap();
+    }
+    assert!(matches!(lock_of(&store, 5).claim(&old).await, Err(FenceError::Lost)));
+    assert!(matches!(
+        lock_of(&MemoryLocks::new(), 9).claim(&old).await,
+        Err(FenceError::OtherStore)
+    ));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_holder_may_have_two_open_transactions_once_it_has_claimed() {
+    let Some(database) = start().await else { return };
+    let (lock, mut one, mut other) =
+        (lock_of(&MemoryLocks::new(), 1), database.connect().await, database.connect().await);
+    for is_claimed in [false, true] {
+        if is_claimed {
+            lock.claim(&one).await.unwrap();
+        }
+        let (long, short) = (one.transaction().await.unwrap(), other.transaction().await.unwrap());
+        lock.fence(&long).await.unwrap();
+        match lock.fence(&short).await {
+            Err(FenceError::Blocked(text)) => {
+                assert!(!is_claimed && text.contains("claim the lock"), "{text}");
+            }
+            result => assert!(is_claimed && result.is_ok(), "{result:?}"),
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn b1_a_job_is_claimed_when_it_is_acquired_and_only_in_its_own_schema() {
+    let Some(database) = Database::start() else { return };
+    database.run("CREATE SCHEMA a; CREATE SCHEMA b").await;
+    let (name, mut tenants) = ("\0quorate/job/report", Vec::new());
+    for schema in ["b", "a"] {
+        let address = format!("{} options=-csearch_path={schema}", database.address("postgres"));
+        let (locks, client) =
+            (PostgresLocks::from_url(&address).unwrap(), database.connect().await);
+        let token = locks.try_lock(name, "old", PATIENCE).await.unwrap().unwrap();
+        client
+            .batch_execute(&format!(
+                r"BEGIN; SELECT {schema}.quorate_fence('\0quorate/job/report', {token})"
+            ))
+            .await
+            .unwrap();
+        tenants.push((locks, token, client));
+    }
+    let (locks, token, stalled) = &tenants[1];
+    locks.release(name, *token).await.unwrap();
+    locks.try_lock(name, "new", PATIENCE).await.unwrap().unwrap();
+    stalled.batch_execute("COMMIT").await.expect_err("its connection has ended");
+    tenants[0].2.batch_execute("COMMIT").await.expect("the other tenant is not touched");
+    database.run("UPDATE a.quorate_fences SET store = 'another'").await;
+    let refused = locks
+        .try_lock(name, "new", PATIENCE)
+        .await
+        .expect_err("the other store may still be running");
+    assert!(refused.to_string().contains("another store"), "{refused}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

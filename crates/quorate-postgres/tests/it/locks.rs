@@ -12,7 +12,7 @@ use quorate_tests::PATIENCE;
 use tokio::task::JoinSet;
 use tokio_postgres::NoTls;
 
-use crate::database::Database;
+use crate::database::{Database, until};
 
 async fn locks(database: &Database) -> PostgresLocks {
     let locks = PostgresLocks::connect(&database.address("postgres"), NoTls).await;
@@ -208,4 +208,63 @@ async fn a_password_with_an_at_sign_is_not_taken_for_a_host() {
     let locks = PostgresLocks::connect_lazy("postgresql://shop:p@ssword@127.0.0.1:1/shop", NoTls);
     let error = locks.expect_err("the host has an @").to_string();
     assert!(error.contains("%40") && !error.contains("ssword@"), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn programs_that_ask_only_once_take_over_from_a_dead_holder() {
+    const TTL: Duration = Duration::from_millis(300);
+    let Some(database) = Database::start() else { return };
+    database.connect().await;
+    let began = BootClock.now();
+    locks(&database).await.try_lock("x", "dead", TTL).await.unwrap().unwrap();
+    until("a takeover", async || {
+        locks(&database).await.try_lock("x", "next", TTL).await.unwrap().is_some()
+    })
+    .await;
+    assert!(
+        BootClock.now().since(began) >= 2 * TTL,
+        "one TTL to doubt the holder, and one to take over"
+    );
+}
+
+/// As after the promotion of a standby that has missed the last acquisition.
+#[tokio::test(flavor = "multi_thread")]
+async fn lost_transactions_do_not_leave_two_holders_with_one_token() {
+    let Some(database) = Database::start() else { return };
+    database.connect().await;
+    let (old, new) = (locks(&database).await, locks(&database).await);
+    let first = old.try_lock("x", "old", PATIENCE).await.unwrap().unwrap();
+    database.run("DELETE FROM quorate_locks; SELECT setval('quorate_tokens', 1)").await;
+    assert!(new.try_lock("x", "new", PATIENCE).await.unwrap() > Some(first));
+    database.run(&format!("UPDATE quorate_locks SET token = {first}")).await;
+    assert_eq!(old.extend("x", first).await, Ok(false), "the owner differs");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_locked_row_is_not_lost_and_delays_no_other_lock() {
+    let Some(database) = Database::start() else { return };
+    let (blocker, locks) = (database.connect().await, locks(&database).await);
+    let (x, y) = (
+        locks.try_lock("x", "a", PATIENCE).await.unwrap().unwrap(),
+        locks.try_lock("y", "a", PATIENCE).await.unwrap().unwrap(),
+    );
+    blocker
+        .batch_execute("BEGIN; SELECT FROM quorate_locks WHERE name = 'x' FOR UPDATE")
+        .await
+        .unwrap();
+    let extended = tokio::join!(locks.extend("x", x), locks.extend("y", y));
+    assert!(matches!(extended, (Err(Unanswered::Unknown(_)), Ok(true))), "{extended:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_holder_that_came_and_went_is_a_change() {
+    let Some(database) = Database::start() else { return };
+    database.connect().await;
+    let (locks, mut seen) = (locks(&database).await, 0);
+    for _ in 0..2 {
+        let token = locks.try_lock("x", "a", PATIENCE).await.unwrap().unwrap();
+        locks.release("x", token).await.unwrap();
+        let now = locks.changed("x", seen, PATIENCE).await.unwrap();
+        assert_ne!(std::mem::replace(&mut seen, now), now);
+    }
 }

@@ -1,5 +1,10 @@
 //! `quorate-postgres` with a real PostgreSQL. Skipped where it is not installed.
 
 mod database;
+mod faults;
 mod fence;
 mod locks;
+mod migration;
+mod proxy;
+mod state;
+mod tls;

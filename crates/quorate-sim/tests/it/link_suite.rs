@@ -7,7 +7,7 @@ use quorate::parts::{Link, Unanswered, check_link};
 use quorate_core::ConsistencyLevel;
 use quorate_dist_state::running::{Changes, State, TakeLock, TakenLock};
 use quorate_dist_state::{
-    Command, Condition, Found, LockError, Op, Query, Ran, ReadLevel, Revision, Seen,
+    Command, Condition, Expected, Found, LockError, Op, Query, Ran, ReadLevel, Revision, Seen,
 };
 
 use crate::scene::{client_of, node, note, now, play};
@@ -20,6 +20,8 @@ enum Defect {
     NoFence,
     WatchesBeginNow,
     DeletesNeverReturn,
+    WatchesRepeatTransactions,
+    StaleRevisionsMatch,
 }
 
 #[derive(Debug, Clone)]
@@ -48,6 +50,11 @@ impl<L: Link> Link for Flawed<L> {
                 tokio::time::sleep(Duration::from_millis(quorate_core::entropy() % 200)).await;
                 self.0.write(delete, level, wait).await?;
             }
+            (Defect::StaleRevisionsMatch, Op::Txn { conditions, .. }) => {
+                conditions.retain(|it| {
+                    !matches!(it, Condition::Key { expected: Expected::Revision(_), .. })
+                });
+            }
             (Defect::DeletesNeverReturn, Op::Delete { .. }) => std::future::pending().await,
             _ => {}
         }
@@ -74,8 +81,9 @@ impl<L: Link> Link for Flawed<L> {
     }
 
     fn changes(&self, prefix: Bytes, since: Seen) -> Changes {
+        let part = if self.1 == Defect::WatchesRepeatTransactions { 0 } else { since.part };
         let skipped = u64::from(self.1 == Defect::WatchesBeginNow);
-        self.0.changes(prefix, Revision(since.revision.0 + skipped).into())
+        self.0.changes(prefix, Seen { revision: Revision(since.revision.0 + skipped), part })
     }
 
     async fn changed(&self, prefix: &str, seen: u64, wait: Duration) -> Result<u64, Unanswered> {
@@ -117,7 +125,7 @@ fn the_node_and_the_client_pass() {
 
 #[test]
 fn each_planted_defect_is_named() {
-    let notes = play((1, 220), &[], |me| async move {
+    let notes = play((1, 280), &[], |me| async move {
         let _node = node(&me).await?;
         if me.index() > 0 || now() > 5_000 {
             return Ok(());
@@ -129,6 +137,8 @@ fn each_planted_defect_is_named() {
             (Defect::NoSessions, "a retry in a session"),
             (Defect::NoFence, "under a lost lock"),
             (Defect::WatchesBeginNow, "a watch must report"),
+            (Defect::StaleRevisionsMatch, "as a `Store` does"),
+            (Defect::WatchesRepeatTransactions, "a resumed watch"),
             (Defect::DeletesNeverReturn, "does not return"),
         ] {
             let [one, other] =

@@ -1,5 +1,7 @@
 //! The key-value store: applies commands, answers reads, creates and restores images.
 
+mod rows;
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
@@ -7,6 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_core::{Applied, ClusterTime, LogId, mutant};
 
+pub use self::rows::{Rows, SessionRow};
 use crate::applied_commands::{AppliedCommands, CommandOutcome};
 use crate::deduplication::AnswerMap;
 use crate::digest::Digest;

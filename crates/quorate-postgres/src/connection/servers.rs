@@ -4,7 +4,7 @@ use tokio_postgres::Config;
 use tokio_postgres::config::Host;
 
 /// An address for each server of `config`.
-pub(crate) fn servers(config: &Config) -> Vec<Config> {
+pub(super) fn servers(config: &Config) -> Vec<Config> {
     let count = config.get_hosts().len().max(config.get_hostaddrs().len());
     (0..count).map(|at| only(config, at)).collect()
 }
@@ -40,7 +40,7 @@ fn only(config: &Config, at: usize) -> Config {
 }
 
 /// The only server of `config`, for an error: ` at db:5432`.
-pub(crate) fn name(config: &Config) -> String {
+pub(super) fn name(config: &Config) -> String {
     let port = config.get_ports().first().map_or_else(String::new, |port| format!(":{port}"));
     match config.get_hosts().first() {
         Some(Host::Tcp(host)) => format!(" at {host}{port}"),

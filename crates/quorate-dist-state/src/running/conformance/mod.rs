@@ -1,5 +1,7 @@
 //! The suite that every [`Link`] must pass.
 
+mod model;
+
 use std::fmt::Display;
 use std::time::Duration;
 
@@ -31,6 +33,8 @@ pub async fn check_link<L: Link>(
         sessions(one, other, &name("session")).await?;
         locks(one, other, &name("lock")).await?;
         changes(one, other, &name("changes/")).await?;
+        model::compare([one, other], &name("model/")).await?;
+        counters(one, other, &name("counter/")).await?;
         quorate_lock::check_lock_service_pair(one, other, &name("service")).await
     };
     timeout(PATIENCE, Box::pin(suite)).await.map_err(|_| "a call does not return")?
@@ -160,6 +164,39 @@ async fn changes<L: Link>(one: &State<L>, other: &State<L>, prefix: &String) -> 
     }
     Ok(())
 }
+
+/// Both links increment one counter with `update`, and another one with plain writes under a lock.
+async fn counters<L: Link>(
+    one: &State<L>,
+    other: &State<L>,
+    prefix: &String,
+) -> Result<(), String> {
+    let increment = async |state: &State<L>| {
+        let counters = state.clone().within(PATIENCE).collection::<usize>(prefix);
+        for _ in 0..ROUNDS {
+            ok(counters.update_or_default("updated", |count| *count += 1).await)?;
+        }
+        for _ in 0..LOCKED_ROUNDS {
+            let lock = ok(state.clone().within(PATIENCE).lock(prefix, PATIENCE).await)?;
+            let count = ok(counters.get("locked").await)?.unwrap_or_default();
+            ok(counters.set("locked", &(count + 1)).await)?;
+            ok(lock.release().await)?;
+        }
+        Ok::<_, String>(())
+    };
+    tokio::try_join!(increment(one), increment(other), increment(one), increment(other))?;
+    let counters = other.collection::<usize>(prefix);
+    expect(
+        ok(counters.get("updated").await)? == Some(4 * ROUNDS),
+        "racing updates must each count once",
+    )?;
+    expect(
+        ok(counters.get("locked").await)? == Some(4 * LOCKED_ROUNDS),
+        "racing callers must hold a lock in turns",
+    )
+}
+
+const LOCKED_ROUNDS: usize = 3;
 
 /// How often the race is repeated.
 const ROUNDS: usize = 20;

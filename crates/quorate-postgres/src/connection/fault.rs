@@ -1,0 +1,103 @@
+//! [`Fault`]: why a statement did not succeed, and whether it may have taken effect.
+
+use std::error::Error as _;
+
+use quorate_core::Unanswered;
+use quorate_dist_state::{Failure, NotDone, UnknownOutcome};
+use tokio_postgres::Error;
+use tokio_postgres::error::{Severity, SqlState};
+
+#[derive(Debug, Clone, thiserror::Error)]
+#[error("{text}")]
+pub(crate) struct Fault {
+    pub(crate) kind: Kind,
+    pub(crate) text: String,
+    pub(crate) code: Option<SqlState>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Kind {
+    /// It had no effect, and may work later.
+    Unavailable,
+    /// It had no effect, and somebody has to fix the cause.
+    Refused,
+    /// It may have taken effect.
+    Unknown,
+}
+
+impl Fault {
+    pub(crate) fn new(kind: Kind, text: impl Into<String>) -> Self {
+        Self { kind, text: text.into(), code: None }
+    }
+
+    pub(crate) fn late(kind: Kind) -> Self {
+        Self::new(kind, "PostgreSQL did not respond in time")
+    }
+
+    pub(crate) fn stopped() -> Self {
+        Self::new(Kind::Refused, "the runtime of the connection to PostgreSQL has shut down")
+    }
+
+    /// `server` is empty, or names the server: ` at db:5432`.
+    pub(super) fn of(server: &str, error: &Error) -> Self {
+        let mut text = match error.as_db_error() {
+            Some(error) => format!("PostgreSQL{server}: {error}").replace('\n', ". "),
+            None => {
+                let cause = error.source().map_or_else(String::new, |cause| format!(": {cause}"));
+                format!("PostgreSQL{server}: {error}{cause}")
+            }
+        };
+        let code = error.code().map_or("", SqlState::code);
+        let is_rolled_back =
+            error.as_db_error().and_then(|it| it.parsed_severity()) == Some(Severity::Error);
+        // Our procedures commit by themselves, so a cancellation or a crash may come after the commit. Only errors that
+        // are known to come before it prove that nothing was written.
+        let kind = match code.get(..2).unwrap_or_default() {
+            "42" | "3F" => {
+                text.push_str(GRANTS);
+                Kind::Refused
+            }
+            // A wrong password, role or database; data that does not fit; the fence.
+            "28" | "3D" | "22" | "54" | "QR" => Kind::Refused,
+            // Read-only; a deadlock; a constraint; a full disk; a lock timeout.
+            class
+                if is_rolled_back
+                    && (["25", "40", "23"].contains(&class)
+                        || ["53100", "55P03"].contains(&code)) =>
+            {
+                Kind::Unavailable
+            }
+            _ => Kind::Unknown,
+        };
+        Self { kind, text, code: error.code().cloned() }
+    }
+
+    /// The fault of a statement that only reads, or that was never sent.
+    pub(crate) fn without_effect(self) -> Self {
+        if self.kind == Kind::Unknown { Self { kind: Kind::Unavailable, ..self } } else { self }
+    }
+
+    /// Whether a new connection may help. After a switchover, it leads to the new primary.
+    pub(super) fn needs_reconnect(&self) -> bool {
+        self.kind == Kind::Unknown || self.code == Some(SqlState::READ_ONLY_SQL_TRANSACTION)
+    }
+}
+
+impl From<Fault> for Unanswered {
+    fn from(Fault { kind, text, .. }: Fault) -> Self {
+        if kind == Kind::Refused { Self::Refused(text) } else { Self::Unknown(text) }
+    }
+}
+
+impl From<Fault> for NotDone {
+    fn from(Fault { kind, text, .. }: Fault) -> Self {
+        if kind == Kind::Unknown {
+            Self::Unknown(UnknownOutcome::Store(text))
+        } else {
+            Self::Failed(Failure::Store(text))
+        }
+    }
+}
+
+const GRANTS: &str = ". Run `quorate_postgres::SETUP` as the owner of the schema, and grant this role all privileges on the \
+                      `quorate_*` tables and on the sequence `quorate_tokens`";

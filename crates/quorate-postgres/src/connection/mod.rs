@@ -1,0 +1,125 @@
+//! Connections to the database. Nothing relies on session state, so a pooler in transaction mode may be in between.
+
+mod fault;
+mod params;
+mod schema;
+mod servers;
+mod session;
+#[cfg(feature = "tls")]
+mod tls;
+mod url;
+
+use std::fmt;
+use std::sync::{Arc, OnceLock};
+
+use quorate_core::Unanswered;
+use tokio::runtime::Handle;
+use tokio::sync::OnceCell;
+use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
+use tokio_postgres::{Config, Row, Socket};
+
+pub(crate) use self::fault::{Fault, Kind};
+pub(crate) use self::params::{Param, param};
+use self::session::Session;
+pub(crate) use self::url::malformed;
+
+/// Opens connections to one database, and creates or migrates its tables before the first statement.
+#[derive(Clone)]
+pub(crate) struct Database {
+    pub(crate) runtime: Handle,
+    open: Arc<dyn Fn(&Handle) -> Session + Send + Sync>,
+    migrated: Arc<OnceCell<()>>,
+}
+
+/// A connection that opens on first use, and reconnects by itself. Concurrent statements are pipelined.
+#[derive(Debug)]
+pub(crate) struct Connection {
+    database: Database,
+    session: OnceLock<Session>,
+}
+
+impl Database {
+    pub(crate) fn new<T>(config: Config, tls: T) -> Self
+    where
+        T: MakeTlsConnect<Socket> + Clone + Send + Sync + 'static,
+        T::Stream: Send,
+        T::TlsConnect: Send,
+        <T::TlsConnect as TlsConnect<Socket>>::Future: Send,
+    {
+        let open =
+            Arc::new(move |runtime: &Handle| Session::open(runtime, config.clone(), tls.clone()));
+        Self { runtime: Handle::current(), open, migrated: Arc::default() }
+    }
+
+    /// The database of a connection string of libpq or sqlx.
+    pub(crate) fn from_url(url: &str) -> Result<Self, Unanswered> {
+        let (config, tls) =
+            url::parse(url, |name| std::env::var(name).ok()).map_err(Unanswered::Refused)?;
+        #[cfg(feature = "tls")]
+        return Ok(Self::new(config, tls::connector(&tls).map_err(Unanswered::Refused)?));
+        #[cfg(not(feature = "tls"))]
+        match tls.mode > url::SslMode::Prefer
+            || tls.root.is_some()
+            || tls.cert.is_some()
+            || tls.key.is_some()
+        {
+            true => Err(Unanswered::Refused(
+                "this connection string needs TLS: enable the feature `tls` of quorate-postgres"
+                    .to_owned(),
+            )),
+            false => Ok(Self::new(config, tokio_postgres::NoTls)),
+        }
+    }
+
+    pub(crate) fn connection(&self) -> Connection {
+        Connection { database: self.clone(), session: OnceLock::new() }
+    }
+}
+
+impl Connection {
+    /// Waits for the first connection, and migrates the schema.
+    pub(crate) async fn ready(&self) -> Result<&Session, Fault> {
+        let Database { runtime, open, migrated } = &self.database;
+        let session = self.session.get_or_init(|| open(runtime));
+        migrated
+            .get_or_try_init(|| Box::pin(schema::migrate(session)))
+            .await
+            .map_err(Fault::without_effect)?;
+        Ok(session)
+    }
+
+    /// Runs a statement that only reads.
+    pub(crate) async fn read(
+        &self,
+        statement: &str,
+        params: &[Param<'_>],
+    ) -> Result<Vec<Row>, Fault> {
+        let rows =
+            self.ready().await?.ask(async |client| client.query_typed(statement, params).await);
+        rows.await.map_err(Fault::without_effect)
+    }
+
+    /// Calls a procedure, and returns its output parameters, if it has any.
+    pub(crate) async fn run(
+        &self,
+        statement: &str,
+        params: &[Param<'_>],
+    ) -> Result<Option<Row>, Fault> {
+        self.ready()
+            .await?
+            .ask(async |client| client.query_typed_opt(statement, params).await)
+            .await
+    }
+
+    /// Calls a procedure with output parameters.
+    pub(crate) async fn call(&self, statement: &str, params: &[Param<'_>]) -> Result<Row, Fault> {
+        let row = self.run(statement, params).await?;
+        row.ok_or_else(|| Fault::new(Kind::Unknown, "PostgreSQL returned no result"))
+    }
+}
+
+impl fmt::Debug for Database {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Database").finish_non_exhaustive()
+    }
+}

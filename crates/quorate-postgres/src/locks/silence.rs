@@ -1,0 +1,51 @@
+//! [`Silence`]: times how long a row has stayed unchanged, on this process's own clock.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use quorate_core::{BootClock, Clock as _, Instant};
+
+/// The last heartbeat that this process has seen of each lock.
+#[derive(Debug, Default)]
+pub(super) struct Silence(Mutex<(BTreeMap<String, Seen>, Instant)>);
+
+/// A heartbeat of a lock's holder.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Beat {
+    pub(super) token: i64,
+    pub(super) beat: i64,
+    pub(super) ttl: Duration,
+}
+
+#[derive(Debug)]
+struct Seen {
+    beat: Beat,
+    first: Instant,
+    last: Instant,
+}
+
+impl Silence {
+    /// Notes a heartbeat that was just read. Returns how much of its TTL is left.
+    pub(super) fn observe(&self, name: &str, beat: Beat) -> Duration {
+        let (now, (all, prune_at)) = (BootClock.now(), &mut *self.0.lock());
+        if now >= *prune_at {
+            all.retain(|_, seen| now.since(seen.last) < seen.beat.ttl + FORGET_AFTER);
+            *prune_at = now + FORGET_AFTER;
+        }
+        let first = all.get(name).filter(|seen| seen.beat == beat).map_or(now, |seen| seen.first);
+        all.insert(name.to_owned(), Seen { beat, first, last: now });
+        (first + beat.ttl).since(now)
+    }
+
+    /// The heartbeat of `name`, if it was first seen at least a TTL ago.
+    pub(super) fn expired(&self, name: &str) -> Option<Beat> {
+        let all = &self.0.lock().0;
+        all.get(name)
+            .filter(|seen| BootClock.now().since(seen.first) >= seen.beat.ttl)
+            .map(|seen| seen.beat)
+    }
+}
+
+/// Forgetting a lock only delays its takeover.
+const FORGET_AFTER: Duration = Duration::from_secs(60);

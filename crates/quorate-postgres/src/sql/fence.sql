@@ -1,0 +1,110 @@
+-- A fenced transaction holds a shared advisory lock on (hash of the table and the lock's name, low bits of its token).
+
+-- Makes `lock_token` the newest token, once the transactions of earlier holders have ended.
+CREATE OR REPLACE FUNCTION quorate_claim(
+    lock_name text, lock_token bigint, store_id text, patience_ms bigint DEFAULT 3000
+) RETURNS void LANGUAGE plpgsql SET search_path FROM CURRENT SET lock_timeout = '200ms' AS $$
+DECLARE
+    area int := hashtext('quorate_fences'::regclass::oid || '/' || lock_name);
+    mark int := lock_token & 2147483647;
+    deadline timestamptz := clock_timestamp() + greatest(patience_ms, 300) * interval '1 ms';
+    -- If this fails, a later holder is claiming. Otherwise it lets a later holder find this connection.
+    is_marked boolean := pg_try_advisory_xact_lock_shared(area, mark);
+    fence quorate_fences;
+    blocker record;
+    blockers text[];
+BEGIN
+    LOOP
+        BEGIN
+            SELECT * INTO fence FROM quorate_fences WHERE name = lock_name;
+            IF fence.store <> store_id THEN
+                RAISE 'the tokens of the lock % come from another store', lock_name USING ERRCODE = 'QR002',
+                    HINT = 'Once the old store is gone, delete the row of the lock in quorate_fences.';
+            ELSIF fence.token > lock_token OR NOT is_marked THEN
+                RAISE 'another process now holds the lock %', lock_name USING ERRCODE = 'QR001',
+                    HINT = 'If the locks have moved to another store, delete the row of the lock in quorate_fences.';
+            ELSIF fence.token = lock_token THEN
+                RETURN;
+            END IF;
+            -- One claim at a time.
+            PERFORM pg_advisory_xact_lock(area, -1);
+            SELECT * INTO fence FROM quorate_fences WHERE name = lock_name FOR UPDATE;
+            IF fence.token >= lock_token OR fence.store <> store_id THEN
+                -- Release these locks, and look again.
+                RAISE lock_not_available;
+            END IF;
+            INSERT INTO quorate_fences AS old (name, token, store) VALUES (lock_name, lock_token, store_id)
+                ON CONFLICT (name) DO UPDATE SET token = lock_token, store = coalesce(store_id, old.store)
+                WHERE old.token < lock_token;
+            IF FOUND THEN RETURN; END IF;
+        EXCEPTION WHEN lock_not_available THEN
+            NULL;
+        END;
+        blockers := NULL;
+        PERFORM pg_stat_clear_snapshot();
+        FOR blocker IN
+            SELECT pid, usename,
+                -- The stored token, or one that is slightly lower than ours and not committed yet.
+                fence.token < lock_token AND objid::bigint = fence.token & 2147483647
+                    OR (mark - objid::bigint) & 2147483647 BETWEEN 1 AND 1073741823 AS is_older
+            FROM pg_locks LEFT JOIN pg_stat_activity USING (pid)
+            WHERE locktype = 'advisory' AND objsubid = 2 AND mode = 'ShareLock' AND pid <> pg_backend_pid()
+                AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
+                AND classid::bigint = area::bigint & 4294967295
+        LOOP
+            blockers := blockers || format('PID %s of the role %s', blocker.pid, blocker.usename);
+            BEGIN
+                IF blocker.is_older AND coalesce(current_setting('quorate.old_holder', true), '') <> 'wait' THEN
+                    PERFORM pg_terminate_backend(blocker.pid);
+                END IF;
+            EXCEPTION WHEN insufficient_privilege THEN
+                NULL;
+            END;
+        END LOOP;
+        IF clock_timestamp() > deadline THEN
+            RAISE 'the fence of the lock % is blocked by %', lock_name,
+                coalesce(array_to_string(blockers, ', '), 'a transaction on quorate_fences')
+                USING ERRCODE = 'QR003', HINT = 'If that is an earlier holder, grant pg_signal_backend to this role. '
+                    'If it is this holder, claim the lock before its first transaction.';
+        END IF;
+    END LOOP;
+END $$;
+
+-- Claims in a transaction of its own.
+CREATE OR REPLACE PROCEDURE quorate_claim_first(
+    lock_name text, lock_token bigint, store_id text, patience_ms bigint DEFAULT 3000
+) LANGUAGE plpgsql AS $$
+BEGIN
+    CALL quorate_begin();
+    PERFORM quorate_claim(lock_name, lock_token, store_id, patience_ms);
+    COMMIT;
+END $$;
+
+-- Fails unless `lock_token` is the newest token of the lock. No higher one counts until the transaction ends.
+CREATE OR REPLACE FUNCTION quorate_fence(lock_name text, lock_token bigint) RETURNS void
+LANGUAGE plpgsql SET search_path FROM CURRENT AS $$
+-- Clients read this line, because the script of every release replaces this function: schema version 2
+BEGIN
+    IF pg_try_advisory_xact_lock_shared(
+        hashtext('quorate_fences'::regclass::oid || '/' || lock_name), (lock_token & 2147483647)::int
+    ) THEN
+        -- A statement of its own, so that its snapshot is taken after the lock.
+        PERFORM FROM quorate_fences WHERE name = lock_name AND token = lock_token;
+    END IF;
+    IF NOT FOUND THEN
+        PERFORM quorate_claim(lock_name, lock_token, NULL);
+    END IF;
+    IF current_setting('transaction_isolation') IN ('repeatable read', 'serializable') THEN
+        -- Raises a serialization failure if the token has changed since this transaction's snapshot.
+        INSERT INTO quorate_fences (name, token) VALUES (lock_name, lock_token) ON CONFLICT DO NOTHING;
+    END IF;
+END $$;
+
+-- For calls of schema version 1's fence that are in flight during the migration.
+CREATE OR REPLACE FUNCTION quorate_begin_fence(lock_name text, lock_token bigint) RETURNS boolean
+LANGUAGE plpgsql SET search_path FROM CURRENT AS $$
+BEGIN
+    PERFORM quorate_fence(lock_name, lock_token);
+    RETURN true;
+END $$;
+

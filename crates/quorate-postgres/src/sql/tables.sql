@@ -1,0 +1,121 @@
+-- Several processes may run this at the same time. Run it in one transaction: `psql -1 -f`.
+SELECT pg_advisory_xact_lock(hashtext('quorate'));
+
+-- The functions pin their search path to this schema. The end of the script restores the caller's.
+SELECT set_config('quorate.search_path', current_setting('search_path'), true);
+SELECT set_config('search_path', coalesce(quote_ident(current_schema()), current_setting('search_path')), true);
+
+-- The holder of each lock, which increments `beat` with each renewal.
+CREATE TABLE IF NOT EXISTS quorate_locks (
+    name text PRIMARY KEY,
+    owner text,
+    ttl_ms bigint NOT NULL,
+    token bigint NOT NULL,
+    beat bigint NOT NULL
+);
+
+CREATE SEQUENCE IF NOT EXISTS quorate_tokens;
+
+-- The records of jobs and failover.
+CREATE TABLE IF NOT EXISTS quorate_records (
+    name text PRIMARY KEY,
+    value bytea NOT NULL,
+    version bigint NOT NULL
+);
+
+-- The newest token of each lock that this database has seen.
+CREATE TABLE IF NOT EXISTS quorate_fences (
+    name text PRIMARY KEY,
+    token bigint NOT NULL
+);
+
+-- Replacing or deleting a token waits for the transactions that were fenced with it.
+CREATE OR REPLACE FUNCTION quorate_drain() RETURNS trigger LANGUAGE plpgsql SET search_path FROM CURRENT AS $$
+BEGIN
+    PERFORM pg_advisory_xact_lock(hashtext(TG_RELID || '/' || OLD.name), (OLD.token & 2147483647)::int);
+    RETURN NULL;
+END $$;
+
+-- Schema version 2. These statements lock the tables even if they change nothing, so they run only once.
+DO $$
+BEGIN
+    IF EXISTS (SELECT FROM pg_trigger WHERE tgrelid = 'quorate_fences'::regclass AND tgname = 'quorate_drain') THEN
+        RETURN;
+    END IF;
+    -- The ID of the lock store that issued the token.
+    ALTER TABLE quorate_fences ADD COLUMN IF NOT EXISTS store text;
+    BEGIN
+        CREATE TRIGGER quorate_drain AFTER UPDATE OF token OR DELETE ON quorate_fences
+            FOR EACH ROW EXECUTE FUNCTION quorate_drain();
+    EXCEPTION WHEN duplicate_object THEN
+        -- Another process has migrated since this transaction's snapshot.
+        RETURN;
+    END;
+    -- `doubted_*`: a caller found this beat overdue at this time.
+    ALTER TABLE quorate_locks
+        ADD COLUMN IF NOT EXISTS beat_at timestamptz,
+        ADD COLUMN IF NOT EXISTS doubted_token bigint,
+        ADD COLUMN IF NOT EXISTS doubted_beat bigint,
+        ADD COLUMN IF NOT EXISTS doubted_at timestamptz;
+    CREATE INDEX IF NOT EXISTS quorate_locks_prefix ON quorate_locks (name COLLATE "C");
+    CREATE INDEX IF NOT EXISTS quorate_records_prefix ON quorate_records (name COLLATE "C");
+
+    -- The shared state. A key with a session is deleted with it.
+    CREATE TABLE IF NOT EXISTS quorate_keys (
+        key bytea PRIMARY KEY,
+        value bytea NOT NULL,
+        create_revision bigint NOT NULL,
+        mod_revision bigint NOT NULL,
+        version bigint NOT NULL,
+        session bigint
+    ) WITH (fillfactor = 80);
+    CREATE INDEX IF NOT EXISTS quorate_keys_session ON quorate_keys (session) WHERE session IS NOT NULL;
+
+    -- `data` holds the responses for retries. Their provisional revisions count from `base`.
+    CREATE TABLE IF NOT EXISTS quorate_sessions (
+        id bigint PRIMARY KEY,
+        version bigint NOT NULL,
+        ttl_ms bigint NOT NULL,
+        used_at timestamptz NOT NULL,
+        base bigint NOT NULL,
+        data bytea NOT NULL
+    ) WITH (fillfactor = 50);
+
+    -- The recent changes, for watches. A deleted key has no value.
+    CREATE TABLE IF NOT EXISTS quorate_changes (
+        revision bigint,
+        part int,
+        key bytea NOT NULL,
+        value bytea,
+        PRIMARY KEY (revision, part)
+    );
+
+    -- A process that keeps losing the race for a key reserves the next turn.
+    CREATE UNLOGGED TABLE IF NOT EXISTS quorate_turns (
+        key bytea PRIMARY KEY,
+        writer bigint NOT NULL,
+        waiting_since timestamptz NOT NULL,
+        until timestamptz NOT NULL
+    );
+
+    -- The revision after each recent commit. All changes after the lowest one are retained. Appending is faster than
+    -- updating one row, whose old versions pile up beside a long transaction.
+    CREATE TABLE IF NOT EXISTS quorate_commits (revision bigint PRIMARY KEY, at timestamptz NOT NULL);
+    INSERT INTO quorate_commits SELECT 0, now() WHERE NOT EXISTS (SELECT FROM quorate_commits) ON CONFLICT DO NOTHING;
+END $$;
+
+-- All our writes are procedures that begin with this and commit by themselves, so a stalled client holds no lock.
+CREATE OR REPLACE PROCEDURE quorate_begin() LANGUAGE plpgsql AS $$
+BEGIN
+    COMMIT;
+    SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
+    -- Every statement looks up a few rows by key, also if its plan was made while the table was empty.
+    PERFORM set_config('plan_cache_mode', 'force_generic_plan', true), set_config('jit', 'off', true),
+        set_config('enable_seqscan', 'off', true), set_config('enable_hashjoin', 'off', true),
+        set_config('enable_mergejoin', 'off', true), set_config('lock_timeout', '2s', true),
+        set_config('client_min_messages', 'warning', true);
+    IF current_setting('synchronous_commit') = 'off' THEN
+        PERFORM set_config('synchronous_commit', 'on', true);
+    END IF;
+END $$;
+

@@ -1,0 +1,160 @@
+//! [`Batch`]: applies commands to the loaded rows with the rules of [`Store`], and commits the result.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_core::{Applied, ClusterTime, LogId, entropy, millis};
+use quorate_dist_state::{Command, KeyChange, Op, Reply, Revision, SessionId, Store};
+
+use super::rows::{Loaded, PROVISIONAL, Wanted, limits, lock_columns};
+use crate::connection::{Connection, Fault, Kind, param};
+use crate::number;
+
+pub(super) struct Batch {
+    store: Store,
+    loaded_at: Revision,
+    /// The revision of each key that was read; 0 if it was absent.
+    read: BTreeMap<Bytes, i64>,
+    locks: (Vec<String>, Vec<i64>),
+    /// The version of each session that was read; 0 if it is new. Every use increments it, which invalidates an earlier
+    /// attempt that is still on its way.
+    sessions: BTreeMap<SessionId, i64>,
+    /// What the applied commands have named.
+    used: Wanted,
+    changes: Vec<Change>,
+}
+
+/// A change, and the key's row afterwards.
+struct Change {
+    change: KeyChange,
+    part: i32,
+    create_revision: i64,
+    version: i64,
+    session: Option<i64>,
+}
+
+pub(super) enum Committed {
+    /// The batch follows this revision.
+    After(Revision),
+    /// Nothing was written, because these keys, a session or a lock have changed.
+    Conflict(Vec<Bytes>),
+}
+
+impl Batch {
+    pub(super) fn new(wanted: Wanted, loaded: Loaded) -> Self {
+        let Loaded { revision, rows, session_versions } = loaded;
+        let mut read: BTreeMap<_, _> = wanted.keys.into_keys().map(|key| (key, 0)).collect();
+        read.extend(
+            rows.keys.iter().map(|(key, (item, _))| (key.clone(), number(item.mod_revision.0))),
+        );
+        let locks = lock_columns(rows.locks.iter());
+        let store = Store::from_rows(limits(), PROVISIONAL, rows);
+        Self {
+            store,
+            loaded_at: revision,
+            read,
+            locks,
+            sessions: session_versions,
+            used: Wanted::default(),
+            changes: Vec::new(),
+        }
+    }
+
+    /// Whether nobody has used `session` since it had `version`.
+    pub(super) fn is_unused(&self, session: SessionId, version: i64) -> bool {
+        self.sessions.get(&session) == Some(&version) && !self.used.sessions.contains(&session)
+    }
+
+    /// Returns the reply with provisional revisions.
+    pub(super) fn apply(&mut self, command: &Command) -> Reply {
+        // The index becomes the ID of a new session. JSON numbers hold 53 bits.
+        let at = Applied { id: LogId::new(0, entropy() >> 12), time: ClusterTime::ZERO };
+        let (before, ending) = (self.store.revision(), self.store.keys_of_ending(&command.op));
+        self.used.add(command);
+        let reply = self.store.apply(at, command.clone());
+        if let (Op::OpenSession { .. }, Reply::Session { session, .. }) = (&command.op, &reply) {
+            self.sessions.insert(*session, 0);
+        }
+        let revision = self.store.revision();
+        // A retry gets its first reply, and changes nothing.
+        if revision > before {
+            let ended = ending.into_iter().map(|key| KeyChange { revision, key, value: None });
+            for (change, part) in
+                KeyChange::of(&command.op, &reply, revision).into_iter().chain(ended).zip(0..)
+            {
+                let item = self.store.get(&change.key);
+                let (create_revision, version) =
+                    item.map_or((0, 0), |it| (number(it.create_revision.0), number(it.version)));
+                let session = self.store.session_of(&change.key).map(|id| number(id.0));
+                self.changes.push(Change { change, part, create_revision, version, session });
+            }
+        }
+        reply
+    }
+
+    /// `writer` identifies this process. If `waited` is not zero and the batch conflicts, it reserves the next turn.
+    pub(super) async fn commit(
+        &self,
+        connection: &Connection,
+        writer: i64,
+        waited: Duration,
+    ) -> Result<Committed, Fault> {
+        if self.changes.is_empty() && self.sessions.is_empty() {
+            return Ok(Committed::After(self.loaded_at));
+        }
+        let (read_keys, read_revisions): (Vec<_>, Vec<_>) =
+            self.read.iter().map(|(key, revision)| (&key[..], *revision)).collect();
+        let (mut ids, mut versions, mut ttls, mut data) =
+            (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+        for (id, version) in &self.sessions {
+            let row = self.store.session_row(*id);
+            let encoded = row.as_ref().map(quorate_wire::encode).transpose();
+            data.push(encoded.map_err(|error| {
+                Fault::new(Kind::Refused, format!("cannot store session {id}: {error}"))
+            })?);
+            ttls.push(row.map(|row| number(row.ttl_ms())));
+            ids.push(number(id.0));
+            versions.push(*version);
+        }
+        let changes = self.changes.iter().map(
+            |Change { change, part, create_revision, version, session }| {
+                (
+                    number(change.revision.0),
+                    *part,
+                    &change.key[..],
+                    change.value.as_deref(),
+                    *create_revision,
+                    *version,
+                    *session,
+                )
+            },
+        );
+        let changes: (Vec<_>, Vec<_>, Vec<_>, Vec<_>, Vec<_>, Vec<_>, Vec<_>) = changes.collect();
+        let waited_ms = number(millis(waited));
+        let params = [
+            [param(&read_keys), param(&read_revisions), param(&self.locks.0), param(&self.locks.1)]
+                .as_slice(),
+            &[param(&ids), param(&versions), param(&ttls), param(&data)],
+            &[param(&changes.0), param(&changes.1), param(&changes.2), param(&changes.3)],
+            &[
+                param(&changes.4),
+                param(&changes.5),
+                param(&changes.6),
+                param(&writer),
+                param(&waited_ms),
+            ],
+        ]
+        .concat();
+        let row = connection.call(COMMIT, &params).await?;
+        Ok(match row.get::<_, Option<i64>>("base_revision") {
+            Some(base) => Committed::After(Revision(base.unsigned_abs())),
+            None => {
+                let stale = row.get::<_, Option<Vec<Vec<u8>>>>("stale_keys");
+                Committed::Conflict(stale.into_iter().flatten().map(Bytes::from).collect())
+            }
+        })
+    }
+}
+
+const COMMIT: &str = "CALL quorate_commit($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17)";

@@ -1,0 +1,235 @@
+//! Locks and records. They are those of [`PostgresLocks`](crate::PostgresLocks), so a database has one lock store.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_core::{BootClock, Clock as _, FencingToken, Lease, Unanswered, millis};
+use quorate_dist_state::running::{TakeLock, TakenLock};
+use quorate_dist_state::{
+    Expected, Failure, Found, Item, LockError, LockInfo, LockOp, LockReply, NotDone, Op, Reply,
+    Revision, is_reserved,
+};
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::rows::limits;
+use super::{RETRY, Shared, unsupported};
+use crate::connection::{Fault, Kind};
+use crate::locks::Held;
+
+impl Shared {
+    pub(super) async fn lock_op(&self, op: &LockOp) -> Result<Result<Reply, NotDone>, Fault> {
+        let Some(Ok(name)) = op.name().map(|name| str::from_utf8(name)) else {
+            return Ok(Err(unsupported("lock names that are not UTF-8")));
+        };
+        Ok(Ok(Reply::Lock(match op {
+            LockOp::Acquire { owner, ttl_ms, wait_ms: 0, .. } => {
+                let Ok(owner) = str::from_utf8(owner) else {
+                    return Ok(Err(unsupported("owners that are not UTF-8")));
+                };
+                match self.locks.acquire(name, owner, Duration::from_millis(*ttl_ms)).await? {
+                    (held, holds) if held.owner == owner => {
+                        LockReply::Acquired { ticket: held.token, holds }
+                    }
+                    (held, _) => LockReply::Held {
+                        owner: shown(&held),
+                        ticket: held.token,
+                        expires_in_ms: millis(held.left),
+                    },
+                }
+            }
+            // A lock has only one call.
+            LockOp::Extend { ticket, .. } | LockOp::ExtendCall { ticket, .. } => {
+                LockReply::Extended { extended: self.locks.renew(name, *ticket).await? }
+            }
+            LockOp::Release { ticket, .. } | LockOp::ReleaseCall { ticket, .. } => {
+                LockReply::Released { released: self.locks.unlock(name, *ticket).await? }
+            }
+            _ => return Ok(Err(unsupported("queues for locks: call `lock` or `acquire_lock`"))),
+        })))
+    }
+
+    pub(super) async fn held_locks(&self, prefix: &str, after: &str) -> Result<Found, Fault> {
+        let (locks, more) = self.locks.list(prefix, after).await?;
+        let info = |(name, held): (String, Held)| LockInfo {
+            name: name.into(),
+            owner: shown(&held),
+            ticket: held.token,
+            expires_in_ms: millis(held.left),
+            waiters: 0,
+        };
+        Ok(Found::Locks { locks: locks.into_iter().map(info).collect(), more })
+    }
+
+    /// A record of a job or of failover. Its version stands for its revision.
+    pub(super) async fn record(&self, key: &str) -> Result<Option<Item>, Fault> {
+        Ok(self.locks.record(key).await?.map(|(value, version)| Item {
+            value: value.into(),
+            create_revision: Revision(1),
+            mod_revision: Revision(version),
+            version,
+        }))
+    }
+
+    pub(super) async fn record_op(&self, op: &Op) -> Result<Result<Reply, NotDone>, Fault> {
+        let Op::CompareAndSwap { key, expected: Expected::Revision(version), new: Some(value) } =
+            op
+        else {
+            return Ok(Err(unsupported("this write of a reserved key")));
+        };
+        let swapped = self.locks.swap(&String::from_utf8_lossy(key), version.0, value).await?;
+        Ok(Ok(Reply::Swapped { swapped, current: None, revision: self.seen() }))
+    }
+
+    /// Waits in a task, so that the lock is released if the caller goes away while the outcome is unknown.
+    pub(super) async fn take_lock(
+        self: &Arc<Self>,
+        call: TakeLock,
+    ) -> Result<TakenLock, LockError> {
+        if is_reserved(call.name.as_bytes()) {
+            return Err(LockError::Reserved);
+        }
+        // Each guard is an owner of its own in the database, because a row cannot count the guards that share it.
+        let owner = match (&call.owner, call.call) {
+            (Some(owner), 0) => owner.to_string(),
+            (Some(owner), number) => format!("{owner}{CALL}{number:x}"),
+            (None, number) => format!("{number:x}"),
+        };
+        let (ttl_ms, wait_ms) = (millis(call.ttl), millis(call.wait));
+        let op = LockOp::Acquire {
+            name: call.name.clone().into(),
+            owner: owner.clone().into(),
+            ttl_ms,
+            wait_ms,
+        };
+        limits().check(&Op::Lock(op)).map_err(|why| LockError::Failed(Failure::Rejected(why)))?;
+        let (shared, (mut caller, mut result)) = (Arc::clone(self), oneshot::channel());
+        let (waited, name, is_own) = (call.wait, call.name.clone(), call.call != 0);
+        let (delivered, was_delivered) = oneshot::channel::<()>();
+        self.runtime.spawn(async move {
+            let taken = shared.wait_for_lock(&call, &owner, &mut caller).await;
+            let may_hold = matches!(taken, Ok(_) | Err(LockError::Unknown { .. }));
+            let _ = caller.send(taken);
+            // Without a call number, another call of the owner may have the same lock.
+            if was_delivered.await.is_err() && may_hold && is_own {
+                shared.give_back(&name, &owner, call.ttl).await;
+            }
+        });
+        let taken = (&mut result).await.unwrap_or(Err(LockError::Unknown { waited }))?;
+        let _ = delivered.send(());
+        Ok(taken)
+    }
+
+    async fn wait_for_lock<T>(
+        &self,
+        call: &TakeLock,
+        owner: &str,
+        caller: &mut oneshot::Sender<T>,
+    ) -> Result<TakenLock, LockError> {
+        let (began, mut seen, mut may_hold) = (Instant::now(), 0, false);
+        loop {
+            let attempt = timeout(
+                call.wait.saturating_sub(began.elapsed()).max(ATTEMPT_MAX),
+                self.try_lock(call, owner),
+            );
+            let attempt = attempt.await.unwrap_or_else(|_| Err(Fault::late(Kind::Unknown)));
+            let left = call.wait.saturating_sub(began.elapsed());
+            let error = match &attempt {
+                Ok(Ok(taken)) => return Ok(*taken),
+                Ok(Err(held)) => refusal(call, held),
+                Err(fault) if may_hold || fault.kind == Kind::Unknown => {
+                    LockError::Unknown { waited: began.elapsed() }
+                }
+                Err(fault) => LockError::Failed(Failure::Store(fault.to_string())),
+            };
+            may_hold = matches!(error, LockError::Unknown { .. });
+            if left.is_zero() || attempt.as_ref().is_err_and(|fault| fault.kind == Kind::Refused) {
+                return Err(error);
+            }
+            let changed = async {
+                match self.locks.wait_for(&call.name, seen, left).await {
+                    Ok(now) if attempt.is_ok() => seen = now,
+                    _ => sleep(RETRY).await,
+                }
+            };
+            let pause = if attempt.is_ok() { left } else { left.min(RETRY) };
+            tokio::select! {
+                biased;
+                () = caller.closed() => return Err(error),
+                _ = timeout(pause, changed) => {}
+            }
+        }
+    }
+
+    /// Returns the lock with a fresh lease, or its holder.
+    async fn try_lock(
+        &self,
+        call: &TakeLock,
+        owner: &str,
+    ) -> Result<Result<TakenLock, Held>, Fault> {
+        loop {
+            let sent = BootClock.now();
+            let (held, is_new) = self.locks.acquire(&call.name, owner, call.ttl).await?;
+            if held.owner != owner {
+                return Ok(Err(held));
+            }
+            let taken = |since| {
+                Ok(Ok(TakenLock { ticket: held.token, call: call.call, since, ttl: held.ttl }))
+            };
+            if is_new && Lease::new(held.ttl, sent).is_fresh(BootClock.now()) {
+                return taken(sent);
+            }
+            let sent = BootClock.now();
+            let is_held = self
+                .locks
+                .renew(&call.name, held.token)
+                .await
+                .map_err(|fault| Fault { kind: Kind::Unknown, ..fault })?;
+            if is_held && Lease::new(held.ttl, sent).is_fresh(BootClock.now()) {
+                return taken(sent);
+            }
+        }
+    }
+
+    /// Releases the lock `name` if `owner` holds it.
+    async fn give_back(&self, name: &str, owner: &str, ttl: Duration) {
+        let release = || async {
+            let token: Option<FencingToken> = self
+                .locks
+                .held(name)
+                .await?
+                .filter(|held| held.owner == owner)
+                .map(|held| held.token);
+            if let Some(token) = token {
+                self.locks.unlock(name, token).await?;
+            }
+            Ok::<_, Unanswered>(())
+        };
+        if let Err(error) = quorate_lock::repeat(ttl, release).await {
+            tracing::warn!(lock = name, %error, "could not release a lock; it expires instead");
+        }
+    }
+}
+
+fn refusal(call: &TakeLock, held: &Held) -> LockError {
+    let owner = String::from_utf8_lossy(&shown(held)).into_owned();
+    if call.owner.as_deref() == Some(&owner) {
+        let text = format!(
+            "`{owner}` already holds this lock, and locks in PostgreSQL are not re-entrant: share its guard"
+        );
+        return LockError::Failed(Failure::Unsupported(text));
+    }
+    LockError::Held { owner, expires_in: held.left }
+}
+
+/// The owner as its program has named it.
+fn shown(held: &Held) -> Bytes {
+    held.owner.split(CALL).next().unwrap_or_default().to_owned().into()
+}
+
+/// Separates the name of an owner from the number of its call.
+const CALL: char = '\u{1f}';
+
+/// The time for an attempt, even if the caller does not want to wait for the lock.
+const ATTEMPT_MAX: Duration = Duration::from_secs(5);

@@ -1,0 +1,294 @@
+//! [`Postgres`]: the shared state in a database, as a [`Link`].
+
+mod batch;
+mod locks;
+mod reads;
+mod rows;
+mod sweeper;
+mod watches;
+mod writer;
+
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_core::{Asked, BoxFuture, ConsistencyLevel, LockService as _, LogId, Unanswered};
+use quorate_dist_state::running::{Changes, Link, Pools, TakeLock, TakenLock};
+use quorate_dist_state::{
+    Command, Failure, Found, LockError, NotDone, Op, Query, Ran, ReadLevel, Reply, Revision, Seen,
+    UnknownOutcome, is_reserved,
+};
+use tokio::runtime::Handle;
+use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, sleep, timeout_at};
+
+use self::rows::limits;
+use self::watches::Watch;
+use self::writer::Writer;
+use crate::connection::{Connection, Database, Fault, Kind};
+use crate::{PostgresLocks, State};
+
+/// The link of a [`State`] to its database. Clones share up to four connections: for writes, reads, locks and cleanup.
+#[derive(Clone)]
+pub struct Postgres(Arc<Shared>);
+
+struct Shared {
+    runtime: Handle,
+    locks: PostgresLocks,
+    reader: Arc<Connection>,
+    writer: Writer,
+    watches: mpsc::Sender<watches::Request>,
+    pools: Pools,
+    seen: AtomicU64,
+    is_stopping: watch::Sender<bool>,
+}
+
+impl Postgres {
+    pub(crate) async fn connect(database: Database) -> Result<State, Unanswered> {
+        let (locks, reader) =
+            (PostgresLocks::new(&database).ready().await?, Arc::new(database.connection()));
+        let (runtime, writer, (watches, requests)) =
+            (database.runtime.clone(), Writer::start(&database), mpsc::channel(WATCHES_MAX));
+        runtime.spawn(watches::run(Arc::clone(&reader), requests));
+        let (pools, seen, is_stopping) = Default::default();
+        let shared =
+            Arc::new(Shared { runtime, locks, reader, writer, watches, pools, seen, is_stopping });
+        // Reports a missing privilege now rather than in the first request.
+        shared.revision().await?;
+        shared.runtime.spawn(sweeper::run(Arc::downgrade(&shared)));
+        Ok(State::over(Self(shared)))
+    }
+
+    /// Begins the shutdown of this process: jobs finish their runs, the primary steps down, and registrations are
+    /// withdrawn. Reads and writes keep working. A [`Runner`](quorate_dist_state::running::Runner) calls it for you.
+    pub fn stop(&self) {
+        self.0.is_stopping.send_replace(true);
+    }
+
+    /// The locks of this database.
+    #[must_use]
+    pub fn locks(&self) -> &PostgresLocks {
+        &self.0.locks
+    }
+}
+
+impl Shared {
+    fn seen(&self) -> Revision {
+        Revision(self.seen.load(Ordering::Relaxed))
+    }
+
+    fn saw(&self, revision: Revision) {
+        self.seen.fetch_max(revision.0, Ordering::Relaxed);
+    }
+
+    /// One attempt. The inner error is final.
+    async fn write(
+        &self,
+        command: &Command,
+        deadline: Instant,
+    ) -> Result<Result<Reply, NotDone>, Fault> {
+        let late = |_| Err(Fault::late(Kind::Unknown));
+        match (&command.op, command.tag) {
+            (op, _) if op.state_machine_op().is_some() => Ok(Err(unsupported("state machines"))),
+            (_, Some(tag)) if tag.rolled_back().is_some() => {
+                Ok(Err(unsupported("resubmitting a rolled-back write")))
+            }
+            (Op::Lock(op), None) => {
+                timeout_at(deadline, Box::pin(self.lock_op(op))).await.unwrap_or_else(late)
+            }
+            (op, None) if op.check_reserved().is_err() => {
+                timeout_at(deadline, Box::pin(self.record_op(op))).await.unwrap_or_else(late)
+            }
+            (op, _)
+                if op.check_reserved().is_ok() && (op.changes_a_key() || op.is_session_op()) =>
+            {
+                Ok(self
+                    .writer
+                    .write(command.clone(), None, deadline)
+                    .await?
+                    .ok_or(NotDone::Failed(Failure::Overloaded)))
+            }
+            _ => Ok(Err(unsupported("this command"))),
+        }
+    }
+}
+
+impl Link for Postgres {
+    type WriteError = NotDone;
+    type ReadError = NotDone;
+    type Released = Result<bool, NotDone>;
+    type Watch = Changes;
+
+    async fn write(
+        &self,
+        command: Command,
+        level: Option<ConsistencyLevel>,
+        wait: Duration,
+    ) -> Result<Ran, NotDone> {
+        if level == Some(ConsistencyLevel::Strong) {
+            return Err(unsupported(
+                "the level `strong`: configure synchronous replication in the database instead",
+            ));
+        }
+        let deadline = deadline(wait);
+        let reply = match limits().check(&command.op) {
+            Ok(()) => patiently(deadline, || self.0.write(&command, deadline)).await??,
+            Err(why) => Reply::Rejected(why),
+        };
+        match reply {
+            Reply::Rejected(why) if why.is_unknown() => {
+                Err(NotDone::Unknown(UnknownOutcome::Session(why)))
+            }
+            Reply::Rejected(why) => Err(NotDone::Failed(Failure::Rejected(why))),
+            reply => {
+                self.0.saw(reply.revision().unwrap_or_default());
+                Ok(Ran {
+                    reply,
+                    log_id: LogId::new(0, 0),
+                    reached: ConsistencyLevel::Quorum,
+                    acked: Vec::new(),
+                })
+            }
+        }
+    }
+
+    async fn read(
+        &self,
+        query: Query,
+        _: ReadLevel,
+        wait: Duration,
+    ) -> Result<(Found, Revision), NotDone> {
+        if let Query::Get { key } | Query::Range { prefix: key, .. } = &query {
+            limits().check_key(key).map_err(|why| NotDone::Failed(Failure::Rejected(why)))?;
+        }
+        let deadline = deadline(wait);
+        let read = || async {
+            timeout_at(deadline, self.0.read(&query))
+                .await
+                .unwrap_or_else(|_| Err(Fault::late(Kind::Unavailable)))
+        };
+        let (found, revision) = patiently(deadline, read).await?;
+        self.0.saw(revision);
+        Ok((found, revision))
+    }
+
+    async fn take_lock(&self, call: TakeLock) -> Result<TakenLock, LockError> {
+        self.0.take_lock(call).await
+    }
+
+    fn watch(&self, prefix: Bytes, seen: Seen) -> Changes {
+        self.changes(prefix, seen)
+    }
+
+    fn changes(&self, prefix: Bytes, since: Seen) -> Changes {
+        Changes::new(Watch::new(self.clone(), prefix, since), since)
+    }
+
+    async fn changed(&self, prefix: &str, seen: u64, wait: Duration) -> Result<u64, Unanswered> {
+        if is_reserved(prefix.as_bytes()) {
+            return self.0.locks.changed(prefix, seen, wait).await;
+        }
+        // Other records are ordinary keys. A change of any key counts.
+        let deadline = deadline(wait);
+        loop {
+            let now = self
+                .0
+                .locks
+                .wait(prefix, 0, Duration::ZERO)
+                .await?
+                .wrapping_add(self.0.revision().await?.0)
+                .max(1);
+            if now != seen || Instant::now() >= deadline {
+                return Ok(now);
+            }
+            let _ = timeout_at(deadline, sleep(POLL)).await;
+        }
+    }
+
+    fn seen(&self) -> Revision {
+        self.0.seen()
+    }
+
+    fn released(result: Result<bool, NotDone>) -> Self::Released {
+        result
+    }
+
+    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.0.runtime.spawn(task);
+    }
+
+    fn pools(&self) -> Option<&Pools> {
+        Some(&self.0.pools)
+    }
+
+    fn read_error(error: NotDone) -> crate::Error {
+        error.into()
+    }
+
+    fn election_max(&self) -> Duration {
+        self.0.locks.election_max()
+    }
+
+    fn stopping(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {
+            drop(self.0.is_stopping.subscribe().wait_for(|is_stopping| *is_stopping).await);
+        })
+    }
+
+    fn is_stopping(&self) -> bool {
+        *self.0.is_stopping.borrow()
+    }
+
+    fn begin_stop(&self) {
+        self.stop();
+    }
+
+    fn stop(&self) -> Asked<'_, ()> {
+        self.begin_stop();
+        Box::pin(async { Ok(()) })
+    }
+}
+
+impl fmt::Debug for Postgres {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Postgres").finish_non_exhaustive()
+    }
+}
+
+/// Repeats a call that had no effect while the database is unavailable, so that callers ride out a restart.
+async fn patiently<T, F: Future<Output = Result<T, Fault>>>(
+    deadline: Instant,
+    call: impl Fn() -> F,
+) -> Result<T, Fault> {
+    loop {
+        match call().await {
+            // The last attempt needs time to learn the cause.
+            Err(error)
+                if error.kind == Kind::Unavailable && Instant::now() + 2 * RETRY < deadline =>
+            {
+                tracing::debug!(%error, "PostgreSQL is unavailable; retrying");
+                sleep(RETRY).await;
+            }
+            result => return result,
+        }
+    }
+}
+
+fn deadline(wait: Duration) -> Instant {
+    Instant::now() + wait.min(WAIT_MAX)
+}
+
+fn unsupported(what: &str) -> NotDone {
+    NotDone::Failed(Failure::Unsupported(format!(
+        "the shared state in PostgreSQL does not support {what}"
+    )))
+}
+
+const RETRY: Duration = Duration::from_millis(100);
+const POLL: Duration = Duration::from_millis(250);
+const WATCHES_MAX: usize = 1_024;
+
+/// Keeps `Duration::MAX` from overflowing.
+const WAIT_MAX: Duration = Duration::from_secs(365 * 86_400);

@@ -1,0 +1,156 @@
+//! Loads the rows that commands depend on, all from one snapshot.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use quorate_core::FencingToken;
+use quorate_dist_state::{
+    Command, Condition, Expected, Item, Limits, Op, Revision, Rows, SessionId, SessionRow,
+};
+use tokio_postgres::Row;
+
+use crate::connection::{Connection, Fault, Kind, param};
+use crate::{number, stored};
+
+/// The rows to load.
+#[derive(Debug, Default)]
+pub(super) struct Wanted {
+    /// With whether the value is needed. Most writes replace it unseen.
+    pub(super) keys: BTreeMap<Bytes, bool>,
+    pub(super) sessions: BTreeSet<SessionId>,
+    /// The sessions whose keys are needed.
+    owners: BTreeSet<SessionId>,
+    locks: BTreeSet<(FencingToken, Bytes)>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Loaded {
+    pub(super) revision: Revision,
+    pub(super) rows: Rows,
+    pub(super) session_versions: BTreeMap<SessionId, i64>,
+}
+
+impl Wanted {
+    pub(super) fn add(&mut self, command: &Command) {
+        self.sessions.extend(command.tag.map(|tag| tag.session));
+        self.add_op(&command.op);
+    }
+
+    fn add_op(&mut self, op: &Op) {
+        if let Some(write) = op.key_write() {
+            *self.keys.entry(write.key.clone()).or_default() |= write.expected.is_some();
+        }
+        match op {
+            Op::KeepAlive { session } => _ = self.sessions.insert(*session),
+            Op::Keep { session, .. } | Op::CloseSession { session } => {
+                self.sessions.insert(*session);
+                self.owners.insert(*session);
+            }
+            Op::Txn { conditions, then, otherwise } => {
+                for condition in conditions {
+                    match condition {
+                        Condition::Key { key, expected } => {
+                            *self.keys.entry(key.clone()).or_default() |=
+                                matches!(expected, Expected::Value(_));
+                        }
+                        Condition::Lock { name, ticket } => {
+                            _ = self.locks.insert((*ticket, name.clone()));
+                        }
+                        _ => {}
+                    }
+                }
+                then.iter().chain(otherwise).for_each(|op| self.add_op(op));
+            }
+            _ => {}
+        }
+    }
+
+    pub(super) async fn load(&self, connection: &Connection) -> Result<Loaded, Fault> {
+        let (keys, needs_value): (Vec<_>, Vec<_>) =
+            self.keys.iter().map(|(key, needed)| (&key[..], *needed)).collect();
+        let [sessions, owners] = [&self.sessions, &self.owners]
+            .map(|ids| ids.iter().map(|id| number(id.0)).collect::<Vec<_>>());
+        let (names, tokens) = lock_columns(self.locks.iter().map(|(token, name)| (token, name)));
+        let params = [
+            param(&keys),
+            param(&needs_value),
+            param(&sessions),
+            param(&owners),
+            param(&names),
+            param(&tokens),
+        ];
+        let mut loaded = Loaded::default();
+        for row in
+            connection.read("SELECT * FROM quorate_load($1, $2, $3, $4, $5, $6)", &params).await?
+        {
+            let session =
+                row.get::<_, Option<i64>>("session").map(|id| SessionId(id.unsigned_abs()));
+            match (row.get("kind"), session) {
+                ("revision", _) => loaded.revision = Revision(unsigned(&row, "mod_revision")),
+                ("key", _) => {
+                    _ = loaded.rows.keys.insert(bytes(&row, "key"), (item(&row), session));
+                }
+                ("session", Some(id)) => {
+                    let unreadable = |error| {
+                        Fault::new(
+                            Kind::Refused,
+                            format!("cannot read session {id} in `quorate_sessions`: {error}"),
+                        )
+                    };
+                    let mut session: SessionRow =
+                        quorate_wire::decode(row.get("value")).map_err(unreadable)?;
+                    session.renumber(&from_base(Revision(unsigned(&row, "mod_revision"))));
+                    loaded.rows.sessions.insert(id, session);
+                    loaded.session_versions.insert(id, row.get("version"));
+                }
+                ("lock", _) => loaded
+                    .rows
+                    .locks
+                    .extend(self.locks.iter().nth(unsigned(&row, "version") as usize - 1).cloned()),
+                _ => {}
+            }
+        }
+        Ok(loaded)
+    }
+}
+
+pub(super) fn lock_columns<'a>(
+    locks: impl Iterator<Item = (&'a FencingToken, &'a Bytes)>,
+) -> (Vec<String>, Vec<i64>) {
+    locks.map(|(token, name)| (stored(&String::from_utf8_lossy(name)), number(token.0))).collect()
+}
+
+pub(super) fn item(row: &Row) -> Item {
+    let [create_revision, mod_revision] =
+        ["create_revision", "mod_revision"].map(|name| Revision(unsigned(row, name)));
+    Item {
+        value: bytes(row, "value"),
+        create_revision,
+        mod_revision,
+        version: unsigned(row, "version"),
+    }
+}
+
+pub(super) fn bytes(row: &Row, column: &str) -> Bytes {
+    row.get::<_, Option<Vec<u8>>>(column).unwrap_or_default().into()
+}
+
+pub(super) fn unsigned(row: &Row, column: &str) -> u64 {
+    row.get::<_, Option<i64>>(column).unwrap_or_default().unsigned_abs()
+}
+
+/// Turns the provisional revisions of a batch into real ones, given the revision before the batch.
+pub(super) fn from_base(base: Revision) -> impl Fn(Revision) -> Revision {
+    move |revision| {
+        revision.0.checked_sub(PROVISIONAL.0).map_or(revision, |offset| Revision(base.0 + offset))
+    }
+}
+
+/// A longer key may not fit into a B-tree page.
+pub(super) fn limits() -> Limits {
+    Limits { key_bytes_max: 2 << 10, ..Limits::default() }
+}
+
+/// A batch is numbered from here until it commits. Numbering it from the loaded revision would let a condition match a
+/// revision that later changes.
+pub(super) const PROVISIONAL: Revision = Revision(1 << 62);

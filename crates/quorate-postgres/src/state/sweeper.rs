@@ -1,0 +1,70 @@
+//! The task that closes expired sessions and deletes old changes. Every process runs one.
+
+use std::collections::BTreeMap;
+use std::sync::Weak;
+use std::time::Duration;
+
+use quorate_dist_state::{Command, Op, SessionId};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+
+use super::Shared;
+use super::rows::unsigned;
+use crate::connection::Fault;
+
+/// When this process first saw each idle session at its version.
+type Idle = BTreeMap<(SessionId, i64), Instant>;
+
+pub(super) async fn run(shared: Weak<Shared>) {
+    let (mut idle, mut has_warned) = (Idle::new(), false);
+    for round in 0_u64.. {
+        let Some(shared) = shared.upgrade() else { return };
+        let swept = async {
+            // After an error the timing starts over, because the sessions could not be renewed either.
+            idle = expire(&shared, std::mem::take(&mut idle)).await?;
+            if round % TRIM_ROUNDS == 0 {
+                shared.locks.background().run("CALL quorate_sweep()", &[]).await?;
+            }
+            Ok::<_, Fault>(())
+        };
+        let error = swept.await.err();
+        if let Some(error) = error.as_ref().filter(|_| !has_warned) {
+            tracing::warn!(%error, "could not delete expired sessions and old changes; retrying");
+        }
+        has_warned = error.is_some();
+        drop(shared);
+        sleep(EVERY).await;
+    }
+}
+
+/// A session expires once it has been idle for its TTL by the server's clock, and for half of that by ours. So neither a
+/// jump of the server's clock nor an outage ends a session whose process renews it. After 5 more minutes, the
+/// server's clock is enough, so that short-lived programs clean up, too.
+async fn expire(shared: &Shared, before: Idle) -> Result<Idle, Fault> {
+    let (mut idle, mut closing) = (Idle::new(), JoinSet::new());
+    for row in shared.locks.background().read(IDLE, &[]).await? {
+        let (session, version) = (SessionId(unsigned(&row, "id")), row.get("version"));
+        let since = before.get(&(session, version)).copied().unwrap_or_else(Instant::now);
+        idle.insert((session, version), since);
+        let is_silent = since.elapsed() >= Duration::from_millis(unsigned(&row, "ttl_ms") / 2);
+        if row.get("is_overdue") && (is_silent || row.get("is_abandoned")) {
+            let (writer, command) =
+                (shared.writer.clone(), Command { tag: None, op: Op::CloseSession { session } });
+            closing.spawn(async move {
+                writer.write(command, Some(version), Instant::now() + CLOSE_WITHIN).await
+            });
+        }
+    }
+    closing.join_all().await.into_iter().try_for_each(|closed| closed.map(drop))?;
+    Ok(idle)
+}
+
+/// Short TTLs come first, so that abandoned sessions of retried writes cannot delay the end of a registration.
+const IDLE: &str = "\
+    SELECT id, version, ttl_ms, used_at < now() - ttl_ms * interval '1 ms' AS is_overdue, \
+    used_at < now() - (ttl_ms + 300000) * interval '1 ms' AS is_abandoned FROM quorate_sessions \
+    WHERE used_at < now() - ttl_ms * interval '0.45 ms' ORDER BY ttl_ms, used_at LIMIT 4096";
+
+const EVERY: Duration = Duration::from_millis(500);
+const TRIM_ROUNDS: u64 = 4;
+const CLOSE_WITHIN: Duration = Duration::from_secs(5);

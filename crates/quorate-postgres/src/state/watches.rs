@@ -1,0 +1,192 @@
+//! Watches. One task polls for all of them, and a watch asks for a page only when it has consumed the last one.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_dist_state::running::{ChangeSource, Error};
+use quorate_dist_state::{KeyChange, NotDone, Revision, Seen, Watched};
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{Instant, timeout_at};
+use tokio_postgres::Row;
+
+use super::Postgres;
+use super::rows::{bytes, unsigned};
+use crate::connection::{Connection, Fault, param};
+use crate::number;
+
+pub(super) struct Watch {
+    link: Postgres,
+    prefix: Bytes,
+    page: Page,
+}
+
+/// Changes, each with the position after it.
+struct Page {
+    /// The position before `changes`.
+    seen: Seen,
+    changes: VecDeque<(Watched, Seen)>,
+    /// Whether more changes may be waiting, so that the next poll should not wait for its tick.
+    has_more: bool,
+    fault: Option<Fault>,
+}
+
+pub(super) struct Request {
+    prefix: Bytes,
+    seen: Seen,
+    is_urgent: bool,
+    reply: oneshot::Sender<Page>,
+}
+
+impl Watch {
+    pub(super) const fn new(link: Postgres, prefix: Bytes, seen: Seen) -> Self {
+        Self {
+            link,
+            prefix,
+            page: Page { seen, changes: VecDeque::new(), has_more: true, fault: None },
+        }
+    }
+}
+
+impl ChangeSource for Watch {
+    async fn next_change(&mut self) -> Option<Result<Watched, Error>> {
+        if self.page.changes.is_empty() {
+            let (reply, page) = oneshot::channel();
+            let request = Request {
+                prefix: self.prefix.clone(),
+                seen: self.page.seen,
+                is_urgent: self.page.has_more,
+                reply,
+            };
+            self.link.0.watches.send(request).await.ok()?;
+            self.page = page.await.ok()?;
+        }
+        if let Some(fault) = self.page.fault.take() {
+            return Some(Err(NotDone::from(fault).into()));
+        }
+        let (change, seen) = self.page.changes.pop_front()?;
+        self.page.seen = seen;
+        Some(Ok(change))
+    }
+
+    fn position(&self) -> Seen {
+        self.page.seen
+    }
+}
+
+pub(super) async fn run(connection: Arc<Connection>, mut requests: mpsc::Receiver<Request>) {
+    let (mut waiting, mut next) = (Vec::<Request>::new(), Instant::now());
+    loop {
+        while !waiting.iter().any(|request| request.is_urgent) {
+            let request = if waiting.is_empty() {
+                Ok(requests.recv().await)
+            } else {
+                timeout_at(next, requests.recv()).await
+            };
+            match request {
+                Ok(Some(request)) => waiting.push(request),
+                Ok(None) => return,
+                Err(_) => break,
+            }
+        }
+        waiting.extend((0..requests.len()).map_while(|_| requests.try_recv().ok()));
+        waiting.retain(|request| !request.reply.is_closed());
+        next = Instant::now() + EVERY;
+        let pages = poll(&connection, &waiting).await;
+        for (request, page) in std::mem::take(&mut waiting).into_iter().zip(pages) {
+            if page.changes.is_empty() && page.fault.is_none() {
+                waiting.push(Request { seen: page.seen, is_urgent: page.has_more, ..request });
+            } else {
+                let _ = request.reply.send(page);
+            }
+        }
+    }
+}
+
+/// The next page of each watch.
+async fn poll(connection: &Connection, watches: &[Request]) -> Vec<Page> {
+    let (prefixes, revisions, parts): (Vec<_>, Vec<_>, Vec<_>) = watches
+        .iter()
+        .map(|it| {
+            (&it.prefix[..], number(it.seen.revision.0).min(i64::MAX / 2), i64::from(it.seen.part))
+        })
+        .collect();
+    let limits = [WINDOW, PAGE_MAX as u64, PAGE_BYTES_MAX as u64].map(number);
+    let params = [
+        param(&prefixes),
+        param(&revisions),
+        param(&parts),
+        param(&limits[0]),
+        param(&limits[1]),
+        param(&limits[2]),
+    ];
+    let rows = match connection.read(POLL, &params).await {
+        Ok(rows) => rows,
+        Err(fault) => {
+            let failed = |it: &Request| Page {
+                seen: it.seen,
+                changes: VecDeque::new(),
+                has_more: true,
+                fault: Some(fault.clone()),
+            };
+            return watches.iter().map(failed).collect();
+        }
+    };
+    // The places -1 and 0 are the oldest revision whose successors are retained, and the newest one.
+    let [oldest, newest] =
+        [0, 1].map(|at| Revision(rows.get(at).map_or(0, |row| unsigned(row, "revision"))));
+    let mut rest = rows.get(2..).unwrap_or_default();
+    let pages = watches.iter().zip(1..).map(|(watch, place)| {
+        let rows;
+        (rows, rest) = rest.split_at(rest.partition_point(|row| unsigned(row, "place") == place));
+        page(watch.seen, rows, oldest, newest)
+    });
+    pages.collect()
+}
+
+fn page(seen: Seen, rows: &[Row], oldest: Revision, newest: Revision) -> Page {
+    if seen.revision < oldest {
+        let changes = [(Watched::Gap { from: seen.revision, to: newest }, newest.into())].into();
+        return Page { seen, changes, has_more: false, fault: None };
+    }
+    let (mut changes, mut size) = (VecDeque::new(), 0);
+    for row in rows {
+        let (revision, part) =
+            (unsigned(row, "revision"), row.get::<_, i32>("part").unsigned_abs());
+        let value = row.get::<_, Option<Vec<u8>>>("value").map(Bytes::from);
+        size += value.as_ref().map_or(0, Bytes::len);
+        let change = KeyChange { revision: Revision(revision), key: bytes(row, "key"), value };
+        changes.push_back((
+            Watched::Changed(change),
+            Seen { revision: Revision(revision - 1), part: part + 1 },
+        ));
+    }
+    let scanned = newest.min(Revision(seen.revision.0.saturating_add(WINDOW)));
+    let is_full = changes.len() >= PAGE_MAX || size >= PAGE_BYTES_MAX;
+    let mut page = Page { seen, changes, has_more: is_full || scanned < newest, fault: None };
+    if !is_full && scanned > seen.revision {
+        *page.changes.back_mut().map_or(&mut page.seen, |(_, after)| after) = scanned.into();
+    }
+    page
+}
+
+const POLL: &str = "
+    SELECT -1::bigint AS place, min(revision) AS revision, 0 AS part, NULL::bytea AS key, NULL::bytea AS value FROM quorate_commits
+    UNION ALL SELECT 0, max(revision), 0, NULL, NULL FROM quorate_commits
+    UNION ALL SELECT place, revision, part, key, value
+    FROM unnest($1, $2, $3) WITH ORDINALITY AS watch (prefix, seen, seen_parts, place), LATERAL (
+        SELECT *, sum(octet_length(value)) OVER (ORDER BY revision, part ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS bytes
+        FROM quorate_changes
+        WHERE revision > seen AND revision <= seen + $4 AND (revision > seen + 1 OR part >= seen_parts)
+            AND substr(key, 1, length(prefix)) = prefix
+        ORDER BY revision, part LIMIT $5
+    ) AS change WHERE coalesce(bytes, 0) < $6
+    ORDER BY place, revision, part";
+
+const EVERY: Duration = Duration::from_millis(100);
+
+/// The most revisions that one poll scans for a watch.
+const WINDOW: u64 = 10_000;
+const PAGE_MAX: usize = 1_000;
+const PAGE_BYTES_MAX: usize = 2 << 20;

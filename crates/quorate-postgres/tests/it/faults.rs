@@ -1,0 +1,194 @@
+//! The shared state in a database that crashes, refuses, or does not respond.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use quorate_lin::{Access, Answer, Budget, History, Register, check};
+use quorate_postgres::{ErrorKind, Failure, NotDone, State, connect};
+use quorate_tests::{PATIENCE, start_postgres};
+use tokio::task::JoinSet;
+
+use crate::database::{Database, until};
+use crate::proxy::Proxy;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_unanswered_commit_is_unknown_and_an_update_still_counts_once() {
+    let Some(database) = Database::start() else { return };
+    let (direct, proxy) = (database.state().await, Proxy::start(database.0.port).await);
+    let state = connect(&proxy.address).await.unwrap().within(PATIENCE);
+    proxy.to_lose.store(1, Ordering::SeqCst);
+    let lost = state.set("a", "").await;
+    assert!(matches!(lost, Err(NotDone::Unknown(_))), "{lost:?}");
+    assert!(direct.get("a").await.unwrap().is_some());
+    for count in 1..=5 {
+        proxy.to_lose.store(2, Ordering::SeqCst);
+        assert_eq!(
+            state.collection::<u32>("").update_or_default("n", |n| *n += 1).await.unwrap(),
+            count
+        );
+    }
+    assert_eq!(direct.get("n").await.unwrap().unwrap().version, 5);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn b4_a_write_that_misses_its_deadline_is_failed_only_if_it_has_no_effect() {
+    let Some(database) = Database::start() else { return };
+    let state = database.state().await;
+    state.set("connected", "").await.unwrap();
+    let (blocker, impatient) =
+        (database.connect().await, state.clone().within(Duration::from_millis(300)));
+    for (table, is_unknown) in [("quorate_keys", false), ("quorate_changes", true)] {
+        blocker.batch_execute(&format!("BEGIN; LOCK TABLE {table}")).await.unwrap();
+        let late = impatient.set(table, "").await.unwrap_err();
+        assert_eq!(matches!(late, NotDone::Unknown(_)), is_unknown, "{late}");
+        blocker.batch_execute("COMMIT").await.unwrap();
+    }
+    state.set("later", "").await.unwrap();
+    assert_eq!(state.get("quorate_keys").await, Ok(None));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_commit_that_missed_its_synchronous_standby_is_unknown() {
+    let Some(database) = Database::start() else { return };
+    database.state().await;
+    database.run("ALTER ROLE postgres SET statement_timeout = '1s'").await;
+    database.run("ALTER SYSTEM SET synchronous_standby_names = 'absent'").await;
+    database.run("SELECT pg_reload_conf()").await;
+    let state = database.state().await.within(PATIENCE);
+    until("an unknown outcome", async || {
+        matches!(state.set("a", "").await, Err(NotDone::Unknown(_)))
+    })
+    .await;
+    assert!(matches!(state.set("a", "").await, Err(NotDone::Unknown(_))));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_distant_process_gets_its_turn_on_a_hot_key() {
+    let Some(database) = Database::start() else { return };
+    let (mut near, proxy) = (JoinSet::new(), Proxy::start(database.0.port).await);
+    for _ in 0..2 {
+        let state = database.state().await.within(PATIENCE);
+        near.spawn(async move { while state.set("hot", "").await.is_ok() {} });
+    }
+    let distant = connect(&proxy.address).await.unwrap();
+    for _ in 0..10 {
+        distant.set("hot", "").await.unwrap();
+    }
+    assert!(near.try_join_next().is_none());
+}
+
+/// Makes the server report what it does for a full disk, which it cannot have without the right to mount one.
+const FILL_DISK: &str = "
+    CREATE FUNCTION fill() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE disk_full USING MESSAGE = 'No space left'; END $$;
+    CREATE TRIGGER fill BEFORE INSERT ON quorate_keys EXECUTE FUNCTION fill()";
+
+async fn cause(state: &State) -> Option<String> {
+    match state.clone().within(Duration::from_secs(1)).set("a", "").await {
+        Err(NotDone::Failed(Failure::Store(text))) => Some(text),
+        _ => None,
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_error_names_its_cause() {
+    let Some(mut database) = Database::start() else { return };
+    database.state().await;
+    database.run("CREATE ROLE shop LOGIN").await;
+    let refused = connect(&database.address("shop")).await.unwrap_err().to_string();
+    assert!(
+        refused.contains("permission denied for table quorate_") && refused.contains("grant"),
+        "{refused}"
+    );
+    database.run("GRANT SELECT ON ALL TABLES IN SCHEMA public TO shop").await;
+    let state = connect(&database.address("shop")).await.unwrap();
+    let names = async |text: &str| {
+        until(text, async || cause(&state).await.is_some_and(|it| it.contains(text))).await;
+    };
+    names("permission denied for table quorate_").await;
+    database.run("GRANT ALL ON ALL TABLES IN SCHEMA public TO shop").await;
+    state.set("a", "").await.unwrap();
+    database.run(FILL_DISK).await;
+    names("No space left").await;
+    database.run("ALTER SYSTEM SET default_transaction_read_only = on").await;
+    database.run("SELECT pg_reload_conf()").await;
+    names("does not allow writes").await;
+    database.0.kill();
+    names("Connection refused").await;
+    let error = state
+        .within(Duration::from_millis(300))
+        .collection::<u32>("")
+        .set("a", &1)
+        .await
+        .unwrap_err();
+    assert!(
+        error.kind() == ErrorKind::Unavailable && error.to_string().contains("Connection refused"),
+        "{error}"
+    );
+}
+
+type Calls = Mutex<History<u64, Access<Bytes>, Answer<Bytes>>>;
+
+async fn call_at_random(state: State, caller: u64, history: &Calls, number: u64) -> bool {
+    let (key, value) = (quorate_core::entropy() % 4, Bytes::from(format!("{caller}/{number}")));
+    let is_write = quorate_core::entropy().is_multiple_of(2);
+    let call = history.lock().invoke(
+        caller,
+        key,
+        if is_write { Access::Write(value.clone()) } else { Access::Read },
+    );
+    let result = match is_write {
+        true => state.set(key.to_string(), value).await.map(|_| Answer::Done),
+        false => {
+            state.get(key.to_string()).await.map(|item| Answer::Value(item.map(|item| item.value)))
+        }
+    };
+    let is_ok = result.is_ok();
+    match result {
+        Ok(answer) => history.lock().ok(call, answer),
+        Err(NotDone::Failed(_)) => history.lock().fail(call),
+        Err(NotDone::Unknown(_)) => history.lock().info(call),
+    }
+    is_ok
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn b4_the_history_is_linearizable_while_the_database_crashes() {
+    let Some(mut database) = Database::start() else { return };
+    database.run("ALTER SYSTEM SET synchronous_commit = off").await;
+    database.restart();
+    let shared = Arc::new((Calls::new(History::new()), AtomicU32::new(0), AtomicBool::new(false)));
+    let mut callers = JoinSet::new();
+    for process in 0..3 {
+        let state = database.state().await.within(Duration::from_millis(500));
+        for (caller, state) in
+            [(2 * process, state.clone()), (2 * process + 1, state.with_retries())]
+        {
+            let shared = Arc::clone(&shared);
+            callers.spawn(async move {
+                let (history, answered, is_over) = &*shared;
+                for number in (0..).take_while(|_| !is_over.load(Ordering::SeqCst)) {
+                    answered.fetch_add(
+                        call_at_random(state.clone(), caller, history, number).await.into(),
+                        Ordering::SeqCst,
+                    );
+                }
+            });
+        }
+    }
+    let (history, answered, is_over) = &*shared;
+    for round in 0..4 {
+        if round > 0 {
+            database.0.kill();
+            start_postgres(&mut database.0);
+        }
+        let goal = answered.load(Ordering::SeqCst) + 300;
+        until("progress", async || answered.load(Ordering::SeqCst) >= goal).await;
+    }
+    is_over.store(true, Ordering::SeqCst);
+    callers.join_all().await;
+    let verdict = check(&Register::new(), &history.lock(), &mut Budget::default());
+    assert!(verdict.is_linearizable(), "{verdict:?}");
+}

@@ -1,0 +1,257 @@
+//! The shared state in a healthy database.
+
+use std::time::Duration;
+
+use quorate_core::{ConsistencyLevel, NodeId};
+use quorate_dist_state::running::check_link;
+use quorate_dist_state::{Op, Rejection, Revision};
+use quorate_failover::{Failover, FailoverOptions, FailoverRole};
+use quorate_lock::Jobs;
+use quorate_postgres::{Failure, LockError, NotDone, PostgresLocks, State, Watched, connect};
+use quorate_tests::{PATIENCE, pgbouncer};
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+use crate::database::{Database, until};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn b4_the_link_passes_the_suite_directly_through_pgbouncer_and_with_a_serializable_default() {
+    let Some(database) = Database::start() else { return };
+    database.run("CREATE DATABASE pooled").await;
+    database.run("CREATE DATABASE strict").await;
+    database.run("ALTER DATABASE strict SET default_transaction_isolation = serializable").await;
+    let pooler = pgbouncer(database.0.port);
+    let ports = [
+        ("postgres", Some(database.0.port)),
+        ("strict", Some(database.0.port)),
+        ("pooled", pooler.as_ref().map(|it| it.port)),
+    ];
+    let mut suites = JoinSet::new();
+    for (name, port) in ports.into_iter().filter_map(|(name, port)| Some((name, port?))) {
+        suites.spawn(async move {
+            let url = format!("postgresql://postgres@127.0.0.1:{port}/{name}");
+            let (one, other) =
+                tokio::try_join!(connect(&url), connect(&url)).expect("the server runs");
+            assert_eq!(check_link(&one, &other, "suite").await, Ok(()), "{name}");
+        });
+    }
+    suites.join_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_watch_misses_nothing_and_no_process_starves_on_a_hot_key() {
+    const EACH: u64 = 40;
+    let Some(database) = Database::start() else { return };
+    let reader = database.state().await;
+    let (mut changes, mut callers) = (reader.watch("").await.unwrap(), JoinSet::new());
+    for process in 0..4 {
+        let state = database.state().await.within(PATIENCE);
+        for caller in 0..16 {
+            let state = state.clone();
+            callers.spawn(async move {
+                for _ in 0..EACH {
+                    let key =
+                        if caller == 0 { "hot".to_owned() } else { format!("{process}/{caller}") };
+                    state.set(key, vec![0; 2_000]).await.unwrap();
+                }
+            });
+        }
+    }
+    callers.join_all().await;
+    assert_eq!(reader.get("hot").await.unwrap().unwrap().version, 4 * EACH);
+    for revision in 1..=4 * 16 * EACH {
+        let next = changes.next().await.unwrap().unwrap();
+        assert!(
+            matches!(&next, Watched::Changed(change) if change.revision.0 == revision),
+            "{revision}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn large_values_are_listed_and_watched_in_pages() {
+    let Some(database) = Database::start() else { return };
+    let state = database.state().await;
+    for key in [&b"a\xff"[..], b"a\xff\0", b"a\xff\xff", b"a\xff\xff\xff", b"b"] {
+        state.set(key, vec![7; 900_000]).await.unwrap();
+    }
+    let page = state.range(&b"a\xff"[..], None, 100).await.unwrap();
+    assert_eq!((page.items.len(), page.more), (2, true));
+    assert_eq!(state.list(&b"a\xff"[..]).await.unwrap().items.len(), 4);
+    let mut changes = state.changes("", Revision::ZERO);
+    for revision in 1..=5 {
+        assert!(
+            matches!(changes.next().await, Some(Ok(Watched::Changed(it))) if it.revision.0 == revision)
+        );
+    }
+    let longest: Vec<u8> = (0..256).flat_map(|_| quorate_core::entropy().to_le_bytes()).collect();
+    state.set(longest.clone(), "").await.unwrap();
+    let refused = state.set([longest, vec![0]].concat(), "").await;
+    assert!(matches!(
+        refused,
+        Err(NotDone::Failed(Failure::Rejected(Rejection::TooLarge { limit: 2_048, .. })))
+    ));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn old_changes_and_free_locks_are_deleted_and_a_late_watch_gets_a_gap() {
+    let Some(database) = Database::start() else { return };
+    let state = database.state().await;
+    for key in ["a", "b", "c"] {
+        state.set(key, "").await.unwrap();
+    }
+    state.lock("free", PATIENCE).await.unwrap().release().await.unwrap();
+    let _held = state.lock("held", Duration::from_secs(3_600)).await.unwrap();
+    database.run("UPDATE quorate_commits SET at = at - interval '6 min' WHERE revision <= 2; UPDATE quorate_locks SET beat_at = beat_at - interval '6 min'").await;
+    until("a sweep", async || database.count("quorate_changes").await == 1).await;
+    assert_eq!(database.count("quorate_locks").await, 1);
+    assert!(
+        matches!(state.changes("", Revision(2)).next().await, Some(Ok(Watched::Changed(it))) if it.key == "c")
+    );
+    assert_eq!(
+        state.changes("", Revision(1)).next().await.unwrap().unwrap(),
+        Watched::Gap { from: Revision(1), to: Revision(3) }
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_keys_of_a_dead_process_expire_and_their_last_owner_learns_it() {
+    const TTL: Duration = Duration::from_secs(3);
+    let Some(database) = Database::start() else { return };
+    let (living, dying) = (database.state().await, database.state().await);
+    let mut changes = living.watch("service/").await.unwrap();
+    let session = living.session(TTL).await.unwrap();
+    let (stays, taken) =
+        (session.keep("stays", "").await.unwrap(), session.keep("service/1", "old").await.unwrap());
+    // Nothing renews this session.
+    let dead = dying.session(TTL).await.unwrap();
+    dead.run(1, 0, Op::Keep { session: dead.id(), key: "service/1".into(), value: "new".into() })
+        .await
+        .unwrap();
+    for value in [Some("old"), Some("new"), None] {
+        let next = timeout(PATIENCE, changes.next()).await.unwrap();
+        assert!(
+            matches!(next, Some(Ok(Watched::Changed(it))) if it.value == value.map(Into::into))
+        );
+    }
+    timeout(PATIENCE, taken.lost()).await.expect("its key is gone");
+    assert!(
+        timeout(Duration::ZERO, stays.lost()).await.is_err()
+            && dying.get("stays").await.unwrap().is_some()
+    );
+    session.close().await.unwrap();
+    assert_eq!(database.count("quorate_keys").await, 0);
+}
+
+/// The write has loaded its rows, and waits for the commit lock.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_takeover_is_ordered_with_a_fenced_write() {
+    let Some(database) = Database::start() else { return };
+    let state = database.state().await;
+    let lock = state.lock("x", Duration::from_secs(3_600)).await.unwrap();
+    let blocker = database.connect().await;
+    blocker
+        .batch_execute(
+            "BEGIN; SELECT pg_advisory_xact_lock('quorate_commits'::regclass::oid::int, -2)",
+        )
+        .await
+        .unwrap();
+    let fenced = lock.state().within(PATIENCE);
+    let write = tokio::spawn(async move { fenced.set("key", "late").await });
+    let waiting = async |count| {
+        database.count("pg_locks WHERE locktype = 'advisory' AND NOT granted").await == count
+    };
+    until("the write waits", async || waiting(1).await).await;
+    lock.release().await.unwrap();
+    let next = tokio::spawn(async move { state.within(PATIENCE).lock("x", PATIENCE).await });
+    until("the next holder waits for the write", async || waiting(2).await).await;
+    blocker.batch_execute("COMMIT").await.unwrap();
+    assert_eq!(write.await.unwrap(), Err(NotDone::Failed(Failure::Rejected(Rejection::LockLost))));
+    drop(next.await.unwrap().unwrap());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cancelled_call_leaves_no_lock_behind() {
+    let Some(database) = Database::start() else { return };
+    let state = database.state().await;
+    for micros in (0..40).map(|step| step * 100) {
+        drop(
+            timeout(Duration::from_micros(micros), state.lock("x", Duration::from_secs(3_600)))
+                .await,
+        );
+        state.clone().within(PATIENCE).lock("x", PATIENCE).await.unwrap().release().await.unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_the_database_cannot_offer_is_unsupported() {
+    let Some(database) = Database::start() else { return };
+    let state = database.state().await.owner("me");
+    let strong = state.clone().at_level(ConsistencyLevel::Strong).set("a", "").await;
+    assert!(matches!(strong, Err(NotDone::Failed(Failure::Unsupported(_)))));
+    let _held = state.lock("x", PATIENCE).await.unwrap();
+    let impatient = state.within(Duration::ZERO);
+    assert!(matches!(
+        impatient.lock("x", PATIENCE).await,
+        Err(LockError::Failed(Failure::Unsupported(_)))
+    ));
+    assert!(
+        matches!(impatient.owner("you").lock("x", PATIENCE).await, Err(LockError::Held { owner, .. }) if owner == "me")
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn jobs_registrations_and_the_primary_move_on_when_a_process_stops() {
+    let Some(database) = Database::start() else { return };
+    let (began, mut beginnings) = mpsc::channel(8);
+    let start = |state: &State, name: &'static str| {
+        let began = began.clone();
+        let job = state.job("import").run(move |lock| {
+            let began = began.clone();
+            async move {
+                lock.state().set("importer", name).await.unwrap();
+                began.send(name).await.unwrap();
+                lock.ends().await;
+            }
+        });
+        let options = FailoverOptions { role: FailoverRole::Primary, ..FailoverOptions::default() };
+        let failover = Failover::start(state.clone(), NodeId::new(name).unwrap(), options).unwrap();
+        let primary = async move {
+            let work = |primary: quorate_lock::Lock<State>| async move {
+                primary.state().set("primary", name).await.unwrap();
+                primary.ends().await;
+            };
+            failover.run(work).await
+        };
+        let registration = state.collection::<u32>("service/").register(name, &1);
+        let runner = state
+            .runner()
+            .task("job", job)
+            .task("primary", primary)
+            .task("registration", registration);
+        tokio::spawn(runner.run_until(std::future::pending::<()>()))
+    };
+    let (first, second) = (database.state().await, database.state().await);
+    let is = async |key, value: &str| {
+        second.get(key).await.unwrap().is_some_and(|item| item.value == value)
+    };
+    let running = start(&first, "first");
+    assert_eq!(beginnings.recv().await, Some("first"));
+    until("a primary", async || is("primary", "first").await && is("service/first", "1").await)
+        .await;
+    start(&second, "second");
+    first.link().stop();
+    running.await.unwrap().unwrap();
+    assert!(second.get("service/first").await.unwrap().is_none());
+    assert_eq!(beginnings.recv().await, Some("second"));
+    until("the next primary", async || is("primary", "second").await).await;
+    assert_eq!(
+        database.count("quorate_fences WHERE store IS NOT NULL").await,
+        2,
+        "both were claimed"
+    );
+    // A program that uses only the lock store sees the same jobs.
+    let jobs = Jobs::new(PostgresLocks::from_url(&database.address("postgres")).unwrap());
+    assert_eq!(jobs.list().await.unwrap().len(), 1);
+}
