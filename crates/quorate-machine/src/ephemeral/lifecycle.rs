@@ -160,6 +160,8 @@ impl Lifecycle {
             (self.leaderless_since, self.superseded_until) = (None, None);
             return None;
         }
+        // Another cluster of this name may be the recovered one, so do not offer a second recovery beside it.
+        self.leaderless_since.take_if(|_| foreign.is_some());
         let since = *self.leaderless_since.get_or_insert(now);
         self.superseded_until.take_if(|until| *until <= now);
         // Only a recovery moves a member to another cluster. Later, its successors take over the contact.

@@ -48,10 +48,10 @@ impl NodeStatus {
 
     /// The running nodes that belong to a cluster, as far as gossip tells.
     pub fn nodes_with_data(&self, now: Instant) -> impl Iterator<Item = (&NodeId, &PeerStatus)> {
-        self.neighbours.iter().filter(move |(_, peer)| {
+        self.neighbours.iter().filter(move |(id, peer)| {
             let restarts = peer.state == State::Left
                 && !is_leaving(&peer.tags)
-                && now.since(peer.since) < RESTART_MAX;
+                && (**id == self.node || now.since(peer.since) < RESTART_MAX);
             peer.tags.cluster != ClusterId::NONE && (peer.state.is_live() || restarts)
         })
     }

@@ -42,9 +42,9 @@ impl Discovery {
     }
 
     async fn poll_forever(&self) {
-        let (mut has_asked, mut contacts) = (false, Vec::new());
+        let (mut permission, mut contacts) = (None, Vec::new());
         loop {
-            let polled = timeout(POLL_MAX, self.poll(&mut has_asked, &mut contacts)).await;
+            let polled = timeout(POLL_MAX, self.poll(&mut permission, &mut contacts)).await;
             let problem =
                 polled.unwrap_or_else(|_| Err(format!("no response within {POLL_MAX:?}")));
             let problem = problem.err().map(|why| format!("peer discovery is failing: {why}"));
@@ -66,19 +66,18 @@ impl Discovery {
         }
     }
 
+    /// `permission` is `None` until the source has said whether this node may bootstrap, and `true` until that is used.
     async fn poll(
         &self,
-        has_asked: &mut bool,
+        permission: &mut Option<bool>,
         contacts: &mut Vec<SocketAddr>,
     ) -> Result<(), String> {
         // The first node to ask may get the right to bootstrap permanently. A node that cannot use that right
         // asks only once it has a cluster, which keeps a later empty node from being the first.
         let has_cluster = self.inner.published.status().cluster.is_some();
-        if !*has_asked && (has_cluster || self.can_bootstrap()) {
-            if self.source.may_create(self.disk).await.map_err(|error| error.to_string())? {
-                self.allow_bootstrap().await;
-            }
-            *has_asked = true;
+        if permission.is_none() && (has_cluster || self.can_bootstrap()) {
+            *permission =
+                Some(self.source.may_create(self.disk).await.map_err(|error| error.to_string())?);
         }
         let names = self.source.peers(&self.inner.me, &self.address).await;
         let resolver = Resolver::new(self.inner.network.transport().local_addr());
@@ -95,6 +94,10 @@ impl Discovery {
             return Err(error.clone());
         }
         *contacts = found.into_iter().flatten().flatten().collect();
+        if *permission == Some(true) {
+            self.allow_bootstrap().await;
+            *permission = Some(false);
+        }
         Ok(())
     }
 
@@ -108,7 +111,10 @@ impl Discovery {
         if self.can_bootstrap() && config.ephemeral.enabled {
             // Polling must go on meanwhile, so that this node hears of an existing cluster. Then it joins that one.
             let inner = self.inner.clone();
-            tokio::spawn(async move { drop(ephemeral::init(&inner).await) });
+            tokio::spawn(async move {
+                sleep(ephemeral::DISCOVERY_MIN).await;
+                drop(ephemeral::init(&inner).await);
+            });
         } else if self.can_bootstrap() {
             // Without the tag, a cluster of one begins as it does on any node without seeds.
             let value = (config.min_nodes() > 1).then(|| MAY_CREATE.to_owned());

@@ -178,5 +178,5 @@ async fn send(inner: &Inner, input: NodeInput) {
 }
 
 /// A node that has just started needs this long to hear of an existing cluster, even if its first packet is lost.
-const DISCOVERY_MIN: Duration = Duration::from_secs(3);
+pub(crate) const DISCOVERY_MIN: Duration = Duration::from_secs(3);
 const CREATE_MAX: Duration = Duration::from_secs(10);

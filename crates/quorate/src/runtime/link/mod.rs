@@ -215,6 +215,11 @@ impl Link for Local {
         self.inner.stop.begin();
     }
 
+    fn leave_timeout(&self) -> Duration {
+        let ephemeral = &self.inner.config.ephemeral;
+        if ephemeral.enabled { ephemeral.leave_timeout } else { Duration::ZERO }
+    }
+
     fn stop(&self) -> Asked<'_, ()> {
         Box::pin(async {
             self.inner.stop.request();
