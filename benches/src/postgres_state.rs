@@ -165,7 +165,7 @@ async fn work(call: Call, url: &str, keys: u64) -> anyhow::Result<u64> {
                 let key = format!("{:010}", entropy() % keys);
                 match (call, plain.as_deref()) {
                     (_, Some((client, upsert))) => {
-                        drop(client.execute(upsert, &[&key.as_bytes(), &value.as_bytes()]).await?)
+                        client.execute(upsert, &[&key.as_bytes(), &value.as_bytes()]).await?;
                     }
                     (Call::Get, _) => drop(state.get(key).await?),
                     (Call::Update, _) => drop(
