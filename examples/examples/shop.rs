@@ -26,6 +26,7 @@
 //! ```
 
 use std::env;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -33,6 +34,7 @@ use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::Result;
 use axum::routing::{get, post, put};
+use axum::serve::Listener;
 use axum::{Json, Router};
 use quorate::parts::Registry;
 use quorate::{Collection, Config, Node};
@@ -102,22 +104,28 @@ async fn start(instance: &str) -> anyhow::Result<(Node, String)> {
 
 const USAGE: &str = "usage: shop <1|2|3|kubernetes>";
 
-#[tokio::main]
-pub(crate) async fn main() -> anyhow::Result<()> {
-    let (node, address) = start(&env::args().nth(1).context(USAGE)?).await?;
-
+pub(crate) fn routes(node: &Node) -> anyhow::Result<Router> {
     let products = node.state().collection::<Product>("product/");
     let instances = node.state().collection::<String>("service/shop/");
     // Pages are served from memory, also while the cluster has no leader.
     let (catalogue, peers) = (products.mirror(), instances.mirror());
-    let app = Router::new()
+    Ok(Router::new()
         .route("/products", get(async move || catalogue.list().await.map(Json)))
         .route("/products/{id}", put(offer))
         .route("/products/{id}/buy", post(buy))
         .route("/instances", get(async move || peers.list().await.map(Json)))
         .with_state(products)
-        .nest_service("/cluster", quorate_api::router(&node)?);
-    let listener = tokio::net::TcpListener::bind(&address).await?;
+        .nest_service("/cluster", quorate_api::router(node)?))
+}
+
+/// Serves `app` until SIGTERM. The listener is generic, so that this also runs in the simulator.
+pub(crate) async fn run<L: Listener<Addr = SocketAddr>>(
+    node: Node,
+    app: Router,
+    listener: L,
+) -> anyhow::Result<()> {
+    let instances = node.state().collection::<String>("service/shop/");
+    let address = listener.local_addr()?.to_string();
 
     // Runs on one instance. Its writes count only while that instance holds the job.
     let inventory = node.job("inventory").cron("0 2 * * *", "UTC").run(|run| async move {
@@ -133,4 +141,11 @@ pub(crate) async fn main() -> anyhow::Result<()> {
         .run_until_signal()
         .await?;
     Ok(())
+}
+
+#[tokio::main]
+pub(crate) async fn main() -> anyhow::Result<()> {
+    let (node, address) = start(&env::args().nth(1).context(USAGE)?).await?;
+    let app = routes(&node)?;
+    run(node, app, tokio::net::TcpListener::bind(&address).await?).await
 }

@@ -7,8 +7,11 @@ use std::process::{Command, ExitCode, Stdio};
 
 /// All packages except the examples, which `outside` checks. Every call uses the same list. Otherwise cargo would
 /// choose other features for shared dependencies and build them again.
-pub(crate) const PROJECT: &[&str] =
-    &["--workspace", "--exclude=quorate-examples", "--features=quorate-node/stores"];
+pub(crate) const PROJECT: &[&str] = &[
+    "--workspace",
+    "--exclude=quorate-examples",
+    "--features=quorate-node/stores,quorate-sim/axum",
+];
 
 /// A build of the project with its own directory below `target`.
 #[derive(Debug)]

@@ -36,6 +36,8 @@ pub struct Tally {
     pub marks: BTreeMap<&'static str, u64>,
     /// How often each branch of [`quorate_core::buggify()`] was taken.
     pub rare: BTreeMap<&'static str, u64>,
+    /// What the system under test has done, for the summary of a hunt.
+    pub coverage: BTreeMap<String, u64>,
     /// Operations in progress, by kind.
     open: Vec<u32>,
     active: FaultSet,
@@ -50,6 +52,9 @@ impl Tally {
         }
         for (mark, count) in &other.marks {
             *self.marks.entry(mark).or_default() += count;
+        }
+        for (what, count) in &other.coverage {
+            *self.coverage.entry(what.clone()).or_default() += count;
         }
         for (branch, count) in &other.rare {
             *self.rare.entry(branch).or_default() += count;
@@ -180,5 +185,13 @@ impl<R> Context<R> {
     /// Counts a coverage mark: the run reached a rare situation.
     pub fn mark(&mut self, mark: &'static str) {
         *self.tally.marks.entry(mark).or_default() += 1;
+    }
+
+    /// Counts something for [`Tally::coverage`].
+    pub fn cover(&mut self, what: &str) {
+        match self.tally.coverage.get_mut(what) {
+            Some(count) => *count += 1,
+            None => _ = self.tally.coverage.insert(what.to_owned(), 1),
+        }
     }
 }

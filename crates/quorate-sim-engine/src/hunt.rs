@@ -3,8 +3,8 @@
 use std::fmt;
 
 use crate::{
-    FaultKind, Minimised, Minimiser, Plan, Report, Sim, Tally, Timeline, TraceEvent, TraceKind,
-    World,
+    FaultKind, Minimised, Minimiser, OperationOutcome, Plan, Report, Sim, Tally, Timeline,
+    TraceEvent, TraceKind, World,
 };
 
 /// The result of [`hunt()`]. Its `Display` text is a summary.
@@ -149,13 +149,20 @@ impl<O> Hunt<O> {
 /// How many trace records the summary shows.
 const TAIL: usize = 20;
 
+/// How many earlier operations with an unknown outcome it shows, because those often cause a failure.
+const UNKNOWN_MAX: usize = 5;
+
 impl<O> fmt::Display for Hunt<O> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let hours = self.nanos as f64 / 3.6e12;
         writeln!(f, "{} runs, {hours:.1} simulated hours, {} events", self.runs, self.events)?;
-        write!(f, "faults:")?;
-        for kind in FaultKind::supported().filter(|kind| self.tally.faults.of(*kind) > 0) {
-            write!(f, " {} {}", kind.id(), self.tally.faults.of(kind))?;
+        let struck = FaultKind::supported().filter(|kind| self.tally.faults.of(*kind) > 0);
+        let struck = struck
+            .map(|kind| format!("{} ({}) {}", kind.name(), kind.id(), self.tally.faults.of(kind)));
+        write!(f, "faults: {}", struck.collect::<Vec<_>>().join(", "))?;
+        if !self.tally.coverage.is_empty() {
+            let covered = self.tally.coverage.iter().map(|(what, count)| format!("{what} {count}"));
+            write!(f, "\ncoverage: {}", covered.collect::<Vec<_>>().join(", "))?;
         }
         match &self.found {
             Some(found) => write!(f, "\n{found}"),
@@ -180,10 +187,15 @@ impl<O> fmt::Display for Found<O> {
             part.operations.len()
         )?;
         let (earlier, last) = trace.split_at(trace.len().saturating_sub(TAIL));
-        let is_fault = |event: &&TraceEvent| {
-            matches!(event.what, TraceKind::FaultBegan { .. } | TraceKind::LeftOut { .. })
+        let is_unknown = |event: &TraceEvent| {
+            matches!(event.what, TraceKind::Ended { outcome: OperationOutcome::Unknown, .. })
         };
-        let faults = earlier.iter().filter(is_fault);
+        let mut unknown_left = earlier.iter().filter(|event| is_unknown(event)).count();
+        let faults = earlier.iter().filter(|event| {
+            unknown_left -= usize::from(is_unknown(event));
+            is_unknown(event) && unknown_left < UNKNOWN_MAX
+                || matches!(event.what, TraceKind::FaultBegan { .. } | TraceKind::LeftOut { .. })
+        });
         faults.chain(last).try_for_each(|event| write!(f, "\n{event}"))
     }
 }

@@ -21,3 +21,14 @@ pub async fn blocking<T: Send + 'static>(
     }
     Ok(tokio::task::spawn_blocking(work).await?)
 }
+
+/// The disk of the simulated process that this thread runs; `None` on a real machine.
+#[must_use]
+#[doc(hidden)]
+#[cfg_attr(not(feature = "simulated"), expect(clippy::missing_const_for_fn))]
+pub fn simulated_disk() -> Option<quorate_storage::SimDisk> {
+    #[cfg(feature = "simulated")]
+    return crate::simulated::SimulatedHost::current()?.disk();
+    #[cfg(not(feature = "simulated"))]
+    None
+}

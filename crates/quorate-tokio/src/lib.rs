@@ -103,7 +103,7 @@ mod net {
     pub(crate) use tokio::net::{TcpListener, TcpStream, UdpSocket};
 }
 
-pub use blocking::blocking;
+pub use blocking::{blocking, simulated_disk};
 pub use boxed::BoxedFuture;
 pub use clock::sleep_until;
 #[doc(hidden)]
@@ -112,7 +112,7 @@ pub use drive::{DriveEnd, IDLE_MAX, Perform, Pulse, WithPermit, drive};
 pub use ended::Ended;
 pub use keyring::{Key, KeyError, KeyId, Keyring, KeyringError, OpenError, Plain, SealError};
 pub use peer_events::{PeerEvent, PeerEvents};
-pub use quorate_core::{BootClock, entropy};
+pub use quorate_core::{BootClock, Disk, entropy};
 pub use quorate_storage::{
     DataDirError, FileDisk, Journal, OpenError as JournalError, Options as JournalOptions, Remains,
 };
@@ -123,7 +123,9 @@ pub use resolver::{ResolveError, Resolver};
 pub use run::run;
 pub use runtime_thread::RuntimeThread;
 #[cfg(feature = "simulated")]
-pub use simulated::{Heard, Sent, SimulatedHost, connect_simulated};
+pub use simulated::{
+    Heard, Sent, SimulatedHost, SimulatedListener, SimulatedStream, connect_simulated,
+};
 pub use start::boot_by_clock;
 pub use state_dir::{ReadError, StateDir};
 pub use stop_signals::StopSignals;

@@ -51,7 +51,7 @@ enum Thread {
     Real(JoinHandle<Journal>),
     /// The simulator calls the worker.
     #[cfg(feature = "simulated")]
-    Simulated(SimulatedHost),
+    Simulated(SimulatedHost, usize),
 }
 
 /// Why the storage thread ended. Records after the last reported token may or may not be durable.
@@ -131,8 +131,9 @@ impl StorageThread {
         };
         #[cfg(feature = "simulated")]
         if let Some(host) = SimulatedHost::current() {
-            host.attach_disk(Box::new(SimulatedWorker { worker, jobs, batch: None }));
-            return Ok(Self { queue, thread: Thread::Simulated(host), gauges });
+            let index =
+                host.attach_journal(Box::new(SimulatedWorker { worker, jobs, batch: None }));
+            return Ok(Self { queue, thread: Thread::Simulated(host, index), gauges });
         }
         let thread = thread::Builder::new()
             .name("quorate-storage".to_owned())
@@ -164,7 +165,7 @@ impl StorageThread {
         let bytes = record_bytes(&record);
         self.gauges.queued(bytes);
         #[cfg(feature = "simulated")]
-        if let Thread::Simulated(host) = &self.thread {
+        if let Thread::Simulated(host, _) = &self.thread {
             host.submitted();
         }
         self.queue.send(Job { token, record, bytes, on_disk }).map_err(|_| {
@@ -191,7 +192,7 @@ impl StorageThread {
         match self.thread {
             Thread::Real(thread) => thread.join().ok(),
             #[cfg(feature = "simulated")]
-            Thread::Simulated(host) => host.detach_disk().map(|disk| disk.stop()),
+            Thread::Simulated(host, index) => host.detach_journal(index).map(|disk| disk.stop()),
         }
     }
 
@@ -210,7 +211,7 @@ impl StorageThread {
                 }
             }
             #[cfg(feature = "simulated")]
-            Thread::Simulated(_) => {}
+            Thread::Simulated(..) => {}
         }
     }
 }
@@ -413,12 +414,17 @@ impl<F: Fn(Result<Token, StorageError>) + Send> DiskWork for SimulatedWorker<F> 
     fn write(&mut self) {
         let Ok(first) = self.jobs.try_recv() else { return };
         let began = self.worker.gauges.begin();
-        self.batch = Some((began, self.worker.write(first, &self.jobs), Ok(())));
+        let batch = self.worker.write(first, &self.jobs);
+        // The bytes reach the disk now, so that a power failure before the sync can lose or tear them.
+        self.batch = Some((began, batch, self.worker.journal.flush()));
     }
 
     fn sync(&mut self) {
         let Some((_, batch, synced)) = &mut self.batch else { return };
-        *synced = self.worker.sync_batch(batch);
+        if synced.is_ok() {
+            *synced =
+                self.worker.sync_batch(batch).and_then(|()| self.worker.do_deferred_work(true));
+        }
         while synced.is_ok() && self.worker.journal.has_background_work() {
             *synced = self.worker.do_deferred_work(true);
         }
@@ -438,6 +444,8 @@ impl<F: Fn(Result<Token, StorageError>) + Send> DiskWork for SimulatedWorker<F> 
         loop {
             self.sync();
             if self.batch.is_none() && self.jobs.is_empty() {
+                // After an error, the journal stays unsynced.
+                let _ = self.worker.sync();
                 return self.worker.journal;
             }
             self.report();

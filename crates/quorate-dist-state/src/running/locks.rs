@@ -9,6 +9,8 @@ use quorate_core::{
     entropy, millis,
 };
 use quorate_lock::{Job, Jobs, Lock};
+use tracing::Instrument as _;
+use tracing::field::Empty;
 
 use super::waiter::ANSWER_WITHIN;
 use super::{Link, State, TakeLock, TakenLock, Under, unexpected};
@@ -139,7 +141,15 @@ impl<L: Link> State<L> {
         wait: Duration,
         call: u64,
     ) -> Result<TakenLock, LockError> {
-        self.link.take_lock(TakeLock { name, owner: self.owner.clone(), ttl, wait, call }).await
+        let span = tracing::debug_span!("quorate.lock", key = name, outcome = Empty, token = Empty);
+        let call = TakeLock { name, owner: self.owner.clone(), ttl, wait, call };
+        let taken = self.link.take_lock(call).instrument(span.clone()).await;
+        match &taken {
+            Ok(taken) => span.record("outcome", "ok").record("token", taken.ticket.0),
+            Err(LockError::Unknown { .. }) => span.record("outcome", "unknown"),
+            Err(_) => span.record("outcome", "failed"),
+        };
+        taken
     }
 
     /// Extends the lock `name`. Returns whether `id` still held it.

@@ -42,8 +42,8 @@ pub use self::queue::{LockQueue, QueuePlace, Turn, poll_turn, take_lock, take_lo
 pub use self::runner::{BoxError, Runner, RunnerError, Shutdown};
 pub use self::session::Session;
 use crate::{
-    Command, Expected, Failure, Found, IntoKey, Item, Listing, NotDone, Op, Page, Query, Ran,
-    ReadLevel, Reply, Revision, Seen, Staleness, Swapped, UnknownOutcome, Written,
+    Command, Expected, Failure, Found, IntoKey, Item, Listing, LockOp, NotDone, Op, Page, Query,
+    Ran, ReadLevel, Reply, Revision, Seen, Staleness, Swapped, UnknownOutcome, Written,
 };
 
 /// A handle to the shared state; cheap to clone.
@@ -419,9 +419,18 @@ impl<L: Link> State<L> {
 
     /// As [`write`](Self::write), also for reserved keys.
     async fn write_any(&self, command: Command) -> Result<Ran, L::WriteError> {
-        let key = || command.op.key_write().map(|write| tracing::field::debug(write.key));
-        let span =
-            tracing::debug_span!("quorate.write", key = key(), attempts = 1, outcome = Empty);
+        let key = || match &command.op {
+            Op::Lock(op) => op.name().map(tracing::field::debug),
+            op => op.key_write().map(|write| tracing::field::debug(write.key)),
+        };
+        let span = tracing::debug_span!(
+            "quorate.write",
+            op = op_name(&command.op),
+            key = key(),
+            attempts = 1,
+            outcome = Empty,
+            revision = Empty
+        );
         let is_retried = self.retries
             && command.tag.is_none()
             && matches!(
@@ -437,6 +446,7 @@ impl<L: Link> State<L> {
             if error.unknown_outcome().is_some() { "unknown" } else { "failed" }
         };
         span.record("outcome", ran.as_ref().map_or_else(failed, |_| "ok"));
+        span.record("revision", ran.as_ref().ok().and_then(|ran| Some(ran.reply.revision()?.0)));
         ran
     }
 
@@ -498,9 +508,16 @@ impl<L: Link> State<L> {
             }
             _ => None,
         };
-        let span = tracing::debug_span!("quorate.read", key = key(), attempts = 1, outcome = Empty);
+        let span = tracing::debug_span!(
+            "quorate.read",
+            key = key(),
+            attempts = 1,
+            outcome = Empty,
+            revision = Empty
+        );
         let found = self.link.read(query, level, wait).instrument(span.clone()).await;
         span.record("outcome", if found.is_ok() { "ok" } else { "failed" });
+        span.record("revision", found.as_ref().ok().map(|(_, revision)| revision.0));
         found
     }
 }
@@ -587,6 +604,25 @@ impl<L: Dial> State<L> {
     /// Safe.
     pub async fn write_status(&self, log_id: LogId) -> Result<WriteStatus, L::ReadError> {
         self.link.write_status(log_id, self.wait).await
+    }
+}
+
+/// The name of an operation in a span.
+const fn op_name(op: &Op) -> &'static str {
+    match op {
+        Op::Set { .. } => "set",
+        Op::Delete { .. } => "delete",
+        Op::CompareAndSwap { .. } => "compare_and_swap",
+        Op::Txn { .. } => "transaction",
+        Op::Keep { .. } => "keep",
+        Op::StateMachine(_) => "execute",
+        Op::Lock(LockOp::Extend { .. } | LockOp::ExtendCall { .. }) => "extend_lock",
+        Op::Lock(LockOp::Release { .. } | LockOp::ReleaseCall { .. }) => "release_lock",
+        Op::Lock(_) => "try_lock",
+        Op::OpenSession { .. }
+        | Op::KeepAlive { .. }
+        | Op::CloseSession { .. }
+        | Op::ExpireSessions { .. } => "session",
     }
 }
 

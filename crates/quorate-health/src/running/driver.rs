@@ -44,8 +44,7 @@ struct RunningCheck {
 pub(super) fn start() -> Arc<Driver> {
     let started = time::Instant::now();
     // The seed differs between processes that start together. It only spreads the checks.
-    let seed = std::collections::hash_map::RandomState::new();
-    let seed = std::hash::BuildHasher::hash_one(&seed, 0);
+    let seed = quorate_core::entropy();
     let state = State {
         monitor: Monitor::new(Rng::seeded(seed)),
         checks: BTreeMap::new(),

@@ -9,8 +9,8 @@ use quorate_core::{
 };
 use quorate_tokio::driver::next_identity;
 use quorate_tokio::{
-    BootClock, DecodeError, FileDisk, Journal, JournalError, JournalOptions, StorageEnded,
-    StorageThread, decode, encode, encode_into, entropy,
+    BootClock, DecodeError, Disk, FileDisk, Journal, JournalError, JournalOptions, StorageEnded,
+    StorageThread, decode, encode, encode_into, entropy, simulated_disk,
 };
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
@@ -75,12 +75,12 @@ pub(super) fn open(data_dir: &Path, me: &NodeId) -> Result<Opened, StartError> {
 
 /// Opens the journal. Puts it aside if it is damaged.
 fn open_journal(data_dir: &Path, me: &NodeId) -> Result<(Journal, Recovered), StartError> {
-    let disk = Box::new(FileDisk::open(data_dir)?);
+    let disk = open_disk(data_dir)?;
     let damage = match Journal::open(disk, JournalOptions::default()) {
         Err(damage) if damage.is_damage() => damage,
         opened => return Ok(opened?),
     };
-    let mut disk = Box::new(FileDisk::open(data_dir)?);
+    let mut disk = open_disk(data_dir)?;
     let identity = identity(me, Journal::examine(&mut *disk).recovered.identity.as_ref())?;
     tracing::error!(
         %damage, directory = %data_dir.display(),
@@ -89,6 +89,13 @@ fn open_journal(data_dir: &Path, me: &NodeId) -> Result<(Journal, Recovered), St
     );
     Journal::put_aside(&mut *disk, identity, damage)?;
     Ok(Journal::open(disk, JournalOptions::default())?)
+}
+
+fn open_disk(data_dir: &Path) -> Result<Box<dyn Disk>, StartError> {
+    Ok(match simulated_disk() {
+        Some(disk) => disk.attach_in("merged"),
+        None => Box::new(FileDisk::open(data_dir)?),
+    })
 }
 
 /// The identity for this start; `known` is that of the last one.
@@ -184,12 +191,12 @@ impl Recorder {
             let (encoded, encoding) = oneshot::channel();
             let (store, last) = (store.clone(), self.id());
             // Encoding all data here would silence the whole node for seconds.
-            tokio::task::spawn_blocking(move || {
+            tokio::spawn(quorate_tokio::blocking(move || {
                 if let Some(snapshot) = encode_snapshot(store, last) {
                     // An error means that the master has ended.
                     let _ = encoded.send(snapshot);
                 }
-            });
+            }));
             self.encoding = Some(encoding);
         }
         Ok(())

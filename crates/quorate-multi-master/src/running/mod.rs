@@ -94,7 +94,7 @@ impl MultiMaster {
 }
 
 async fn open(data_dir: PathBuf, me: NodeId) -> Result<Opened, StartError> {
-    let opened = tokio::task::spawn_blocking(move || journal::open(&data_dir, &me)).await;
+    let opened = quorate_tokio::blocking(move || journal::open(&data_dir, &me)).await;
     opened.map_err(|error| StartError::Disk(error.to_string()))?
 }
 
@@ -148,7 +148,7 @@ async fn serve(mut performer: Performer, mut main: MainLoop<WithPermit<Input>, E
     drop(main.inputs);
     let store = performer.shared.master.read().store().clone();
     // The storage thread confirms the last writes before it ends. An error is a panic.
-    let _ = tokio::task::spawn_blocking(move || performer.recorder.stop(store)).await;
+    let _ = quorate_tokio::blocking(move || performer.recorder.stop(store)).await;
     ended.err().unwrap_or(End::Asked)
 }
 

@@ -72,6 +72,7 @@ pub fn upgrade<Old: StateMachine, New: StateMachine>(
     };
     service(NODES as u8, outside, process)
         .all_processes_return()
+        .allow_restarts()
         .always("the builds are compatible", |rollout| rollout.problem.is_none())
         .finally("the upgrade is finalized", |rollout| rollout.step > FINALIZE)
 }

@@ -1,38 +1,149 @@
-//! [`Log`]: the log lines of a process, for the timeline of a failing run.
+//! [`Log`]: observes the processes through their `tracing` events and the spans of quorate's calls.
 
+use std::collections::BTreeMap;
 use std::fmt::{Debug, Write as _};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tracing::field::{Field, Visit};
+use tracing::level_filters::LevelFilter;
 use tracing::span::{Attributes, Id, Record};
-use tracing::{Dispatch, Event, Level, Metadata, Subscriber};
+use tracing::{Event, Level, Metadata, Subscriber};
 
-/// The log lines of a process since they were last taken.
+use crate::{OperationOutcome, Seat};
+
+/// The subscriber of the simulation's thread.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Log(Arc<Mutex<Vec<String>>>);
+pub(super) struct Log(Arc<Mutex<State>>);
+
+#[derive(Debug, Default)]
+struct State {
+    /// The process that is running.
+    seat: Option<Seat>,
+    /// Whether lines and labels are needed. Formatting them would slow down the other runs.
+    is_traced: bool,
+    spans: u64,
+    /// The calls in progress, each with the number of handles to its span.
+    open: BTreeMap<u64, (Seat, Fields, usize)>,
+    seen: Vec<(Seat, Seen)>,
+}
+
+/// Something that a process has done.
+#[derive(Debug)]
+pub(super) enum Seen {
+    Line(String),
+    Elected,
+    JobRun(String),
+    /// A call to quorate has ended. It has a label if it belongs in the timeline.
+    Call {
+        outcome: OperationOutcome,
+        holds_lock: bool,
+        label: Option<String>,
+    },
+}
 
 impl Log {
-    /// Keeps what `process` logs.
-    pub(super) fn keep<T>(&self, process: impl FnOnce() -> T) -> T {
-        tracing::dispatcher::with_default(&Dispatch::new(self.clone()), process)
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn take(&self) -> Vec<String> {
-        std::mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+    pub(super) fn begin_run(&self, is_traced: bool) {
+        let mut state = self.lock();
+        *state = State { is_traced, spans: state.spans, ..State::default() };
+    }
+
+    pub(super) fn step(&self, seat: Seat) {
+        self.lock().seat = Some(seat);
+    }
+
+    pub(super) fn take(&self) -> Vec<(Seat, Seen)> {
+        std::mem::take(&mut self.lock().seen)
+    }
+
+    fn push(&self, seen: Seen) {
+        let state = &mut *self.lock();
+        state.seen.extend(state.seat.map(|seat| (seat, seen)));
+    }
+}
+
+/// The fields of a span of quorate.
+#[derive(Debug, Default)]
+struct Fields {
+    needs_key: bool,
+    op: String,
+    key: String,
+    outcome: Option<OperationOutcome>,
+    numbers: Vec<(&'static str, u64)>,
+}
+
+impl Visit for Fields {
+    fn record_str(&mut self, field: &Field, value: &str) {
+        match (field.name(), value) {
+            ("op", _) => {
+                value.clone_into(&mut self.op);
+                self.needs_key |= value == "extend_lock";
+            }
+            ("outcome", "ok") => self.outcome = Some(OperationOutcome::Ok),
+            ("outcome", "unknown") => self.outcome = Some(OperationOutcome::Unknown),
+            ("outcome", _) => self.outcome = Some(OperationOutcome::Failed),
+            _ => self.record_debug(field, &value),
+        }
+    }
+
+    fn record_u64(&mut self, field: &Field, value: u64) {
+        if field.name() != "attempts" {
+            self.numbers.push((field.name(), value));
+        }
+    }
+
+    fn record_debug(&mut self, field: &Field, value: &dyn Debug) {
+        if self.needs_key && matches!(field.name(), "key" | "name") {
+            self.key = format!("{value:?}").trim_start_matches('b').to_owned();
+        }
+    }
+}
+
+impl Fields {
+    fn ended(self, is_traced: bool) -> Seen {
+        let Self { op, key, numbers, .. } = self;
+        let unfinished =
+            if op == "read" { OperationOutcome::Failed } else { OperationOutcome::Unknown };
+        let outcome = self.outcome.unwrap_or(unfinished);
+        // Every candidate for the primary role holds a lock that only says that it is ready.
+        let holds_lock = outcome == OperationOutcome::Ok
+            && ["lock", "extend_lock"].contains(&&*op)
+            && !key.contains("/ready/");
+        let is_routine = ["session", "extend_lock"].contains(&&*op)
+            || key.starts_with(r#""\0quorate/"#)
+            || op == "read" && key.is_empty();
+        let label = (is_traced && !is_routine).then(|| {
+            let numbers: String =
+                numbers.iter().map(|(name, number)| format!(", {name} {number}")).collect();
+            let cut = if self.outcome.is_none() { ", cancelled" } else { "" };
+            format!("{}{numbers}{cut}", format!("{op} {key}").trim_end())
+        });
+        Seen::Call { outcome, holds_lock, label }
     }
 }
 
 /// The text of an event: its message, and then its other fields.
 #[derive(Default)]
 struct Line {
+    is_wanted: bool,
+    is_election: bool,
     message: String,
     fields: String,
 }
 
 impl Visit for Line {
+    fn record_str(&mut self, field: &Field, value: &str) {
+        self.is_election |= field.name() == "event" && value == "became_leader";
+        self.record_debug(field, &value);
+    }
+
     fn record_debug(&mut self, field: &Field, value: &dyn Debug) {
         // Writing to a string never fails.
         let _ = match field.name() {
+            _ if !self.is_wanted => Ok(()),
             "message" => write!(self.message, "{value:?}"),
             name => write!(self.fields, " {name}={value:?}"),
         };
@@ -41,21 +152,76 @@ impl Visit for Line {
 
 impl Subscriber for Log {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        *metadata.level() <= Level::INFO
+        match metadata.is_span() {
+            true => matches!(
+                metadata.name(),
+                "quorate.read" | "quorate.write" | "quorate.lock" | "quorate.job"
+            ),
+            false => *metadata.level() <= Level::INFO,
+        }
+    }
+
+    fn max_level_hint(&self) -> Option<LevelFilter> {
+        Some(LevelFilter::DEBUG)
     }
 
     fn event(&self, event: &Event<'_>) {
-        let mut line = Line::default();
+        let mut line = Line { is_wanted: self.lock().is_traced, ..Line::default() };
         event.record(&mut line);
-        let line = format!("{}{}", line.message, line.fields).trim_start().to_owned();
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).push(line);
+        if line.is_election {
+            self.push(Seen::Elected);
+        }
+        if line.is_wanted {
+            self.push(Seen::Line(
+                format!("{}{}", line.message, line.fields).trim_start().to_owned(),
+            ));
+        }
     }
 
-    fn new_span(&self, _: &Attributes<'_>) -> Id {
-        Id::from_u64(1)
+    fn new_span(&self, span: &Attributes<'_>) -> Id {
+        let op = span.metadata().name().trim_start_matches("quorate.");
+        let mut fields = Fields {
+            needs_key: op == "job" || self.lock().is_traced,
+            op: op.to_owned(),
+            ..Fields::default()
+        };
+        span.record(&mut fields);
+        if op == "job" {
+            self.push(Seen::JobRun(std::mem::take(&mut fields.key)));
+        }
+        let state = &mut *self.lock();
+        state.spans += 1;
+        state.open.extend(
+            state.seat.filter(|_| op != "job").map(|seat| (state.spans, (seat, fields, 1))),
+        );
+        Id::from_u64(state.spans)
     }
 
-    fn record(&self, _: &Id, _: &Record<'_>) {}
+    fn record(&self, id: &Id, values: &Record<'_>) {
+        if let Some((_, fields, _)) = self.lock().open.get_mut(&id.into_u64()) {
+            values.record(fields);
+        }
+    }
+
+    fn clone_span(&self, id: &Id) -> Id {
+        if let Some((_, _, handles)) = self.lock().open.get_mut(&id.into_u64()) {
+            *handles += 1;
+        }
+        id.clone()
+    }
+
+    fn try_close(&self, id: Id) -> bool {
+        let state = &mut *self.lock();
+        let Some((_, _, handles)) = state.open.get_mut(&id.into_u64()) else { return false };
+        *handles -= 1;
+        if *handles == 0
+            && let Some((seat, fields, _)) = state.open.remove(&id.into_u64())
+        {
+            state.seen.push((seat, fields.ended(state.is_traced)));
+        }
+        false
+    }
+
     fn record_follows_from(&self, _: &Id, _: &Id) {}
     fn enter(&self, _: &Id) {}
     fn exit(&self, _: &Id) {}

@@ -1,22 +1,20 @@
 //! [`Machine`]: the clock, the network and the disk of a simulated process.
 
 use std::net::{IpAddr, Ipv4Addr};
-use std::time::Duration;
 
 use quorate_core::{Instant, Lane, Rng, SimulatedMachine};
 use quorate_tokio::{Heard, Sent, SimulatedHost};
 
+use super::wall_clock::WallClock;
 use crate::{Boot, Copies, Effects, Input, Seat};
 
 /// The machine of one process.
 #[derive(Debug)]
 pub(super) struct Machine {
     clock: SimulatedMachine,
+    pub(super) wall: WallClock,
     pub(super) host: SimulatedHost,
 }
-
-/// The date at the start of a run: 2026-01-01.
-const STARTED: Duration = Duration::from_secs(1_767_225_600);
 
 /// The address of a machine.
 pub(super) fn address(seat: Seat) -> IpAddr {
@@ -31,16 +29,20 @@ const fn seat(address: IpAddr) -> Option<Seat> {
 }
 
 impl Machine {
-    pub(super) fn new(boot: &Boot) -> Self {
+    pub(super) fn new(boot: &Boot, wall: WallClock) -> Self {
         let rng = Rng::stream(boot.seed, "machine");
-        let clock = SimulatedMachine { now: boot.now, since_1970: STARTED, rng };
-        Self { clock, host: SimulatedHost::new(address(boot.seat)) }
+        let clock = SimulatedMachine { now: boot.now, since_1970: wall.since_1970(boot.now), rng };
+        Self {
+            clock,
+            wall,
+            host: SimulatedHost::new(address(boot.seat)).with_disk(boot.disk.clone()),
+        }
     }
 
     /// Runs a part of the process at `now`.
     pub(super) fn run<T>(&mut self, now: Instant, process: impl FnOnce() -> T) -> T {
         self.clock.now = now;
-        self.clock.since_1970 = STARTED + now.since(Instant::ZERO);
+        self.clock.since_1970 = self.wall.since_1970(now);
         self.clock.run(|| self.host.run(process))
     }
 

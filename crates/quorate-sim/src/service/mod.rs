@@ -34,25 +34,8 @@
 //! The fix is to make the payment idempotent: in a single call, the bank pays only if it hasn't recorded the payment
 //! yet.
 //!
-//! To give a process a quorate node, call [`Me::node`]. `docs/guides/testing.md` starts with such a service.
-//!
-//! # What is simulated
-//!
-//! - **Calls to the outside world** have latency in both directions; see [`Outside::call`].
-//! - **Nodes** run as they do in production, including locks, jobs, watches and failover, and so do remote clients
-//!   ([`Me::seeds`]). Only the sockets and the disk underneath are replaced. The processes of a run are the initial
-//!   members of one cluster.
-//! - **Crashes** kill a process at any moment, and it restarts with empty memory. After a power loss, its node also
-//!   loses any unsynced writes. A service that returns an error is restarted after one second, as a supervisor would
-//!   do.
-//! - **Pauses** suspend a process while time moves on. Clocks run up to 5% fast or slow.
-//! - **Network partitions** keep nodes from reaching each other. A partitioned process can still reach the outside
-//!   world.
-//! - **Graceful shutdowns** send a process the signal that [`Node::run_until_signal`](quorate::Node::run_until_signal)
-//!   waits for, and give it 200 ms to exit.
-//!
-//! At the end of a run, all faults stop on a majority of the processes, while the others may stay down. The conditions
-//! of [`Simulation::finally`] must then become true within 30 s.
+//! To give a process a quorate node, call [`Me::node`], and for its own sockets [`Me::listen`] and [`Me::connect`].
+//! `docs/guides/testing.md` starts with such a service, and lists the faults.
 //!
 //! # Reproducible runs
 //!
@@ -64,17 +47,21 @@
 //!
 //! # Out of scope
 //!
-//! The simulator doesn't cover TLS, threads (`spawn_blocking`, `tokio::fs`), or your service's own sockets and files.
+//! The simulator doesn't cover TLS, threads (`spawn_blocking`, `tokio::fs`), files, or the protocols of databases.
 //! Model those as part of the outside world instead.
 
 mod log;
 mod machine;
+mod net;
 mod outcome;
 mod outside;
+mod panics;
 mod paused_runtime;
 mod plan;
 mod process;
 mod search;
+mod timeline;
+mod wall_clock;
 mod watch;
 mod world;
 
@@ -84,11 +71,16 @@ use std::marker::PhantomData;
 use std::ops::Range;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use quorate_tokio::SimulatedHost;
 
 use crate::{Boot, Hunt, Plan};
+pub use net::{Listener, Stream};
 pub use outcome::Outcome;
 use outside::{Calls, Outbox};
 pub use outside::{Me, Outside};
+use plan::Shape;
 
 /// Sets up the simulation of a service with 1 to 64 `processes`.
 ///
@@ -105,22 +97,35 @@ where
     F: Fn(Me<S>) -> R + Send + 'static,
     R: Future<Output: Outcome> + Send + 'static,
 {
-    let service = move |boot: &Boot| -> (Running, Arc<dyn Outbox>) {
-        let (seat, seed, nodes, disk) = (boot.seat, boot.seed, boot.nodes, boot.disk.clone());
-        let calls = Arc::new(Calls::new());
-        let running = run(Me { seat, seed, nodes, disk, calls: Arc::clone(&calls) });
-        (Box::pin(async { running.await.failure() }), calls)
-    };
     let test = Test {
-        processes,
+        shape: Shape { processes, clients: 0, lasting: None, has_correct_clocks: false },
         outside: Box::new(move || Box::new(outside())),
-        service: Box::new(service),
+        service: start(run),
+        client: None,
+        started: Duration::from_secs(1_767_225_600),
+        allows_panics: false,
+        allows_idle: false,
+        allows_restarts: false,
+        at_end: Vec::new(),
         always: Vec::new(),
         finally: Vec::new(),
         minimise_runs: 1_000,
         all_return: false,
     };
     Simulation(test, PhantomData)
+}
+
+fn start<S: 'static, R>(run: impl Fn(Me<S>) -> R + Send + 'static) -> Start
+where
+    R: Future<Output: Outcome> + Send + 'static,
+{
+    Box::new(move |boot, shape, bootstraps, host| {
+        let (seat, seed, disk, host) = (boot.seat, boot.seed, boot.disk.clone(), host.clone());
+        let (nodes, seats, calls) = (shape.processes, shape.seats(), Arc::new(Calls::new()));
+        let running =
+            run(Me { seat, seed, nodes, seats, bootstraps, host, disk, calls: Arc::clone(&calls) });
+        (Box::pin(async { running.await.failure() }), calls)
+    })
 }
 
 /// A simulation of a service and the conditions that it must meet; see [`service()`].
@@ -130,9 +135,16 @@ pub struct Simulation<S>(Test, PhantomData<fn(&mut S)>);
 /// The parts of a simulation. The type of the outside world is erased, so that the engine is compiled once, in this
 /// crate, instead of once per type in every test program.
 struct Test {
-    processes: u8,
+    shape: Shape,
     outside: Box<dyn Fn() -> Box<dyn Observed> + Send>,
     service: Start,
+    client: Option<Start>,
+    /// The date at the start of a run, since 1970.
+    started: Duration,
+    allows_panics: bool,
+    allows_idle: bool,
+    allows_restarts: bool,
+    at_end: Vec<(String, Check)>,
     always: Vec<Condition>,
     finally: Vec<Condition>,
     minimise_runs: u64,
@@ -144,8 +156,10 @@ struct Test {
 trait Observed: Any + Debug {}
 impl<S: Any + Debug> Observed for S {}
 
-/// Starts the service of a process.
-type Start = Box<dyn Fn(&Boot) -> (Running, Arc<dyn Outbox>) + Send>;
+/// Starts the service of a process. The flag says whether its node bootstraps.
+type Start = Box<dyn Fn(&Boot, Shape, bool, &SimulatedHost) -> Started + Send>;
+type Started = (Running, Arc<dyn Outbox>);
+type Check = Box<dyn Fn(&dyn Any) -> Result<(), String> + Send>;
 type Running = Pin<Box<dyn Future<Output = Option<String>> + Send>>;
 /// A condition and its description.
 type Condition = (String, Box<dyn Fn(&dyn Any) -> bool + Send>);
@@ -167,6 +181,65 @@ impl<S: Debug + 'static> Simulation<S> {
         self
     }
 
+    /// Adds a check that runs once, at the end of each run. Use it for expensive ones, such as the linearizability of a
+    /// history. Its error appears in the report.
+    pub fn at_end(
+        mut self,
+        text: &str,
+        check: impl Fn(&S) -> Result<(), String> + Send + 'static,
+    ) -> Self {
+        let check = move |outside: &dyn Any| outside.downcast_ref().map_or(Ok(()), &check);
+        self.0.at_end.push((text.to_owned(), Box::new(check)));
+        self
+    }
+
+    /// Adds `count` processes outside the cluster, which call the service through [`Me::connect`]. Their indexes follow
+    /// those of the service. They suffer faults, too, but all of them run after the last one.
+    pub fn clients<R>(mut self, count: u8, run: impl Fn(Me<S>) -> R + Send + 'static) -> Self
+    where
+        R: Future<Output: Outcome> + Send + 'static,
+    {
+        (self.0.shape.clients, self.0.client) = (count, Some(start(run)));
+        self
+    }
+
+    /// Sets the date at which each run begins, for example just before a nightly job. The default is 2026-01-01, 00:00 UTC.
+    pub fn starting_at(mut self, time: impl Into<SystemTime>) -> Self {
+        self.0.started = time.into().duration_since(UNIX_EPOCH).unwrap_or_default();
+        self
+    }
+
+    /// Sets how long the faults of each run last, instead of 5 to 30 s. Their number stays about the same.
+    pub fn lasting(mut self, duration: Duration) -> Self {
+        self.0.shape.lasting =
+            Some(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX).clamp(1, u64::MAX / 4));
+        self
+    }
+
+    /// Draws no wrong wall clocks. Clocks still drift.
+    pub const fn with_correct_clocks(mut self) -> Self {
+        self.0.shape.has_correct_clocks = true;
+        self
+    }
+
+    /// Tolerates panics that the service survives, such as those of spawned tasks.
+    pub const fn allow_panics(mut self) -> Self {
+        self.0.allows_panics = true;
+        self
+    }
+
+    /// Tolerates a service that keeps returning errors even without faults, because it wants to be restarted.
+    pub const fn allow_restarts(mut self) -> Self {
+        self.0.allows_restarts = true;
+        self
+    }
+
+    /// Lets a hunt pass in which the service never calls the outside world or quorate.
+    pub const fn allow_idle(mut self) -> Self {
+        self.0.allows_idle = true;
+        self
+    }
+
     /// Brings every process back after the last fault. By default a minority may stay down.
     pub const fn all_processes_return(mut self) -> Self {
         self.0.all_return = true;
@@ -183,15 +256,16 @@ impl<S: Debug + 'static> Simulation<S> {
     /// Runs the service once for each seed, until a condition is violated, and then minimises the failing run to the
     /// faults that matter.
     ///
-    /// A service that panics violates the condition `panic`.
+    /// The hunt also fails if any task panics, if a process fails at every start even without faults, or if the service
+    /// never calls the outside world or quorate.
     ///
     /// # Panics
     ///
     /// Panics if the simulation has no processes or more than 64, or if a thread can't be spawned.
     #[must_use]
     pub fn seeds(self, seeds: Range<u64>) -> Hunt<()> {
-        let processes = self.0.processes;
-        search::search(self.0, Box::new(seeds), Arc::new(move |seed| plan::plan(seed, processes)))
+        let shape = self.0.shape;
+        search::search(self.0, Box::new(seeds), Arc::new(move |seed| shape.plan(seed)), true)
     }
 
     /// Runs the service once under the faults of `plan`. Use it to replay an earlier failure (`found.small.plan`), or
@@ -202,17 +276,20 @@ impl<S: Debug + 'static> Simulation<S> {
     /// Panics in the same cases as [`seeds`](Self::seeds), and if the plan is for a different number of processes.
     #[must_use]
     pub fn plan(self, plan: Plan<()>) -> Hunt<()> {
-        assert_eq!(plan.nodes, self.0.processes, "the plan is for another number of processes");
+        assert_eq!(plan.nodes, self.0.shape.seats(), "the plan is for another number of processes");
         search::search(
             self.0,
             Box::new(std::iter::once(plan.seed)),
             Arc::new(move |_| plan.clone()),
+            false,
         )
     }
 }
 
 impl<S> Debug for Simulation<S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Simulation").field("processes", &self.0.processes).finish_non_exhaustive()
+        f.debug_struct("Simulation")
+            .field("processes", &self.0.shape.processes)
+            .finish_non_exhaustive()
     }
 }

@@ -11,6 +11,7 @@ use quorate::{
     ClusterId, Config, Configuration, Node, NodeBuilder, NodeId, StartError, StorageConfig,
 };
 use quorate_storage::SimDisk;
+use quorate_tokio::SimulatedHost;
 use tokio::sync::oneshot;
 
 use super::machine::address;
@@ -22,6 +23,11 @@ pub struct Me<S> {
     pub(super) seed: u64,
     /// The number of processes.
     pub(super) nodes: u8,
+    /// The same, with the clients.
+    pub(super) seats: u8,
+    /// Whether the nodes form their cluster by themselves.
+    pub(super) bootstraps: bool,
+    pub(super) host: SimulatedHost,
     pub(super) disk: SimDisk,
     pub(super) calls: Arc<Calls<S>>,
 }
@@ -55,7 +61,7 @@ impl<S> Me<S> {
     /// A builder for the node of this process, for example with a state machine of your own.
     ///
     /// The node has the disk and the address of this machine. The nodes of all processes are the first members of
-    /// the cluster, as voters. The other settings are those of `config`. TLS is not simulated.
+    /// the cluster: in most runs from the start, and in some after the real bootstrap. The other settings are those of `config`. TLS is not simulated.
     #[expect(clippy::missing_panics_doc, reason = "the name of a seat is a node id")]
     pub fn builder(&self, mut config: Config) -> NodeBuilder {
         let id = |seat: Seat| NodeId::new(&seat.to_string()).expect("its name is a node id");
@@ -68,10 +74,15 @@ impl<S> Me<S> {
         (cluster.tls_ca, cluster.tls_cert, cluster.tls_key) = (None, None, None);
         cluster.port = PORT;
         cluster.seeds = if self.nodes > 1 { self.seeds() } else { Vec::new() };
+        cluster.min_nodes =
+            Some(self.nodes.into()).filter(|_| self.bootstraps).or(cluster.min_nodes);
         // Small files, so that snapshots are made and sent.
         config.storage = StorageConfig { segment_bytes: 64 << 10, compact_bytes: 32 << 10 };
         let members = Configuration::of_voters((0..self.nodes).map(|seat| id(Seat(seat))));
         let builder = Node::builder(config).disk(self.disk.attach());
+        if self.bootstraps {
+            return builder;
+        }
         builder.initial_members(ClusterId(1), members).initial_format(quorate_core::newest_format())
     }
 
@@ -80,6 +91,12 @@ impl<S> Me<S> {
     pub fn seeds(&self) -> Vec<String> {
         let seed = |seat| SocketAddr::new(address(Seat(seat)), PORT).to_string();
         (0..self.nodes).map(seed).collect()
+    }
+
+    /// Returns when this process receives SIGTERM. Don't combine it with `run_until_signal`, because only one of them gets
+    /// the signal.
+    pub async fn terminated(&self) {
+        self.host.stop_signal().await;
     }
 
     /// The way to the outside world.
@@ -226,8 +243,12 @@ impl<S> Clone for Outside<S> {
 
 impl<S> Clone for Me<S> {
     fn clone(&self) -> Self {
-        let Self { seat, seed, nodes, .. } = *self;
-        Self { seat, seed, nodes, disk: self.disk.clone(), calls: Arc::clone(&self.calls) }
+        Self {
+            host: self.host.clone(),
+            disk: self.disk.clone(),
+            calls: Arc::clone(&self.calls),
+            ..*self
+        }
     }
 }
 

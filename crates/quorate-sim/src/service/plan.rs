@@ -3,35 +3,84 @@
 use quorate_core::Rng;
 
 use crate::{
-    CrashPoint, Fault, FaultKind, FaultSet, PartitionShape, Plan, PlannedFault, Seat, Swarm, Target,
+    CrashPoint, DiskLoss, Fault, FaultKind, FaultSet, PartitionShape, Plan, PlannedFault, Seat,
+    SeatSet, Swarm, Target,
 };
 
-/// The plan of `seed`: crashes, pauses and slow calls within the first 5 to 30 s.
-pub(super) fn plan(seed: u64, processes: u8) -> Plan<()> {
-    let kinds = [
-        FaultKind::Crash,
-        FaultKind::Cut,
-        FaultKind::CrashAll,
-        FaultKind::Restart,
-        FaultKind::Pause,
-        FaultKind::Delay,
-        FaultKind::SlowLink,
-        FaultKind::Partition,
-        FaultKind::Reset,
-        FaultKind::Drift,
-        FaultKind::Suspend,
-    ];
-    let kinds = kinds.into_iter().map(FaultSet::only).fold(FaultSet::NONE, FaultSet::union);
-    let swarm = Swarm {
-        nodes: (processes, processes),
-        calm_at: (5 * SECOND, 30 * SECOND),
-        kinds,
-        gap: (SECOND, 10 * SECOND),
-        ..Swarm::default()
-    };
-    let mut plan = Plan { rare: false, ..swarm.plan(seed) };
-    let mut rng = Rng::stream(seed, "calls");
-    for PlannedFault { at, fault } in &mut plan.faults {
+/// What a test says about its runs.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Shape {
+    pub(super) processes: u8,
+    pub(super) clients: u8,
+    /// How long the faults last, in nanoseconds; `None` for 5 to 30 s.
+    pub(super) lasting: Option<u64>,
+    pub(super) has_correct_clocks: bool,
+}
+
+/// The bits of [`Plan::variant`]. Without any, faults aim at the process that called the outside world last.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Variant {
+    AimsAtLeader = 1,
+    AimsAtHolder = 2,
+    WrongClocks = 4,
+    Bootstrap = 8,
+}
+
+impl Variant {
+    pub(super) const fn is_in(self, plan: &Plan<()>) -> bool {
+        plan.variant & self as u64 != 0
+    }
+}
+
+impl Shape {
+    /// The processes of the service, and then the clients.
+    pub(super) const fn seats(self) -> u8 {
+        self.processes.saturating_add(self.clients)
+    }
+
+    pub(super) fn plan(self, seed: u64) -> Plan<()> {
+        let processes = self.processes;
+        // A long run has as many faults as a short one.
+        let gap = SECOND.max(self.lasting.unwrap_or(0) / 30);
+        let swarm = Swarm {
+            nodes: (processes, processes),
+            calm_at: self.lasting.map_or((5 * SECOND, 30 * SECOND), |lasting| (lasting, lasting)),
+            kinds: KINDS.into_iter().map(FaultSet::only).fold(FaultSet::NONE, FaultSet::union),
+            gap: (gap, gap.saturating_mul(10)),
+            ..Swarm::default()
+        };
+        let mut plan = Plan { rare: false, nodes: self.seats(), ..swarm.plan(seed) };
+        let mut rng = Rng::stream(seed, "calls");
+        plan.faults.iter_mut().for_each(|planned| self.adapt(planned, &mut rng));
+
+        let mut rng = Rng::stream(seed, "variant");
+        let aim = [
+            Variant::AimsAtLeader as u64,
+            Variant::AimsAtLeader as u64,
+            Variant::AimsAtHolder as u64,
+            0,
+        ][rng.index(4)];
+        let clocks = rng.chance(300_000) && !self.has_correct_clocks;
+        plan.variant = aim
+            | (u64::from(clocks) * Variant::WrongClocks as u64)
+            | (u64::from(rng.chance(150_000)) * Variant::Bootstrap as u64);
+        if rng.chance(250_000) {
+            // A rolling deployment.
+            let mut at = rng.below(plan.calm_at);
+            for seat in (0..processes).map(Seat) {
+                let down = rng.below(SECOND);
+                plan.faults.push(PlannedFault {
+                    at,
+                    fault: Fault::Restart { target: Target::Seat(seat), down },
+                });
+                at += down + rng.between(SECOND / 2, 3 * SECOND);
+            }
+        }
+        plan.faults.sort_by_key(|planned| planned.at);
+        plan
+    }
+
+    fn adapt(self, PlannedFault { at, fault }: &mut PlannedFault, rng: &mut Rng) {
         match fault {
             Fault::Partition { hold, shape, .. } => {
                 // TCP sends lost segments again.
@@ -42,19 +91,53 @@ pub(super) fn plan(seed: u64, processes: u8) -> Plan<()> {
             }
             // A lock is not safe on a machine with a clock that stops.
             Fault::Suspend { counted, .. } => *counted = true,
+            Fault::Delay { from, to, .. } | Fault::SlowLink { from, to, .. } => {
+                for set in
+                    [from, to].into_iter().filter(|set| **set == SeatSet::first(self.processes))
+                {
+                    *set = SeatSet::first(self.seats());
+                }
+            }
+            Fault::Cut { target, point, disk, .. } => {
+                let seat = Target::Seat(Seat(rng.below(self.processes.into()) as u8));
+                // A client must get to record what it has sent.
+                if *target == Target::Follower {
+                    *target = seat;
+                }
+                if rng.chance(400_000) {
+                    // The power fails between a write and its sync.
+                    (*point, *disk) = (
+                        CrashPoint::Write,
+                        [DiskLoss::All, DiskLoss::Some, DiskLoss::Torn][rng.index(3)],
+                    );
+                    return;
+                }
+                // The process crashes between two calls, often between its first ones.
+                *point = CrashPoint::Effects { count: rng.below(4) as u32 };
+                if rng.chance(500_000) {
+                    (*at, *target) = (1, seat);
+                }
+            }
             _ => {}
         }
-        // Crashes a process between two calls, often between its first ones.
-        if let Fault::Cut { target, point, .. } = fault {
-            *point = CrashPoint::Effects { count: rng.below(4) as u32 };
-            if rng.chance(500_000) {
-                *at = 1;
-                *target = Target::Seat(Seat(rng.below(processes.into()) as u8));
-            }
-        }
     }
-    plan.faults.sort_by_key(|planned| planned.at);
-    plan
 }
 
-const SECOND: u64 = 1_000_000_000;
+const KINDS: [FaultKind; 14] = [
+    FaultKind::Crash,
+    FaultKind::Cut,
+    FaultKind::CrashAll,
+    FaultKind::Restart,
+    FaultKind::Pause,
+    FaultKind::Delay,
+    FaultKind::SlowLink,
+    FaultKind::Partition,
+    FaultKind::Reset,
+    FaultKind::Drift,
+    FaultKind::Suspend,
+    FaultKind::Unsynced,
+    FaultKind::Torn,
+    FaultKind::Stall,
+];
+
+pub(super) const SECOND: u64 = 1_000_000_000;

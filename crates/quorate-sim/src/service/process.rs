@@ -7,14 +7,15 @@ use std::time::Duration;
 
 use quorate_core::{Instant, panic_message};
 use quorate_sim_engine::internal::shorten;
+use quorate_tokio::SimulatedHost;
 use tokio::task::JoinHandle;
 
-use super::Start;
-use super::log::Log;
 use super::machine::Machine;
 use super::outside::{Answer, Call, Outbox};
 use super::paused_runtime::PausedRuntime;
+use super::wall_clock::WallClock;
 use super::watch::Watch;
+use super::{Started, panics};
 use crate::{Boot, Effects, Halt, Input, Program, Seat};
 
 /// A process from its start to its crash.
@@ -23,16 +24,19 @@ pub(super) struct Process {
     seat: Seat,
     /// The number of this process on its seat.
     life: u32,
-    machine: Machine,
+    pub(super) machine: Machine,
+    /// The time of its last step.
+    pub(super) now: Instant,
     /// The service and its runtime; `None` once it has ended.
     service: Option<(PausedRuntime, JoinHandle<Option<String>>)>,
     pub(super) calls: Arc<dyn Outbox>,
     deadline: Instant,
     end: Option<End>,
-    /// The process that called the outside world last. Faults of a plan aim at it as the leader.
+    /// The process at which faults of a plan aim as the leader.
     active: Rc<Cell<Option<Seat>>>,
     watch: Arc<Watch>,
-    pub(super) log: Log,
+    /// The first panic in any task.
+    pub(super) panic: Option<String>,
 }
 
 /// How a service ended.
@@ -53,24 +57,26 @@ const TICK: Duration = Duration::from_millis(5);
 impl Process {
     pub(super) fn start(
         boot: &Boot,
-        start: &Start,
+        start: impl FnOnce(&SimulatedHost) -> Started,
+        wall: WallClock,
         active: Rc<Cell<Option<Seat>>>,
         watch: Arc<Watch>,
         out: &mut Effects<Call>,
     ) -> std::io::Result<Self> {
         let threads = Arc::clone(&watch);
         let runtime = PausedRuntime::new(boot.now, move || threads.thread_started())?;
-        let machine = Machine::new(boot);
+        let mut machine = Machine::new(boot, wall);
         let (service, calls) = {
             let _context = runtime.runtime.enter();
-            let (running, calls) = start(boot);
+            let host = machine.host.clone();
+            let (running, calls) = machine.run(boot.now, || start(&host));
             (tokio::spawn(running), calls)
         };
         let seat = boot.seat;
         let (service, life, deadline, end) = (Some((runtime, service)), boot.life, boot.now, None);
-        let log = Log::default();
+        let (now, panic) = (boot.now, None);
         let mut process =
-            Self { seat, life, machine, service, calls, deadline, end, active, watch, log };
+            Self { seat, life, machine, service, calls, deadline, end, active, watch, now, panic };
         process.run(boot.now, || {}, out);
         Ok(process)
     }
@@ -83,14 +89,20 @@ impl Process {
     /// Runs the service until all its tasks wait.
     fn run(&mut self, now: Instant, first: impl FnOnce(), out: &mut Effects<Call>) {
         let Some((runtime, service)) = &mut self.service else { return };
-        let is_traced = self.watch.step(self.seat);
-        let step = || runtime.run(now, first);
-        self.machine.run(now, || if is_traced { self.log.keep(step) } else { step() });
+        self.watch.step(self.seat);
+        self.now = now;
+        // An earlier panic is not one of this process.
+        panics::take();
+        self.machine.run(now, || runtime.run(now, first));
+        let panic = panics::take();
+        self.panic = self.panic.take().or_else(|| panic.clone());
         if service.is_finished() {
             self.end = Some(match runtime.runtime.block_on(service) {
                 Ok(None) => End::Done,
                 Ok(Some(why)) => End::Failed(why),
-                Err(error) => End::Panicked(panic_message(&*error.into_panic()).to_owned()),
+                Err(error) => End::Panicked(
+                    panic.unwrap_or_else(|| panic_message(&*error.into_panic()).to_owned()),
+                ),
             });
             self.machine.host.end_process();
             let service = self.service.take();

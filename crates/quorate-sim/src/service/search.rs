@@ -1,20 +1,21 @@
 //! Runs the seeds in a thread of their own, and explains the first violation.
 
-use std::cell::Cell;
 use std::fmt::Write as _;
+use std::io::Write as _;
+use std::sync::Arc;
 use std::sync::mpsc::{self, RecvTimeoutError};
-use std::sync::{Arc, Once};
 use std::time::Duration;
 use std::{panic, thread};
 
 use quorate_core::{choose_mutant, chosen_mutant};
 
-use super::Test;
+use super::plan::{SECOND, Variant};
+use super::timeline::readable;
 use super::watch::{Progress, Watch};
-use super::world::ServiceWorld;
+use super::world::{CLUSTER_CALLS, OUTSIDE_CALLS, STARTS, ServiceWorld};
+use super::{Test, panics};
 use crate::{
-    Found, Goal, Hunt, Minimised, Minimiser, OperationOutcome, Plan, Report, Seat, Sim, TraceEvent,
-    TraceKind, Violation,
+    Found, Goal, Hunt, Minimised, Minimiser, Plan, Report, Seat, Sim, TraceEvent, Violation,
 };
 
 /// A step of a process takes microseconds. One that takes five of these looks never ends.
@@ -26,9 +27,13 @@ pub(super) fn search(
     test: Test,
     seeds: Box<dyn Iterator<Item = u64> + Send>,
     plan: Arc<dyn Fn(u64) -> Plan<()> + Send + Sync>,
+    checks_coverage: bool,
 ) -> Hunt<()> {
-    let processes = test.processes;
-    assert!((1..=Seat::COUNT_MAX).contains(&processes), "a simulation has 1 to 64 processes");
+    assert!(
+        test.shape.processes > 0 && test.shape.seats() <= Seat::COUNT_MAX,
+        "a simulation has 1 to 64 processes"
+    );
+    panics::install_hook();
     let watch = Arc::new(Watch::default());
     let (sender, result) = mpsc::channel();
     let worker = {
@@ -37,12 +42,13 @@ pub(super) fn search(
         let plans = seeds.map(move |seed| plan(seed));
         let work = move || {
             choose_mutant(mutant.as_deref());
-            drop(sender.send(Runner { test: &test, watch: &watch }.hunt(plans)));
+            let _observing = tracing::subscriber::set_default(watch.log.clone());
+            drop(sender.send(Runner { test: &test, watch: &watch }.hunt(plans, checks_coverage)));
         };
         thread::Builder::new().name("simulation".to_owned()).spawn(work)
     };
     let worker = worker.expect("the simulation needs a thread");
-    let (mut last, mut looks) = (watch.progress(), 0);
+    let (mut last, mut looks, mut reducing) = (watch.progress(), 0, 0_u32);
     loop {
         match result.recv_timeout(LOOK) {
             Ok(hunt) => return hunt,
@@ -54,6 +60,15 @@ pub(super) fn search(
                 let progress = watch.progress();
                 looks = if progress == last { looks + 1 } else { 0 };
                 last = progress;
+                reducing += u32::from(progress.reductions > 0);
+                if reducing % 5 == 4 {
+                    // Unlike `eprintln!`, this is not captured by the test harness.
+                    let Progress { seed, reductions, .. } = progress;
+                    let _ = writeln!(
+                        std::io::stderr(),
+                        "seed {seed} fails; minimising it, {reductions} runs so far"
+                    );
+                }
                 if looks == LOOKS_MAX {
                     // The thread cannot be stopped. It ends with the test program.
                     return stuck(progress, plan(progress.seed));
@@ -63,37 +78,64 @@ pub(super) fn search(
     }
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Run {
+    Plain,
+    /// With a trace and the logs of the processes.
+    Traced,
+    /// Traced, and checks only that the service starts.
+    Rehearsal,
+}
+
 /// Runs the plans of one simulation.
 struct Runner<'a> {
     test: &'a Test,
     watch: &'a Arc<Watch>,
 }
 
-impl<'a> Runner<'a> {
-    fn hunt(&self, plans: impl Iterator<Item = Plan<()>>) -> Hunt<()> {
-        let mut hunt = Hunt::default();
+impl Runner<'_> {
+    fn hunt(&self, plans: impl Iterator<Item = Plan<()>>, checks_coverage: bool) -> Hunt<()> {
+        let (mut hunt, mut first) = (Hunt::default(), None);
         for whole in plans {
             self.watch.run(whole.seed);
-            let report = self.sim(&whole).run_caught().0;
+            let report = self.run(&whole, Run::Plain);
             hunt.add(&report);
             if let Some(violation) = report.violation.clone() {
                 hunt.found = Some(self.explain(whole, &report, violation));
-                break;
+                return hunt;
             }
+            first.get_or_insert(whole);
         }
+        hunt.found =
+            first.filter(|_| checks_coverage).and_then(|plan| self.false_pass(plan, &hunt));
         hunt
     }
 
-    fn sim<'p>(&self, plan: &'p Plan<()>) -> Sim<'p, ServiceWorld<'a>> {
-        Sim::new(ServiceWorld::new(self.test, self.watch, plan), plan)
+    /// Why a hunt without a violation proves nothing, if that is so.
+    fn false_pass(&self, plan: Plan<()>, hunt: &Hunt<()>) -> Option<Found<()>> {
+        let calm = Plan { faults: Vec::new(), variant: 0, calm_at: 10 * SECOND, ..plan };
+        let report = self.run(&calm, Run::Rehearsal);
+        let is_idle = [OUTSIDE_CALLS, CLUSTER_CALLS]
+            .iter()
+            .all(|calls| !hunt.tally.coverage.contains_key(*calls));
+        let idle =
+            (is_idle && !self.test.allows_idle).then(|| Violation::new("the service works", IDLE));
+        let violation = report
+            .violation
+            .filter(|it| it.invariant == STARTS && !self.test.allows_restarts)
+            .or(idle)?;
+        Some(unreduced(calm, violation, report.nanos, readable(report.trace)))
     }
 
-    /// Runs a plan with a trace and the logs of the processes.
+    fn run(&self, plan: &Plan<()>, kind: Run) -> Report {
+        self.watch.log.begin_run(kind != Run::Plain);
+        let sim =
+            Sim::new(ServiceWorld::new(self.test, self.watch, plan, kind == Run::Rehearsal), plan);
+        if kind == Run::Plain { sim } else { sim.with_trace() }.run_caught().0
+    }
+
     fn traced(&self, plan: &Plan<()>) -> Report {
-        self.watch.trace(true);
-        let report = self.sim(plan).with_trace().run_caught().0;
-        self.watch.trace(false);
-        report
+        self.run(plan, Run::Traced)
     }
 
     /// Reduces a failing plan, if its run can be repeated.
@@ -118,40 +160,37 @@ impl<'a> Runner<'a> {
 
     /// The reduced plan and its trace; `None` if it does not fail each time.
     fn reduce(&self, whole: &Plan<()>) -> Option<(Minimised<()>, Vec<TraceEvent>)> {
-        quieten_panics();
+        panics::quieten();
         let run = |plan: &Plan<()>| {
             // Conditions may rest on the number of processes.
             if plan.nodes == whole.nodes {
-                self.sim(plan).run_caught().0
+                self.watch.reduce();
+                self.run(plan, Run::Plain)
             } else {
                 Report::default()
             }
         };
+        // The minimiser knows only the list of faults.
+        let mut simple = whole.clone();
+        for variant in [Variant::WrongClocks, Variant::Bootstrap] {
+            let without = Plan { variant: simple.variant & !(variant as u64), ..simple.clone() };
+            let broken = |plan| run(plan).violation.map(|it| it.invariant);
+            if self.test.minimise_runs > 0
+                && variant.is_in(whole)
+                && broken(&without) == broken(whole)
+            {
+                simple = without;
+            }
+        }
         let small =
-            Minimiser::new(run).runs_max(self.test.minimise_runs).goal(GOAL).minimise(whole)?;
+            Minimiser::new(run).runs_max(self.test.minimise_runs).goal(GOAL).minimise(&simple)?;
         let last = self.traced(&small.plan);
         let fails = last.violation.is_some_and(|it| it.invariant == small.violation.invariant);
         fails.then_some((small, last.trace))
     }
 }
 
-thread_local! {
-    static IS_QUIET: Cell<bool> = const { Cell::new(false) };
-}
-
-/// Prints no further panic of this thread: a reduction repeats the same panic hundreds of times.
-fn quieten_panics() {
-    static HOOK: Once = Once::new();
-    HOOK.call_once(|| {
-        let print = panic::take_hook();
-        panic::set_hook(Box::new(move |panic| {
-            if !IS_QUIET.get() {
-                print(panic);
-            }
-        }));
-    });
-    IS_QUIET.set(true);
-}
+const IDLE: &str = "in no run did the service call the outside world or quorate. If that is intended, call `allow_idle`";
 
 const CHANCE: &str = "\nThe same seed runs differently each time, so the run was not reduced. Usual \
     causes: the order of a `HashMap`, `select!` without `biased`, `std::time` in place of \
@@ -187,31 +226,3 @@ fn unreduced(
 
 /// When the minimiser may stop early.
 const GOAL: Goal = Goal { faults: 2, operations: 0 };
-
-/// The trace without the engine's own messages, and with the answers under the names of their
-/// calls.
-fn readable(trace: Vec<TraceEvent>) -> Vec<TraceEvent> {
-    let ended = |operation, outcome, label: &str| {
-        Some(TraceKind::Ended { operation, outcome, label: label.to_owned() })
-    };
-    let readable = |TraceEvent { at, what }| {
-        let what = match what {
-            TraceKind::Asked { request, .. } => {
-                ended(request, OperationOutcome::Ok, "the answer arrives")
-            }
-            TraceKind::Refused { request, .. } => {
-                ended(request, OperationOutcome::Unknown, "the answer finds no process")
-            }
-            TraceKind::Answered { .. }
-            | TraceKind::Connected { .. }
-            | TraceKind::Disconnected { .. }
-            | TraceKind::Sent { .. }
-            | TraceKind::Arrived { .. }
-            | TraceKind::Missed { .. }
-            | TraceKind::Disk { .. } => None,
-            what => Some(what),
-        }?;
-        Some(TraceEvent { at, what })
-    };
-    trace.into_iter().filter_map(readable).collect()
-}

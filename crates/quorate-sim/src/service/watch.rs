@@ -2,11 +2,15 @@
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use super::log::Log;
 use crate::{Seat, Violation};
 
 /// The progress of the runs, for the thread that waits for them.
 #[derive(Debug, Default)]
-pub(super) struct Watch(Mutex<Progress>);
+pub(super) struct Watch {
+    progress: Mutex<Progress>,
+    pub(super) log: Log,
+}
 
 /// What runs now.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -18,27 +22,27 @@ pub(super) struct Progress {
     steps: u64,
     /// Whether a service started a thread, which cannot be simulated.
     has_threads: bool,
-    /// Whether the run is traced, so that the logs of the processes are kept.
-    is_traced: bool,
+    /// The runs that have been spent on minimising a failure.
+    pub(super) reductions: u64,
 }
 
 impl Progress {
     /// The violation of a service that started a thread.
     pub(super) fn threads(&self) -> Option<Violation> {
         let text = "the service started a thread, with `spawn_blocking` or `tokio::fs`. Threads \
-            cannot be simulated.";
+            cannot be simulated: call the function directly, and model files behind `Outside`.";
         self.has_threads.then(|| Violation::new("no threads", text))
     }
 }
 
 impl Watch {
     fn lock(&self) -> MutexGuard<'_, Progress> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Keeps the logs of later runs, or not.
-    pub(super) fn trace(&self, is_traced: bool) {
-        self.lock().is_traced = is_traced;
+    /// A run that minimises a failure begins.
+    pub(super) fn reduce(&self) {
+        self.lock().reductions += 1;
     }
 
     /// The run of `seed` begins.
@@ -48,12 +52,12 @@ impl Watch {
         progress.seed = seed;
     }
 
-    /// The process on `seat` begins a step. Returns whether its log is kept.
-    pub(super) fn step(&self, seat: Seat) -> bool {
+    /// The process on `seat` begins a step.
+    pub(super) fn step(&self, seat: Seat) {
+        self.log.step(seat);
         let mut progress = self.lock();
         progress.steps += 1;
         progress.seat = Some(seat);
-        progress.is_traced
     }
 
     /// The service started a thread.

@@ -8,9 +8,12 @@ use std::sync::Arc;
 use quorate_core::Rng;
 use quorate_sim_engine::internal::{LocalClock, digest, random_majority, shorten};
 
+use super::log::Seen;
 use super::outside::{Answer, Call};
 use super::paused_runtime::PausedRuntime;
+use super::plan::{SECOND, Variant};
 use super::process::{End, Process};
+use super::wall_clock::WallClock;
 use super::watch::Watch;
 use super::{Observed, Test};
 use crate::{
@@ -22,6 +25,9 @@ use crate::{
 pub(super) struct ServiceWorld<'a> {
     test: &'a Test,
     watch: &'a Arc<Watch>,
+    plan: &'a Plan<()>,
+    /// Whether this is the run without faults, which checks that the service can start at all.
+    is_rehearsal: bool,
     outside: Box<dyn Observed>,
     /// Gives the outside world its clock.
     runtime: PausedRuntime,
@@ -34,10 +40,15 @@ pub(super) struct ServiceWorld<'a> {
     arrived: u64,
     /// The number of the last process on each seat.
     lives: BTreeMap<Seat, u32>,
+    /// The process at which faults aim, and whether it was chosen as the plan's variant asks.
     active: Rc<Cell<Option<Seat>>>,
+    is_aimed: bool,
+    /// The last error of each wall clock.
+    clock_errors: BTreeMap<Seat, i64>,
+    starts: BTreeMap<Seat, Starts>,
+    now: u64,
     found: Option<Violation>,
     is_settled: bool,
-    processes: u8,
     /// Whether all processes have run for [`MEETING`] without a fault.
     have_met: bool,
 }
@@ -56,6 +67,18 @@ enum Parcel {
     Answer(Answer),
 }
 
+/// How the starts of a process have ended.
+#[derive(Default)]
+struct Starts {
+    /// When the current one began.
+    since: Option<u64>,
+    is_booting: bool,
+    failures: u32,
+    longest_failed: u64,
+    error: String,
+    has_finished: bool,
+}
+
 /// A latency fault.
 struct Slow {
     from: SeatSet,
@@ -63,6 +86,10 @@ struct Slow {
     latency: Latency,
     until: u64,
 }
+
+pub(super) const STARTS: &str = "the service starts";
+pub(super) const CLUSTER_CALLS: &str = "calls to quorate";
+pub(super) const OUTSIDE_CALLS: &str = "outside calls";
 
 /// How long a run lasts at least after its last fault, so that late effects are seen: 5 s.
 const SETTLING: u64 = 5_000_000_000;
@@ -72,8 +99,19 @@ const MEETING: u64 = 1_000_000_000;
 const SETTLED: u64 = u64::MAX;
 
 impl<'a> ServiceWorld<'a> {
-    pub(super) fn new(test: &'a Test, watch: &'a Arc<Watch>, plan: &Plan<()>) -> Self {
+    pub(super) fn new(
+        test: &'a Test,
+        watch: &'a Arc<Watch>,
+        plan: &'a Plan<()>,
+        is_rehearsal: bool,
+    ) -> Self {
         Self {
+            plan,
+            is_rehearsal,
+            is_aimed: false,
+            clock_errors: BTreeMap::new(),
+            starts: BTreeMap::new(),
+            now: 0,
             test,
             watch,
             outside: (test.outside)(),
@@ -88,7 +126,6 @@ impl<'a> ServiceWorld<'a> {
             active: Rc::default(),
             found: None,
             is_settled: false,
-            processes: plan.nodes,
             have_met: false,
         }
     }
@@ -123,6 +160,86 @@ impl<'a> ServiceWorld<'a> {
         answer
     }
 
+    /// Points later faults at `seat`, if the plan aims at processes like it.
+    fn aim(&mut self, variant: Variant, seat: Seat) {
+        if variant.is_in(self.plan) && seat.0 < self.test.shape.processes {
+            self.active.set(Some(seat));
+            self.is_aimed = true;
+        }
+    }
+
+    fn observe(&mut self, seat: Seat, seen: Seen, cx: &mut Context<Answer>) {
+        match seen {
+            Seen::Line(line) => {
+                cx.note(|| TraceKind::Note { text: shorten(format!("{seat} logs: {line}")) });
+            }
+            Seen::Elected => {
+                cx.cover("elections");
+                self.aim(Variant::AimsAtLeader, seat);
+            }
+            Seen::JobRun(name) => cx.cover(&format!("runs of the job {name}")),
+            Seen::Call { outcome, holds_lock, label } => {
+                cx.cover(CLUSTER_CALLS);
+                if holds_lock {
+                    self.aim(Variant::AimsAtHolder, seat);
+                }
+                // `readable` numbers these calls.
+                if let Some(label) = label {
+                    cx.note(|| TraceKind::Ended {
+                        operation: 0,
+                        outcome,
+                        label: shorten(format!("{seat} {label}")),
+                    });
+                }
+            }
+        }
+    }
+
+    fn observe_process(&mut self, seat: Seat, process: &Process, cx: &mut Context<Answer>) {
+        let error = process.machine.wall.error(process.now);
+        if self.clock_errors.insert(seat, error).unwrap_or(0) != error {
+            cx.cover("steps of wall clocks");
+            cx.note(|| TraceKind::Note {
+                text: format!(
+                    "the wall clock of {seat} is now off by {:+.1} s",
+                    error as f64 / 1e9
+                ),
+            });
+        }
+        let starts = self.starts.entry(seat).or_default();
+        if std::mem::take(&mut starts.is_booting) {
+            starts.since = Some(cx.time());
+        }
+        match process.end() {
+            Some(End::Done) if starts.since.is_some() => {
+                (starts.has_finished, starts.since) = (true, None);
+                cx.note(|| TraceKind::Note { text: format!("the service of {seat} returns") });
+            }
+            Some(End::Failed(error)) => {
+                if let Some(since) = starts.since.take() {
+                    starts.failures += 1;
+                    starts.longest_failed = starts.longest_failed.max(cx.time() - since);
+                    error.clone_into(&mut starts.error);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// A process that keeps failing, and whose last start has not outlasted the others.
+    fn never_started(&self) -> Option<Violation> {
+        let (seat, starts) = self.starts.iter().find(|(_, starts)| {
+            let is_young = starts
+                .since
+                .is_none_or(|since| self.now - since <= 2 * starts.longest_failed + SECOND);
+            starts.failures >= 2 && !starts.has_finished && is_young
+        })?;
+        Some(Violation::new(
+            STARTS,
+            format!("{seat} fails at every start, even without faults: {}", starts.error),
+        ))
+    }
+
     /// The first condition that is violated now.
     fn violated(&self) -> Option<Violation> {
         let broken = self.test.always.iter().find(|(_, holds)| !holds(&*self.outside));
@@ -143,14 +260,28 @@ impl World for ServiceWorld<'_> {
     fn boot(&mut self, boot: Boot, out: &mut Effects<Call>) -> Result<Process, BootRefused> {
         self.lives.insert(boot.seat, boot.life);
         let (active, watch) = (Rc::clone(&self.active), Arc::clone(self.watch));
-        Process::start(&boot, &self.test.service, active, watch, out)
-            .map_err(|error| BootRefused::Never(error.to_string()))
+        self.starts.entry(boot.seat).or_default().is_booting = true;
+        let Test { shape, service, client, started, .. } = self.test;
+        let run = client.as_ref().filter(|_| boot.seat.0 >= shape.processes).unwrap_or(service);
+        let start = |host: &_| run(&boot, *shape, Variant::Bootstrap.is_in(self.plan), host);
+        Process::start(
+            &boot,
+            start,
+            WallClock::new(*started, self.plan, boot.seat),
+            active,
+            watch,
+            out,
+        )
+        .map_err(|error| BootRefused::Never(error.to_string()))
     }
 
     /// A call has left its process.
     fn answered(&mut self, sender: u64, call: Call, cx: &mut Context<Answer>) {
         let (seat, life) = (Seat(sender as u8), (sender >> 8) as u32);
-        self.active.set(Some(seat));
+        if !self.is_aimed && seat.0 < self.test.shape.processes {
+            self.active.set(Some(seat));
+        }
+        cx.cover(OUTSIDE_CALLS);
         self.calls += 1;
         let operation = self.calls;
         cx.note(|| TraceKind::Began {
@@ -163,6 +294,7 @@ impl World for ServiceWorld<'_> {
 
     fn timer(&mut self, token: u64, cx: &mut Context<Answer>) {
         if token == SETTLED {
+            self.now = cx.time();
             self.is_settled = true;
         }
         // After a violation the outside world stays as it is.
@@ -194,15 +326,23 @@ impl World for ServiceWorld<'_> {
         process: &mut Process,
         cx: &mut Context<Answer>,
     ) -> Result<(), Violation> {
-        let all = SeatSet::first(self.processes);
-        self.have_met |= cx.alive() == all && cx.quiet_for() >= MEETING;
-        for line in process.log.take() {
-            cx.note(|| TraceKind::Note { text: shorten(format!("{seat} logs: {line}")) });
+        self.now = cx.time();
+        self.have_met |= cx.alive() == SeatSet::first(self.plan.nodes) && cx.quiet_for() >= MEETING;
+        for (seat, seen) in self.watch.log.take() {
+            self.observe(seat, seen, cx);
         }
+        self.observe_process(seat, process, cx);
         if let Some(End::Panicked(message)) = process.end() {
             return Err(Violation::new(Violation::PANIC, message));
         }
+        if let Some(message) = process.panic.take().filter(|_| !self.test.allows_panics) {
+            return Err(Violation::new(
+                Violation::PANIC,
+                format!("{message} (in a task of {seat})"),
+            ));
+        }
         if self.found.is_none() && process.calls.tell(&mut *self.outside) {
+            cx.cover(OUTSIDE_CALLS);
             self.found = self.violated();
         }
         let found = self.watch.progress().threads().or_else(|| self.found.clone());
@@ -226,10 +366,13 @@ impl World for ServiceWorld<'_> {
 
     fn core(&mut self, nodes: u8, rng: &mut Rng) -> SeatSet {
         // A cluster exists only once all its first members have met.
-        if self.have_met && !self.test.all_return {
-            random_majority(nodes, rng)
+        let (all, processes) = (SeatSet::first(nodes), self.test.shape.processes);
+        if self.have_met
+            && !(self.test.all_return || self.is_rehearsal || Variant::Bootstrap.is_in(self.plan))
+        {
+            random_majority(processes, rng).union(all.minus(SeatSet::first(processes)))
         } else {
-            SeatSet::first(nodes)
+            all
         }
     }
 
@@ -239,7 +382,7 @@ impl World for ServiceWorld<'_> {
     }
 
     fn is_satisfied(&self) -> bool {
-        self.found.is_some() || self.is_settled && self.missed().is_none()
+        self.found.is_some() || self.is_settled && (self.is_rehearsal || self.missed().is_none())
     }
 
     fn unsatisfied(&self) -> Violation {
@@ -248,6 +391,17 @@ impl World for ServiceWorld<'_> {
     }
 
     fn finished(&mut self) -> Result<(), Violation> {
-        self.found.take().map_or(Ok(()), Err)
+        let at_end = || {
+            self.test
+                .at_end
+                .iter()
+                .find_map(|(text, check)| Some(Violation::new(text, check(&*self.outside).err()?)))
+        };
+        let found = if self.is_rehearsal {
+            self.never_started()
+        } else {
+            self.found.take().or_else(at_end)
+        };
+        found.map_or(Ok(()), Err)
     }
 }

@@ -7,6 +7,8 @@ mod collections;
 mod collections_under_faults;
 mod examples;
 mod failover;
+mod false_passes;
+mod faults;
 mod jobs;
 mod link_suite;
 mod locks;
@@ -18,6 +20,8 @@ mod promises;
 mod replicas;
 mod runner;
 mod scene;
+#[cfg(feature = "axum")]
+mod shop;
 mod sources;
 mod tricky_link;
 mod upgrade;

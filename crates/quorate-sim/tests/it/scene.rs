@@ -126,7 +126,7 @@ where
             std::future::pending::<()>().await;
         }
     };
-    let hunt = service(3, move || shared.clone(), run).plan(plan);
+    let hunt = service(3, move || shared.clone(), run).allow_panics().plan(plan);
     assert!(hunt.found.is_none(), "{hunt}");
     // The simulator ends each run with faults of its own choice.
     notes.0.lock().expect("no panic").retain(|note| note.0 < seconds * 1_000);

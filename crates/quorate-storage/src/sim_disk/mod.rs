@@ -109,7 +109,30 @@ impl SimDisk {
     /// The disk for a node. The next crash invalidates it and every file opened through it.
     #[must_use]
     pub fn attach(&self) -> Box<dyn Disk> {
-        Box::new(Attached { disk: self.clone(), epoch: self.0.lock().epoch })
+        Box::new(Attached { disk: self.clone(), epoch: self.0.lock().epoch, prefix: String::new() })
+    }
+
+    /// Like [`attach`](Self::attach), for a subdirectory. Its files are hidden from the top directory.
+    #[must_use]
+    pub fn attach_in(&self, directory: &str) -> Box<dyn Disk> {
+        Box::new(Attached {
+            disk: self.clone(),
+            epoch: self.0.lock().epoch,
+            prefix: format!("{directory}/"),
+        })
+    }
+
+    /// Notes whether the process acknowledges writes before their sync. This stands in for the file in which a real node
+    /// notes the boot ID of its machine.
+    pub fn trust_memory(&self, trusts: bool) {
+        let mut state = self.0.lock();
+        (state.trusts_memory, state.has_lost_memory) = (trusts, false);
+    }
+
+    /// Whether the power has failed since [`trust_memory(true)`](Self::trust_memory).
+    #[must_use]
+    pub fn has_lost_memory(&self) -> bool {
+        self.0.lock().has_lost_memory
     }
 
     /// Ends the process that uses the disk, with or without a power failure. Cancels all injected
@@ -246,9 +269,15 @@ impl SimDisk {
 struct Attached {
     disk: SimDisk,
     epoch: u64,
+    /// Empty, or a subdirectory with its slash.
+    prefix: String,
 }
 
 impl Attached {
+    fn path(&self, name: &str) -> String {
+        format!("{}{name}", self.prefix)
+    }
+
     fn with<T>(&self, act: impl FnOnce(&mut State) -> io::Result<T>) -> io::Result<T> {
         let mut state = self.disk.0.lock();
         if state.epoch != self.epoch {
@@ -272,23 +301,30 @@ impl Attached {
 
 impl Disk for Attached {
     fn names(&self) -> io::Result<Vec<String>> {
-        self.with(|state| Ok(state.names()))
+        let own = |name: &String| {
+            Some(name.strip_prefix(&self.prefix).filter(|name| !name.contains('/'))?.to_owned())
+        };
+        self.with(|state| Ok(state.names().iter().filter_map(own).collect()))
     }
 
     fn open(&mut self, name: &str) -> io::Result<Box<dyn DiskFile>> {
+        let name = &self.path(name);
         let inode = match self.with(|state| Ok(state.find(name).ok()))? {
             Some(inode) => inode,
             None => self.change(|state| Ok(state.open(name)))?,
         };
-        Ok(Box::new(SimFile { disk: Self { disk: self.disk.clone(), epoch: self.epoch }, inode }))
+        Ok(Box::new(SimFile {
+            disk: Self { disk: self.disk.clone(), epoch: self.epoch, prefix: String::new() },
+            inode,
+        }))
     }
 
     fn rename(&mut self, from: &str, to: &str) -> io::Result<()> {
-        self.change(|state| state.rename(from, to))
+        self.change(|state| state.rename(&self.path(from), &self.path(to)))
     }
 
     fn remove(&mut self, name: &str) -> io::Result<()> {
-        self.change(|state| state.remove(name))
+        self.change(|state| state.remove(&self.path(name)))
     }
 
     fn sync_names(&mut self) -> io::Result<()> {

@@ -32,6 +32,9 @@ pub(super) struct State {
     pub(super) operations_left: Option<u64>,
     pub(super) capacity: Option<u64>,
     pub(super) counters: DiskCounters,
+    /// Whether the process counts writes before their sync, and whether the power has failed since it said so.
+    pub(super) trusts_memory: bool,
+    pub(super) has_lost_memory: bool,
 }
 
 impl State {
@@ -165,6 +168,7 @@ impl State {
         self.epoch += 1;
         self.operations_left = None;
         self.faults.clear();
+        self.has_lost_memory |= self.trusts_memory && mode != CrashMode::LoseNone;
         match mode {
             // The kernel keeps running and still has every page and name.
             CrashMode::LoseNone => return,

@@ -8,14 +8,16 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use parking_lot::{Mutex, MutexGuard};
-use quorate_storage::Journal;
+use quorate_storage::{Journal, SimDisk};
 use tokio::sync::Notify;
 
 mod segment;
 mod sockets;
+mod user_sockets;
 
-pub use sockets::connect_simulated;
+pub use sockets::{Stream as SimulatedStream, connect_simulated};
 pub(crate) use sockets::{TcpListener, TcpStream, UdpSocket};
+pub use user_sockets::SimulatedListener;
 
 use sockets::{Connection, Inbox, Peer};
 
@@ -33,7 +35,9 @@ struct State {
     /// The ports on which it receives datagrams.
     receiving: BTreeMap<u16, sockets::Receiving>,
     sent: Vec<Sent>,
-    disk: Option<Box<dyn DiskWork>>,
+    disk: Option<SimDisk>,
+    /// The journals of the process. `None` while one is in use, and after it has stopped.
+    journals: Vec<Option<Box<dyn DiskWork>>>,
     /// Signals that ask the process to stop.
     stop: Arc<Notify>,
 }
@@ -103,8 +107,20 @@ impl SimulatedHost {
             receiving: BTreeMap::new(),
             sent: Vec::new(),
             disk: None,
+            journals: Vec::new(),
             stop: Arc::default(),
         })))
+    }
+
+    /// Gives the machine a disk for files other than the node's journal.
+    #[must_use]
+    pub fn with_disk(self, disk: SimDisk) -> Self {
+        self.lock().disk = Some(disk);
+        self
+    }
+
+    pub(crate) fn disk(&self) -> Option<SimDisk> {
+        self.lock().disk.clone()
     }
 
     /// Runs `process` on this machine: sockets and storage in this thread are its own meanwhile.
@@ -140,7 +156,8 @@ impl SimulatedHost {
         self.lock().stop.notify_one();
     }
 
-    pub(crate) async fn stop_signal(&self) {
+    /// Waits for that signal.
+    pub async fn stop_signal(&self) {
         let stop = self.lock().stop.clone();
         stop.notified().await;
     }
@@ -169,35 +186,41 @@ impl SimulatedHost {
 
     /// Lets the storage write submitted records.
     pub fn write(&self) {
-        self.with_disk(|disk| disk.write());
+        self.each_journal(|journal| journal.write());
     }
 
     /// Lets the storage make the written records durable.
     pub fn sync(&self) {
-        self.with_disk(|disk| disk.sync());
+        self.each_journal(|journal| journal.sync());
     }
 
     /// Lets the storage report the durable records to the node.
     pub fn report(&self) {
-        if self.with_disk(|disk| disk.report()) == Some(true) {
-            self.submitted();
-        }
+        self.each_journal(|journal| {
+            if journal.report() {
+                self.submitted();
+            }
+        });
     }
 
     /// The storage calls the node, so the state is not locked meanwhile.
-    fn with_disk<T>(&self, work: impl FnOnce(&mut dyn DiskWork) -> T) -> Option<T> {
-        let mut disk = self.detach_disk()?;
-        let result = work(&mut *disk);
-        self.attach_disk(disk);
-        Some(result)
+    fn each_journal(&self, work: impl Fn(&mut dyn DiskWork)) {
+        let count = self.lock().journals.len();
+        for index in 0..count {
+            let Some(mut journal) = self.detach_journal(index) else { continue };
+            work(&mut *journal);
+            self.lock().journals[index] = Some(journal);
+        }
     }
 
-    pub(crate) fn detach_disk(&self) -> Option<Box<dyn DiskWork>> {
-        self.lock().disk.take()
+    pub(crate) fn detach_journal(&self, index: usize) -> Option<Box<dyn DiskWork>> {
+        self.lock().journals[index].take()
     }
 
-    pub(crate) fn attach_disk(&self, disk: Box<dyn DiskWork>) {
-        self.lock().disk = Some(disk);
+    pub(crate) fn attach_journal(&self, journal: Box<dyn DiskWork>) -> usize {
+        let journals = &mut self.lock().journals;
+        journals.push(Some(journal));
+        journals.len() - 1
     }
 
     pub(crate) fn submitted(&self) {

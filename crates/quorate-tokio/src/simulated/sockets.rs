@@ -47,7 +47,7 @@ pub(crate) struct Port {
 
 /// One side of a simulated connection.
 #[derive(Debug)]
-pub(crate) struct Stream {
+pub struct Stream {
     host: SimulatedHost,
     connection: Connection,
 }
@@ -122,6 +122,9 @@ impl State {
 
     fn segment_to(&mut self, to: IpAddr, segment: &Segment) {
         let bytes = quorate_wire::encode(segment).expect("a segment has an encoding");
+        if to == self.address {
+            return self.segment(to, &bytes);
+        }
         self.sent.push(Sent::Segment { to, bytes });
     }
 
@@ -209,10 +212,10 @@ impl State {
     fn poll_open(&mut self, to: SocketAddr, cx: &Context<'_>) -> Poll<io::Result<Connection>> {
         let is_own = to.ip() == self.address;
         let peer = self.peers.entry(to.ip()).or_default();
-        if peer.refuses || is_own {
+        if peer.refuses {
             return Poll::Ready(Err(ErrorKind::ConnectionRefused.into()));
         }
-        if !peer.is_reachable {
+        if !peer.is_reachable && !is_own {
             peer.waiting.push(cx.waker().clone());
             return Poll::Pending;
         }
@@ -231,8 +234,18 @@ impl TcpStream {
         let Some(host) = SimulatedHost::current() else {
             return net::TcpStream::connect(to).await.map(Self::Real);
         };
+        // A client then uses another node, and so meets the faults of the network.
+        if to.ip() == host.lock().address {
+            return Err(ErrorKind::ConnectionRefused.into());
+        }
+        Stream::connect(host, to).await.map(Self::Simulated)
+    }
+}
+
+impl Stream {
+    pub(super) async fn connect(host: SimulatedHost, to: SocketAddr) -> io::Result<Self> {
         let connection = poll_fn(|cx| host.lock().poll_open(to, cx)).await?;
-        let stream = Stream { host, connection };
+        let stream = Self { host, connection };
         poll_fn(|cx| match stream.host.lock().connections.get_mut(&connection) {
             None => Poll::Ready(Err(io::Error::from(ErrorKind::ConnectionRefused))),
             Some(inbox) if inbox.is_accepted => Poll::Ready(Ok(())),
@@ -242,7 +255,7 @@ impl TcpStream {
             }
         })
         .await?;
-        Ok(Self::Simulated(stream))
+        Ok(stream)
     }
 }
 
@@ -257,15 +270,40 @@ pub async fn connect_simulated(to: SocketAddr) -> Option<io::Result<quorate_tls:
 }
 
 impl Port {
-    fn bind(host: SimulatedHost, wanted: SocketAddr, is_tcp: bool) -> io::Result<Self> {
+    pub(super) fn bind(host: SimulatedHost, wanted: SocketAddr, is_tcp: bool) -> io::Result<Self> {
         let mut state = host.lock();
-        let address = SocketAddr::new(state.address, wanted.port());
-        let is_taken = match is_tcp {
-            true => state.listening.insert(address.port(), Accepting::default()).is_some(),
-            false => state.receiving.insert(address.port(), Receiving::default()).is_some(),
-        };
+        let (address, port) = (SocketAddr::new(state.address, wanted.port()), wanted.port());
+        match is_tcp {
+            true if !state.listening.contains_key(&port) => {
+                drop(state.listening.insert(port, Accepting::default()));
+            }
+            false if !state.receiving.contains_key(&port) => {
+                drop(state.receiving.insert(port, Receiving::default()));
+            }
+            _ => return Err(ErrorKind::AddrInUse.into()),
+        }
         drop(state);
-        if is_taken { Err(ErrorKind::AddrInUse.into()) } else { Ok(Self { host, address, is_tcp }) }
+        Ok(Self { host, address, is_tcp })
+    }
+
+    pub(super) const fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    pub(super) async fn accept(&self) -> (Stream, SocketAddr) {
+        let connection = poll_fn(|cx| {
+            let mut state = self.host.lock();
+            let Some(accepting) = state.listening.get_mut(&self.address.port()) else {
+                return Poll::Pending;
+            };
+            accepting.waker = Some(cx.waker().clone());
+            accepting.waiting.pop_front().map_or(Poll::Pending, Poll::Ready)
+        })
+        .await;
+        (
+            Stream { host: self.host.clone(), connection },
+            SocketAddr::new(connection.peer, connection.port),
+        )
     }
 }
 
@@ -273,7 +311,10 @@ impl Drop for Port {
     fn drop(&mut self) {
         let (mut state, port) = (self.host.lock(), self.address.port());
         if self.is_tcp {
-            state.listening.remove(&port);
+            for unaccepted in state.listening.remove(&port).into_iter().flat_map(|it| it.waiting) {
+                state.break_off(unaccepted);
+                state.part(unaccepted, Part::Refused);
+            }
         } else {
             state.receiving.remove(&port);
         }
@@ -296,24 +337,15 @@ impl TcpListener {
     }
 
     pub(crate) async fn accept(&self) -> io::Result<(TcpStream, SocketAddr)> {
-        let Port { host, address, .. } = match self {
+        match self {
             Self::Real(listener) => {
-                let (stream, from) = listener.accept().await?;
-                return Ok((TcpStream::Real(stream), from));
+                listener.accept().await.map(|(stream, from)| (TcpStream::Real(stream), from))
             }
-            Self::Simulated(port) => port,
-        };
-        let connection = poll_fn(|cx| {
-            let mut state = host.lock();
-            let Some(accepting) = state.listening.get_mut(&address.port()) else {
-                return Poll::Pending;
-            };
-            accepting.waker = Some(cx.waker().clone());
-            accepting.waiting.pop_front().map_or(Poll::Pending, Poll::Ready)
-        })
-        .await;
-        let from = SocketAddr::new(connection.peer, connection.port);
-        Ok((TcpStream::Simulated(Stream { host: host.clone(), connection }), from))
+            Self::Simulated(port) => {
+                let (stream, from) = port.accept().await;
+                Ok((TcpStream::Simulated(stream), from))
+            }
+        }
     }
 }
 
@@ -374,6 +406,7 @@ impl AsyncRead for Stream {
         let Some(inbox) = state.connections.get_mut(&self.connection) else {
             return Poll::Ready(Err(ErrorKind::ConnectionReset.into()));
         };
+        let before = buffer.filled().len();
         while let Some(data) = inbox.data.front_mut()
             && buffer.remaining() > 0
         {
@@ -384,7 +417,7 @@ impl AsyncRead for Stream {
                 inbox.data.pop_front();
             }
         }
-        if !buffer.filled().is_empty() || inbox.has_ended {
+        if buffer.filled().len() > before || buffer.remaining() == 0 || inbox.has_ended {
             return Poll::Ready(Ok(()));
         }
         inbox.waker = Some(cx.waker().clone());

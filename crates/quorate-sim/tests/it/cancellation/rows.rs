@@ -221,6 +221,12 @@ fn guards<L: TestLink>() -> Vec<Row<L>> {
             let lock = t.state.lock(t.key(), TTL).await.unwrap();
             assert!(matches!(t.attempt(lock.release()).await, None | Some(Ok(()))));
         },
+        "Lock::store_id" => {
+            let lock = t.state.lock(t.key(), TTL).await.unwrap();
+            let first = t.attempt(lock.store_id()).await;
+            let id = lock.store_id().await;
+            assert!(id.is_ok() && first.is_none_or(|first| first == id));
+        },
         "Lock::run" => {
             let lock = t.state.lock(t.key(), TTL).await.unwrap();
             assert_ne!(t.attempt(lock.run(|_| sleep(SOON / 5))).await, Some(None));

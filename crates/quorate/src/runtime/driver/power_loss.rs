@@ -5,8 +5,8 @@ use std::path::Path;
 use std::{fs, io};
 
 use quorate_core::Durability;
-use quorate_storage::Journal;
-use quorate_tokio::{StateDir, entropy};
+use quorate_storage::{Journal, SimDisk};
+use quorate_tokio::{StateDir, entropy, simulated_disk};
 
 use super::start_error::StartError;
 
@@ -16,9 +16,9 @@ use super::start_error::StartError;
 /// still has all written data. After a reboot of the machine, the last acknowledged entries may be
 /// gone.
 #[derive(Debug)]
-pub(super) struct PowerMark {
-    directory: StateDir,
-    run: String,
+pub(super) enum PowerMark {
+    File { directory: StateDir, run: String },
+    Simulated(SimDisk),
 }
 
 impl PowerMark {
@@ -28,6 +28,9 @@ impl PowerMark {
         data: Option<&Path>,
         durability: Durability,
     ) -> Result<(Option<Self>, bool), StartError> {
+        if let Some(disk) = simulated_disk() {
+            return Ok((Some(Self::Simulated(disk.clone())), disk.has_lost_memory()));
+        }
         let Some(data) = data else {
             return match durability {
                 Durability::Fsync => Ok((None, false)),
@@ -48,14 +51,20 @@ impl PowerMark {
                 true
             }
         };
-        Ok((Some(Self { directory, run }), is_lost))
+        Ok((Some(Self::File { directory, run }), is_lost))
     }
 
     /// Writes the mark of this start: after a loss was handled, and before any entry counts early.
     /// Blocks on the disk.
     pub(super) fn leave(&mut self, durability: Durability) -> io::Result<()> {
-        let mark = (durability == Durability::Memory).then_some(&self.run);
-        self.directory.write(FILE, &mark)
+        let trusts_memory = durability == Durability::Memory;
+        match self {
+            Self::File { directory, run } => {
+                return directory.write(FILE, &trusts_memory.then_some(run));
+            }
+            Self::Simulated(disk) => disk.trust_memory(trusts_memory),
+        }
+        Ok(())
     }
 
     /// Removes the mark if all entries of `journal` are on the disk. Blocks on the disk.
@@ -63,7 +72,7 @@ impl PowerMark {
         if journal.is_poisoned() || journal.is_unsynced() {
             return;
         }
-        if let Err(error) = self.directory.write(FILE, &None::<String>) {
+        if let Err(error) = self.leave(Durability::Fsync) {
             tracing::warn!(%error, "the next reboot of this machine will count as a power loss");
         }
     }
@@ -83,7 +92,7 @@ const FILE: &str = "run";
 #[cfg(test)]
 mod tests {
     use quorate_core::{Ballot, Record};
-    use quorate_storage::{Options, SimDisk};
+    use quorate_storage::Options;
 
     use super::*;
 
@@ -101,7 +110,7 @@ mod tests {
         assert!(!open(Durability::Memory), "the process died, and not the machine");
         let in_another_run = || {
             let directory = StateDir::open(data.path().join(SUBDIRECTORY)).unwrap();
-            let mut mark = PowerMark { directory, run: "another run".to_owned() };
+            let mut mark = PowerMark::File { directory, run: "another run".to_owned() };
             mark.leave(Durability::Memory).unwrap();
             mark
         };

@@ -385,6 +385,7 @@ async fn start_merged(
     if config.replication.mode != crate::ReplicationMode::MultiMaster || config.cluster.witness {
         return Ok(None);
     }
-    let data_dir = config.node.data_dir.as_ref().ok_or(StartError::NoDataDir)?;
-    Ok(Some(MergedData::start(data_dir, me).await?))
+    let simulated = || quorate_tokio::simulated_disk().map(|_| PathBuf::new());
+    let data_dir = config.node.data_dir.clone().or_else(simulated).ok_or(StartError::NoDataDir)?;
+    Ok(Some(MergedData::start(&data_dir, me).await?))
 }

@@ -1,0 +1,52 @@
+//! Notices the panics of every task on the simulation's thread. tokio would catch those of spawned tasks silently.
+
+use std::cell::{Cell, RefCell};
+use std::panic;
+use std::sync::Once;
+
+use quorate_core::panic_message;
+
+thread_local! {
+    static FIRST: RefCell<Option<String>> = const { RefCell::new(None) };
+    static IS_QUIET: Cell<bool> = const { Cell::new(false) };
+}
+
+pub(super) fn install_hook() {
+    static HOOK: Once = Once::new();
+    HOOK.call_once(|| {
+        let print = panic::take_hook();
+        panic::set_hook(Box::new(move |panic| {
+            let file = panic.location().map_or("", |location| location.file());
+            let text = explained(panic_message(panic.payload()), file);
+            // This fails only while a thread exits.
+            let _ = FIRST.try_with(|first| first.replace_with(|first| first.take().or(Some(text))));
+            if !IS_QUIET.get() {
+                print(panic);
+            }
+        }));
+    });
+}
+
+/// Prints no further panic of this thread: a reduction repeats the same panic hundreds of times.
+pub(super) fn quieten() {
+    IS_QUIET.set(true);
+}
+
+/// The message of the first panic on this thread since the last call.
+pub(super) fn take() -> Option<String> {
+    FIRST.take()
+}
+
+/// Replaces tokio's advice to enable I/O, which a simulated service cannot follow.
+fn explained(message: &str, file: &str) -> String {
+    let text = match message.contains("enable_io") || message.contains("signal driver") {
+        false => message,
+        true if file.contains("signal") => {
+            "the service waits for a real signal. Use `Me::terminated`, or `run_until_signal` of the node or its runner"
+        }
+        true => {
+            "the service uses a real socket. Use `Me::listen` and `Me::connect`, and model a database behind `Outside`"
+        }
+    };
+    text.to_owned()
+}

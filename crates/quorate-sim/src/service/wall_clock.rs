@@ -1,0 +1,44 @@
+//! [`WallClock`]: the date that a simulated machine believes in.
+
+use std::time::Duration;
+
+use quorate_core::{Instant, Rng};
+
+use super::plan::Variant;
+use crate::{Plan, Seat};
+
+/// A wall clock that may start wrong and step in both directions, until the faults end.
+#[derive(Debug, Clone)]
+pub(super) struct WallClock {
+    started: Duration,
+    /// From each of these times on, the clock is off by so many nanoseconds.
+    errors: Vec<(u64, i64)>,
+}
+
+impl WallClock {
+    pub(super) fn new(started: Duration, plan: &Plan<()>, seat: Seat) -> Self {
+        let (mut rng, mut errors) =
+            (Rng::stream(plan.seed, &format!("wall clock {seat}")), Vec::new());
+        if Variant::WrongClocks.is_in(plan) && rng.chance(600_000) {
+            for step in 0..rng.between(1, 3) {
+                let at = if step == 0 { 0 } else { rng.below(plan.calm_at.max(1)) };
+                let most = [2, 90, 600][rng.index(3)] * 1_000_000_000;
+                errors.push((at, rng.below(2 * most).cast_signed() - most.cast_signed()));
+            }
+            errors.sort_unstable();
+            errors.push((plan.calm_at, 0));
+        }
+        Self { started, errors }
+    }
+
+    /// By how many nanoseconds the clock is ahead at `now`.
+    pub(super) fn error(&self, now: Instant) -> i64 {
+        self.errors.iter().rfind(|(at, _)| *at <= now.as_nanos()).map_or(0, |(_, error)| *error)
+    }
+
+    pub(super) fn since_1970(&self, now: Instant) -> Duration {
+        let (right, error) = (self.started + now.since(Instant::ZERO), self.error(now));
+        let by = Duration::from_nanos(error.unsigned_abs());
+        if error < 0 { right.saturating_sub(by) } else { right + by }
+    }
+}

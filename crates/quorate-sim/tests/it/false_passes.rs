@@ -1,0 +1,121 @@
+//! A hunt passes only if the service ran, and its report says what happened.
+
+use std::future::pending;
+use std::time::{Duration, UNIX_EPOCH};
+
+use quorate::Config;
+use quorate_sim::service;
+use quorate_sim::service::{Me, Simulation};
+use tokio::time::sleep;
+
+fn failure(simulation: Simulation<u32>) -> String {
+    simulation
+        .minimise_runs(0)
+        .seeds(0..3)
+        .found
+        .expect("it must not pass")
+        .small
+        .violation
+        .to_string()
+}
+
+#[test]
+fn a_panic_in_a_spawned_task_fails_unless_it_is_allowed() {
+    let simulation = || {
+        service(1, u32::default, |me| async move {
+            tokio::spawn(async { panic!("a handler") });
+            me.outside().call(|calls| *calls += 1).await;
+        })
+    };
+    assert_eq!(failure(simulation()), "panic: a handler (in a task of n0)");
+    assert!(simulation().allow_panics().seeds(0..3).found.is_none());
+}
+
+#[test]
+fn a_service_that_fails_at_every_start_does_not_pass() {
+    let text = failure(service(2, u32::default, |me| async move {
+        me.outside().call(|calls| *calls += 1).await;
+        if me.index() == 1 { Err("no such table") } else { pending::<Result<(), _>>().await }
+    }));
+    assert!(text.contains("n1 fails at every start") && text.contains("no such table"), "{text}");
+}
+
+#[test]
+fn a_service_that_does_nothing_fails_unless_it_is_allowed() {
+    let simulation = || {
+        service(3, u32::default, |me| async move {
+            let node = me.node(Config::builder().enable_state().build()?).await?;
+            anyhow::Ok(node.run_until_signal().await?)
+        })
+    };
+    assert!(failure(simulation()).contains("`allow_idle`"));
+    assert!(simulation().allow_idle().seeds(0..3).found.is_none());
+}
+
+#[test]
+fn a_real_socket_or_signal_names_its_replacement() {
+    let socket = service(1, u32::default, |_| async {
+        tokio::net::TcpListener::bind("127.0.0.1:0").await.map(drop)
+    });
+    assert!(failure(socket).contains("`Me::listen`"));
+    assert!(
+        failure(service(1, u32::default, |_| tokio::signal::ctrl_c())).contains("`Me::terminated`")
+    );
+}
+
+/// On 2026-03-29, the clocks in Berlin jump from 02:00 to 03:00, at 01:00 UTC.
+#[test]
+fn a_nightly_job_fires_across_a_daylight_saving_change_and_is_counted() {
+    let nightly = |me: Me<u32>| async move {
+        let node = me.node(Config::builder().enable_state().build()?).await?;
+        let work = |_| {
+            let report = me.outside().call(|reports| *reports += 1);
+            async {
+                report.await;
+                Ok(())
+            }
+        };
+        anyhow::Ok(node.job("report").cron("0 2 * * *", "Europe/Berlin").run(work).await?)
+    };
+    let hunt = service(3, u32::default, nightly)
+        .starting_at(UNIX_EPOCH + Duration::from_secs(1_774_746_000 - 50))
+        .lasting(Duration::from_secs(60))
+        .with_correct_clocks()
+        .seeds(0..3);
+    let text = hunt.to_string();
+    assert!(hunt.found.is_none() && hunt.nanos >= 3 * 60_000_000_000, "{text}");
+    for part in ["runs of the job \"report\"", "elections", "outside calls"] {
+        assert!(text.contains(part), "{text}");
+    }
+}
+
+#[test]
+fn the_timeline_shows_the_write_with_the_unknown_outcome_and_folds_polling() {
+    let retry = |me: Me<u64>| async move {
+        let node = me.node(Config::builder().enable_state().build()?).await?;
+        let state = node.state().within(Duration::from_millis(300));
+        for round in 0.. {
+            let key = format!("{}/{round}", me.seed());
+            while state.set(&key, "").await.is_err() {
+                sleep(Duration::from_millis(50)).await;
+            }
+            for _ in 0..30 {
+                me.outside().call(|_| ()).await;
+            }
+            let version = state.get(&key).await.ok().flatten().map_or(0, |item| item.version);
+            me.outside().call(move |most| *most = version.max(*most)).await;
+            sleep(Duration::from_millis(200)).await;
+        }
+        anyhow::Ok(())
+    };
+    let text = service(3, u64::default, retry)
+        .always("written once", |most| *most <= 1)
+        .minimise_runs(0)
+        .seeds(0..200)
+        .to_string();
+    assert!(
+        text.lines().any(|line| line.contains("ends Unknown") && line.contains(" set \"")),
+        "{text}"
+    );
+    assert!(text.contains(" times)"), "{text}");
+}
