@@ -73,7 +73,7 @@ fn wall_clocks_start_wrong_and_go_back() {
             loop {
                 let now = since_1970().as_secs();
                 me.outside().tell(move |(last, went_back)| {
-                    *went_back |= now < std::mem::replace(last, now)
+                    *went_back |= now < std::mem::replace(last, now);
                 });
                 sleep(PAUSE).await;
             }

@@ -69,6 +69,8 @@ fn no_due_time_is_forgotten_and_no_finished_step_repeated() {
         job.run(move |run| payroll(run, outside.clone())).await?;
         anyhow::Ok(())
     })
+    // A clock that is ahead runs later due times first, which this test would take for a gap.
+    .with_correct_clocks()
     .always("no finished step is repeated", |months| months.repeated == 0)
     .always("no due time is forgotten", |months| months.forgotten == 0)
     .finally("the job runs", |months| months.paid.len() > 2)

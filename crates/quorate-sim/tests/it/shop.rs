@@ -98,7 +98,7 @@ async fn buy(me: &Me<Sales>, instance: usize) -> anyhow::Result<()> {
     let buyer = me.index();
     // Until a response says otherwise, the outcome is unknown.
     me.outside().tell(move |sales| {
-        _ = sales.open.insert(buyer, sales.history.invoke(buyer as u64, (), ()))
+        _ = sales.open.insert(buyer, sales.history.invoke(buyer as u64, (), ()));
     });
     let response =
         sender.send_request(Request::post("/products/tea/buy").body(Body::empty())?).await?;
