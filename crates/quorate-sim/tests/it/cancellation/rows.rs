@@ -225,7 +225,9 @@ fn guards<L: TestLink>() -> Vec<Row<L>> {
             let lock = t.state.lock(t.key(), TTL).await.unwrap();
             let first = t.attempt(lock.store_id()).await;
             let id = lock.store_id().await;
-            assert!(id.is_ok() && first.is_none_or(|first| first == id));
+            // A lost response may fail the first call, but never yields another ID.
+            assert!(id.is_ok() && first.and_then(Result::ok).is_none_or(|first| Ok(first) == id));
+            lock.release().await.unwrap();
         },
         "Lock::run" => {
             let lock = t.state.lock(t.key(), TTL).await.unwrap();
