@@ -109,7 +109,9 @@ fn the_list_of_seeded_bugs_matches_the_code() {
         // Seeded bugs that a crate's own tests must find are listed in those tests. `MUTANTS` lists
         // the bugs that need the whole node. Services under faults find the others.
         let hunted = hunted_by_its_own_tests(&member)
-            + &hunted_by_its_own_tests(&member.with_file_name("quorate-sim"));
+            + &hunted_by_its_own_tests(&member.with_file_name("quorate-sim"))
+            // That crate's test hunts every bug in the list in this file.
+            + &fs::read_to_string(member.with_file_name("quorate-sim-deployment/src/lib.rs")).unwrap();
         bugs.retain(|name| !hunted.contains(&format!("\"{name}\"")) || is_listed(name));
         found.append(&mut bugs);
     }
