@@ -149,3 +149,16 @@ fn a_process_reaches_its_own_port_and_no_other() {
     let hunt = hunt.finally("it is greeted", |is_greeted| *is_greeted).seeds(0..5);
     assert!(hunt.found.is_none(), "{hunt}");
 }
+
+#[test]
+fn a_graceful_restart_sends_the_process_a_signal() {
+    let hunt = service(1, bool::default, |me| async move {
+        me.terminated().await;
+        me.outside().tell(|is_signalled| *is_signalled = true);
+    });
+    let found = hunt.always("no signal", |is_signalled| !is_signalled).seeds(0..50).found;
+    let small = found.expect("some seed restarts the process").small;
+    assert_eq!(small.violation.invariant, "no signal");
+    let faults = small.plan.faults;
+    assert_eq!(faults.iter().map(|it| it.fault.kind()).collect::<Vec<_>>(), [FaultKind::Restart]);
+}

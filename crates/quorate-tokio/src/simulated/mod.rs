@@ -40,6 +40,7 @@ struct State {
     journals: Vec<Option<Box<dyn DiskWork>>>,
     /// Signals that ask the process to stop.
     stop: Arc<Notify>,
+    listens_for_stop: bool,
 }
 
 /// Something that a process sends.
@@ -109,6 +110,7 @@ impl SimulatedHost {
             disk: None,
             journals: Vec::new(),
             stop: Arc::default(),
+            listens_for_stop: false,
         })))
     }
 
@@ -142,13 +144,13 @@ impl SimulatedHost {
         HOST.with_borrow(Clone::clone)
     }
 
-    /// Whether the process has opened a socket. Without one it hears nothing.
+    /// Whether the process has opened a socket or listens for a signal. Otherwise it hears nothing.
     #[must_use]
     pub fn has_sockets(&self) -> bool {
         let state = self.lock();
         let is_connecting = state.peers.values().any(Peer::is_awaited);
         let has_ports = !(state.listening.is_empty() && state.receiving.is_empty());
-        has_ports || is_connecting || !state.connections.is_empty()
+        state.listens_for_stop || has_ports || is_connecting || !state.connections.is_empty()
     }
 
     /// Sends the process a signal that asks it to stop.
@@ -158,6 +160,7 @@ impl SimulatedHost {
 
     /// Waits for that signal.
     pub async fn stop_signal(&self) {
+        self.lock().listens_for_stop = true;
         let stop = self.lock().stop.clone();
         stop.notified().await;
     }
