@@ -161,6 +161,29 @@ fn a_death_is_a_failure_and_only_the_first_is_retried_at_once() {
 }
 
 #[test]
+fn a_continuous_job_waits_at_most_ten_seconds_after_a_takeover() {
+    let (rules, mut world) =
+        (Rules { schedule: Schedule::Continuous, attempts: None }, World::default());
+    let waits = [0, 1, 2, 3, 4, 5, 6].map(|round| {
+        // This holder begins once every pause is over, and dies.
+        let now = START + round * HOUR;
+        world.hold(&rules, now, 2);
+        let found =
+            Found { record: world.record.take(), last: None, commands: Commands::default() };
+        let mut record = world.record.insert(rules.take_over(found, 99, now)).clone();
+        rules.next_step(
+            &mut record,
+            Commands::default(),
+            Now { since_end: Duration::ZERO, ..at(now) },
+        )
+    });
+    assert_eq!(
+        waits[1..],
+        [2, 4, 8, 10, 10, 10].map(|seconds| Step::Wait(Duration::from_secs(seconds)))
+    );
+}
+
+#[test]
 fn a_schedule_that_arrives_during_a_pause_counts_from_its_arrival() {
     let mut world = World::default();
     world.hold(&cron("0 0 1 1 *", Missed::All), START, 99);
