@@ -66,12 +66,6 @@ impl Postgres {
     pub fn stop(&self) {
         self.0.is_stopping.send_replace(true);
     }
-
-    /// The locks of this database.
-    #[must_use]
-    pub fn locks(&self) -> &PostgresLocks {
-        &self.0.locks
-    }
 }
 
 impl Shared {

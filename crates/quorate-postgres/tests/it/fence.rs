@@ -224,3 +224,36 @@ async fn b1_of_a_thousand_holders_none_writes_after_its_successor() {
                 (SELECT count(*) FROM writes WHERE token < own.token)";
     assert_eq!(count(late).await, 0, "a holder wrote after its successor");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn b2_a_claim_ends_another_role_s_transaction_only_if_it_may() {
+    let Some(database) = start().await else { return };
+    database
+        .run(
+            "CREATE ROLE old LOGIN; CREATE ROLE new LOGIN; GRANT ALL ON quorate_fences TO old, new",
+        )
+        .await;
+    let connect = async |role| {
+        let (client, connection) =
+            tokio_postgres::connect(&database.address(role), NoTls).await.unwrap();
+        tokio::spawn(connection);
+        client
+    };
+    let (store, stalled) = (MemoryLocks::new(), connect("old").await);
+    lock_of(&store, 1).claim(&stalled).await.unwrap();
+    stalled.batch_execute("BEGIN; SELECT quorate_fence('x', 1)").await.unwrap();
+    for (change, is_blocked) in [
+        ("SELECT", true),
+        ("GRANT pg_signal_backend TO new; ALTER ROLE new SET quorate.old_holder = 'wait'", true),
+        ("ALTER ROLE new RESET ALL", false),
+    ] {
+        database.run(change).await;
+        match lock_of(&store, 2).claim(&connect("new").await).await {
+            Err(FenceError::Blocked(text)) => {
+                assert!(is_blocked && text.contains("the role old"), "{change}: {text}");
+            }
+            claimed => assert!(!is_blocked && claimed.is_ok(), "{change}: {claimed:?}"),
+        }
+    }
+    stalled.batch_execute("COMMIT").await.expect_err("its connection has ended");
+}

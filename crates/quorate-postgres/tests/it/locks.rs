@@ -233,6 +233,7 @@ async fn lost_transactions_do_not_leave_two_holders_with_one_token() {
     let Some(database) = Database::start() else { return };
     database.connect().await;
     let (old, new) = (locks(&database).await, locks(&database).await);
+    database.run("SELECT setval('quorate_tokens', 50)").await;
     let first = old.try_lock("x", "old", PATIENCE).await.unwrap().unwrap();
     database.run("DELETE FROM quorate_locks; SELECT setval('quorate_tokens', 1)").await;
     assert!(new.try_lock("x", "new", PATIENCE).await.unwrap() > Some(first));

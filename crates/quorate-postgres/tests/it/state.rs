@@ -255,3 +255,41 @@ async fn jobs_registrations_and_the_primary_move_on_when_a_process_stops() {
     let jobs = Jobs::new(PostgresLocks::from_url(&database.address("postgres")).unwrap());
     assert_eq!(jobs.list().await.unwrap().len(), 1);
 }
+
+/// Both commands have loaded the session, and share no key. In either order, no key may outlive the session.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_key_that_races_with_the_end_of_its_session_does_not_stay() {
+    let Some(database) = Database::start() else { return };
+    let one = database.state().await.within(PATIENCE);
+    let config = database.address("postgres").parse().unwrap();
+    let other = quorate_postgres::connect_with(config, tokio_postgres::NoTls)
+        .await
+        .unwrap()
+        .within(PATIENCE);
+    let session = one.session(PATIENCE).await.unwrap();
+    let blocker = database.connect().await;
+    blocker
+        .batch_execute(
+            "BEGIN; SELECT pg_advisory_xact_lock('quorate_commits'::regclass::oid::int, -2)",
+        )
+        .await
+        .unwrap();
+    let op = Op::Keep { session: session.id(), key: "key".into(), value: "".into() };
+    let unblock = async {
+        until("both wait", async || {
+            database.count("pg_locks WHERE locktype = 'advisory' AND NOT granted").await == 2
+        })
+        .await;
+        blocker.batch_execute("COMMIT").await.unwrap();
+    };
+    let (_, closed, ()) = tokio::join!(
+        other.write(quorate_dist_state::Command { tag: None, op }),
+        session.close(),
+        unblock
+    );
+    closed.unwrap();
+    assert_eq!(
+        (database.count("quorate_keys").await, database.count("quorate_sessions").await),
+        (0, 0)
+    );
+}
