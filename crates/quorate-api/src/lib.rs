@@ -40,7 +40,8 @@
 //! Set `api.advertise` to the server's address including that path, such as `10.0.0.1:3000/cluster`, so that other
 //! nodes can link to it. `quoratectl` takes the same address: `quoratectl --api 10.0.0.1:3000/cluster status`.
 //!
-//! `docs/reference/http.md` describes the routes, and `docs/reference/options.md` the options.
+//! `docs/reference/http.md` describes the routes, and `docs/reference/options.md` the options. The API also serves
+//! its own description at `/openapi.json`.
 
 /// Compiles the examples in the manual.
 #[cfg(doctest)]
@@ -87,6 +88,7 @@ mod merged_metrics;
 mod meta;
 mod metric_set;
 mod metrics;
+mod openapi;
 mod params;
 mod probes;
 mod problem;

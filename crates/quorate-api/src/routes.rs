@@ -9,8 +9,8 @@ use crate::app::App;
 use crate::problem::Problem;
 use crate::{
     backup, can_stop, cluster, dashboard, ephemeral, failover, health, jobs, keyring, kv, leader,
-    locks, member_changes, members, merged, probes, recorded, replication, rolled_back, sessions,
-    txn, watch, writes,
+    locks, member_changes, members, merged, openapi, probes, recorded, replication, rolled_back,
+    sessions, txn, watch, writes,
 };
 
 /// The routes of the API.
@@ -34,6 +34,7 @@ pub(crate) fn routes(app: App) -> Router {
         .route("/v1/failover/resume", post(failover::resume))
         .route("/v1/leader/transfer", post(leader::transfer))
         .route("/metrics", get(recorded::metrics))
+        .route("/openapi.json", get(openapi::document))
         .route("/v1/cluster", get(cluster::info))
         .route("/v1/members", get(members::members).post(member_changes::add))
         .route("/v1/members/{id}", delete(member_changes::remove))
@@ -122,5 +123,4 @@ const PLANNED_ROUTES: &[&str] = &[
     "/v1/crdt",
     "/v1/restore",
     "/v1/config",
-    "/openapi.json",
 ];
