@@ -24,6 +24,7 @@ mod membership;
 mod merged;
 mod offline;
 mod older;
+mod openapi;
 mod overload;
 mod platforms;
 mod processes;
