@@ -22,6 +22,7 @@ mod locks;
 mod members;
 mod membership;
 mod merged;
+mod monitoring;
 mod offline;
 mod older;
 mod openapi;

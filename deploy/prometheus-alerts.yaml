@@ -1,0 +1,121 @@
+# Alerting rules for Prometheus. docs/operations/monitoring.md has the scrape configuration that they expect.
+groups:
+  - name: quorate-availability
+    rules:
+      - alert: QuorateNoLeader
+        expr: quorate_has_leader == 0
+        for: 10s
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} can't reach a quorum"
+          description: >-
+            If all nodes report this, writes are down. Start the missing voters, or recover the cluster:
+            docs/operations/recovery.md#a-quorum-is-lost
+
+      - alert: QuorateNodeDown
+        expr: up{job="quorate"} == 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} is down or can't be scraped"
+          description: >-
+            The cluster tolerates fewer failures. Check the exit code of the process:
+            docs/operations/deploy.md#exit-codes
+
+      - alert: QuorateNotScraped
+        expr: absent(up{job="quorate"})
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Prometheus has no targets in the job quorate
+          description: >-
+            QuorateNodeDown can't fire. Check the service discovery, or put the name of your scrape job into both
+            rules.
+
+      - alert: QuorateLeaderFlapping
+        expr: increase(quorate_leader_changes_total[10m]) > 3
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has seen more than 3 leader changes in 10 minutes"
+          description: "Look for overload, or use a slower timing: docs/guides/leadership.md#timing"
+
+      - alert: QuorateLimitAlmostReached
+        expr: quorate_limit_used / quorate_limit_max > 0.8
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of the limit {{ $labels.limit }}"
+          description: >-
+            Writes are refused at the limit. Follow the step in `quoratectl status`: docs/reference/limits.md#state
+
+      - alert: QuorateCertificateExpiring
+        expr: quorate_certificate_expiration_timestamp_seconds - time() < 7 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "The certificate {{ $labels.option }} of {{ $labels.instance }} has less than a week left"
+          description: "Renew it: docs/operations/deploy.md#tls"
+
+  - name: quorate-data
+    rules:
+      - alert: QuorateStatesDiffer
+        expr: quorate_states_differ > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} and another node have different data"
+          description: "Compare them: docs/operations/recovery.md#two-nodes-have-different-states"
+
+      - alert: QuorateProtocolViolation
+        expr: increase(quorate_distrusted_total[1h]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "A peer of {{ $labels.instance }} violated the protocol"
+          description: Read the node's log. A data directory may be damaged or old.
+
+      - alert: QuorateSingleCopy
+        expr: quorate_single_copy == 1
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} reports that the newest writes are on one disk"
+          description: "Bring the other data node back: docs/operations/topologies.md#witness"
+
+      - alert: QuorateRepairStuck
+        expr: quorate_repairing == 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} is waiting for a copy of the data"
+          description: "Start the other nodes: docs/operations/recovery.md#a-node-replaced-a-damaged-journal"
+
+      - alert: QuorateWritesRolledBack
+        expr: increase(quorate_rejected_writes_total[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} rolled back writes after a leader change"
+          description: "Inspect them, then resubmit or discard them: docs/guides/state.md#rolled-back-writes"
+
+      - alert: QuorateReplicaLagging
+        expr: quorate_replication_lag_seconds > 10
+        for: 30s
+        labels: { severity: warning }
+        annotations:
+          summary: "Replica {{ $labels.node }} is {{ $value | humanizeDuration }} behind the leader"
+          description: "Check its disk and network: docs/operations/monitoring.md#lag"
+
+  # Prometheus renames the label `job` of these metrics to `exported_job`, because each target has that label too.
+  - name: quorate-jobs
+    rules:
+      - alert: QuorateJobFailing
+        expr: quorate_job_failed_attempts > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Job {{ $labels.exported_job }} keeps failing, or has given up"
+          description: >-
+            Read its error in `quoratectl jobs`. Then fix it and `run` it, or `cancel`, `pause` or `forget` it:
+            docs/guides/jobs.md#operating-jobs
+
+      - alert: QuorateJobLate
+        expr: time() - quorate_job_next_run_timestamp_seconds > 3600
+        labels: { severity: warning }
+        annotations:
+          summary: "Job {{ $labels.exported_job }} is {{ $value | humanizeDuration }} late"
+          description: Start its program, or check whether the previous run hangs.
