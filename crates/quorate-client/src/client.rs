@@ -17,7 +17,7 @@ use quorate_dist_state::{
     Reply, Revision, Seen, UnknownOutcome, WaitCall,
 };
 use quorate_wire::{CLIENT_VERSIONS, ClientHello, ClientToken};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep_until};
 
 use crate::connection::{CallResult, ConnectionState};
@@ -49,6 +49,8 @@ pub struct Remote {
     pools: Arc<Pools>,
     /// Whether a runner has begun to shut this process down.
     is_stopping: watch::Sender<bool>,
+    /// Wakes the waiting tasks in their order, unlike `is_stopping`.
+    stopping: Arc<Notify>,
     /// While it exists, a runner waits a moment for the release of a lock or registration.
     _in_use: Option<watch::Receiver<bool>>,
 }
@@ -118,6 +120,7 @@ impl ClientBuilder {
             seen: Arc::default(),
             pools: Arc::default(),
             is_stopping: watch::Sender::default(),
+            stopping: Arc::default(),
             _in_use: None,
         }))
     }
@@ -194,9 +197,11 @@ impl Link for Remote {
     }
 
     fn stopping(&self) -> BoxFuture<'_, ()> {
-        // The sender is `self`, so this never fails.
         Box::pin(async {
-            _ = self.is_stopping.subscribe().wait_for(|is_stopping| *is_stopping).await;
+            let begun = self.stopping.notified();
+            if !self.is_stopping() {
+                begun.await;
+            }
         })
     }
 
@@ -218,6 +223,7 @@ impl Link for Remote {
 
     fn begin_stop(&self) {
         self.is_stopping.send_replace(true);
+        self.stopping.notify_waiters();
     }
 
     fn pools(&self) -> Option<&Pools> {

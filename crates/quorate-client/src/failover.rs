@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use quorate_core::{ClusterId, NodeId, Rng, entropy};
 use quorate_wire::ClientHello;
-use tokio::sync::watch;
+use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::connection::Connection;
@@ -22,6 +22,8 @@ pub(crate) struct Failover {
     /// The CA file, for TLS.
     tls_ca: Option<PathBuf>,
     current: watch::Sender<Current>,
+    /// Calls that wait for a connection get it in their order. `current` alone would wake them in a random one.
+    waiting: Mutex<()>,
     /// The number of successive failures to connect to a node or to use it.
     failures: AtomicU32,
 }
@@ -64,7 +66,14 @@ impl Failover {
             refused: false,
         };
         let current = watch::Sender::new(current);
-        Arc::new(Self { addresses, hello, tls_ca, current, failures: AtomicU32::new(0) })
+        Arc::new(Self {
+            addresses,
+            hello,
+            tls_ca,
+            current,
+            waiting: Mutex::new(()),
+            failures: AtomicU32::new(0),
+        })
     }
 
     pub(crate) fn node(&self) -> Option<NodeId> {
@@ -79,9 +88,12 @@ impl Failover {
         if let Some(connection) = self.current.borrow().open() {
             return Ok(connection);
         }
+        self.start_dialing();
+        let Ok(_first) = timeout_at(deadline, self.waiting.lock()).await else {
+            return Err(self.current.borrow().last.clone());
+        };
         let mut changes = self.current.subscribe();
         loop {
-            self.start_dialing();
             let settled = changes.wait_for(|current| !current.dialing || current.open().is_some());
             let Ok(Ok(current)) = timeout_at(deadline, settled).await else {
                 return Err(self.current.borrow().last.clone());
@@ -92,6 +104,8 @@ impl Failover {
             if current.refused {
                 return Err(current.last.clone());
             }
+            drop(current);
+            self.start_dialing();
         }
     }
 

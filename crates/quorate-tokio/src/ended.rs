@@ -1,18 +1,20 @@
 //! A one-time signal with the reason why a task ended.
 
 use std::fmt;
+use std::sync::Arc;
 
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 /// The reason why a task ended. It is set once. Any number of tasks can wait for it, on any
-/// runtime.
-pub struct Ended<E>(watch::Sender<Option<E>>);
+/// runtime, and they are woken in the order in which they began to wait.
+// A `watch` channel alone wakes them in a random order, so that simulated runs could not be repeated.
+pub struct Ended<E>(watch::Sender<Option<E>>, Arc<Notify>);
 
 impl<E: Clone> Ended<E> {
     /// A signal for a running task.
     #[must_use]
     pub fn new() -> Self {
-        Self(watch::Sender::new(None))
+        Self(watch::Sender::new(None), Arc::default())
     }
 
     /// Sets the reason, unless it is set already.
@@ -24,6 +26,7 @@ impl<E: Clone> Ended<E> {
             }
             is_first
         });
+        self.1.notify_waiters();
     }
 
     /// Whether the task has ended.
@@ -44,13 +47,12 @@ impl<E: Clone> Ended<E> {
     ///
     /// Safe: nothing is lost.
     pub async fn wait(&self) -> E {
-        let mut told = self.subscribe();
         loop {
-            if let Some(why) = told.borrow_and_update().clone() {
+            let set = self.1.notified();
+            if let Some(why) = self.0.borrow().clone() {
                 return why;
             }
-            // The sender is `self`, so this never fails.
-            let _ = told.changed().await;
+            set.await;
         }
     }
 }

@@ -23,7 +23,13 @@ async fn a5_a_client_without_the_token_learns_nothing() {
         let refused = stranger.connect([&address]).await.expect_err("no token");
         assert_eq!(refused.why, DialError::Refused(ClientRefusal::WrongToken));
     }
-    assert_eq!(node.transport_stats().rejected_frames.get("client_wrong_token"), Some(&3));
+    // The node's thread counts a refusal after it has sent it.
+    crate::within_limit(async {
+        while node.transport_stats().rejected_frames.get("client_wrong_token") != Some(&3) {
+            tokio::task::yield_now().await;
+        }
+    })
+    .await;
     let shown: Vec<String> = node.config().options().map(|option| option.value).collect();
     let shown = format!("{shown:?} {:?} {client:?}", node.config());
     assert!(!shown.contains("horse"), "{shown}");

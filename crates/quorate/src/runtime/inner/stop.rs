@@ -1,6 +1,7 @@
 //! [`Stop`]: how far the shutdown of a node has come.
 
 use std::future::Future;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -17,6 +18,8 @@ use crate::runtime::error::StopReason;
 pub(crate) struct Stop {
     /// Whether the node begins to stop. The locks of this process have receivers.
     begun: watch::Sender<bool>,
+    /// The same, for waiting tasks.
+    draining: Arc<Ended<()>>,
     /// Has a receiver for each server that delays the stop of the node.
     delays: watch::Sender<()>,
     /// Whether servers must close their ports now. Has a receiver for each port.
@@ -37,13 +40,14 @@ pub(crate) struct Stop {
     removed: Notify,
     /// Whether the node stops to recover its cluster.
     is_recovering: AtomicBool,
-    ended: Ended<StopReason>,
+    ended: Arc<Ended<StopReason>>,
 }
 
 impl Stop {
     pub(crate) fn new() -> Self {
         Self {
             begun: watch::Sender::default(),
+            draining: Arc::default(),
             delays: watch::Sender::default(),
             ports: watch::Sender::default(),
             delay_max_ms: AtomicU64::new(0),
@@ -54,36 +58,35 @@ impl Stop {
             transferred: Notify::new(),
             removed: Notify::new(),
             is_recovering: AtomicBool::new(false),
-            ended: Ended::new(),
+            ended: Arc::default(),
         }
     }
 
     /// Why the node has stopped, once it has.
-    pub(crate) const fn ended(&self) -> &Ended<StopReason> {
+    pub(crate) fn ended(&self) -> &Ended<StopReason> {
         &self.ended
     }
 
     /// Returns when the node begins to stop, or has stopped by itself.
     pub(crate) fn stopping(&self) -> impl Future<Output = ()> + Send + 'static + use<> {
-        let (mut begun, mut stopped) = (self.begun.subscribe(), self.ended.subscribe());
+        let (draining, ended) = (self.draining.clone(), self.ended.clone());
         async move {
-            // An error means that the node is gone.
             tokio::select! {
                 biased;
-                _ = begun.wait_for(|has_begun| *has_begun) => {}
-                _ = stopped.wait_for(Option::is_some) => {}
+                () = draining.wait() => {}
+                _ = ended.wait() => {}
             }
         }
     }
 
     /// Returns when the node begins to stop.
     pub(crate) async fn drained(&self) {
-        // The sender is `self`, so this never fails.
-        let _ = self.begun.subscribe().wait_for(|has_begun| *has_begun).await;
+        self.draining.wait().await;
     }
 
     pub(crate) fn begin(&self) {
         self.begun.send_replace(true);
+        self.draining.set(());
     }
 
     pub(crate) fn has_begun(&self) -> bool {
