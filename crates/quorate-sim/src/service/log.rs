@@ -33,6 +33,8 @@ pub(super) enum Seen {
     Line(String),
     Elected,
     JobRun(String),
+    /// Something that only counts for the coverage.
+    Counted(&'static str),
     /// A call to quorate has ended. It has a label if it belongs in the timeline.
     Call {
         outcome: OperationOutcome,
@@ -42,6 +44,13 @@ pub(super) enum Seen {
 }
 
 impl Log {
+    /// Counts `what` for the process that is running.
+    pub(super) fn count(what: &'static str) {
+        tracing::dispatcher::get_default(|subscriber| {
+            subscriber.downcast_ref::<Self>().inspect(|log| log.push(Seen::Counted(what)));
+        });
+    }
+
     fn lock(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -181,7 +190,7 @@ impl Subscriber for Log {
     fn new_span(&self, span: &Attributes<'_>) -> Id {
         let op = span.metadata().name().trim_start_matches("quorate.");
         let mut fields = Fields {
-            needs_key: op == "job" || self.lock().is_traced,
+            needs_key: ["job", "lock"].contains(&op) || self.lock().is_traced,
             op: op.to_owned(),
             ..Fields::default()
         };

@@ -42,6 +42,8 @@
 //! A run depends only on its seed, as long as your service is deterministic too. The simulator runs each failing seed
 //! twice, and reports it if the two runs differ. The usual causes are the iteration order of a `HashMap`, `select!`
 //! without `biased`, `std::time` instead of `tokio::time`, and random numbers that aren't seeded from [`Me::seed`].
+//! tokio also wakes the receivers of a `watch` channel in a random order. With `RUSTFLAGS="--cfg tokio_unstable"`, the
+//! simulator seeds both that and `select!`.
 //!
 //! Runs are five times as fast with `[profile.dev.package.tokio] opt-level = 2` in your `Cargo.toml`.
 //!
@@ -106,6 +108,7 @@ where
         allows_panics: false,
         allows_idle: false,
         allows_restarts: false,
+        after_faults: Vec::new(),
         at_end: Vec::new(),
         always: Vec::new(),
         finally: Vec::new(),
@@ -144,6 +147,7 @@ struct Test {
     allows_panics: bool,
     allows_idle: bool,
     allows_restarts: bool,
+    after_faults: Vec<Act>,
     at_end: Vec<(String, Check)>,
     always: Vec<Condition>,
     finally: Vec<Condition>,
@@ -159,6 +163,7 @@ impl<S: Any + Debug> Observed for S {}
 /// Starts the service of a process. The flag says whether its node bootstraps.
 type Start = Box<dyn Fn(&Boot, Shape, bool, &SimulatedHost) -> Started + Send>;
 type Started = (Running, Arc<dyn Outbox>);
+type Act = Box<dyn Fn(&mut dyn Any) + Send>;
 type Check = Box<dyn Fn(&dyn Any) -> Result<(), String> + Send>;
 type Running = Pin<Box<dyn Future<Output = Option<String>> + Send>>;
 /// A condition and its description.
@@ -175,14 +180,22 @@ impl<S: Debug + 'static> Simulation<S> {
         self
     }
 
-    /// Adds a condition that must become true after the last fault.
+    /// Adds a condition that must be true at some time after the last fault. To demand new progress, reset what it
+    /// looks at in [`after_faults`](Self::after_faults).
     pub fn finally(mut self, text: &str, holds: impl Fn(&S) -> bool + Send + 'static) -> Self {
         self.0.finally.push(condition(text, holds));
         self
     }
 
+    /// Changes the outside world at the moment when the faults end.
+    pub fn after_faults(mut self, act: impl Fn(&mut S) + Send + 'static) -> Self {
+        let act = move |outside: &mut dyn Any| outside.downcast_mut().into_iter().for_each(&act);
+        self.0.after_faults.push(Box::new(act));
+        self
+    }
+
     /// Adds a check that runs once, at the end of each run. Use it for expensive ones, such as the linearizability of a
-    /// history. Its error appears in the report.
+    /// history. Its error appears in the report. The service is still running then, so requests may be in flight.
     pub fn at_end(
         mut self,
         text: &str,
@@ -261,15 +274,17 @@ impl<S: Debug + 'static> Simulation<S> {
     ///
     /// # Panics
     ///
-    /// Panics if the simulation has no processes or more than 64, or if a thread can't be spawned.
+    /// Panics if `seeds` is empty, if the simulation has no processes or more than 64, or if a thread can't be spawned.
     #[must_use]
     pub fn seeds(self, seeds: Range<u64>) -> Hunt<()> {
+        assert!(!seeds.is_empty(), "the range of seeds is empty, so nothing would be tested");
         let shape = self.0.shape;
         search::search(self.0, Box::new(seeds), Arc::new(move |seed| shape.plan(seed)), true)
     }
 
     /// Runs the service once under the faults of `plan`. Use it to replay an earlier failure (`found.small.plan`), or
-    /// to inject faults of your choice.
+    /// to inject faults of your choice. A single plan doesn't check that the service starts and makes calls, so add a
+    /// [`finally`](Self::finally) condition.
     ///
     /// # Panics
     ///

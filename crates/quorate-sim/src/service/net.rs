@@ -7,7 +7,9 @@ use quorate_tokio::SimulatedListener;
 pub use quorate_tokio::SimulatedStream as Stream;
 
 use super::Me;
+use super::log::Log;
 use super::machine::address;
+use super::world::{CONNECTIONS, CONNECTS};
 use crate::Seat;
 
 /// A TCP port of a simulated process. With the feature `axum`, you can pass it to `axum::serve`.
@@ -31,11 +33,14 @@ impl<S> Me<S> {
     ///
     /// `ConnectionRefused`, or `HostUnreachable` if there is no such process.
     pub async fn connect(&self, peer: usize, port: u16) -> io::Result<Stream> {
+        Log::count(CONNECTS);
         let seat = u8::try_from(peer)
             .ok()
             .filter(|seat| *seat < self.seats)
             .ok_or(io::ErrorKind::HostUnreachable)?;
-        self.host.connect(SocketAddr::new(address(Seat(seat)), port)).await
+        let stream = self.host.connect(SocketAddr::new(address(Seat(seat)), port)).await?;
+        Log::count(CONNECTIONS);
+        Ok(stream)
     }
 }
 

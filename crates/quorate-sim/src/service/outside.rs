@@ -1,6 +1,7 @@
 //! [`Me`] and [`Outside`]: the interface of the simulation for a service.
 
 use std::any::Any;
+use std::collections::VecDeque;
 use std::fmt;
 use std::net::SocketAddr;
 use std::panic::Location;
@@ -14,7 +15,9 @@ use quorate_storage::SimDisk;
 use quorate_tokio::SimulatedHost;
 use tokio::sync::oneshot;
 
+use super::log::Log;
 use super::machine::address;
+use super::world::BOOTSTRAPS;
 use crate::Seat;
 
 /// A simulated process, as its service sees it.
@@ -67,6 +70,12 @@ impl<S> Me<S> {
         let id = |seat: Seat| NodeId::new(&seat.to_string()).expect("its name is a node id");
         config.node.id = Some(id(self.seat));
         config.node.data_dir = None;
+        // A node that has lost its memory can rejoin only if the members name their disks, as a bootstrap does.
+        let bootstraps =
+            self.bootstraps || config.replication.durability == quorate::Durability::Memory;
+        if bootstraps {
+            Log::count(BOOTSTRAPS);
+        }
         let cluster = &mut config.cluster;
         cluster.address = address(self.seat);
         cluster.insecure = true;
@@ -74,13 +83,12 @@ impl<S> Me<S> {
         (cluster.tls_ca, cluster.tls_cert, cluster.tls_key) = (None, None, None);
         cluster.port = PORT;
         cluster.seeds = if self.nodes > 1 { self.seeds() } else { Vec::new() };
-        cluster.min_nodes =
-            Some(self.nodes.into()).filter(|_| self.bootstraps).or(cluster.min_nodes);
+        cluster.min_nodes = Some(self.nodes.into()).filter(|_| bootstraps).or(cluster.min_nodes);
         // Small files, so that snapshots are made and sent.
         config.storage = StorageConfig { segment_bytes: 64 << 10, compact_bytes: 32 << 10 };
         let members = Configuration::of_voters((0..self.nodes).map(|seat| id(Seat(seat))));
         let builder = Node::builder(config).disk(self.disk.attach());
-        if self.bootstraps {
+        if bootstraps {
             return builder;
         }
         builder.initial_members(ClusterId(1), members).initial_format(quorate_core::newest_format())
@@ -147,7 +155,7 @@ impl<S> Outside<S> {
     /// program can do this. It is for conditions about the processes themselves, such as "no two of them work at
     /// the same time".
     pub fn tell(&self, act: impl FnOnce(&mut S) + Send + 'static) {
-        self.0.told.lock().unwrap_or_else(PoisonError::into_inner).push(Box::new(act));
+        self.0.told.lock().unwrap_or_else(PoisonError::into_inner).push_back(Box::new(act));
     }
 }
 
@@ -172,7 +180,7 @@ pub(super) type Answer = Box<dyn FnOnce() + Send>;
 /// The calls of one process.
 pub(super) struct Calls<S> {
     sent: Mutex<Vec<Call>>,
-    told: Mutex<Vec<Told<S>>>,
+    told: Mutex<VecDeque<Told<S>>>,
     /// How many tasks of the process wait for an answer.
     waiting: AtomicUsize,
 }
@@ -181,7 +189,7 @@ impl<S> Calls<S> {
     pub(super) const fn new() -> Self {
         Self {
             sent: Mutex::new(Vec::new()),
-            told: Mutex::new(Vec::new()),
+            told: Mutex::new(VecDeque::new()),
             waiting: AtomicUsize::new(0),
         }
     }
@@ -198,7 +206,7 @@ pub(super) trait Outbox: fmt::Debug {
     /// Removes the calls sent since the last time.
     fn take(&self) -> Vec<Call>;
 
-    /// Delivers the messages of [`Outside::tell`] to `outside`. Returns whether there were any.
+    /// Delivers the next message of [`Outside::tell`] to `outside`. Returns whether there was one.
     fn tell(&self, outside: &mut dyn Any) -> bool;
 
     /// Whether a task waits for a response.
@@ -211,10 +219,8 @@ impl<S: 'static> Outbox for Calls<S> {
     }
 
     fn tell(&self, outside: &mut dyn Any) -> bool {
-        let told = std::mem::take(&mut *self.told.lock().unwrap_or_else(PoisonError::into_inner));
-        let has_told = !told.is_empty();
-        told.into_iter().for_each(|act| act(typed(outside)));
-        has_told
+        let told = self.told.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
+        told.map(|act| act(typed(outside))).is_some()
     }
 
     fn is_waiting(&self) -> bool {

@@ -43,7 +43,11 @@ impl PausedRuntime {
     ) -> io::Result<Self> {
         let rest = Arc::new(Rest::default());
         let (parks, unparks) = (Arc::clone(&rest), Arc::clone(&rest));
-        let runtime = Builder::new_current_thread()
+        let mut builder = Builder::new_current_thread();
+        // Decides the order of an unbiased `select!`, and in which a `watch` channel wakes its receivers.
+        #[cfg(tokio_unstable)]
+        builder.rng_seed(tokio::runtime::RngSeed::from_bytes(&now.as_nanos().to_le_bytes()));
+        let runtime = builder
             .enable_time()
             .start_paused(true)
             .on_thread_start(thread_started)

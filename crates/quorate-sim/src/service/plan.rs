@@ -51,7 +51,13 @@ impl Shape {
         };
         let mut plan = Plan { rare: false, nodes: self.seats(), ..swarm.plan(seed) };
         let mut rng = Rng::stream(seed, "calls");
-        plan.faults.iter_mut().for_each(|planned| self.adapt(planned, &mut rng));
+        for planned in &mut plan.faults {
+            self.adapt(planned, &mut rng);
+            // The end of the faults doesn't hurry a sync that has begun.
+            if let Fault::Stall { lasting, .. } = &mut planned.fault {
+                *lasting = plan.calm_at.saturating_sub(planned.at).min(*lasting);
+            }
+        }
 
         let mut rng = Rng::stream(seed, "variant");
         let aim = [

@@ -12,7 +12,9 @@ use quorate_core::{choose_mutant, chosen_mutant};
 use super::plan::{SECOND, Variant};
 use super::timeline::readable;
 use super::watch::{Progress, Watch};
-use super::world::{CLUSTER_CALLS, OUTSIDE_CALLS, STARTS, ServiceWorld};
+use super::world::{
+    CLUSTER_CALLS, CONNECTIONS, CONNECTS, EXITS, OUTSIDE_CALLS, STARTS, ServiceWorld,
+};
 use super::{Test, panics};
 use crate::{
     Found, Goal, Hunt, Minimised, Minimiser, Plan, Report, Seat, Sim, TraceEvent, Violation,
@@ -58,7 +60,7 @@ pub(super) fn search(
             }
             Err(RecvTimeoutError::Timeout) => {
                 let progress = watch.progress();
-                looks = if progress == last { looks + 1 } else { 0 };
+                looks = if progress == last && progress.seat.is_some() { looks + 1 } else { 0 };
                 last = progress;
                 reducing += u32::from(progress.reductions > 0);
                 if reducing % 5 == 4 {
@@ -113,17 +115,20 @@ impl Runner<'_> {
 
     /// Why a hunt without a violation proves nothing, if that is so.
     fn false_pass(&self, plan: Plan<()>, hunt: &Hunt<()>) -> Option<Found<()>> {
-        let calm = Plan { faults: Vec::new(), variant: 0, calm_at: 10 * SECOND, ..plan };
+        let has = |what: &str| hunt.tally.coverage.contains_key(what);
+        // A start may fail only after a long timeout.
+        let calm_at = if has(EXITS) { 60 * SECOND } else { 10 * SECOND };
+        let calm = Plan { faults: Vec::new(), variant: 0, calm_at, ..plan };
         let report = self.run(&calm, Run::Rehearsal);
-        let is_idle = [OUTSIDE_CALLS, CLUSTER_CALLS]
-            .iter()
-            .all(|calls| !hunt.tally.coverage.contains_key(*calls));
-        let idle =
-            (is_idle && !self.test.allows_idle).then(|| Violation::new("the service works", IDLE));
+        let idle = match has(CONNECTS) {
+            true => (!has(CONNECTIONS)).then_some(UNCONNECTED),
+            false => (!has(OUTSIDE_CALLS) && !has(CLUSTER_CALLS)).then_some(IDLE),
+        };
+        let idle = idle.filter(|_| !self.test.allows_idle);
         let violation = report
             .violation
-            .filter(|it| it.invariant == STARTS && !self.test.allows_restarts)
-            .or(idle)?;
+            .filter(|it| it.invariant != STARTS || !self.test.allows_restarts)
+            .or_else(|| Some(Violation::new("the service works", idle?)))?;
         Some(unreduced(calm, violation, report.nanos, readable(report.trace)))
     }
 
@@ -192,9 +197,13 @@ impl Runner<'_> {
 
 const IDLE: &str = "in no run did the service call the outside world or quorate. If that is intended, call `allow_idle`";
 
-const CHANCE: &str = "\nThe same seed runs differently each time, so the run was not reduced. Usual \
-    causes: the order of a `HashMap`, `select!` without `biased`, `std::time` in place of \
-    `tokio::time`, and random numbers without `Me::seed`.";
+const UNCONNECTED: &str =
+    "in no run did `Me::connect` succeed. Check its peer and port, or call `allow_idle`";
+
+const CHANCE: &str = "\nThe same seed runs differently each time, so the run was not reduced. Build with \
+    RUSTFLAGS=\"--cfg tokio_unstable\", which lets the simulator seed `select!` and `watch` channels; quorate uses \
+    those, too. If that doesn't help, look for the order of a `HashMap`, `std::time` in place of `tokio::time`, and \
+    random numbers without `Me::seed`.";
 
 fn is_same(one: &Report, other: &Report) -> bool {
     let invariant = |report: &Report| report.violation.as_ref().map(|it| it.invariant.clone());

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use quorate_core::{Instant, Rng};
+use quorate_sim_engine::internal::LocalClock;
 
 use super::plan::Variant;
 use crate::{Plan, Seat};
@@ -37,7 +38,7 @@ impl WallClock {
     }
 
     pub(super) fn since_1970(&self, now: Instant) -> Duration {
-        let (right, error) = (self.started + now.since(Instant::ZERO), self.error(now));
+        let (right, error) = (self.started + now.since(LocalClock::new().show(0)), self.error(now));
         let by = Duration::from_nanos(error.unsigned_abs());
         if error < 0 { right.saturating_sub(by) } else { right + by }
     }

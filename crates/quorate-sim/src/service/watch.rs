@@ -60,6 +60,11 @@ impl Watch {
         progress.seat = Some(seat);
     }
 
+    /// The checks at the end of a run begin. They may take long.
+    pub(super) fn check(&self) {
+        self.lock().seat = None;
+    }
+
     /// The service started a thread.
     pub(super) fn thread_started(&self) {
         self.lock().has_threads = true;

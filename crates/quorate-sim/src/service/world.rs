@@ -2,10 +2,11 @@
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use quorate_core::Rng;
+use quorate_core::{Rng, panic_message};
 use quorate_sim_engine::internal::{LocalClock, digest, random_majority, shorten};
 
 use super::log::Seen;
@@ -51,6 +52,7 @@ pub(super) struct ServiceWorld<'a> {
     is_settled: bool,
     /// Whether all processes have run for [`MEETING`] without a fault.
     have_met: bool,
+    bootstraps: bool,
 }
 
 /// A call on its way to the outside world, or its answer on the way back.
@@ -90,6 +92,10 @@ struct Slow {
 pub(super) const STARTS: &str = "the service starts";
 pub(super) const CLUSTER_CALLS: &str = "calls to quorate";
 pub(super) const OUTSIDE_CALLS: &str = "outside calls";
+pub(super) const CONNECTS: &str = "attempts to connect";
+pub(super) const CONNECTIONS: &str = "connections";
+pub(super) const BOOTSTRAPS: &str = "starts with the real bootstrap";
+pub(super) const EXITS: &str = "exits with an error";
 
 /// How long a run lasts at least after its last fault, so that late effects are seen: 5 s.
 const SETTLING: u64 = 5_000_000_000;
@@ -127,6 +133,7 @@ impl<'a> ServiceWorld<'a> {
             found: None,
             is_settled: false,
             have_met: false,
+            bootstraps: Variant::Bootstrap.is_in(plan),
         }
     }
 
@@ -160,11 +167,28 @@ impl<'a> ServiceWorld<'a> {
         answer
     }
 
-    /// Points later faults at `seat`, if the plan aims at processes like it.
+    /// Points later faults at `seat`, if the plan aims at processes like it or has no target yet.
     fn aim(&mut self, variant: Variant, seat: Seat) {
-        if variant.is_in(self.plan) && seat.0 < self.test.shape.processes {
+        let is_wanted = variant.is_in(self.plan);
+        if (is_wanted || !self.is_aimed) && self.is_service(seat) {
             self.active.set(Some(seat));
-            self.is_aimed = true;
+            self.is_aimed = is_wanted;
+        }
+    }
+
+    /// Whether `seat` runs the service, and not a client.
+    const fn is_service(&self, seat: Seat) -> bool {
+        seat.0 < self.test.shape.processes
+    }
+
+    /// Counts a call to the outside world. Faults aim at the caller until the plan's own target has shown up.
+    fn called_outside(&self, seat: Seat, cx: &mut Context<Answer>) {
+        if !self.is_service(seat) {
+            return cx.cover("outside calls of clients");
+        }
+        cx.cover(OUTSIDE_CALLS);
+        if !self.is_aimed {
+            self.active.set(Some(seat));
         }
     }
 
@@ -176,6 +200,10 @@ impl<'a> ServiceWorld<'a> {
             Seen::Elected => {
                 cx.cover("elections");
                 self.aim(Variant::AimsAtLeader, seat);
+            }
+            Seen::Counted(what) => {
+                self.bootstraps |= what == BOOTSTRAPS;
+                cx.cover(what);
             }
             Seen::JobRun(name) => cx.cover(&format!("runs of the job {name}")),
             Seen::Call { outcome, holds_lock, label } => {
@@ -217,6 +245,7 @@ impl<'a> ServiceWorld<'a> {
             }
             Some(End::Failed(error)) => {
                 if let Some(since) = starts.since.take() {
+                    cx.cover(EXITS);
                     starts.failures += 1;
                     starts.longest_failed = starts.longest_failed.max(cx.time() - since);
                     error.clone_into(&mut starts.error);
@@ -278,10 +307,7 @@ impl World for ServiceWorld<'_> {
     /// A call has left its process.
     fn answered(&mut self, sender: u64, call: Call, cx: &mut Context<Answer>) {
         let (seat, life) = (Seat(sender as u8), (sender >> 8) as u32);
-        if !self.is_aimed && seat.0 < self.test.shape.processes {
-            self.active.set(Some(seat));
-        }
-        cx.cover(OUTSIDE_CALLS);
+        self.called_outside(seat, cx);
         self.calls += 1;
         let operation = self.calls;
         cx.note(|| TraceKind::Began {
@@ -341,8 +367,8 @@ impl World for ServiceWorld<'_> {
                 format!("{message} (in a task of {seat})"),
             ));
         }
-        if self.found.is_none() && process.calls.tell(&mut *self.outside) {
-            cx.cover(OUTSIDE_CALLS);
+        while self.found.is_none() && process.calls.tell(&mut *self.outside) {
+            self.called_outside(seat, cx);
             self.found = self.violated();
         }
         let found = self.watch.progress().threads().or_else(|| self.found.clone());
@@ -367,9 +393,7 @@ impl World for ServiceWorld<'_> {
     fn core(&mut self, nodes: u8, rng: &mut Rng) -> SeatSet {
         // A cluster exists only once all its first members have met.
         let (all, processes) = (SeatSet::first(nodes), self.test.shape.processes);
-        if self.have_met
-            && !(self.test.all_return || self.is_rehearsal || Variant::Bootstrap.is_in(self.plan))
-        {
+        if self.have_met && !(self.test.all_return || self.is_rehearsal || self.bootstraps) {
             random_majority(processes, rng).union(all.minus(SeatSet::first(processes)))
         } else {
             all
@@ -378,6 +402,7 @@ impl World for ServiceWorld<'_> {
 
     fn calm(&mut self, _: SeatSet, cx: &mut Context<Answer>) {
         self.slow.clear();
+        self.test.after_faults.iter().for_each(|act| act(&mut *self.outside));
         cx.after(SETTLING, SETTLED);
     }
 
@@ -391,16 +416,18 @@ impl World for ServiceWorld<'_> {
     }
 
     fn finished(&mut self) -> Result<(), Violation> {
+        self.watch.check();
         let at_end = || {
-            self.test
-                .at_end
-                .iter()
-                .find_map(|(text, check)| Some(Violation::new(text, check(&*self.outside).err()?)))
+            self.test.at_end.iter().find_map(|(text, check)| {
+                let checked = catch_unwind(AssertUnwindSafe(|| check(&*self.outside)));
+                let checked =
+                    checked.unwrap_or_else(|panic| Err(panic_message(&*panic).to_owned()));
+                Some(Violation::new(text, checked.err()?))
+            })
         };
-        let found = if self.is_rehearsal {
-            self.never_started()
-        } else {
-            self.found.take().or_else(at_end)
+        let found = match self.is_rehearsal {
+            true => self.found.clone().or_else(|| self.never_started()),
+            false => self.found.clone().or_else(at_end),
         };
         found.map_or(Ok(()), Err)
     }

@@ -53,6 +53,55 @@ fn a_service_that_does_nothing_fails_unless_it_is_allowed() {
 }
 
 #[test]
+fn a_start_that_fails_after_a_long_timeout_does_not_pass() {
+    let text = failure(service(1, u32::default, |me| async move {
+        me.outside().call(|calls| *calls += 1).await;
+        sleep(Duration::from_secs(10)).await;
+        Err::<(), _>("timed out")
+    }));
+    assert!(text.contains("fails at every start"), "{text}");
+}
+
+#[test]
+fn clients_do_not_hide_a_service_that_they_never_reach() {
+    let busy = |me: Me<u32>| async move { me.outside().call(|calls| *calls += 1).await };
+    let hanging = service(1, u32::default, |_| pending::<()>()).clients(1, busy);
+    assert!(failure(hanging).contains("in no run did the service call"));
+    let wrong_port = |me: Me<u32>| async move { drop(me.connect(0, 81).await) };
+    assert!(
+        failure(service(1, u32::default, busy).clients(1, wrong_port)).contains("`Me::connect`")
+    );
+}
+
+#[test]
+fn conditions_are_checked_after_each_tell_and_at_end_may_assert() {
+    let simulation = || {
+        service(1, u32::default, |me| async move {
+            me.outside().tell(|inside| *inside += 2);
+            me.outside().tell(|inside| *inside -= 2);
+        })
+    };
+    assert_eq!(failure(simulation().always("alone", |inside| *inside <= 1)), "alone: 2");
+    assert_eq!(failure(simulation().at_end("audit", |_| panic!("no books"))), "audit: no books");
+}
+
+#[test]
+fn a_service_that_does_not_recover_fails_if_its_progress_is_reset() {
+    let simulation = || {
+        let once = |me: Me<u32>| async move { me.outside().tell(|work| *work += 1) };
+        service(1, u32::default, once).finally("it works", |work| *work > 0)
+    };
+    assert!(simulation().seeds(0..3).found.is_none());
+    assert!(failure(simulation().after_faults(|work| *work = 0)).starts_with("it works"));
+}
+
+#[test]
+#[should_panic = "nothing would be tested"]
+fn an_empty_range_of_seeds_is_refused() {
+    let _ = service(1, u32::default, |_| async {}).seeds(5..5);
+}
+
+#[test]
 fn a_real_socket_or_signal_names_its_replacement() {
     let socket = service(1, u32::default, |_| async {
         tokio::net::TcpListener::bind("127.0.0.1:0").await.map(drop)

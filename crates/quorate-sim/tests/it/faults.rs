@@ -16,6 +16,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 struct Counter {
     acknowledged: u64,
     is_lost: bool,
+    has_counted: bool,
 }
 
 /// Every process counts up, and checks that it sees all that was acknowledged before.
@@ -28,6 +29,7 @@ fn count(processes: u8, durability: &'static str, seeds: u64) -> Hunt<()> {
             let before = me.outside().call(|counter| counter.acknowledged).await;
             if let Ok(count) = counters.update_or_default("count", |count| *count += 1).await {
                 me.outside().tell(move |counter| {
+                    counter.has_counted = true;
                     counter.is_lost |= count <= before;
                     counter.acknowledged = counter.acknowledged.max(count);
                 });
@@ -39,7 +41,8 @@ fn count(processes: u8, durability: &'static str, seeds: u64) -> Hunt<()> {
     };
     service(processes, Counter::default, process)
         .always("no write is lost", |counter| !counter.is_lost)
-        .finally("it counts", |counter| counter.acknowledged > 0)
+        .after_faults(|counter| counter.has_counted = false)
+        .finally("it counts again", |counter| counter.has_counted)
         .minimise_runs(0)
         .seeds(0..seeds)
 }
@@ -58,12 +61,18 @@ fn power_failures_lose_and_tear_writes_and_only_a_sync_protects_them() {
     assert!(unsynced.found.is_some(), "{unsynced}");
 }
 
+/// The nodes notice that they have lost writes, and stop serving until an operator recovers the cluster.
 #[test]
 fn a_service_that_trusts_memory_fails() {
     let hunt = count(3, "memory", 100);
     let found = hunt.found.as_ref().expect("a majority loses power");
-    assert!(hunt.runs > 1 && !found.whole.faults.is_empty(), "{hunt}");
-    println!("{hunt}");
+    assert_eq!(found.small.violation.invariant, "it counts again", "{hunt}");
+    let lost_power = |node: &&str| {
+        let line = format!("{node} logs: the machine lost power while");
+        found.trace.iter().any(|event| event.to_string().contains(&line))
+    };
+    assert!(["n0", "n1", "n2"].into_iter().filter(lost_power).count() >= 2, "{hunt}");
+    assert!(count(3, "fsync", hunt.runs).found.is_none());
 }
 
 #[test]
@@ -161,4 +170,36 @@ fn a_graceful_restart_sends_the_process_a_signal() {
     assert_eq!(small.violation.invariant, "no signal");
     let faults = small.plan.faults;
     assert_eq!(faults.iter().map(|it| it.fault.kind()).collect::<Vec<_>>(), [FaultKind::Restart]);
+}
+
+/// tokio wakes the receivers of a `watch` channel in a random order.
+#[test]
+fn tasks_that_wait_for_the_same_connection_or_stop_continue_in_a_repeatable_order() {
+    let process = |me: Me<Vec<u8>>| async move {
+        let node = me.node(Config::builder().enable_state().build()?).await?;
+        let client = quorate_client::Client::connect(me.seeds()).await?;
+        for task in 0..8 {
+            let (client, stopping, outside) = (client.clone(), node.stopping(), me.outside());
+            tokio::spawn(async move {
+                let read = async {
+                    loop {
+                        let _ = client.get("key").await;
+                        outside.tell(move |order| order.push(task));
+                        sleep(5 * PAUSE).await;
+                    }
+                };
+                tokio::select! { biased; () = stopping => {}, () = read => {} }
+                outside.tell(move |order| order.push(task));
+            });
+        }
+        anyhow::Ok(node.run_until_signal().await?)
+    };
+    let orders = || {
+        let (sender, orders) = std::sync::mpsc::channel();
+        let record = move |order: &Vec<u8>| sender.send(order.clone()).map_err(|it| it.to_string());
+        let hunt = service(3, Vec::new, process).at_end("it is recorded", record).seeds(0..8);
+        assert!(hunt.found.is_none(), "{hunt}");
+        orders.try_iter().collect::<Vec<_>>()
+    };
+    assert!(orders() == orders());
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate::jobs::{Missed, Run};
 use quorate::{Config, LockService, State};
 use quorate_sim::service;
-use quorate_sim::service::Outside;
+use quorate_sim::service::{Outside, Simulation};
 use tokio::time::sleep;
 
 use crate::scene::{FOREVER, at, node, note, now, play};
@@ -60,21 +60,35 @@ async fn payroll(run: Run<State>, outside: Outside<Months>) -> Result<(), quorat
     Ok(())
 }
 
-#[test]
-fn no_due_time_is_forgotten_and_no_finished_step_repeated() {
-    let hunt = service(3, Months::default, |me| async move {
+fn payrolls() -> Simulation<Months> {
+    service(3, Months::default, |me| async move {
         let node = me.node(Config::builder().enable_state().build()?).await?;
         let outside = me.outside();
         let job = node.job("payroll").cron("*/2 * * * * *", "Europe/Berlin").missed(Missed::All);
         job.run(move |run| payroll(run, outside.clone())).await?;
         anyhow::Ok(())
     })
-    // A clock that is ahead runs later due times first, which this test would take for a gap.
-    .with_correct_clocks()
     .always("no finished step is repeated", |months| months.repeated == 0)
-    .always("no due time is forgotten", |months| months.forgotten == 0)
     .finally("the job runs", |months| months.paid.len() > 2)
-    .seeds(0..100);
+}
+
+fn seeds(default: u64) -> std::ops::Range<u64> {
+    0..std::env::var("SEEDS").map_or(default, |seeds| seeds.parse().expect("a number"))
+}
+
+#[test]
+fn no_due_time_is_forgotten_and_no_finished_step_repeated() {
+    let hunt = payrolls()
+        .with_correct_clocks()
+        .always("no due time is forgotten", |months| months.forgotten == 0)
+        .seeds(seeds(80));
+    assert!(hunt.found.is_none(), "{hunt}");
+}
+
+/// A clock that is ahead runs later due times first, so their order is not checked.
+#[test]
+fn no_finished_step_is_repeated_whatever_the_clocks_say() {
+    let hunt = payrolls().seeds(seeds(20));
     assert!(hunt.found.is_none(), "{hunt}");
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use quorate::{Config, Watched};
 use quorate_core::choose_mutant;
+use quorate_dist_state::running::{Link, State};
 use quorate_sim::service::{Me, Outside};
 use quorate_sim::{Hunt, service};
 use tokio::time::sleep;
@@ -22,6 +23,7 @@ struct Work {
     /// How often a run of a job began too early after the last one, and when the last one began.
     early: u32,
     began: u64,
+    has_worked: bool,
 }
 
 /// Works as long as the holder of the lock may.
@@ -30,6 +32,7 @@ async fn work(work: Outside<Work>, token: u64) {
         work.tell(move |work| {
             work.is_late |= token < work.newest;
             work.newest = work.newest.max(token);
+            work.has_worked = true;
         });
         sleep(SECOND / 20).await;
     }
@@ -60,7 +63,16 @@ async fn remote_locks(me: Me<Work>) -> anyhow::Result<()> {
 
 async fn jobs(me: Me<Work>) -> anyhow::Result<()> {
     let node = me.node(Config::builder().enable_state().build()?).await?;
-    let job = node.job("job").takeover(SECOND).every(5 * SECOND);
+    periodic(&me, node.state()).await
+}
+
+async fn remote_jobs(me: Me<Work>) -> anyhow::Result<()> {
+    let _node = me.node(Config::builder().enable_state().build()?).await?;
+    periodic(&me, quorate_client::Client::connect(me.seeds()).await?).await
+}
+
+async fn periodic(me: &Me<Work>, state: State<impl Link>) -> anyhow::Result<()> {
+    let job = state.job("job").takeover(SECOND).every(5 * SECOND);
     job.run(|lock| {
         let now = quorate_core::since_1970().as_millis() as u64;
         me.outside().tell(move |work| {
@@ -87,7 +99,8 @@ where
         .always("a holder works only before the next one", |work| !work.is_late)
         // After a crash a run may be repeated.
         .always("a job waits for its period", |work| work.early < 10)
-        .finally("somebody works", |work| work.newest > 0)
+        .after_faults(|work| work.has_worked = false)
+        .finally("somebody works again", |work| work.has_worked)
         .minimise_runs(minimise_runs())
         .seeds(0..seeds)
 }
@@ -96,9 +109,8 @@ where
 type Mirrors = BTreeMap<usize, BTreeMap<String, String>>;
 
 /// Writes its own key 100 times, and mirrors the keys of all.
-async fn mirror(me: Me<Mirrors>) -> anyhow::Result<()> {
-    let node = me.node(Config::builder().enable_state().build()?).await?;
-    let (state, index) = (node.state().within(60 * SECOND), me.index());
+async fn mirror(me: &Me<Mirrors>, state: State<impl Link>) -> anyhow::Result<()> {
+    let (state, index) = (state.within(60 * SECOND), me.index());
     let writer = state.clone();
     tokio::spawn(async move {
         for number in 0..100 {
@@ -107,8 +119,9 @@ async fn mirror(me: Me<Mirrors>) -> anyhow::Result<()> {
         }
     });
     let mut known = BTreeMap::new();
-    let mut watch = state.watch_since("mirrored/", quorate::Revision::ZERO);
+    let mut watch = state.changes("mirrored/", quorate::Revision::ZERO);
     while let Some(change) = watch.next().await {
+        let Ok(change) = change else { continue };
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim_start_matches('0').to_owned();
         if let Watched::Changed(change) = change {
             known.insert(text(&change.key), text(&change.value.unwrap_or_default()));
@@ -123,8 +136,15 @@ async fn mirror(me: Me<Mirrors>) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn mirrors(seeds: u64) -> Hunt<()> {
-    service(3, Mirrors::new, mirror)
+fn mirrors(is_remote: bool, seeds: u64) -> Hunt<()> {
+    let process = move |me: Me<Mirrors>| async move {
+        let node = me.node(Config::builder().enable_state().build()?).await?;
+        match is_remote {
+            true => mirror(&me, quorate_client::Client::connect(me.seeds()).await?).await,
+            false => mirror(&me, node.state()).await,
+        }
+    };
+    service(3, Mirrors::new, process)
         .finally("two processes know the same", |mirrors| {
             let mut all = mirrors.values().filter(|known| known.len() > 1);
             let (a, b, c) = (all.next(), all.next(), all.next());
@@ -170,11 +190,21 @@ fn one_process_runs_a_job_once_in_each_period() {
 }
 
 #[test]
+fn one_client_runs_a_job_once_in_each_period() {
+    check(|seeds| one_holder(remote_jobs, seeds), &[]);
+}
+
+#[test]
 fn there_is_one_primary_at_a_time() {
     check(|seeds| one_holder(failover, seeds), &["program-outlives-role"]);
 }
 
 #[test]
 fn a_watch_reports_each_change_or_a_gap() {
-    check(mirrors, &["watch-without-gap"]);
+    check(|seeds| mirrors(false, seeds), &["watch-without-gap"]);
+}
+
+#[test]
+fn a_remote_watch_reports_each_change_or_a_gap() {
+    check(|seeds| mirrors(true, seeds), &[]);
 }

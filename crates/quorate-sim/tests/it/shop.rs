@@ -26,6 +26,7 @@ const PORT: u16 = 8080;
 /// What the buyers were told.
 #[derive(Default)]
 struct Sales {
+    is_answered: bool,
     history: History<(), (), Option<u64>>,
     /// The purchase that each buyer is waiting for.
     open: BTreeMap<usize, Pending>,
@@ -109,6 +110,7 @@ async fn buy(me: &Me<Sales>, instance: usize) -> anyhow::Result<()> {
     me.outside().tell(move |sales| {
         let (call, left) =
             (sales.open.remove(&buyer).expect("it was invoked"), body["stock"].as_u64());
+        sales.is_answered |= [200, 409].contains(&status.as_u16());
         match status.as_u16() {
             404 => sales.history.fail(call),
             _ if body["outcome"] == "failed" => sales.history.fail(call),
@@ -139,6 +141,8 @@ fn hunt(
         .clients(2, buyer)
         .always("nothing is oversold", |sales| sales.sold_twice.is_none())
         .finally("something is sold", |sales| !sales.left.is_empty())
+        .after_faults(|sales| sales.is_answered = false)
+        .finally("buyers are served again", |sales| sales.is_answered)
         .at_end("the purchases are linearizable", |sales| {
             match check(&Stock, &sales.history, &mut Budget::default()) {
                 verdict if verdict.is_linearizable() => Ok(()),
