@@ -53,6 +53,7 @@ pub(crate) async fn serve(
                 continue;
             }
         };
+        quorate_core::descriptors::note(&stream);
         // Each answer is written at once, so Nagle's algorithm would only delay it.
         let _ = stream.set_nodelay(true);
         let stream = WriteTimeout::new(stream, PIECE_MAX);

@@ -68,6 +68,7 @@ impl Server {
         let address = config.api_bind();
         let wrong = |source| StartError::Bind { address, source };
         let listener = TcpListener::bind(address).await.map_err(wrong)?;
+        quorate_core::descriptors::note(&listener);
         let address = listener.local_addr().map_err(wrong)?;
         let (started, is_started) = watch::channel(None);
         let (closing, mut closed) = watch::channel(false);

@@ -522,6 +522,7 @@ async fn connect(address: &str, tls_ca: Option<&Path>) -> Result<Stream, DialErr
         return connected.map_err(DialError::from);
     }
     let stream = dial(address).await?;
+    quorate_core::descriptors::note(&stream);
     stream.set_nodelay(true)?;
     // Limit the unsent bytes in the kernel: they count as sent, and pings wait behind them. Not
     // every system supports this.

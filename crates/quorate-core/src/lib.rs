@@ -59,6 +59,8 @@ mod configuration;
 mod consistency;
 mod contract;
 mod deprecated;
+#[cfg(feature = "boot-clock")]
+pub mod descriptors;
 mod disk;
 mod disk_loss;
 mod durable;

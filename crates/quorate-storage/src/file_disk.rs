@@ -63,6 +63,7 @@ impl FileDisk {
         let directory = File::open(path).map_err(|e| unusable(with_path(e, path, path)))?;
         let lock = path.join(LOCK);
         let lock = read_write(&lock).map_err(|e| unusable(with_path(e, path, &lock)))?;
+        quorate_core::descriptors::note(&lock);
         match lock.try_lock() {
             Ok(()) => Ok(Self {
                 path: path.to_owned(),

@@ -4,6 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use quorate_core::descriptors;
 use rustix::process::{Resource, getrlimit};
 use socket2::{SockRef, TcpKeepalive};
 
@@ -56,16 +57,32 @@ pub enum BindError {
 
 /// Binds only TCP.
 pub(crate) async fn bind_tcp(address: SocketAddr) -> Result<TcpListener, BindError> {
-    TcpListener::bind(address).await.map_err(|e| explain(address, "TCP", e))
+    let tcp = TcpListener::bind(address).await.map_err(|e| explain(address, "TCP", e))?;
+    #[cfg(feature = "simulated")]
+    let TcpListener::Real(real) = &tcp else { return Ok(tcp) };
+    #[cfg(not(feature = "simulated"))]
+    let real = &tcp;
+    descriptors::note(real);
+    Ok(tcp)
+}
+
+async fn bind_udp(address: SocketAddr) -> io::Result<UdpSocket> {
+    let udp = UdpSocket::bind(address).await?;
+    #[cfg(feature = "simulated")]
+    let UdpSocket::Real(real) = &udp else { return Ok(udp) };
+    #[cfg(not(feature = "simulated"))]
+    let real = &udp;
+    descriptors::note(real);
+    Ok(udp)
 }
 
 /// Binds TCP and UDP to the same port. For port 0, tries until a port is free for both.
 pub(crate) async fn bind_both(address: SocketAddr) -> Result<(TcpListener, UdpSocket), BindError> {
     let mut tries = 32;
     loop {
-        let tcp = TcpListener::bind(address).await.map_err(|e| explain(address, "TCP", e))?;
+        let tcp = bind_tcp(address).await?;
         let bound = tcp.local_addr().map_err(|e| explain(address, "TCP", e))?;
-        match UdpSocket::bind(bound).await {
+        match bind_udp(bound).await {
             Ok(udp) => return Ok((tcp, udp)),
             Err(e) if address.port() == 0 && e.kind() == io::ErrorKind::AddrInUse && tries > 1 => {
                 tries -= 1;
@@ -103,6 +120,7 @@ pub(crate) fn files_max() -> usize {
 pub(crate) fn tune_outbound(stream: &TcpStream, unacknowledged_max: Duration) -> io::Result<()> {
     #[cfg(feature = "simulated")]
     let TcpStream::Real(stream) = stream else { return Ok(()) };
+    descriptors::note(stream);
     stream.set_nodelay(true)?;
     #[cfg(any(target_os = "linux", target_os = "android"))]
     {
@@ -125,6 +143,7 @@ pub(crate) fn tune_outbound(stream: &TcpStream, unacknowledged_max: Duration) ->
 pub(crate) fn tune_inbound(stream: &TcpStream) -> io::Result<()> {
     #[cfg(feature = "simulated")]
     let TcpStream::Real(stream) = stream else { return Ok(()) };
+    descriptors::note(stream);
     stream.set_nodelay(true)?;
     let probe = TcpKeepalive::new()
         .with_time(Duration::from_secs(30))
