@@ -26,6 +26,7 @@ Usage: cargo xtask campaign [PART]
   scenarios    Runs each named scenario with 20 seeds, and `deployment` with 10,000
   outside      Packages and documents all crates
   demo         Builds and runs the demo with its own profile, as users do
+  python       Installs the Python package as a wheel, and runs its long tests and its benchmark
   benches      Lints and tests the benchmarks";
 
 /// The name of a part, and the programs that it runs in order.
@@ -48,6 +49,7 @@ const PARTS: &[Part] = &[
     }),
     ("outside", || vec![own("outside")]),
     ("demo", || vec![own("demo")]),
+    ("python", || vec![own("python").filtered(&["--wheel"])]),
     ("benches", benches),
 ];
 

@@ -86,11 +86,16 @@ pub(crate) fn root() -> &'static Path {
 /// A `--package` option for each library in the workspace at `source`.
 pub(crate) fn libraries(source: &Path) -> Vec<String> {
     let crates = std::fs::read_dir(source.join("crates")).into_iter().flatten().flatten();
-    let crates = crates.filter(|folder| folder.path().join("src/lib.rs").is_file());
+    let crates = crates.filter(|folder| is_library(&folder.path()));
     let mut options: Vec<String> =
         crates.map(|folder| format!("--package={}", folder.file_name().display())).collect();
     options.sort();
     options
+}
+
+/// Whether the crate in `folder` is a library for Rust programs.
+pub(crate) fn is_library(folder: &Path) -> bool {
+    folder.join("src/lib.rs").is_file() && !folder.join("pyproject.toml").exists()
 }
 
 /// The build directory, found from the path of this program.
@@ -112,9 +117,13 @@ pub(crate) fn cargo_program() -> std::ffi::OsString {
 /// A call of cargo in the root of the workspace.
 pub(crate) fn cargo_command() -> Command {
     let mut command = Command::new(cargo_program());
-    remove_own_package(&mut command).current_dir(root());
+    remove_own_package(&mut command).current_dir(root()).envs(WITHOUT_PYTHON);
     command
 }
+
+/// Builds the Python package for the stable ABI, so that no interpreter is needed.
+pub(crate) const WITHOUT_PYTHON: [(&str, &str); 2] =
+    [("PYO3_NO_PYTHON", "1"), ("PYO3_BUILD_EXTENSION_MODULE", "1")];
 
 /// Removes the variables with which `cargo run` describes this program. The build script of `ring` runs again when
 /// they change. After a call of cargo without xtask, most crates would then be built again, which takes minutes.

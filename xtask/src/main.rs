@@ -6,6 +6,7 @@ mod cargo;
 mod check;
 mod demo;
 mod outside;
+mod python;
 mod rustc;
 mod suite;
 mod test;
@@ -23,6 +24,7 @@ Usage: cargo xtask <TASK> [OPTIONS]
   check      Runs format, lints and the fast tests of what changed
   test       Runs all checks that a change must pass
   campaign   Runs longer checks; CONTRIBUTING.md says when they are needed
+  python     Tests, lints and type-checks the Python package
   sim        Tests the node in simulated clusters with faults
   lin        Checks whether a recorded history (NDJSON) is linearizable
   outside    Checks packages, documentation and examples outside of this workspace
@@ -48,6 +50,7 @@ fn main() -> ExitCode {
         "check" => check::run(options),
         "test" => test::run(options),
         "campaign" => campaign::run(options),
+        "python" => python::run(options),
         "sim" | "lin" | "tidy" => Build::CHECKED.run("xtask-tools", &arguments),
         "outside" if options == ["--programs"] => ExitCode::from(u8::from(!outside::programs())),
         "outside" if outside::run() => ExitCode::SUCCESS,

@@ -6,7 +6,7 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
-use crate::cargo::{cargo, libraries, root, say, target};
+use crate::cargo::{cargo, is_library, libraries, root, say, target};
 
 const PACKAGE: &[&str] = &["package", "--quiet", "--no-verify", "--allow-dirty", "--workspace"];
 
@@ -97,8 +97,10 @@ fn copy_programs(directory: &Path) -> io::Result<()> {
     for entry in fs::read_dir(root().join("crates"))? {
         let path = entry?.path();
         let library = path.file_name().unwrap_or_default().to_string_lossy();
-        // `quorate-node` has only programs.
-        let Ok(source) = fs::read_to_string(path.join("src/lib.rs")) else { continue };
+        if !is_library(&path) {
+            continue;
+        }
+        let source = fs::read_to_string(path.join("src/lib.rs"))?;
         let (page, name) = (head(&source), format!("page-of-{library}"));
         copy(directory, &name, &page, &program(&page, &name)?)?;
         names.push(name);

@@ -1,12 +1,12 @@
 //! Runs test programs in parallel and reports the result and time of each.
 
 use std::fs::{self, File};
-use std::io::{self, BufRead as _, BufReader};
+use std::io::{self, BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::{Mutex, PoisonError};
 
-use crate::cargo::{Build, remove_own_package, say};
+use crate::cargo::{Build, WITHOUT_PYTHON, remove_own_package, say};
 use crate::test::{logs, now};
 
 /// A program with its arguments.
@@ -91,6 +91,15 @@ pub(crate) fn run(waiting: Vec<Run>, busy: Vec<Run>) -> Vec<Finished> {
 pub(crate) fn forget_skipped() {
     // The file is missing if the previous run skipped no test.
     let _ = fs::remove_file(logs().join(SKIPPED));
+}
+
+/// Reports that `what` was skipped, in the output and in the summary.
+pub(crate) fn skip(what: &str, why: &str) {
+    let line = format!("SKIPPED {what}: {why}");
+    say(&line);
+    // The summary is optional.
+    let file = File::options().create(true).append(true).open(logs().join(SKIPPED));
+    let _ = file.and_then(|mut file| writeln!(file, "{line}"));
 }
 
 /// The tests that were skipped because this machine lacks something they need.
@@ -181,6 +190,7 @@ impl Run {
             .args(&self.arguments)
             .current_dir(&self.folder)
             .envs(self.environment.iter().map(|(name, value)| (name, value)))
+            .envs(WITHOUT_PYTHON)
             .env("QUORATE_SKIPPED", logs().join(SKIPPED))
             .stdin(Stdio::null())
             .stdout(file.try_clone()?)

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use crate::USAGE;
-use crate::cargo::{Build, PROJECT, cargo_program, root, say, target};
+use crate::cargo::{Build, PROJECT, cargo_program, is_library, root, say, target};
 use crate::suite::{self, Finished, Run};
 
 const HELP: &str = "\
@@ -47,13 +47,21 @@ pub(crate) fn run(options: &[String]) -> ExitCode {
     };
     let begun = now();
     suite::forget_skipped();
-    let mut others =
-        vec![format(), rules(), simulation(SEEDS), demo(), lints(), examples(), programs()];
+    let mut others = vec![
+        format(),
+        rules(),
+        simulation(SEEDS),
+        demo(),
+        lints(),
+        examples(),
+        programs(),
+        python(),
+    ];
     let is_check = others.iter().any(|check| check.name == only);
     others.retain(|check| check.name.contains(only));
     let is_crate = !only.is_empty() && root().join("crates").join(only).is_dir();
     let package = format!("--package={only}");
-    if is_crate && root().join("crates").join(only).join("src/lib.rs").exists() {
+    if is_crate && is_library(&root().join("crates").join(only)) {
         others.push(cargo(
             &format!("{only}/doc"),
             &["test", "--doc", "--all-features"],
@@ -68,9 +76,9 @@ pub(crate) fn run(options: &[String]) -> ExitCode {
         false => {}
     };
     let is_built = match is_check {
-        true => others
-            .iter()
-            .all(|check| check.program() == cargo_program() || Build::CHECKED.build(&["--bins"])),
+        true => others.iter().all(|check| {
+            check.program() == cargo_program() || Build::CHECKED.build(&["--lib", "--bins"])
+        }),
         false => suite::build(is_crate.then_some(&package), built),
     };
     if !is_built {
@@ -86,7 +94,8 @@ pub(crate) fn run(options: &[String]) -> ExitCode {
 
 /// Whether `test` waits for real sockets, timers or processes.
 pub(crate) fn needs_real_time(test: &Run) -> bool {
-    REAL_TIME.iter().any(|package| test.is_of(package)) || test.name == "demo"
+    REAL_TIME.iter().any(|package| test.is_of(package))
+        || ["demo", "python"].contains(&test.name.as_str())
 }
 
 /// Prints a summary and returns the exit code.
@@ -133,6 +142,10 @@ pub(crate) fn rules() -> Run {
 fn programs() -> Run {
     let own = std::env::current_exe().unwrap_or_default();
     Run::new("example programs", own, &["outside", "--programs"], root())
+}
+
+fn python() -> Run {
+    Run::new("python", std::env::current_exe().unwrap_or_default(), &["python", "--built"], root())
 }
 
 pub(crate) fn simulation(seeds: &str) -> Run {

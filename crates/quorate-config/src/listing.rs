@@ -1,6 +1,6 @@
 //! Lists all options and flags with their meanings and values, for pages and command lines.
 
-use crate::keys::{KEYS, Shape};
+use crate::keys::{ALIASES, KEYS, SPECIAL, Shape};
 use crate::layers::Origin;
 use crate::typed::Config;
 
@@ -54,6 +54,13 @@ impl Config {
                 origin: self.origin(key.name),
             }
         })
+    }
+
+    /// The short environment variables, each with its option if it stands for exactly that one.
+    pub fn variables() -> impl Iterator<Item = (&'static str, Option<&'static str>)> {
+        let plain = KEYS.iter().filter_map(|key| Some((key.flat?, Some(key.name))));
+        let others = ALIASES.iter().map(|(alias, _)| alias).chain(SPECIAL);
+        plain.chain(others.map(|variable| (*variable, None)))
     }
 
     /// The flags of `quorated`, for a program that has them too, with the values here as defaults. Pass the flags of

@@ -79,7 +79,7 @@ pub use job::{
     CurrentRun, Job, JobError, JobState, JobStatus, Jobs, LastSuccess, Outcome, PastRun, RunError,
 };
 #[cfg(feature = "cron")]
-pub use job::{Missed, Run, Scheduled};
+pub use job::{Missed, Run, Scheduled, check_schedule};
 pub use lock::{Keeper, Lock, hold, keep};
 pub use lock_master::LockMaster;
 pub use memory::MemoryLocks;

@@ -35,7 +35,11 @@ pub use self::record::{Outcome, PastRun};
 use self::rules::{Rules, Schedule};
 pub use self::status::{CurrentRun, JobState, JobStatus, LastSuccess};
 #[cfg(feature = "cron")]
-pub use self::{due_times::Missed, run::Run, scheduled::Scheduled};
+pub use self::{
+    due_times::Missed,
+    run::Run,
+    scheduled::{Scheduled, check_schedule},
+};
 use crate::Lock;
 
 /// The error of a run or of a step: any error, also text.

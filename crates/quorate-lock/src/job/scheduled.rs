@@ -21,6 +21,15 @@ pub struct Scheduled<S> {
     missed: Missed,
 }
 
+/// Checks the arguments of [`Job::cron`] ahead of time.
+///
+/// # Errors
+///
+/// Why the expression or the zone can't be read.
+pub fn check_schedule(expression: &str, zone: &str) -> Result<(), String> {
+    Calendar::new(expression, zone).map(drop)
+}
+
 impl<S: LockService + Clone + 'static> Job<S> {
     /// Runs the job at the times of a cron expression in a time zone: `cron("0 2 * * *", "Europe/Berlin")` is each
     /// night at 02:00. The fields are minute, hour, day of the month, month and weekday (0 or 7 is Sunday). With six

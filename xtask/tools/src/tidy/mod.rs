@@ -77,15 +77,15 @@ fn crates() -> Vec<PathBuf> {
 }
 
 /// `default-members` must list every crate except the simulator, because no program ships with its
-/// features.
+/// features, and the Python package, for which Rust users should not wait.
 fn default_members(crates: &[PathBuf], broken: &mut Vec<String>) {
     let text = fs::read_to_string(root().join("Cargo.toml")).unwrap_or_default();
     let (_, members) = text.split_once("default-members").unwrap_or_default();
     let members = members.split_once(']').map_or("", |(members, _)| members);
     for name in crates.iter().map(|folder| name_of(folder)) {
         let is_there = members.contains(&format!("\"crates/{name}\""));
-        if is_there == name.starts_with("quorate-sim") {
-            broken.push(format!("`default-members` in the root's Cargo.toml must list every crate except those of the simulator: check {name}"));
+        if is_there == (name.starts_with("quorate-sim") || name == "quorate-python") {
+            broken.push(format!("`default-members` in the root's Cargo.toml must list every crate except the simulator's and the Python package: check {name}"));
         }
     }
 }

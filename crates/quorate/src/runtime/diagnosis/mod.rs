@@ -80,6 +80,8 @@ impl Cluster {
         let is_unheard = is_unheard(&node, wait.min(READ_MAX)).await;
         // An error means that failover is off, or that the node stops.
         let failover = node.failover().last_status().await.ok();
+        let is_optional = node.inner.symptoms.is_primary_optional();
+        let failover = failover.filter(|status| !is_optional || status.epoch.0 > 0);
         Situation { is_unheard, ..Situation::of(&node, failover) }.verdict()
     }
 }

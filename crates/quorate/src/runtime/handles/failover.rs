@@ -19,6 +19,13 @@ impl<S> Node<S> {
     pub fn failover(&self) -> Failover {
         self.failover.clone()
     }
+
+    /// For the Python package, which enables failover before it knows whether the program uses it. The health summary
+    /// then misses a primary only once there has been one.
+    #[doc(hidden)]
+    pub fn set_primary_optional(&self) {
+        self.inner.symptoms.set_primary_optional();
+    }
 }
 
 /// Starts failover on this node, if it is enabled. The role is kept in `store`, or else in the cluster.

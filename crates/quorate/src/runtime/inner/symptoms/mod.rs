@@ -34,6 +34,8 @@ pub(crate) struct Symptoms {
     limits: Mutex<Option<[LimitUsage; 3]>>,
     /// Whether the crate `quorate-api` serves this node.
     has_api: AtomicBool,
+    /// Whether failover is only enabled in case the program wants a primary.
+    is_primary_optional: AtomicBool,
 }
 
 impl Symptoms {
@@ -48,6 +50,7 @@ impl Symptoms {
             turns: Mutex::new((now, now)),
             limits: Mutex::default(),
             has_api: AtomicBool::new(false),
+            is_primary_optional: AtomicBool::new(false),
         }
     }
 
@@ -61,6 +64,14 @@ impl Symptoms {
 
     pub(crate) const fn refusals(&self) -> &Refusals {
         &self.refusals
+    }
+
+    pub(crate) fn is_primary_optional(&self) -> bool {
+        self.is_primary_optional.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_primary_optional(&self) {
+        self.is_primary_optional.store(true, Ordering::Relaxed);
     }
 
     pub(crate) fn silent_seeds(&self) -> Vec<String> {

@@ -1,0 +1,61 @@
+"""Checks arguments before anything is sent."""
+
+import inspect
+from collections.abc import Callable, Iterable
+from typing import TypeAlias
+
+Data: TypeAlias = str | bytes | bytearray | memoryview
+
+_SECONDS_MAX = 1e9
+
+
+def data(name: str, value: object) -> bytes:
+    if isinstance(value, str):
+        return value.encode()
+    if isinstance(value, bytes | bytearray | memoryview):
+        return bytes(value)
+    hint = "" if name in ("key", "prefix") else "; use .json for other objects"
+    raise TypeError(f"{name} must be str or bytes, not {type(value).__name__}{hint}")
+
+
+def text(name: str, value: object) -> str:
+    if not isinstance(value, str):
+        raise TypeError(f"{name} must be str, not {type(value).__name__}")
+    return value
+
+
+def seconds(name: str, value: object, *, may_be_zero: bool = False) -> float:
+    if isinstance(value, bool) or not isinstance(value, int | float):
+        raise TypeError(f"{name} must be a number of seconds, not {type(value).__name__}")
+    least = 0 if may_be_zero else 0.001
+    if not least <= value <= _SECONDS_MAX:
+        raise ValueError(
+            f"{name} must be between {least} and {_SECONDS_MAX:g} seconds, not {value}"
+        )
+    return float(value)
+
+
+def addresses(name: str, value: str | Iterable[str]) -> list[str]:
+    """Accepts a list, or one comma-separated string."""
+    if not isinstance(value, Iterable):
+        raise TypeError(f"{name} must be a list of 'host:port', not {type(value).__name__}")
+    items = value.split(",") if isinstance(value, str) else value
+    return [address for item in items if (address := text(f"each of {name}", item).strip())]
+
+
+def function(name: str, value: Callable[..., object], *parameters: str) -> None:
+    """Requires a callable that accepts these positional parameters."""
+    if inspect.iscoroutine(value):
+        value.close()
+        called = value.__name__
+        raise TypeError(
+            f"{name} must be a function, not a coroutine: pass {called}, not {called}()"
+        )
+    if not callable(value):
+        raise TypeError(f"{name} must be a function, not {type(value).__name__}")
+    try:
+        inspect.signature(value).bind(*parameters)
+    except TypeError:
+        raise TypeError(f"{name} must be callable as {name}({', '.join(parameters)})") from None
+    except ValueError:
+        pass  # Some built-in functions have no signature.

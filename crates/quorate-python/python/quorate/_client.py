@@ -1,0 +1,145 @@
+"""What a node and a remote client have in common."""
+
+import os
+from collections.abc import Callable, Generator, Iterable
+from contextlib import AbstractAsyncContextManager
+from types import SimpleNamespace
+from typing import Any, Self
+
+from . import _arguments, _bridge, _exit, _jobs, _native
+from ._arguments import Data, seconds
+from ._errors import ConfigError, Failed
+from ._keys import Keys
+from ._locks import Lock, LockRequest, Run
+from ._watch import Watch
+
+
+class Client(Keys):
+    """Keys, watches, locks and jobs. Open it with `async with`, or await it and call `close`."""
+
+    def __init__(self, opening: Callable[[], _native.Call], max_stall: float | None) -> None:
+        super().__init__(self._open_state)
+        self._opening = opening
+        self._max_stall = None if max_stall is None else seconds("max_stall", max_stall)
+        self._native: _native.State | None = None
+        self._process: int | None = None
+        self._offers: dict[str, _jobs.Offer] = {}
+
+    def __await__(self) -> Generator[Any, None, Self]:
+        return self.__aenter__().__await__()
+
+    async def __aenter__(self) -> Self:
+        if self._native is None:
+            self._native = await self._open()
+            self._process = os.getpid()
+            _exit.running.add(self._native)
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+    async def close(self) -> None:
+        """Ends the jobs, and stops the node or disconnects. It does nothing in a forked child."""
+        state = self._native
+        if state is None or self._process != os.getpid():
+            return
+        try:
+            outcome = await _bridge.begin(state.stop())
+        finally:
+            self._native = None
+        _exit.running.discard(state)
+        _bridge.unwrap(outcome)
+
+    def watch(self, prefix: Data = "") -> Watch:
+        """Watches the keys that begin with `prefix`: `async with`, and then `async for`."""
+        return Watch(self._state().watch(_arguments.data("prefix", prefix)))
+
+    def lock(
+        self, name: str, *, ttl: float = 10, timeout: float = 5
+    ) -> AbstractAsyncContextManager[Lock]:
+        """Holds a lock during an `async with` block. Raises `LockHeld` after `timeout`.
+
+        If this process dies, the lock is free after `ttl`. If it is lost, the block is cancelled
+        and raises `LockLost`.
+        """
+        return self._request(name, ttl, timeout)
+
+    def job(
+        self,
+        name: str,
+        work: Callable[[Run], object],
+        *,
+        every: float | None = None,
+        cron: str | None = None,
+        zone: str = "UTC",
+        takeover: float = 10,
+        finish_within: float = 10,
+    ) -> _jobs.Job:
+        """A job that runs in one process at a time: periodically, by `cron`, or continuously.
+
+        `work` is called with a `Run`, in a thread unless it is async. If it raises, the run is
+        retried. Another process continues `takeover` after a crash. At a shutdown, a run has
+        `finish_within` to end.
+        """
+        _arguments.function("work", work, "run")
+        if every is not None and cron is not None:
+            raise ValueError("a job takes either every or cron, not both")
+        settings = SimpleNamespace(
+            name=_arguments.text("name", name),
+            every=None if every is None else seconds("every", every),
+            cron=None if cron is None else _arguments.text("cron", cron),
+            zone=_arguments.text("zone", zone),
+            takeover=seconds("takeover", takeover),
+            finish_within=seconds("finish_within", finish_within, may_be_zero=True),
+        )
+
+        if cron is not None:
+            _native.check_schedule(cron, zone)
+
+        def offer() -> _native.Call:
+            return self._state().job(settings, self._max_stall)
+
+        return _jobs.Job(
+            name, work, offer, self._offers, every is None and cron is None, finish_within
+        )
+
+    async def serve(self, *jobs: _jobs.Job) -> None:
+        """Offers the jobs until SIGTERM or Ctrl-C, and then lets their current runs finish."""
+        await _jobs.serve(self._state(), jobs)
+
+    def _request(self, name: str, ttl: float, timeout: float) -> LockRequest:
+        times = seconds("ttl", ttl), seconds("timeout", timeout, may_be_zero=True)
+        call = self._state().lock(_arguments.text("name", name), *times, self._max_stall)
+        return LockRequest(name, call)
+
+    async def _open(self) -> _native.State:
+        state: _native.State = await _bridge.run(self._opening())
+        return state
+
+    def _open_state(self) -> _native.State:
+        if self._native is None:
+            kind = type(self).__name__.lower()
+            raise Failed(f"this {kind} is not open: use it inside its `async with` block")
+        return self._native
+
+
+def connect(
+    addresses: str | Iterable[str],
+    *,
+    token: str | None = None,
+    tls_ca: str | os.PathLike[str] | None = None,
+    cluster_name: str = "quorate",
+    timeout: float = 5,
+    max_stall: float | None = 30,
+) -> Client:
+    """A client for the nodes whose cluster ports are at `addresses`. It fails over between them.
+
+    `timeout` limits each read and write. For `max_stall`, see `Node`.
+    """
+    nodes = _arguments.addresses("addresses", addresses)
+    if not nodes:
+        raise ConfigError("addresses is empty: name the host:port of at least one node")
+    name, wait = _arguments.text("cluster_name", cluster_name), seconds("timeout", timeout)
+    secret = None if token is None else _arguments.text("token", token)
+    file = None if tls_ca is None else os.fspath(tls_ca)
+    return Client(lambda: _native.connect(nodes, name, secret, file, wait), max_stall)

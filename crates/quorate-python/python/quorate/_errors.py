@@ -1,0 +1,33 @@
+"""The exceptions. The native module refers to them by name."""
+
+
+class Error(Exception):
+    """The base class of quorate's exceptions."""
+
+
+class Failed(Error):
+    """The call had no effect, so it is safe to repeat."""
+
+
+class Unknown(Error):
+    """The call may have taken effect, or may still do so. Read before you repeat it."""
+
+
+class LockHeld(Error):
+    """Somebody else held the lock until the timeout."""
+
+
+class LockLost(Error):
+    """The lock is no longer held, and somebody else may have it."""
+
+
+class ConfigError(Error):
+    """The settings are invalid. The message names the fix."""
+
+
+class Forked(Error):
+    """The object belongs to the parent of this process."""
+
+
+for _class in (Error, Failed, Unknown, LockHeld, LockLost, ConfigError, Forked):
+    _class.__module__ = "quorate"

@@ -1,0 +1,225 @@
+"""A node in this process."""
+
+import asyncio
+import json
+import os
+import tomllib
+from collections.abc import Callable, Iterable, Mapping
+from types import MappingProxyType, SimpleNamespace
+from typing import Any
+
+from . import _arguments, _bridge, _native, _settings, _threads
+from ._arguments import seconds
+from ._client import Client
+from ._errors import ConfigError, Failed
+from ._jobs import Job
+from ._locks import Run
+from ._status import Component, FailoverStatus, Health, Info, Leader, Move, Replication, build
+
+_PARAMETERS = {
+    "node.id": "node_id",
+    "node.data_dir": "data_dir",
+    "cluster.address": "bind",
+    "cluster.seeds": "seeds",
+    "api.address": "api",
+}
+_ONE_NODE = (
+    ". A node runs in one process only: with several workers, run `python -m quorate` beside them"
+    " and use quorate.sync.connect or quorate.connect"
+)
+
+
+class Node(Client):
+    """A member of the cluster. It runs from `async with` until the end of that block.
+
+    `bind` is its cluster port, and `seeds` are those of all nodes; without seeds it forms a cluster
+    of its own. `api` serves the dashboard and metrics. `config` takes short settings such as
+    CLUSTER_PORT, and `options` takes any option by its full name.
+
+    `timeout` limits each read and write. If an event loop is blocked for `max_stall`, the node
+    gives up that loop's locks, jobs and role. `failover=False` turns failover off unless the
+    settings enable it.
+    """
+
+    def __init__(
+        self,
+        node_id: str | None = None,
+        *,
+        data_dir: str | os.PathLike[str] | None = None,
+        bind: str | None = None,
+        seeds: str | Iterable[str] = (),
+        api: str | None = None,
+        config: Mapping[str, object] | None = None,
+        options: Mapping[str, object] | None = None,
+        failover: bool = True,
+        timeout: float = 5,
+        max_stall: float | None = 30,
+    ) -> None:
+        wait = seconds("timeout", timeout)
+        named = {"node_id": node_id, "data_dir": data_dir, "bind": bind, "api_bind": api}
+        flags = _settings.pairs("options", options or {})
+        flags += _settings.pairs("", {**named, "seeds": _arguments.addresses("seeds", seeds)})
+        # Errors name each option in the way that the caller uses.
+        short = {option: variable for variable, option in _native.variables() if option}
+        self._names = _PARAMETERS if config is None else short
+        try:
+            built = _native.Config(_settings.variables(config or {}), flags, failover)
+        except ConfigError as error:
+            raise ConfigError(_settings.renamed(str(error), self._names)) from None
+        #: The value of every option by its full name. Secrets are hidden.
+        self.options: Mapping[str, Any] = MappingProxyType(
+            {
+                name: None if text == "(unset)" else tomllib.loads(f"value = {text}")["value"]
+                for name, text in built.options()
+            }
+        )
+        if self.options["node.data_dir"] is None and not self.options["arbiter.key"]:
+            name = self._names["node.data_dir"]
+            raise ConfigError(f"{name} is not set: give this node a directory of its own")
+        super().__init__(lambda: built.start(api is not None, wait), max_stall)
+        #: Inspects and moves the primary role.
+        self.failover = Failover(self._open_node)
+
+    async def ready(self, timeout: float = 30) -> None:
+        """Waits until the node knows a leader, has caught up, and its critical checks pass."""
+        await _bridge.run(self._open_node().ready(seconds("timeout", timeout, may_be_zero=True)))
+
+    def info(self) -> Info:
+        """The members and the leader."""
+        fields = json.loads(self._open_node().info())
+        if leader := fields["cluster"]["leader_node"]:
+            host, _, port = leader["address"].rpartition(":")
+            leader = Leader(leader["node_id"], host.strip("[]"), int(port))
+        return build(Info, fields | fields["cluster"], leader=leader)
+
+    def health(self) -> Health:
+        """The latest results of the checks, and the state of the other nodes."""
+        status, components = json.loads(self._open_node().health())
+        return Health(status, {name: build(Component, it) for name, it in components.items()})
+
+    async def replication(self) -> Replication:
+        """How far each replica is behind."""
+        fields = json.loads(await _bridge.run(self._open_node().replication()))
+        lags = {name: node["lag_seconds"] for name, node in fields["nodes"].items()}
+        return build(Replication, fields, lag_seconds=lags)
+
+    def as_primary(self, work: Callable[[Run], object]) -> Job:
+        """A job that calls `work` whenever this node becomes the primary.
+
+        When the role is to move, `run.ends()` returns. If `work` is not waiting for that, it is
+        cancelled.
+        """
+        _arguments.function("work", work, "run")
+
+        def offer() -> _native.Call:
+            return self._open_node().as_primary(self._max_stall)
+
+        return Job("the primary", work, offer, self._offers, True, 10)
+
+    def add_check(
+        self,
+        name: str,
+        check: Callable[[], object],
+        *,
+        critical: bool = False,
+        recover: Callable[[], object] | None = None,
+        type: str = "service",
+        every: float = 10,
+        timeout: float = 2,
+    ) -> None:
+        """Adds a health check. False or an exception is a failure, and three make it unhealthy.
+
+        Then `recover` is called, and a `critical` check makes the node give up the primary role.
+        Both functions may be async; plain ones run in a thread.
+        """
+        _arguments.function("check", check)
+        if recover is not None:
+            _arguments.function("recover", recover)
+        settings = SimpleNamespace(
+            name=_arguments.text("name", name),
+            kind=_arguments.text("type", type),
+            critical=bool(critical),
+            every=seconds("every", every),
+            timeout=seconds("timeout", timeout),
+            recovers=recover is not None,
+        )
+        tasks: set[asyncio.Task[None]] = set()
+
+        def handle(kind: str, loan: _native.Loan) -> None:
+            if kind == "check":
+                task = asyncio.create_task(_answer(loan, check, timeout))
+            elif kind == "recover" and recover:
+                task = asyncio.create_task(_answer(loan, recover, 60, f"the recovery of {name!r}"))
+            else:
+                return
+            tasks.add(task)
+            task.add_done_callback(tasks.discard)
+
+        _bridge.start(self._open_node().add_check(settings), handle)
+
+    async def _open(self) -> _native.State:
+        try:
+            node: _native.Node = await _bridge.run(self._opening())
+        except Failed as error:
+            message = _settings.renamed(str(error), self._names)
+            raise Failed(message + _ONE_NODE * ("is locked" in message)) from None
+        self._node = node
+        return node.state()
+
+    def _open_node(self) -> _native.Node:
+        self._open_state()
+        return self._node
+
+
+async def _answer(
+    loan: _native.Loan, function: Callable[[], object], timeout: float, logged: str = ""
+) -> None:
+    """Runs a check or a recovery. Rust asks again only after the answer."""
+    # A thread can't be cancelled, so wait for it; Rust notices the timeout by itself.
+    limit = asyncio.timeout(timeout)
+
+    async def threaded(call: Callable[[], object]) -> object:
+        limit.reschedule(None)
+        result = await _threads.in_thread(call)
+        limit.reschedule(asyncio.get_running_loop().time() + timeout)
+        return result
+
+    problem: str | None = "it was cancelled"
+    try:
+        async with limit:
+            result = await _threads.invoke(function, threaded)
+        problem = "it returned False" if result is False else None
+    except Exception as error:  # noqa: BLE001 - any exception is a failed check
+        problem = ascii(error)
+        if logged:
+            _bridge.logger.exception("%s failed", logged)
+    finally:
+        loan.finish(problem)
+
+
+class Failover:
+    """Inspects and moves the primary role. A move returns once the new primary is running."""
+
+    def __init__(self, node: Callable[[], _native.Node]) -> None:
+        self._node = node
+
+    async def status(self) -> FailoverStatus:
+        """Which node is the primary, or why none is."""
+        fields = json.loads(await _bridge.run(self._node().failover_status()))
+        return build(FailoverStatus, fields, secondary_nodes=tuple(fields["secondary_nodes"]))
+
+    async def switch_over(self, to: str | None = None) -> Move:
+        """Moves the role to `to` or to the best ready node, which becomes its new home."""
+        return await self._move("switchover", to)
+
+    async def fail_over(self, to: str | None = None) -> Move:
+        """Like `switch_over`, but the role returns to its home later."""
+        return await self._move("failover", to)
+
+    async def attempt_failback(self) -> Move:
+        """Moves the role home. If it is there already, this returns the last move."""
+        return await self._move("failback", None)
+
+    async def _move(self, kind: str, to: str | None) -> Move:
+        fields = json.loads(await _bridge.run(self._node().move_role(kind, to)))
+        return build(Move, fields, previous=fields["from"])

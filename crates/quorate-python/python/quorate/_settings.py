@@ -1,0 +1,89 @@
+"""Turns Python's settings into the text that the node parses, and reads the environment."""
+
+import contextlib
+import difflib
+import os
+import re
+from collections.abc import Mapping
+from typing import Any
+
+from . import _native
+from ._errors import ConfigError
+
+#: The prefix of variables that spell out an option: QUORATE__SECTION__NAME.
+_LONG = "QUORATE__"
+_TRUTH = dict.fromkeys(("true", "yes", "on", "1"), True)
+_TRUTH |= dict.fromkeys(("false", "no", "off", "0"), False)
+
+
+def pairs(name: str, settings: Mapping[str, object]) -> list[tuple[str, str]]:
+    """Leaves out what is None or an empty list."""
+    if not isinstance(settings, Mapping):
+        raise TypeError(f"{name} must be a dict, not {type(settings).__name__}")
+    given = ((key, value) for key, value in settings.items() if value not in (None, [], ()))
+    return [(key, _text(key, value)) for key, value in given]
+
+
+def variables(config: Mapping[str, object]) -> list[tuple[str, str]]:
+    """Like `pairs`, for short names. Unlike the environment, a dict has no keys of others."""
+    found, known = pairs("config", config), dict(_native.variables())
+    for key in map(str, config):
+        if key not in known and not key.startswith(_LONG):
+            [nearest] = difflib.get_close_matches(key.upper(), known, n=1, cutoff=0)
+            raise ConfigError(f"unknown setting {key!r}: did you mean {nearest!r}?")
+    return found
+
+
+def renamed(message: str, names: Mapping[str, str]) -> str:
+    """Replaces the full names of options in a message."""
+    return re.sub(r"\b[a-z_]+\.[a-z_]+\b", lambda name: names.get(name[0], name[0]), message)
+
+
+def from_environment() -> dict[str, Any]:
+    """The variables that quorate knows, with typed values."""
+    known = dict(_native.variables())
+    # Surrogates stand for bytes that are not UTF-8, which no setting has.
+    readable = [it for it in os.environ.items() if not re.search("[\ud800-\udfff]", "".join(it))]
+    _native.check_environment(readable)
+    ours = ((key, text) for key, text in readable if key in known or key.startswith(_LONG))
+    bare = ((key, text.strip().strip("\"'")) for key, text in ours)
+    config = {key: _typed(key, text) for key, text in bare if text}
+    if "CLUSTER_SEEDS" in config:
+        config.setdefault("CLUSTER_SEED_NODES", config.pop("CLUSTER_SEEDS"))
+    return config
+
+
+def with_data_dir(config: Mapping[str, Any]) -> dict[str, Any]:
+    """Adds the default directory, which differs by port."""
+    if config.get("CLUSTER_EPHEMERAL"):
+        return dict(config)
+    return {"CLUSTER_DATA_DIR": f"quorate-data/{config.get('CLUSTER_PORT', 7946)}", **config}
+
+
+def _text(key: str, value: object) -> str:
+    if isinstance(value, bool):
+        return str(value).lower()
+    if isinstance(value, str | int | float):
+        return str(value)
+    if isinstance(value, os.PathLike):
+        return os.fsdecode(value)
+    if isinstance(value, list | tuple):
+        return "\n".join(_text(key, item) for item in value)
+    raise TypeError(f"{key} must be text, a number, a bool or a list, not {type(value).__name__}")
+
+
+def _typed(key: str, text: str) -> object:
+    if key.startswith(_LONG):
+        return text
+    if key.endswith(("_ENABLED", "_INSECURE", "_EPHEMERAL")):
+        return _TRUTH.get(text.lower(), text)
+    if key.startswith("CLUSTER_SEED"):
+        return re.findall(r"[^\s,\"']+", text[1:-1] if text[0] + text[-1] == "[]" else text)
+    if key.endswith(("_PORT", "_THRESHOLD", "_MIN_NODES", "_INTERVAL", "_TIME")):
+        for number in (int, float):
+            with contextlib.suppress(ValueError):
+                return number(text)
+    if key.endswith(("_MODE", "_CONSISTENCY", "_ROLE", "_STRATEGY", "_PRESET")):
+        choice = text.lower().replace("-", "_")
+        return "automatic" if choice == "auto" else choice
+    return text

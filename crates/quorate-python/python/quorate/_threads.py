@@ -1,0 +1,59 @@
+"""Runs blocking functions beside the event loop."""
+
+import asyncio
+import contextlib
+import contextvars
+import inspect
+import threading
+from collections.abc import Awaitable, Callable
+from typing import Any, TypeVar
+
+from . import _bridge
+
+T = TypeVar("T")
+
+
+async def in_thread(function: Callable[[], T], ended: Callable[[], None] = lambda: None) -> T:
+    """Calls `function` and then `ended` in a new thread, even if the caller is cancelled."""
+    future: asyncio.Future[tuple[Any, BaseException | None]]
+    future = asyncio.get_running_loop().create_future()
+    context = contextvars.copy_context()
+
+    def call() -> None:
+        try:
+            outcome: tuple[Any, BaseException | None] = (context.run(function), None)
+        except BaseException as error:  # noqa: BLE001 - it is raised in the caller
+            outcome = (None, error)
+        if outcome[1] and future.cancelled():
+            _bridge.logger.error(
+                "a thread failed after its caller was cancelled", exc_info=outcome[1]
+            )
+        ended()
+        settle_from_any_thread(future, outcome)
+
+    try:
+        # Unlike the threads of an executor, a daemon can't keep the interpreter from exiting.
+        threading.Thread(target=call, name="quorate-work", daemon=True).start()
+    except RuntimeError:
+        ended()
+        raise
+    result: T
+    result, error = await future
+    if error:
+        raise error
+    return result
+
+
+async def invoke(
+    function: Callable[..., object], threaded: Callable[..., Awaitable[object]], *arguments: object
+) -> object:
+    """Calls an async function on the loop, and a plain one through `threaded`."""
+    if inspect.iscoroutinefunction(function):
+        return await function(*arguments)
+    result = await threaded(lambda: function(*arguments))
+    return await result if inspect.isawaitable(result) else result
+
+
+def settle_from_any_thread(future: asyncio.Future[Any], value: object) -> None:
+    with contextlib.suppress(RuntimeError):  # The loop is closed.
+        future.get_loop().call_soon_threadsafe(_bridge.settle, future, value)

@@ -1,0 +1,71 @@
+"""Watches the keys below a prefix."""
+
+import asyncio
+from dataclasses import dataclass
+from typing import Self
+
+from . import _bridge, _native
+from ._errors import Failed
+
+
+@dataclass(frozen=True)
+class Change:
+    """A key was set, or deleted if `value` is None."""
+
+    key: bytes
+    value: bytes | None
+    revision: int
+
+
+@dataclass(frozen=True)
+class Gap:
+    """The changes after revision `after`, up to `until`, were missed. Read the keys again."""
+
+    after: int
+    until: int
+
+
+class Watch:
+    """Yields every change since `async with`, in order. A cancelled read loses nothing."""
+
+    def __init__(self, opening: _native.Call) -> None:
+        self._opening: _native.Call | None = opening
+        self._watch: _native.Watch | None = None
+        self._reading: tuple[_native.Call, asyncio.Future[_bridge.Outcome]] | None = None
+
+    async def __aenter__(self) -> Self:
+        opening, self._opening = self._opening, None
+        if opening is None:
+            raise Failed("this watch has been used: call watch() again")
+        self._watch = await _bridge.run(opening)
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        self._watch = None
+        if self._reading:
+            call, future = self._reading
+            _bridge.settle(future, ("ok", None))
+            call.cancel()
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> Change | Gap:
+        while True:
+            if self._watch is None:
+                raise Failed("this watch is not open: read it inside `async with node.watch(..)`")
+            if self._reading is None:
+                call = self._watch.next()
+                self._reading = (call, _bridge.begin(call))
+            # A cancelled reader leaves the pending read for the next one.
+            reading = self._reading
+            outcome = await asyncio.shield(reading[1])
+            if reading is self._reading:
+                break
+        self._reading = None
+        match _bridge.unwrap(outcome):
+            case [key, value, revision]:
+                return Change(key, value, revision)
+            case [after, until]:
+                return Gap(after, until)
+        raise StopAsyncIteration

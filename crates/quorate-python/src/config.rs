@@ -1,0 +1,71 @@
+//! Builds the configuration of a node, and starts it.
+
+use pyo3::prelude::*;
+use quorate::ConfigError;
+
+use crate::node::Node;
+use crate::process::Process;
+use crate::queue::Call;
+use crate::value::{Raise, Value};
+
+type Pairs = Vec<(String, String)>;
+
+#[pyclass(frozen)]
+pub(crate) struct Config(quorate::Config);
+
+#[pymethods]
+impl Config {
+    /// `flags` override `variables`. With `failover`, failover is on unless they rule it out.
+    #[new]
+    fn new(variables: Pairs, flags: Pairs, failover: bool) -> Result<Self, Raise> {
+        let builder = quorate::Config::builder().enable_state().environment(variables);
+        let builder = flags.iter().fold(builder, |builder, (name, text)| builder.flag(name, text));
+        let config = match failover.then(|| builder.clone().enable_failover().build()) {
+            None | Some(Err(ConfigError::Strategy { .. } | ConfigError::FailoverWithoutState)) => {
+                builder.build()
+            }
+            Some(config) => config,
+        };
+        config.map(Self).map_err(|error| invalid(&error))
+    }
+
+    /// The name of each option, and its value as in a file.
+    fn options(&self) -> Vec<(&'static str, String)> {
+        self.0.options().map(|option| (option.name, option.value)).collect()
+    }
+
+    fn start(&self, has_api: bool, timeout: f64) -> Call {
+        let builder = quorate::Node::builder(self.0.clone());
+        Call::new(async move {
+            let node = match has_api {
+                true => quorate_api::start(builder).await.map_err(|error| Raise::failed(&error))?,
+                false => builder.start().await.map_err(|error| Raise::failed(&error))?,
+            };
+            Ok(Value::Node(Node::new(node, timeout)))
+        })
+    }
+}
+
+/// The short names of settings, each with the option that it sets.
+#[pyfunction]
+pub(crate) fn variables() -> Vec<(&'static str, Option<&'static str>)> {
+    quorate::Config::variables().collect()
+}
+
+/// Fails if a variable is misspelled or unreadable.
+#[pyfunction]
+pub(crate) fn check_environment(variables: Pairs) -> Result<(), Raise> {
+    // Ignored variables are logged.
+    Process::current();
+    match quorate::Config::builder().environment(variables).build() {
+        Err(error @ (ConfigError::UnknownKey { .. } | ConfigError::WrongValue { .. })) => {
+            Err(invalid(&error))
+        }
+        // The program may still add what is missing.
+        _ => Ok(()),
+    }
+}
+
+fn invalid(error: &ConfigError) -> Raise {
+    Raise("ConfigError", error.to_string())
+}

@@ -1,0 +1,82 @@
+//! What belongs to one process, and must not be used by its forked children.
+
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+
+use pyo3::prelude::*;
+use tokio::runtime::{Builder, Runtime};
+
+use crate::log::{self, Log};
+use crate::value::Raise;
+
+/// The runtime and the log of a process.
+pub(crate) struct Process {
+    id: u32,
+    pub(crate) runtime: Runtime,
+    pub(crate) log: Log,
+    /// Set only in a forked child. A list needs no mutex, which another thread could hold at the fork.
+    child: OnceLock<Box<Self>>,
+}
+
+static FIRST: OnceLock<Box<Process>> = OnceLock::new();
+
+impl Process {
+    /// This process. The first call starts its thread.
+    pub(crate) fn current() -> &'static Self {
+        let mut slot = &FIRST;
+        loop {
+            let process = slot.get_or_init(|| Box::new(Self::start()));
+            if process.id == std::process::id() && process.child.get().is_none() {
+                return process;
+            }
+            slot = &process.child;
+        }
+    }
+
+    fn start() -> Self {
+        quorate_core::descriptors::track();
+        log::install();
+        let mut builder = Builder::new_multi_thread();
+        let runtime = builder.worker_threads(1).thread_name("quorate").enable_all().build();
+        let runtime = runtime.expect("the system has room for a thread and its files");
+        Self { id: std::process::id(), runtime, log: Log::default(), child: OnceLock::new() }
+    }
+}
+
+/// A value that a forked child can neither use nor drop: its tasks don't run there, and its locks belong to the parent.
+pub(crate) struct Owned<T> {
+    process: u32,
+    value: Option<T>,
+}
+
+impl<T> Owned<T> {
+    pub(crate) fn new(value: T) -> Self {
+        Self { process: std::process::id(), value: Some(value) }
+    }
+
+    pub(crate) fn get(&self) -> Result<&T, Raise> {
+        self.value.as_ref().filter(|_| self.process == std::process::id()).ok_or_else(|| {
+            let text = "this object belongs to the parent process, and does not work after fork. Create it in the \
+                        child, or use quorate.sync.connect, which reconnects in each process";
+            Raise("Forked", text.to_owned())
+        })
+    }
+}
+
+impl<T> Drop for Owned<T> {
+    fn drop(&mut self) {
+        if self.process != std::process::id() {
+            std::mem::forget(self.value.take());
+        }
+    }
+}
+
+/// The number, device and inode of each socket and directory lock that quorate has opened.
+#[pyfunction]
+pub(crate) fn descriptors() -> Vec<(i32, u64, u64)> {
+    quorate_core::descriptors::list().map(|it| (it.number, it.device, it.inode)).collect()
+}
+
+/// Not `parking_lot`, whose global table may be locked at a fork.
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,283 @@
+//! Keys, watches, locks and jobs, over a node in this process or a remote one.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
+
+use bytes::Bytes;
+use pyo3::prelude::*;
+use quorate::{Changes, LockError, Watched};
+use quorate_client::Client;
+use quorate_dist_state::running::{self, Link};
+use quorate_dist_state::{Query, ReadLevel};
+use tokio::sync::{Mutex, watch};
+use tokio::time::timeout;
+
+use crate::loan::{Borrower, give_up};
+use crate::process::Owned;
+use crate::queue::Call;
+use crate::value::{Outcome, Raise, Value};
+
+#[pyclass(frozen)]
+pub(crate) struct State(Owned<(Either, Jobs)>);
+
+/// What a stop waits for.
+#[derive(Clone, Default)]
+struct Jobs {
+    /// Each running job has a receiver. The value is the longest `finish_within`.
+    running: watch::Sender<Duration>,
+    node: Option<quorate::Node>,
+}
+
+#[derive(Clone)]
+enum Either {
+    Node(quorate::State),
+    Client(Client),
+}
+
+impl From<quorate::State> for State {
+    fn from(state: quorate::State) -> Self {
+        Self(Owned::new((Either::Node(state), Jobs::default())))
+    }
+}
+
+impl From<Client> for State {
+    fn from(state: Client) -> Self {
+        Self(Owned::new((Either::Client(state), Jobs::default())))
+    }
+}
+
+/// Evaluates `$body` with the state of either link.
+macro_rules! either {
+    ($self:ident, $state:ident => $body:expr) => {
+        Ok(match $self.0.get()?.0.clone() {
+            Either::Node($state) => $body,
+            Either::Client($state) => $body,
+        })
+    };
+}
+
+impl State {
+    pub(crate) fn of_node(node: quorate::Node, state: quorate::State) -> Self {
+        Self(Owned::new((Either::Node(state), Jobs { node: Some(node), ..Jobs::default() })))
+    }
+
+    pub(crate) fn duplicate(&self) -> Result<Self, Raise> {
+        Ok(Self(Owned::new(self.0.get()?.clone())))
+    }
+}
+
+#[pyfunction]
+pub(crate) fn connect(
+    addresses: Vec<String>,
+    cluster_name: String,
+    token: Option<String>,
+    tls_ca: Option<PathBuf>,
+    timeout: f64,
+) -> Call {
+    let builder = token.into_iter().fold(Client::builder(), |builder, token| builder.token(token));
+    let builder = tls_ca.into_iter().fold(builder, |builder, file| builder.tls_ca(file));
+    Call::new(async move {
+        let client = builder.cluster_name(cluster_name).connect(addresses).await;
+        let client = client.map_err(|error| Raise::failed(&error))?;
+        Ok(Value::State(client.within(seconds(timeout)).with_retries().into()))
+    })
+}
+
+#[pymethods]
+impl State {
+    fn get(&self, key: &[u8], is_dirty: bool) -> Result<Call, Raise> {
+        let key = copy(key);
+        either!(self, state => Call::new(async move {
+            let item = if is_dirty { state.get_dirty(key).await } else { state.get(key).await };
+            Ok(Value::bytes(item?.map(|item| item.value)))
+        }))
+    }
+
+    fn set(&self, key: &[u8], value: &[u8]) -> Result<Call, Raise> {
+        let (key, value) = (copy(key), copy(value));
+        either!(self, state => Call::new(async move { Ok(state.set(key, value).await.map(|_| Value::NONE)?) }))
+    }
+
+    fn delete(&self, key: &[u8]) -> Result<Call, Raise> {
+        let key = copy(key);
+        either!(self, state => Call::new(async move { Ok(Value::Bool(state.delete(key).await?)) }))
+    }
+
+    /// Returns whether it swapped, and the current value.
+    fn compare_and_swap(
+        &self,
+        key: &[u8],
+        expected: Option<&[u8]>,
+        new: Option<&[u8]>,
+    ) -> Result<Call, Raise> {
+        let (key, expected, new) = (copy(key), expected.map(copy), new.map(copy));
+        either!(self, state => Call::new(async move {
+            let swap = state.compare_and_swap(key, expected, new).await?;
+            let current = Value::bytes(swap.current.map(|item| item.value));
+            Ok(Value::List(vec![Value::Bool(swap.swapped), current]))
+        }))
+    }
+
+    fn list(&self, prefix: &[u8]) -> Result<Call, Raise> {
+        let prefix = copy(prefix);
+        either!(self, state => Call::new(async move {
+            let items = state.list(prefix).await?.items.into_iter();
+            let pairs = items.map(|(key, item)| Value::List(vec![Value::bytes(key), Value::bytes(item.value)]));
+            Ok(Value::List(pairs.collect()))
+        }))
+    }
+
+    fn watch(&self, prefix: &[u8]) -> Result<Call, Raise> {
+        let prefix = copy(prefix);
+        either!(self, state => Call::new(async move {
+            if !state.link().sees_changes() {
+                return Err(Raise("Failed", "a witness has no keys to watch".to_owned()));
+            }
+            let (_, now) = state.read_at(Query::Revision, ReadLevel::Linearizable).await?;
+            Ok(Value::Watch(Watch(Owned::new(Arc::new(Mutex::new(state.changes(prefix, now)))))))
+        }))
+    }
+
+    /// Waits for the lock, lends it, and releases it.
+    fn lock(
+        &self,
+        name: String,
+        ttl: f64,
+        wait: f64,
+        max_stall: Option<f64>,
+    ) -> Result<Call, Raise> {
+        let what = format!("the lock {name:?}");
+        either!(self, state => Call::with_events(None, move |caller| async move {
+            let (borrower, timeout) = (Borrower::new(caller.clone()), state.timeout());
+            let held = async {
+                let lock = state.within(seconds(wait)).lock(name, seconds(ttl)).await?;
+                lock.run(|lock| borrower.lend(lock, None, timeout)).await.ok_or(LockError::Lost)
+            };
+            tokio::select! {
+                biased;
+                () = caller.stalled(max_stall.map(seconds)) => Err(Raise("LockLost", give_up(&what))),
+                held = held => Ok(held.map(|_| Value::NONE)?),
+            }
+        }))
+    }
+
+    fn job(&self, settings: JobSettings, max_stall: Option<f64>) -> Result<Call, Raise> {
+        let (what, max_stall) = (format!("the job {:?}", settings.name), max_stall.map(seconds));
+        let jobs = self.0.get()?.1.running.clone();
+        jobs.send_modify(|longest| *longest = seconds(settings.finish_within).max(*longest));
+        either!(self, state => Borrower::offer(what, max_stall, move |borrower| {
+            let (running, job) = (jobs.subscribe(), job(state.clone(), settings.clone(), borrower));
+            async move { (job.await, running).0 }
+        }))
+    }
+
+    /// Returns when the node or the client has stopped. Fails if the node has failed.
+    fn stopped(&self) -> Result<Call, Raise> {
+        either!(self, state => Call::new(async move {
+            state.link().stopping().await;
+            Ok(state.link().stopped().await.map(|()| Value::NONE)?)
+        }))
+    }
+
+    /// Waits for the jobs. The lock of one that does not end is never released, so it can only expire.
+    fn stop(&self) -> Result<Call, Raise> {
+        let Jobs { running, node } = self.0.get()?.1.clone();
+        either!(self, state => Call::new(async move {
+            state.link().begin_stop();
+            let limit = *running.borrow() + CLEANUP;
+            if timeout(limit, running.closed()).await.is_err() {
+                tracing::error!("a job is still running {limit:?} after the shutdown began; leaving it behind");
+                node.inspect(quorate::Node::stop_now);
+            }
+            Ok(state.link().stop().await.map(|()| Value::NONE)?)
+        }))
+    }
+}
+
+/// How long a stop waits for a cancelled run.
+const CLEANUP: Duration = Duration::from_secs(3);
+
+/// Python enforces `finish_within`, because dropping a Rust future would release the lock of a working thread.
+const NEVER: Duration = Duration::from_secs(1 << 30);
+
+#[pyfunction]
+pub(crate) fn check_schedule(cron: &str, zone: &str) -> Result<(), Raise> {
+    quorate_lock::check_schedule(cron, zone).map_err(|why| Raise("ConfigError", why))
+}
+
+#[derive(Clone, FromPyObject)]
+struct JobSettings {
+    name: String,
+    every: Option<f64>,
+    cron: Option<String>,
+    zone: String,
+    takeover: f64,
+    finish_within: f64,
+}
+
+async fn job<L: Link>(
+    state: running::State<L>,
+    settings: JobSettings,
+    borrower: Borrower,
+) -> Outcome
+where
+    State: From<running::State<L>>,
+{
+    let JobSettings { name, every, cron, zone, takeover, .. } = settings;
+    let job = state.job(name).takeover(seconds(takeover)).finish_within(NEVER);
+    let job = every.into_iter().fold(job, |job, every| job.every(seconds(every)));
+    let (job, timeout) = (job.until(borrower.winds_down()), state.timeout());
+    if let Some(cron) = cron {
+        let work = |run: quorate_lock::Run<_>| {
+            let due = run.due().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64();
+            let key = run.key("");
+            let lent = borrower.clone().lend(run, Some((due, key)), timeout);
+            async { Ok(lent.await?) }
+        };
+        job.cron(&cron, &zone).run(work).await?;
+    } else {
+        let work = |lock| {
+            let lent = borrower.clone().lend(lock, None, timeout);
+            async { Ok(lent.await?) }
+        };
+        job.try_run(work).await?;
+    }
+    Ok(Value::NONE)
+}
+
+#[pyclass(frozen)]
+pub(crate) struct Watch(Owned<Arc<Mutex<Changes>>>);
+
+#[pymethods]
+impl Watch {
+    /// A change as key, value and revision; a gap as two revisions; or `None` at the end.
+    fn next(&self) -> Result<Call, Raise> {
+        let changes = self.0.get()?.clone();
+        Ok(Call::new(async move {
+            Ok(match changes.lock().await.next().await.transpose()? {
+                Some(Watched::Changed(change)) => Value::List(vec![
+                    Value::bytes(change.key),
+                    Value::bytes(change.value),
+                    Value::Number(change.revision.0),
+                ]),
+                Some(Watched::Gap { from, to }) => {
+                    Value::List(vec![Value::Number(from.0), Value::Number(to.0)])
+                }
+                Some(other) => {
+                    return Err(Raise("Failed", format!("unexpected change: {other:?}")));
+                }
+                None => Value::NONE,
+            })
+        }))
+    }
+}
+
+fn copy(bytes: &[u8]) -> Bytes {
+    Bytes::copy_from_slice(bytes)
+}
+
+/// Python has checked the range.
+pub(crate) fn seconds(time: f64) -> Duration {
+    Duration::from_secs_f64(time)
+}

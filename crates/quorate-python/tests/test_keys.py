@@ -1,0 +1,172 @@
+"""Keys, watches, the status of a node, and bad input."""
+
+import asyncio
+import json
+import math
+import threading
+import urllib.request
+
+import quorate
+from support import DEADLINE, Case, address, soon, until
+
+
+class Keys(Case):
+    async def test_bytes_and_objects_over_both_links(self):
+        for link in await self.links():
+            await link.set("a/é", "10")
+            await link.set(b"a/\xff", b"\0")
+            self.assertEqual(await link.list("a/"), {"a/é".encode(): b"10", b"a/\xff": b"\0"})
+            self.assertFalse(await link.compare_and_swap("a/é", None, "9"))
+            self.assertTrue(await link.compare_and_swap("a/é", "10", None))
+            self.assertIsNone(await link.get("a/é"))
+            self.assertEqual([await link.delete(b"a/\xff") for _ in "12"], [True, False])
+            await link.json.set("o", {"b": [1.5], "a": None})
+            self.assertEqual(await link.get("o"), b'{"a":null,"b":[1.5]}')
+            self.assertEqual(await link.json.list("o"), {"o": {"a": None, "b": [1.5]}})
+
+    async def test_whatever_json_get_returns_can_be_swapped(self):
+        node = await self.node()
+        for stored, read in [
+            ('{ "b": 1, "a": 2 }', {"a": 2, "b": 1}),
+            ("NaN", "NaN"),
+            ("null", None),
+        ]:
+            await node.set("k", stored)
+            self.assertEqual(await node.json.get("k"), read)
+            self.assertFalse(await node.json.compare_and_swap("k", "other", 1))
+            self.assertTrue(await node.json.compare_and_swap("k", read, 1))
+
+    async def test_p3_a_cancelled_read_of_a_watch_loses_no_change(self):
+        for link in await self.links():
+
+            async def write(first, link=link):
+                for number in range(first, 2000, 20):
+                    await link.set(f"w/{number}", "")
+
+            seen, timeouts = [], 0
+            async with link.watch("w/") as changes, asyncio.timeout(DEADLINE):
+                writers = asyncio.gather(*map(write, range(20)))
+                while len(seen) < 2000:
+                    try:
+                        async with asyncio.timeout(0.0003 * (len(seen) % 2)):
+                            seen.append(await anext(changes))
+                    except TimeoutError:
+                        timeouts += 1
+                await writers
+            self.assertEqual({it.key for it in seen}, {b"w/%d" % it for it in range(2000)})
+            self.assertEqual(seen, sorted(seen, key=lambda it: it.revision))
+            self.assertGreater(timeouts, 0)
+
+    async def test_a_watch_reports_a_deletion_and_a_gap(self):
+        node = await self.node()
+        await node.set("k", "before")
+        async with node.watch() as changes:
+            await node.delete("k")
+            change = await soon(anext(changes))
+            self.assertEqual((change.key, change.value), (b"k", None))
+            for _ in range(80):
+                await node.set("k", bytes(500_000))
+            self.assertIsInstance(await soon(anext(changes)), quorate.Gap)
+
+    async def test_threads_with_their_own_loops_share_a_node(self):
+        node = await self.node()
+
+        async def count():
+            for _ in range(10):
+                async with node.lock("count", timeout=DEADLINE) as lock:
+                    await lock.state.json.set("n", (await node.json.get("n") or 0) + 1)
+
+        await asyncio.gather(*(asyncio.to_thread(asyncio.run, count()) for _ in range(4)))
+        self.assertEqual(await node.json.get("n"), 40)
+
+
+class Status(Case):
+    async def test_a_node_that_never_asks_for_a_primary_is_healthy(self):
+        api = address()
+        node = await self.node(api=api)
+        await node.ready()
+        info = node.info()
+        self.assertEqual((info.leader.node_id, info.nodes), ("n1", {"n1": "LEADER"}))
+        self.assertEqual(f"{info.leader.address}:{info.leader.port}", info.address)
+        self.assertEqual((await node.replication()).lag_seconds, {"n1": 0})
+        async with asyncio.timeout(DEADLINE):
+            while (await node.failover.status()).state != "FAILED":
+                await asyncio.sleep(0.05)
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        with opener.open(f"http://{api}/v1/cluster") as response:
+            self.assertTrue(json.load(response)["is_healthy"])
+
+    async def test_checks_fail_by_false_or_an_exception_and_a_stuck_one_is_not_repeated(self):
+        node, calls, go = await self.node(), [], threading.Event()
+        self.addCleanup(go.set)
+
+        async def raises():
+            raise OSError("no route")
+
+        node.add_check("good", lambda: None, every=0.02)
+        node.add_check("false", lambda: False, every=0.02, type="cache")
+        node.add_check("raises", raises, every=0.02, critical=True)
+        node.add_check("stuck", lambda: calls.append(1) or go.wait(), every=0.02, timeout=0.05)
+        wanted = dict.fromkeys(["false", "raises", "stuck"], "unhealthy") | {"good": "healthy"}
+        await until(lambda: {k: v.status for k, v in node.health().components.items()} == wanted)
+        self.assertIn("no route", node.health().components["raises"].detail)
+        self.assertEqual(len(calls), 1)
+        with self.assertRaisesRegex(quorate.Failed, "not ready.*raises"):
+            await node.ready(0)
+
+    async def test_a_component_that_becomes_unhealthy_is_recovered(self):
+        node, is_up = await self.node(), threading.Event()
+        is_up.set()
+        node.add_check("db", is_up.is_set, recover=is_up.set, every=0.02)
+        await until(lambda: node.health().status == "healthy")
+        is_up.clear()
+        await until(is_up.is_set)
+
+
+class BadInput(Case):
+    async def test_settings_are_refused_with_the_fix(self):
+        for settings, text in [
+            ({"config": {"CLUSTER_SEED_NODE": "a"}}, "did you mean 'CLUSTER_SEED_NODES'"),
+            ({"config": {"cluster_port": 1}}, "did you mean 'CLUSTER_PORT'"),
+            ({"options": {"cluster.nmae": "a"}}, "did you mean `cluster.name`"),
+            ({}, "^data_dir is not set"),
+            ({"config": {}}, "^CLUSTER_DATA_DIR is not set"),
+            ({"config": {"CLUSTER_ADDRESS": "0.0.0.0"}}, "CLUSTER_INSECURE"),
+        ]:
+            with self.assertRaisesRegex(quorate.ConfigError, text):
+                quorate.Node(**settings)
+
+    async def test_wrong_arguments_raise_before_anything_is_sent(self):
+        node = await self.node()
+
+        async def work(run):
+            pass
+
+        for kind, text, call in [
+            (TypeError, "use .json", lambda: node.set("k", 1)),
+            (TypeError, "not JSON serializable", lambda: node.json.set("k", {1})),
+            (ValueError, "not JSON compliant", lambda: node.json.set("k", math.nan)),
+            (ValueError, "ttl must be", lambda: node.lock("l", ttl=math.nan)),
+            (ValueError, "timeout must be", lambda: node.lock("l", timeout=-1)),
+            (TypeError, r"pass work, not work\(\)", lambda: node.job("j", work(None))),
+            (TypeError, r"work\(run\)", lambda: node.as_primary(lambda: None)),
+            (TypeError, "wrap the function", lambda: node.serve(work)),
+            (ValueError, "not both", lambda: node.job("j", work, every=1, cron="* * * * *")),
+            (quorate.ConfigError, "schedule", lambda: node.job("j", work, cron="nightly")),
+            (quorate.Failed, "python -m quorate", self.node),
+        ]:
+            with self.subTest(text), self.assertRaisesRegex(kind, text):
+                await soon(call())
+        self.assertEqual(await node.list(), {})
+
+    async def test_a_handle_after_its_end_says_so(self):
+        node = await self.node()
+        async with node.lock("l") as lock, node.watch() as changes:
+            pass
+        with self.assertRaisesRegex(quorate.LockLost, "has been released"):
+            lock.check()
+        with self.assertRaisesRegex(quorate.Failed, "inside `async with"):
+            await anext(changes)
+        await node.close()
+        with self.assertRaisesRegex(quorate.Failed, "inside its `async with`"):
+            await node.get("k")

@@ -1,0 +1,223 @@
+"""Locks that are lost, cancelled or held by a blocked loop."""
+
+import asyncio
+import threading
+import time
+
+import quorate
+from support import DEADLINE, Case, soon, until
+
+FOREVER = 3600
+
+
+def block_while(condition):
+    end = time.monotonic() + DEADLINE
+    while condition():
+        assert time.monotonic() < end
+        time.sleep(0.01)
+
+
+class Locks(Case):
+    async def is_free(self, link, timeout):
+        try:
+            async with link.lock("l", timeout=timeout):
+                return True
+        except quorate.LockHeld:
+            return False
+
+    async def test_p2_a_lost_lock_cancels_the_body(self):
+        node, client = await self.links()
+        with self.assertRaises(quorate.LockLost):
+            async with asyncio.timeout(DEADLINE), client.lock("l", ttl=2):
+                await node.close()
+                await asyncio.Event().wait()
+        self.assertEqual(asyncio.current_task().cancelling(), 0)
+
+    async def test_p2_p5_a_blocked_body_loses_its_lock_and_its_writes_are_refused(self):
+        node = await self.node()
+        client = await self.client(node, max_stall=1)
+        with (
+            self.assertLogs("quorate", "ERROR"),
+            self.assertRaisesRegex(quorate.LockLost, "max_stall"),
+        ):
+            async with client.lock("l", ttl=FOREVER) as lock:
+                block_while(lambda: lock.is_held)
+                self.assertRaises(quorate.LockLost, lock.check)
+        async with node.lock("l", timeout=DEADLINE) as later:
+            self.assertGreater(later.token, lock.token)
+            with self.assertRaises(quorate.LockLost):
+                await lock.state.set("k", "late")
+        self.assertIsNone(await node.get("k"))
+
+    async def test_p3_cancelled_waits_leave_no_lock_behind(self):
+        for link in await self.links():
+
+            async def hold(link=link):
+                async with link.lock("l", ttl=FOREVER, timeout=FOREVER):
+                    await asyncio.Event().wait()
+
+            kept = []
+            for number in range(500):
+                task = asyncio.create_task(hold())
+                await asyncio.sleep(0)
+                # With the loop blocked, the lock may arrive before the task hears of it.
+                time.sleep(number % 20 / 5000)  # noqa: ASYNC251
+                task.cancel()
+                try:
+                    await task
+                except asyncio.CancelledError as error:
+                    kept.append(error)
+            self.assertEqual(len(kept), 500)
+            self.assertTrue(await self.is_free(link, DEADLINE))
+
+    async def test_p3_the_release_waits_for_a_thread_even_if_it_is_cancelled(self):
+        node, started, go = await self.node(), threading.Event(), threading.Event()
+        self.addCleanup(go.set)
+
+        async def hold():
+            async with node.lock("l", ttl=FOREVER) as lock:
+                await lock.in_thread(lambda: started.set() or go.wait())
+
+        task = asyncio.create_task(hold())
+        await until(started.is_set)
+        for is_done in (False, True):
+            task.cancel()
+            self.assertFalse(await self.is_free(node, 0.3))
+            self.assertEqual(task.done(), is_done)
+        go.set()
+        self.assertTrue(await self.is_free(node, DEADLINE))
+
+    async def test_p3_a_closed_loop_leaves_the_lock_to_its_thread(self):
+        node, go = await self.node(), threading.Event()
+        self.addCleanup(go.set)
+
+        async def hold(started):
+            async with node.lock("l", ttl=FOREVER) as lock:
+                started.set()
+                await lock.in_thread(go.wait)
+
+        async def main():
+            task = asyncio.create_task(hold(started := asyncio.Event()))
+            await started.wait()
+            task.cancel()
+            await asyncio.wait([task], timeout=0.1)
+
+        await asyncio.to_thread(asyncio.run, main())
+        self.assertFalse(await asyncio.to_thread(asyncio.run, self.is_free(node, 0.5)))
+        go.set()
+        self.assertTrue(await self.is_free(node, DEADLINE))
+
+    async def test_exceptions_and_outer_timeouts_pass_through_and_release(self):
+        node = await self.node()
+        with self.assertRaises(ZeroDivisionError):
+            async with node.lock("l", ttl=FOREVER) as lock:
+                self.assertEqual(await lock.in_thread(int, "ff", base=16), 255)
+                await lock.in_thread(lambda: 1 / 0)
+        with self.assertRaises(TimeoutError):
+            async with asyncio.timeout(None) as limit, node.lock("l", ttl=FOREVER):
+                limit.reschedule(0)
+                await asyncio.Event().wait()
+        self.assertTrue(await self.is_free(node, 0))
+
+    async def test_a_stopping_node_tells_its_holders(self):
+        node = await self.node()
+        async with node.lock("l") as lock:
+            closing = asyncio.create_task(node.close())
+            await soon(lock.ends())
+        await closing
+
+
+class Jobs(Case):
+    async def serve(self, link, *jobs):
+        task = asyncio.create_task(link.serve(*jobs))
+        self.addAsyncCleanup(asyncio.gather, task, return_exceptions=True)
+        self.addCleanup(task.cancel)
+        return task
+
+    async def test_p4_a_failed_run_is_logged_and_tried_again_with_the_same_key(self):
+        _, client = await self.links()
+        runs = []
+
+        async def work(run):
+            runs.append((run.due, run.key("pay")))
+            if len(runs) == 1:
+                raise OSError("no bank")
+
+        with self.assertLogs("quorate", "ERROR") as logs:
+            await self.serve(client, client.job("j", work, cron="* * * * * *"))
+            await until(lambda: len(runs) >= 3)
+        self.assertRegex(logs.output[0], "(?s)Traceback.*no bank")
+        self.assertEqual(runs[0], runs[1])
+        self.assertEqual(runs[0][1], f"j/{runs[0][0].timestamp():.0f}000/pay")
+        self.assertLess(runs[1][0], runs[2][0])
+
+    async def test_p4_p5_a_run_that_has_lost_its_lock_does_not_overlap_the_next(self):
+        node, runs, go = await self.node(), [], threading.Event()
+        self.addCleanup(go.set)
+        client = await self.client(node, max_stall=1)
+        await self.serve(client, client.job("j", lambda run: runs.append(run) or go.wait()))
+        await until(lambda: runs)
+        block_while(lambda: runs[0].is_held)
+        # The job goes to a process that can run it.
+        elsewhere = asyncio.Event()
+
+        async def work(run):
+            elsewhere.set()
+            await run.ends()
+
+        other = await self.serve(node, node.job("j", work))
+        await soon(elsewhere.wait())
+        other.cancel()
+        await asyncio.wait([asyncio.create_task(until(lambda: len(runs) > 1))], timeout=2.5)
+        self.assertEqual(len(runs), 1)
+        go.set()
+        await until(lambda: len(runs) > 1)
+        self.assertGreater(runs[1].token, runs[0].token)
+
+    async def test_p3_a_shutdown_keeps_the_job_until_its_thread_has_ended(self):
+        node, client = await self.links()
+        runs, go = [], threading.Event()
+        self.addCleanup(go.set)
+        job = client.job(
+            "j", lambda run: runs.append(run) or go.wait(), every=FOREVER, finish_within=0
+        )
+        task = asyncio.create_task(job.run())
+        await until(lambda: runs)
+        task.cancel()
+        await asyncio.wait([task], timeout=1)
+        self.assertTrue(runs[0].is_held and runs[0].is_ending and not task.done())
+        with self.assertRaisesRegex(quorate.Failed, "already running"):
+            await job.run()
+        go.set()
+        await soon(asyncio.wait([task]))
+        # The run has succeeded, so it is not repeated.
+        with self.assertLogs("quorate") as logs:
+            await asyncio.wait(
+                [await self.serve(node, node.job("j", runs.append, every=FOREVER))], timeout=2
+            )
+        self.assertEqual(len(runs), 1, logs.output)
+
+    async def test_a_node_stops_although_a_thread_does_not(self):
+        node, runs, go = await self.node(), [], threading.Event()
+        await self.serve(
+            node, node.job("j", lambda run: runs.append(run) or go.wait(), finish_within=0)
+        )
+        self.addCleanup(go.set)
+        await until(lambda: runs)
+        await soon(node.close())
+
+    async def test_p3_a_cancelled_serve_keeps_the_job_until_its_function_has_cleaned_up(self):
+        node, steps = await self.node(), []
+
+        async def work(run):
+            try:
+                steps.append("began")
+                await asyncio.Event().wait()
+            finally:
+                await run.state.set("k", "cleaned up")
+
+        task = await self.serve(node, node.job("j", work, every=FOREVER, finish_within=0.1))
+        await until(lambda: steps)
+        task.cancel()
+        await soon(asyncio.wait([task]))
+        self.assertEqual(await node.get("k"), b"cleaned up")
