@@ -7,14 +7,14 @@
 //! question.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
-use quorate_core::{Instant, mutant};
+use quorate_core::Instant;
 use quorate_dist_state::{Answer, Failure, Query, ReadLevel, Request, Revision};
 
 use crate::RequestId;
 use crate::forwards::Waiting;
 use crate::raft::RaftReplica;
+use crate::read_view::{Freshness, minus};
 use crate::turn::Turn;
 
 /// How many reads may wait for the state to catch up.
@@ -62,24 +62,11 @@ impl FollowerReads {
         level: ReadLevel,
         raft: &RaftReplica,
     ) -> Option<Answer> {
-        if raft.replicator().has_diverged() {
-            return None;
-        }
-        let here = raft.applier().store().revision();
-        let is_fresh = |max_age: Duration, missing: u64| {
-            self.confirmed.is_some_and(|(at, revision)| {
-                minus(revision, missing) <= here && now.since(at) <= max_age
-            })
-        };
-        let is_enough = match level {
-            ReadLevel::Local => true,
-            ReadLevel::Session { seen } => seen <= here || mutant!("session-read-goes-back"),
-            ReadLevel::Bounded { max_age_ms, max_entries } => {
-                is_fresh(Duration::from_millis(max_age_ms), max_entries)
-            }
-            ReadLevel::Linearizable | ReadLevel::Lease | ReadLevel::Dirty => false,
-        };
-        is_enough.then(|| raft.state().find(query))
+        self.freshness(raft)?.is_enough_for(level, || now).then(|| raft.state().find(query))
+    }
+
+    pub(crate) fn freshness(&self, raft: &RaftReplica) -> Option<Freshness> {
+        Freshness::of(raft, self.confirmed)
     }
 
     /// Answers a read as soon as the own state has reached `wanted`.
@@ -149,12 +136,6 @@ impl FollowerReads {
             turn.answer(client, Answer::Failed(Failure::Stopping));
         }
     }
-}
-
-/// The lowest revision that lacks at most `missing` changes of `revision`. An entry makes at most
-/// one revision.
-const fn minus(revision: Revision, missing: u64) -> Revision {
-    Revision(revision.0.saturating_sub(missing))
 }
 
 /// The request to send to the leader on behalf of `request`. For a bounded read the revision is

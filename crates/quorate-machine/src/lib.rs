@@ -78,6 +78,7 @@ mod node;
 mod peers;
 mod pending;
 mod raft;
+mod read_view;
 mod recent_tickets;
 mod request;
 mod requests;
@@ -115,6 +116,7 @@ pub mod internal {
 
     pub use crate::applier::Applier;
     pub use crate::peers::{BOOTSTRAP_TAG, MAY_CREATE};
+    pub use crate::read_view::ReadView;
     pub use crate::rolled_back::command;
     #[cfg(feature = "tokio")]
     pub use crate::running::dry_runs::{DryRuns, Echo};

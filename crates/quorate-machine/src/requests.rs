@@ -21,6 +21,7 @@ use crate::levels::Levels;
 use crate::message::FORWARD_LANE;
 use crate::pending::{Open, Origin, Pending, Stage};
 use crate::raft::RaftReplica;
+use crate::read_view::ReadView;
 use crate::rolled_back::RolledBackWrites;
 use crate::second_copy::{SecondCopies, awaits_second_copy};
 use crate::turn::Turn;
@@ -93,6 +94,11 @@ impl Requests {
         .into_iter()
         .flatten()
         .min()
+    }
+
+    pub(crate) fn read_view(&self, raft: &RaftReplica) -> Option<ReadView> {
+        let freshness = self.follower_reads.freshness(raft).filter(|_| raft.has_state())?;
+        Some(ReadView::new(raft, freshness, self.limits.clone()))
     }
 
     /// This node leads from now on.

@@ -78,6 +78,14 @@ impl Replicator {
         Some(from + self.config.used_lease())
     }
 
+    /// Until when a read can rely on this leader's lease without the replicator's knowledge. Later reads must come here, so
+    /// that the lease is renewed.
+    #[must_use]
+    pub fn lease_renews_at(&self) -> Option<Instant> {
+        let early = u64::try_from(self.config.used_lease().as_nanos() / 2).ok()?;
+        Some(Instant::from_nanos(self.lease_until()?.as_nanos().checked_sub(early)?))
+    }
+
     /// Serves a read by the lease. Without a lease a quorum must confirm it, as any other read.
     pub(crate) fn lease_read(&mut self, id: ReadId, out: &mut Outbox<Output>) {
         let until = self.lease_until();

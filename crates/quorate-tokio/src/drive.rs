@@ -27,6 +27,14 @@ pub trait Perform<M: Machine> {
     /// An error ends the loop. The remaining outputs are dropped.
     fn perform(&mut self, now: Instant, output: M::Output) -> Result<(), Self::Error>;
 
+    /// Called before the machine changes in an iteration.
+    fn stepping(&mut self) {}
+
+    /// Called when the machine has stopped changing in an iteration, before its outputs are executed.
+    fn stepped(&mut self, machine: &M) {
+        let _ = machine;
+    }
+
     /// Called after each iteration, when all its outputs were executed. Use it to publish the
     /// status of the machine.
     ///
@@ -185,6 +193,7 @@ pub async fn drive<M: Machine, P: Perform<M>, I: Into<M::Input>>(
         }
         now = now.max(clock.now());
         pulse.beat(now);
+        perform.stepping();
         // An early wake-up changes nothing, so the cause of this iteration does not matter.
         machine.wake(now, &mut out);
         for input in batch.drain(..) {
@@ -193,6 +202,7 @@ pub async fn drive<M: Machine, P: Perform<M>, I: Into<M::Input>>(
         if machine.deadline().is_some_and(|deadline| deadline <= now) {
             machine.wake(now, &mut out);
         }
+        perform.stepped(machine);
         for output in out.drain() {
             perform.perform(now, output)?;
         }

@@ -33,6 +33,13 @@ impl NodeMachine {
         self.raft.applier().store()
     }
 
+    /// For reads on other threads; `None` if this node must not serve any from its state.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn read_view(&self) -> Option<crate::internal::ReadView> {
+        self.requests.read_view(&self.raft).filter(|_| !self.leadership.is_stopping())
+    }
+
     /// The last entry that the shared state contains.
     #[must_use]
     pub const fn applied(&self) -> LogId {

@@ -5,6 +5,7 @@
 mod cancellation;
 mod collections;
 mod collections_under_faults;
+mod direct_reads;
 mod examples;
 mod failover;
 mod false_passes;

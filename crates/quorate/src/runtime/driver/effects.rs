@@ -263,6 +263,14 @@ impl Perform<NodeMachine> for Performer {
         Ok(())
     }
 
+    fn stepping(&mut self) {
+        self.inner.calls.direct_reads().withdraw();
+    }
+
+    fn stepped(&mut self, machine: &NodeMachine) {
+        self.inner.calls.direct_reads().publish(machine);
+    }
+
     fn turned(&mut self, now: Instant, machine: &NodeMachine) -> Result<(), StopReason> {
         self.check_disk_lease(now)?;
         if let Some(error) = machine.failure() {

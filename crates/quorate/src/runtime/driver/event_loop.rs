@@ -150,6 +150,7 @@ async fn serve(
     }
     // Resign and answer all open requests. After a failed write only the answers are sent.
     let mut out = Outbox::new();
+    performer.stepping();
     machine.handle(clock.now(), NodeInput::Stop, &mut out);
     if machine.is_finishing() {
         // Discard a notification of an earlier turn.

@@ -95,7 +95,7 @@ impl Link for Local {
         if !self.inner.config.state.enabled {
             return Err(ReadError::Disabled);
         }
-        let answer = self.inner.calls.request(Request::Read { query, level }, wait).await;
+        let answer = self.inner.calls.read(query, level, wait).await;
         // A dirty read may see writes that are rolled back.
         if level != ReadLevel::Dirty {
             self.inner.calls.note_revision(&answer);

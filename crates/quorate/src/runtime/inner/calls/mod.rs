@@ -1,5 +1,6 @@
 //! [`Calls`]: the requests to the node's loop. Each is answered by its deadline.
 
+mod direct_reads;
 mod operation_stats;
 mod own_sessions;
 mod responses;
@@ -17,6 +18,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Sleep;
 
+use self::direct_reads::DirectReads;
 use self::operation_stats::{Operation, OperationCounts};
 use crate::{Answer, Failure, NodeInput, Request, RequestId, Revision, UnknownOutcome};
 
@@ -32,6 +34,7 @@ pub(crate) struct Calls {
     /// The highest revision in any answer to a handle.
     seen: AtomicU64,
     operations: OperationCounts,
+    direct: DirectReads,
     own: OwnCalls,
     pools: Pools,
     /// The node's runtime, for callers outside of any runtime.
@@ -50,6 +53,7 @@ impl Calls {
             next: AtomicU64::new(1),
             seen: AtomicU64::new(0),
             operations: OperationCounts::default(),
+            direct: DirectReads::default(),
             own,
             pools: Pools::default(),
             runtime,
@@ -132,12 +136,14 @@ impl Calls {
 
     /// Ends all calls, because the node has stopped.
     pub(crate) fn end(&self) {
+        self.direct.withdraw();
         self.callers.lock().clear();
     }
 
     /// Records the revision that a caller has seen.
     pub(crate) fn note_revision(&self, answer: &Answer) {
-        if let Some(revision) = answer.revision() {
+        // Most reads find the same revision, and need not write to memory that all threads share.
+        if let Some(revision) = answer.revision().filter(|revision| *revision > self.seen()) {
             self.seen.fetch_max(revision.0, Ordering::Relaxed);
         }
     }
@@ -155,6 +161,10 @@ impl Calls {
         // Prefer the caller's runtime: its timers work even if the node's runtime stalls.
         let _inside = Handle::try_current().is_err().then(|| self.runtime.enter());
         tokio::time::sleep(wait)
+    }
+
+    pub(crate) const fn direct_reads(&self) -> &DirectReads {
+        &self.direct
     }
 
     pub(crate) const fn pools(&self) -> &Pools {

@@ -81,6 +81,10 @@ impl OperationCounts {
         }
     }
 
+    pub(crate) fn count_read(&self) {
+        self.reads.ok.fetch_add(1, Ordering::Relaxed);
+    }
+
     pub(crate) fn stats(&self) -> OperationStats {
         let write_time = Duration::from_nanos(self.write_nanos.load(Ordering::Relaxed));
         OperationStats { reads: self.reads.stats(), writes: self.writes.stats(), write_time }

@@ -9,6 +9,7 @@ use quorate_dist_state::{Item, KeyChange, Reply, Watched};
 use quorate_tokio::ClientMemory;
 use tokio::sync::{Notify, oneshot};
 
+use super::direct_reads::RoundReply;
 use super::operation_stats::Operation;
 use crate::{Answer, Failure, Found};
 
@@ -17,6 +18,8 @@ use crate::{Answer, Failure, Found};
 pub(crate) enum Caller {
     /// A call within this process.
     Handle(oneshot::Sender<Answer>),
+    /// The linearizable reads of this process that share one read index.
+    Round(RoundReply),
     /// A client of the cluster port.
     Client {
         responses: Arc<Responses>,
@@ -33,6 +36,7 @@ impl Caller {
         match self {
             // An error means that the caller has gone.
             Self::Handle(waiting) => drop(waiting.send(answer)),
+            Self::Round(round) => round.send(&answer),
             Self::Client { responses, number, bytes, .. } => {
                 responses.answer(number, answer, bytes);
             }

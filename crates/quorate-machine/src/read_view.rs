@@ -1,0 +1,96 @@
+//! [`ReadView`]: reads that need no turn of the node's loop.
+
+use std::time::Duration;
+
+use quorate_core::{Instant, LogView as _, mutant};
+use quorate_dist_state::{Found, Limits, Query, ReadLevel, Revision, Store};
+
+use crate::raft::RaftReplica;
+
+/// The applied state between two turns of a node, which other threads can read. It is valid only until the next input or
+/// wake-up: that may end the lease, or acknowledge a newer write.
+#[derive(Debug)]
+pub struct ReadView {
+    store: Store,
+    freshness: Freshness,
+    limits: Limits,
+}
+
+impl ReadView {
+    pub(crate) fn new(raft: &RaftReplica, freshness: Freshness, limits: Limits) -> Self {
+        let (applier, log) = (raft.applier(), raft.log());
+        let store = match mutant!("view-published-before-commit") {
+            true => applier
+                .ahead(log.entries(applier.applied().index.next()..=log.tip().index))
+                .store()
+                .clone(),
+            false => applier.store().clone(),
+        };
+        Self { store, freshness, limits }
+    }
+
+    /// The result of `query`, or `None` if the node itself has to serve it. `now` must read the clock when it is called.
+    pub fn read(
+        &self,
+        query: &Query,
+        level: ReadLevel,
+        now: impl FnOnce() -> Instant,
+    ) -> Option<(Found, Revision)> {
+        if !self.freshness.is_enough_for(level, now) {
+            return None;
+        }
+        let found = match query {
+            Query::Get { key } => {
+                Found::Item(self.limits.check_key(key).ok().map(|()| self.store.get(key))?)
+            }
+            Query::Revision => Found::Revision,
+            Query::Range { .. } | Query::Ticket { .. } | Query::Locks { .. } => return None,
+        };
+        Some((found, self.store.revision()))
+    }
+}
+
+/// What a node knows about the age of its state. It decides for the node's loop and for a [`ReadView`] alike.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Freshness {
+    here: Revision,
+    /// A time, and a revision that includes all writes acknowledged before it.
+    confirmed: Option<(Instant, Revision)>,
+    /// Until then, the state of this leader includes every acknowledged write.
+    leased: Option<Instant>,
+}
+
+impl Freshness {
+    /// `None` if the state must not be read at all.
+    pub(crate) fn of(raft: &RaftReplica, confirmed: Option<(Instant, Revision)>) -> Option<Self> {
+        let (applier, replicator) = (raft.applier(), raft.replicator());
+        let is_applied = raft.has_state() && applier.applied().index >= raft.log().commit();
+        let leased = replicator.lease_renews_at().filter(|_| is_applied);
+        let here = applier.store().revision();
+        (!replicator.has_diverged()).then_some(Self { here, confirmed, leased })
+    }
+
+    pub(crate) fn is_enough_for(&self, level: ReadLevel, now: impl FnOnce() -> Instant) -> bool {
+        let is_leased =
+            |now| self.leased.is_some_and(|until| now < until || mutant!("view-outlives-lease"));
+        match level {
+            ReadLevel::Local => true,
+            ReadLevel::Session { seen } => seen <= self.here || mutant!("session-read-goes-back"),
+            ReadLevel::Lease => is_leased(now()),
+            ReadLevel::Bounded { max_age_ms, max_entries } => {
+                let now = now();
+                let is_recent = |(at, revision)| {
+                    minus(revision, max_entries) <= self.here
+                        && now.since(at) <= Duration::from_millis(max_age_ms)
+                };
+                is_leased(now) || self.confirmed.is_some_and(is_recent)
+            }
+            ReadLevel::Linearizable | ReadLevel::Dirty => false,
+        }
+    }
+}
+
+/// The lowest revision that lacks at most `missing` changes of `revision`. An entry makes at most one revision.
+pub(crate) const fn minus(revision: Revision, missing: u64) -> Revision {
+    Revision(revision.0.saturating_sub(missing))
+}

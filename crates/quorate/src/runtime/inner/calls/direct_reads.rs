@@ -1,0 +1,141 @@
+//! Reads on the caller's thread.
+//!
+//! The node's loop publishes a view of its state after each step, and withdraws it before the next. A read of the view is
+//! therefore the same as a request that the loop handles at that moment. And since nobody shares the state while it
+//! changes, writes don't have to copy any of it.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use parking_lot::{Mutex, RwLock};
+use quorate_core::Clock as _;
+use quorate_dist_state::Query;
+use quorate_machine::internal::ReadView;
+use quorate_tokio::{BootClock, Ended};
+
+use super::{Caller, Calls};
+use crate::{Answer, Found, NodeInput, NodeMachine, ReadLevel, Request, RequestId, Revision};
+
+#[derive(Debug, Default)]
+pub(crate) struct DirectReads {
+    view: RwLock<Option<ReadView>>,
+    /// Only a hint. A follower is often behind the leader's revision, so it forwards whole reads instead.
+    leads: AtomicBool,
+    /// The request for a read index that the loop has not taken yet. Any read that has begun by now can share it.
+    next_round: Mutex<Option<Arc<Round>>>,
+}
+
+/// A revision that includes every write acknowledged before the round; `None` if the round has failed.
+type Round = Ended<Option<Revision>>;
+
+impl DirectReads {
+    /// Must be called before the machine changes.
+    pub(crate) fn withdraw(&self) {
+        *self.view.write() = None;
+        *self.next_round.lock() = None;
+    }
+
+    pub(crate) fn publish(&self, machine: &NodeMachine) {
+        let view = machine.read_view();
+        self.leads.store(view.is_some() && machine.replicator().is_leading(), Ordering::Relaxed);
+        *self.view.write() = view;
+    }
+
+    fn read(&self, query: &Query, level: ReadLevel) -> Option<(Found, Revision)> {
+        self.view.try_read()?.as_ref()?.read(query, level, || BootClock.now())
+    }
+}
+
+impl Calls {
+    /// Serves a read from the view if it can, and otherwise sends it to the node's loop.
+    pub(crate) async fn read(&self, query: Query, level: ReadLevel, wait: Duration) -> Answer {
+        // A loop of reads that never wait must still let other tasks run.
+        tokio::task::coop::consume_budget().await;
+        match self.direct.read(&query, level) {
+            Some(found) => self.found(found),
+            // Boxed, so that the future of a direct read stays small.
+            None => Box::pin(self.read_slowly(query, level, wait)).await,
+        }
+    }
+
+    async fn read_slowly(&self, query: Query, mut level: ReadLevel, mut wait: Duration) -> Answer {
+        let is_batched = level == ReadLevel::Linearizable && matches!(query, Query::Get { .. });
+        if is_batched && self.direct.leads.load(Ordering::Relaxed) {
+            let (end, round) = (BootClock.now() + wait, self.round(wait));
+            let seen = tokio::select! {
+                biased;
+                seen = round.wait() => seen,
+                () = self.sleep(wait) => None,
+            };
+            // A node that was deposed meanwhile may take long to reach the revision of the new leader.
+            if let Some(seen) = seen.filter(|_| self.direct.leads.load(Ordering::Relaxed)) {
+                level = ReadLevel::Session { seen };
+            }
+            if let Some(found) = self.direct.read(&query, level) {
+                return self.found(found);
+            }
+            wait = end.since(BootClock.now());
+        }
+        self.request(Request::Read { query, level }, wait).await
+    }
+
+    fn round(&self, wait: Duration) -> Arc<Round> {
+        let mut next = self.direct.next_round.lock();
+        let is_open = |round: &&Arc<Round>| !round.is_set();
+        if let Some(round) = next.as_ref().filter(is_open) {
+            return round.clone();
+        }
+        let round = next.insert(Arc::default()).clone();
+        drop(next);
+        let (id, deadline) = (RequestId(self.number()), BootClock.now() + wait);
+        self.callers.lock().insert(id, Caller::Round(RoundReply(round.clone())));
+        let request = Request::Read { query: Query::Revision, level: ReadLevel::Linearizable };
+        if self.inputs.try_send(NodeInput::Request { id, deadline, request }.into()).is_err() {
+            self.callers.lock().remove(&id);
+        }
+        round
+    }
+
+    fn found(&self, (found, revision): (Found, Revision)) -> Answer {
+        self.operations.count_read();
+        Answer::Found { found, revision }
+    }
+}
+
+/// Fails its round if it is dropped without an answer.
+#[derive(Debug)]
+pub(crate) struct RoundReply(Arc<Round>);
+
+impl RoundReply {
+    pub(super) fn send(self, answer: &Answer) {
+        self.0.set(answer.revision());
+    }
+}
+
+impl Drop for RoundReply {
+    fn drop(&mut self) {
+        self.0.set(None);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::OwnCalls;
+    use super::*;
+
+    /// Its quorum may have answered before the later read began.
+    #[tokio::test]
+    async fn a_read_does_not_share_a_round_that_the_loop_may_have_taken() {
+        let (inputs, queue) = tokio::sync::mpsc::channel(2);
+        let calls = Calls::new(inputs, OwnCalls::new(""), tokio::runtime::Handle::current());
+        let [first, second] = [(); 2].map(|()| calls.round(Duration::MAX));
+        assert!(Arc::ptr_eq(&first, &second) && queue.len() == 1);
+        calls.direct.withdraw();
+        assert!(!Arc::ptr_eq(&first, &calls.round(Duration::MAX)) && queue.len() == 2);
+        calls.direct.withdraw();
+        assert_eq!(calls.round(Duration::MAX).wait().await, None, "the queue is full");
+        calls.end();
+        assert_eq!(first.wait().await, None);
+    }
+}
