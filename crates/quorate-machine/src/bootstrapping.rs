@@ -247,7 +247,9 @@ impl Bootstrapping {
     ) -> bool {
         self.barrier.release(token, |effect| out.push(effect));
         let mut pledge = None;
-        while let Some((_, written)) = self.pledges.pop_front_if(|(written, _)| *written <= token) {
+        while self.pledges.front().is_some_and(|(written, _)| *written <= token)
+            && let Some((_, written)) = self.pledges.pop_front()
+        {
             pledge = Some(written);
         }
         if let Some(pledge) = pledge {

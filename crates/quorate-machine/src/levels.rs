@@ -209,7 +209,9 @@ impl Levels {
     pub(crate) fn answer_eventual(&mut self, pending: &mut Pending, turn: &mut Turn<'_>) {
         let durable = turn.raft.log().durable().index;
         let is_there = |at: &LogId| at.index <= durable || mutant!("eventual-before-durable");
-        while let Some((at, number)) = self.eventual.pop_front_if(|(at, _)| is_there(at)) {
+        while self.eventual.front().is_some_and(|(at, _)| is_there(at))
+            && let Some((at, number)) = self.eventual.pop_front()
+        {
             // The request may have been answered or may have expired.
             let Some(open) = pending.remove(number) else { continue };
             let (reply, reached) = (Reply::Pending, ConsistencyLevel::Eventual);

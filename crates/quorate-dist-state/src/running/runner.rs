@@ -303,10 +303,14 @@ impl<L> fmt::Debug for Runner<L> {
 
 /// Installs the handlers for SIGTERM and Ctrl-C. The future resolves at the next of them.
 pub(super) fn stop_signal() -> io::Result<BoxFuture<'static, ()>> {
-    use tokio::signal::unix::{SignalKind, signal};
-
+    #[cfg(unix)]
+    let (mut terminate, mut interrupt) = {
+        use tokio::signal::unix::{SignalKind, signal};
+        (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?)
+    };
+    #[cfg(windows)]
     let (mut terminate, mut interrupt) =
-        (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
+        (tokio::signal::windows::ctrl_break()?, tokio::signal::windows::ctrl_c()?);
     Ok(Box::pin(async move {
         tokio::select! {
             biased;

@@ -82,6 +82,13 @@ impl PowerMark {
 /// process.
 fn run_of_machine() -> String {
     let text = fs::read_to_string("/proc/sys/kernel/random/boot_id");
+    #[cfg(target_os = "macos")]
+    let text = text.or_else(|error| {
+        let mut sysctl = std::process::Command::new("/usr/sbin/sysctl");
+        let output = sysctl.args(["-n", "kern.bootsessionuuid"]).output()?;
+        let id = String::from_utf8(output.stdout).ok();
+        id.filter(|id| output.status.success() && !id.trim().is_empty()).ok_or(error)
+    });
     text.map_or_else(|_| format!("{:016x}", entropy()), |id| id.trim().to_owned())
 }
 

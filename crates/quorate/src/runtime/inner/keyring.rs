@@ -237,6 +237,7 @@ impl StoredKeys {
 
 /// Creates a file that only its owner can read.
 fn private(path: &Path) -> io::Result<File> {
+    require_file_modes()?;
     // A file left by a crash may have other permissions.
     match fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
@@ -251,6 +252,7 @@ fn private(path: &Path) -> io::Result<File> {
 
 /// Reads the keys of a file, one per line; lines that start with `#` are comments.
 fn read(file: &Path) -> Result<Vec<Key>, KeyringError> {
+    require_file_modes().map_err(|source| file_error(file, source))?;
     let text = fs::read_to_string(file).map_err(|source| file_error(file, source))?;
     #[cfg(unix)]
     {
@@ -274,6 +276,12 @@ fn read(file: &Path) -> Result<Vec<Key>, KeyringError> {
         text.parse().map_err(|why| KeyringError::Line { file: file(), line, why })
     })
     .collect()
+}
+
+/// Without Unix file modes, nothing here could tell whether other users can read the keys.
+fn require_file_modes() -> io::Result<()> {
+    let text = "a keyring file is not supported on Windows: use the option cluster.keyring";
+    if cfg!(unix) { Ok(()) } else { Err(io::Error::new(io::ErrorKind::Unsupported, text)) }
 }
 
 fn file_error(file: &Path, source: io::Error) -> KeyringError {

@@ -116,7 +116,9 @@ impl Recent {
         while self.changes.len() > CHANGES_MAX || self.bytes > BYTES_MAX {
             let Some(revision) = self.changes.front().map(|change| change.revision) else { return };
             self.from = revision;
-            while let Some(change) = self.changes.pop_front_if(|it| it.revision == revision) {
+            while self.changes.front().is_some_and(|it| it.revision == revision)
+                && let Some(change) = self.changes.pop_front()
+            {
                 self.bytes -= change_size(&change);
             }
         }
