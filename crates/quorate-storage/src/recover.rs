@@ -192,7 +192,9 @@ impl Inventory {
         found: Option<&LiveSegments>,
     ) -> io::Result<()> {
         let counts = |generation: &u64| found.is_some_and(|found| found.is_live(*generation));
-        let superseded: Vec<_> = self.segments.extract_if(.., |it, _| !counts(it)).collect();
+        let superseded: BTreeMap<_, _>;
+        (self.segments, superseded) =
+            std::mem::take(&mut self.segments).into_iter().partition(|(it, _)| counts(it));
         if !superseded.is_empty() {
             // The rename is safe only after the name of the segment that replaced them is durable.
             disk.sync_names()?;
@@ -418,7 +420,7 @@ fn rewrite_tail(
     let size = options.segment_bytes.max(content.len() as u64);
     // A spare of the right size is the reserve for a full disk. All its bytes are overwritten.
     let next_spare = inventory.next_spare();
-    let reserve = inventory.spares.pop_front_if(|_| size == options.segment_bytes);
+    let reserve = if size == options.segment_bytes { inventory.spares.pop_front() } else { None };
     let number = reserve.unwrap_or(next_spare);
     if reserve.is_none() {
         disk.await_room();
