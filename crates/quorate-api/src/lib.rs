@@ -90,6 +90,7 @@ mod metric_set;
 mod metrics;
 mod openapi;
 mod params;
+mod platform;
 mod probes;
 mod problem;
 mod recorded;

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use quorate::{Config, Node, NodeBuilder};
 use quorate_tls::ServerTls;
-use rustix::process::{Resource, getrlimit};
 use tokio::net::TcpListener;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
@@ -168,7 +167,7 @@ const DRAIN_MAX: Duration = Duration::from_secs(15);
 /// The number of connections that the API accepts: at most half of the files that this process may open. The
 /// rest is for the journal and the peers, because a node stops when its journal cannot open the next segment.
 fn connections_max() -> usize {
-    let files = getrlimit(Resource::Nofile).current;
+    let files = crate::platform::open_files_max();
     let connections = files.map_or(CONNECTIONS_MAX, |files| (files / 2).min(CONNECTIONS_MAX));
     usize::try_from(connections).unwrap_or(usize::MAX)
 }

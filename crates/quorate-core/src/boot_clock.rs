@@ -1,7 +1,5 @@
 //! The monotonic clock of a machine, which includes suspend.
 
-use rustix::time::{ClockId, clock_gettime};
-
 use crate::{Clock, Instant};
 
 /// The time since the machine booted, including suspend.
@@ -9,6 +7,8 @@ use crate::{Clock, Instant};
 /// A lease must expire while a laptop sleeps. Linux's ordinary monotonic clock stops in suspend, so
 /// `CLOCK_BOOTTIME` is used there; Darwin's monotonic clock includes suspend. While a host pauses a
 /// virtual machine, this clock may stop, and guarantees that rest on clocks do not hold.
+///
+/// On Windows the origin is arbitrary, so the times of two processes cannot be compared.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct BootClock;
 
@@ -26,14 +26,6 @@ impl Clock for BootClock {
         if let Some(now) = crate::simulated::of_machine(|machine| machine.now) {
             return now;
         }
-        let time = clock_gettime(BOOT_CLOCK);
-        let seconds = u64::try_from(time.tv_sec).unwrap_or(0);
-        let nanos = u64::try_from(time.tv_nsec).unwrap_or(0);
-        Instant::from_nanos(seconds.saturating_mul(1_000_000_000).saturating_add(nanos))
+        Instant::from_nanos(crate::platform::nanos_since_boot())
     }
 }
-
-#[cfg(any(target_os = "linux", target_os = "android"))]
-const BOOT_CLOCK: ClockId = ClockId::Boottime;
-#[cfg(not(any(target_os = "linux", target_os = "android")))]
-const BOOT_CLOCK: ClockId = ClockId::Monotonic;

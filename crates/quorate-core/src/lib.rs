@@ -77,6 +77,8 @@ mod mutants;
 mod panic_message;
 mod peer_source;
 mod persist_barrier;
+#[cfg(feature = "boot-clock")]
+mod platform;
 mod progress;
 mod quorum;
 mod rng;

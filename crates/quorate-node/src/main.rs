@@ -1,20 +1,16 @@
 //! `quorated`: a quorate node as a process, with its HTTP API.
 
-mod adopted;
 mod arbiter;
 mod chain;
 mod cli;
 mod exit;
-mod file_limit;
 mod flags;
 mod logging;
+mod platform;
 mod primary;
-mod process_one;
 mod store;
-mod systemd;
 
 use std::io::Write as _;
-use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
 use std::process::{Command, ExitCode};
 use std::time::Duration;
@@ -28,8 +24,11 @@ use tracing_appender::non_blocking::WorkerGuard;
 use crate::chain::chain;
 use crate::cli::Cli;
 use crate::exit::Exit;
+use crate::platform::{file_limit, process_one, systemd};
 
 /// Requests allocate many small pieces: with it a node answers more of them than with the system's allocator.
+/// Other systems than Linux are for development, and are spared its build.
+#[cfg(target_os = "linux")]
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -83,7 +82,7 @@ enum End {
 fn restart_process(log: WorkerGuard) -> ExitCode {
     tracing::info!("restarting, to join the cluster again");
     drop(log);
-    let again = |program| Command::new(program).args(std::env::args_os().skip(1)).exec();
+    let again = |program| platform::exec(Command::new(program).args(std::env::args_os().skip(1)));
     let error = std::env::current_exe().map_or_else(|error| error, |path| again(replaced(path)));
     let _ =
         writeln!(std::io::stderr(), "quorated cannot restart itself: {error}; start it manually");

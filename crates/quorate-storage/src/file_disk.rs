@@ -1,8 +1,7 @@
 //! A data directory in the file system, locked by one process.
 
-use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
+use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io;
-use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc;
 use std::thread::{self, JoinHandle};
@@ -10,6 +9,7 @@ use std::thread::{self, JoinHandle};
 use quorate_core::{Disk, DiskFile};
 
 use crate::path_error::with_path;
+use crate::platform::{self, FileExt as _, open_directory, private_directory, private_file};
 
 /// Why a data directory cannot be used. Nothing in it was changed.
 #[derive(Debug, thiserror::Error)]
@@ -60,8 +60,11 @@ impl FileDisk {
         let path = path.as_ref();
         let unusable = |source| DataDirError::Unusable { path: path.to_owned(), source };
         create_directory(path, &private_directory()).map_err(unusable)?;
-        let directory = File::open(path).map_err(|e| unusable(with_path(e, path, path)))?;
+        let directory = open_directory(path).map_err(|e| unusable(with_path(e, path, path)))?;
         let lock = path.join(LOCK);
+        if !lock.exists() {
+            platform::make_new_files_private(path).map_err(unusable)?;
+        }
         let lock = read_write(&lock).map_err(|e| unusable(with_path(e, path, &lock)))?;
         quorate_core::descriptors::note(&lock);
         match lock.try_lock() {
@@ -82,16 +85,12 @@ impl FileDisk {
     /// # Errors
     ///
     /// Also [`DataDirError::Unusable`] if `path` is a symbolic link, belongs to another user, or is writable by everybody.
+    /// On Windows, where this cannot be checked, it always fails.
     pub fn open_own(path: impl AsRef<Path>) -> Result<Self, DataDirError> {
-        use std::os::unix::fs::MetadataExt as _;
         let path = path.as_ref();
         let unusable = |source| DataDirError::Unusable { path: path.to_owned(), source };
         create_directory(path, &private_directory()).map_err(unusable)?;
-        let found = path.symlink_metadata().map_err(unusable)?;
-        if !found.is_dir()
-            || found.uid() != rustix::process::geteuid().as_raw()
-            || found.mode() & 0o002 != 0
-        {
+        if !platform::is_own_directory(path).map_err(unusable)? {
             return Err(unusable(io::Error::other(
                 "it is not a private directory of this user: remove it, or set node.data_dir",
             )));
@@ -176,11 +175,7 @@ impl Disk for FileDisk {
     }
 
     fn remove(&mut self, name: &str) -> io::Result<()> {
-        let file = self.on(name, |path| {
-            let file = OpenOptions::new().write(true).open(path)?;
-            fs::remove_file(path)?;
-            Ok(file)
-        })?;
+        let Some(file) = self.on(name, platform::remove_file)? else { return Ok(()) };
         let (removed, _) = self.freeing.get_or_insert_with(|| {
             let (removed, files) = mpsc::channel();
             // If the thread cannot be started, the file is closed here. That frees the space, too,
@@ -251,23 +246,7 @@ impl DiskFile for RealFile {
 }
 
 fn read_write(path: &Path) -> io::Result<File> {
-    private().read(true).write(true).create(true).truncate(false).open(path)
-}
-
-/// Options for files that only their owner can read, because they hold the data of the users.
-fn private() -> OpenOptions {
-    let mut options = OpenOptions::new();
-    #[cfg(unix)]
-    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    options
-}
-
-/// As [`private`], for directories.
-fn private_directory() -> DirBuilder {
-    let mut builder = DirBuilder::new();
-    #[cfg(unix)]
-    std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
-    builder
+    private_file().read(true).write(true).create(true).truncate(false).open(path)
 }
 
 /// Creates `path` with `builder`, and its parents as any other directory: the node may run as another user than the
@@ -292,24 +271,8 @@ fn create_in(parent: &Path, path: &Path, builder: &DirBuilder) -> io::Result<()>
         _ => {}
     }
     #[cfg(all(target_os = "linux", target_pointer_width = "64"))]
-    forbid_copy_on_write(path)?;
-    File::open(parent)?.sync_all()
-}
-
-/// On btrfs, new files in the new directory `path` are overwritten in place. With copy-on-write each
-/// overwrite needs new space, so a full disk would stop the node although its segments have their space.
-#[cfg(all(target_os = "linux", target_pointer_width = "64"))]
-fn forbid_copy_on_write(path: &Path) -> io::Result<()> {
-    use rustix::fs::{FsWord, IFlags, fstatfs, ioctl_getflags, ioctl_setflags};
-    const BTRFS: FsWord = 0x9123_683E;
-    let directory = File::open(path)?;
-    if fstatfs(&directory)?.f_type == BTRFS
-        && let Ok(flags) = ioctl_getflags(&directory)
-    {
-        // An error is harmless: the node works as long as the disk has space.
-        let _ = ioctl_setflags(&directory, flags | IFlags::NOCOW);
-    }
-    Ok(())
+    platform::forbid_copy_on_write(path)?;
+    open_directory(parent)?.sync_all()
 }
 
 pub(crate) const LOCK: &str = "lock";

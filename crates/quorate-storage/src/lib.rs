@@ -97,6 +97,7 @@ mod journal;
 mod names;
 mod options;
 mod path_error;
+mod platform;
 mod recover;
 mod rejected;
 mod remains;

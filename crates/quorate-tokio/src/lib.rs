@@ -84,6 +84,7 @@ pub mod driver;
 mod ended;
 mod keyring;
 mod peer_events;
+mod platform;
 mod resolver;
 mod run;
 mod runtime_thread;

@@ -2,21 +2,22 @@
 
 use std::io;
 
-use tokio::signal::unix::{Signal, SignalKind, signal};
+use crate::platform::{self, Hangup, Interrupt, Terminate};
 
 /// SIGTERM, SIGINT (Ctrl-C) and SIGHUP (a closed terminal). While this exists, they do not end the process
 /// by themselves.
 ///
-/// A process that was started with `nohup` continues to ignore SIGHUP.
+/// A process that was started with `nohup` continues to ignore SIGHUP. On Windows the signals are Ctrl-C and
+/// Ctrl-Break.
 #[derive(Debug)]
 pub struct StopSignals(Signals);
 
 #[derive(Debug)]
 enum Signals {
     Real {
-        terminate: Signal,
-        interrupt: Signal,
-        hangup: Option<Signal>,
+        terminate: Terminate,
+        interrupt: Interrupt,
+        hangup: Option<Hangup>,
     },
     #[cfg(feature = "simulated")]
     Simulated(crate::simulated::SimulatedHost),
@@ -50,13 +51,10 @@ impl StopSignals {
         if let Some(host) = crate::simulated::SimulatedHost::current() {
             return Ok(Self(Signals::Simulated(host)));
         }
-        let hangup = if !with_hangup || Self::ignores_hangup() {
-            None
-        } else {
-            Some(signal(SignalKind::hangup())?)
-        };
-        let terminate = signal(SignalKind::terminate())?;
-        let interrupt = signal(SignalKind::interrupt())?;
+        let hangup =
+            if !with_hangup || Self::ignores_hangup() { None } else { Some(platform::hangup()?) };
+        let terminate = platform::terminate()?;
+        let interrupt = platform::interrupt()?;
         Ok(Self(Signals::Real { terminate, interrupt, hangup }))
     }
 

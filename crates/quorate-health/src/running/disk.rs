@@ -4,9 +4,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use quorate_core::BoxFuture;
-use rustix::fs::{StatVfs, StatVfsMountFlags, statvfs};
 
 use super::blocking::Blocking;
+use super::platform::{Space, space};
 use super::{Check, Checker};
 use crate::{ComponentType, Finding};
 
@@ -24,7 +24,7 @@ impl DiskCheck {
     }
 
     /// The component fails while less than `bytes` are free for this user, while no file can be created
-    /// because no inode is free, or while the file system is read-only.
+    /// because no inode is free, or while the file system is read-only. On Windows only the bytes count.
     pub fn free_at_least(self, bytes: u64) -> Check {
         self.free(Free::Bytes(bytes))
     }
@@ -55,7 +55,7 @@ impl Checker for FreeSpace {
         let path = self.path.clone();
         Box::pin(async {
             // On a network file system that hangs, the call blocks its thread.
-            let stat = self.blocking.run(move || Ok(statvfs(&path)?)).await;
+            let stat = self.blocking.run(move || space(&path)).await;
             let failed = |error| Finding::unhealthy(format!("{}: {error}", self.path.display()));
             stat.map_or_else(failed, |stat| self.judge(&stat))
         })
@@ -63,18 +63,17 @@ impl Checker for FreeSpace {
 }
 
 impl FreeSpace {
-    fn judge(&self, stat: &StatVfs) -> Finding {
-        let free = stat.f_bavail.saturating_mul(stat.f_frsize);
+    fn judge(&self, stat: &Space) -> Finding {
+        let free = stat.free;
         let needed = match self.needed {
             Free::Bytes(bytes) => bytes,
-            Free::Percent(percent) => stat.f_blocks.saturating_mul(stat.f_frsize) / 100 * percent,
+            Free::Percent(percent) => stat.total / 100 * percent,
         };
-        if stat.f_flag.contains(StatVfsMountFlags::RDONLY) {
+        if stat.is_read_only {
             Finding::unhealthy("the file system is read-only")
         } else if free < needed {
             Finding::unhealthy(format!("{free} bytes are free, and {needed} are needed"))
-        } else if stat.f_favail == 0 && stat.f_files > 0 {
-            // File systems without a fixed number of inodes, such as btrfs, report 0 in total.
+        } else if stat.lacks_inodes {
             Finding::unhealthy("no inode is free, so no file can be created: delete files")
         } else {
             Finding::healthy()
@@ -83,7 +82,10 @@ impl FreeSpace {
 }
 
 #[cfg(test)]
+#[cfg(unix)]
 mod tests {
+    use rustix::fs::{StatVfs, StatVfsMountFlags};
+
     use super::*;
     use crate::HealthStatus::{Healthy, Unhealthy};
 
@@ -113,7 +115,7 @@ mod tests {
             (Free::Bytes(1), disk(0, 0), Healthy),
         ] {
             let checker = FreeSpace { path: PathBuf::new(), needed, blocking: Blocking::default() };
-            let found = checker.judge(&stat);
+            let found = checker.judge(&Space::from(&stat));
             assert_eq!(found.status, status, "{found:?}, {} inodes", stat.f_favail);
         }
     }

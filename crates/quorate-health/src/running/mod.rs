@@ -9,6 +9,7 @@ mod disk;
 mod driver;
 mod health;
 mod parse;
+mod platform;
 mod printed;
 mod process_group;
 mod recovery;

@@ -4,11 +4,11 @@ use std::io;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
-use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::{Child, ChildStderr, ChildStdout, Command};
 
 use super::descendants;
+use super::platform::{join_group, kill, kill_group};
 use super::printed::Printed;
 
 /// A command and the processes that it started. They are killed on drop, and also when this process dies.
@@ -28,12 +28,12 @@ pub(super) struct ProcessGroup {
 impl ProcessGroup {
     pub(super) fn spawn(command: &mut Command) -> io::Result<Self> {
         let mut guard = Command::new("/bin/sh");
-        guard.args(["-c", "read -r _ || kill -KILL 0"]).process_group(0).kill_on_drop(true);
+        guard.args(["-c", "read -r _ || kill -KILL 0"]).kill_on_drop(true);
         guard.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
-        let guard = guard.spawn()?;
+        let guard = join_group(&mut guard, 0)?.spawn()?;
         let group = guard.id().and_then(|id| id.try_into().ok()).unwrap_or(0);
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut command = command.process_group(group).spawn()?;
+        let mut command = join_group(command, group)?.spawn()?;
         let (output, errors) = (command.stdout.take().into(), command.stderr.take().into());
         Ok(Self { command, guard: Some(guard), survives: false, output, errors })
     }
@@ -77,8 +77,8 @@ impl ProcessGroup {
         let pipes = [self.output.take_open(), self.errors.take_open()];
         for pipe in pipes.into_iter().flatten() {
             let mut reader = Command::new("cat");
-            let reader = reader.process_group(0).stdin(pipe).stdout(Stdio::null());
-            if let Err(error) = reader.stderr(Stdio::null()).spawn() {
+            reader.stdin(pipe).stdout(Stdio::null()).stderr(Stdio::null());
+            if let Err(error) = join_group(&mut reader, 0).and_then(Command::spawn) {
                 tracing::warn!(%error, "cannot read the output of a recovery");
             }
         }
@@ -92,17 +92,11 @@ impl Drop for ProcessGroup {
         let started = self.command.id().map(descendants).unwrap_or_default();
         // An error means that the processes have ended.
         let _ = self.command.start_kill();
-        for process in started.into_iter().filter_map(pid) {
-            let _ = kill_process(process, Signal::KILL);
-        }
-        if let Some(group) = guard.id().and_then(pid) {
-            let _ = kill_process_group(group, Signal::KILL);
+        started.into_iter().for_each(kill);
+        if let Some(group) = guard.id() {
+            kill_group(group);
         }
     }
-}
-
-fn pid(id: u32) -> Option<Pid> {
-    Pid::from_raw(id.try_into().ok()?)
 }
 
 /// How long the last output of a command is awaited after its end.

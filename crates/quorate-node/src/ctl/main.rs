@@ -1,6 +1,7 @@
 //! `quoratectl`: inspects and manages a running cluster, and repairs the data directory of a stopped node.
 
-#[path = "../adopted.rs"]
+#[cfg(target_os = "linux")]
+#[path = "../platform/adopted.rs"]
 mod adopted;
 #[path = "../chain.rs"]
 mod chain;
@@ -9,6 +10,7 @@ mod exit;
 mod offline;
 mod online;
 mod output;
+mod platform;
 
 use std::io::{self, Write as _};
 use std::process::ExitCode;
@@ -66,6 +68,7 @@ enum Command {
 
 fn main() -> ExitCode {
     // Outside of `Cli`, so that neither the help nor a completion shows it.
+    #[cfg(target_os = "linux")]
     if let Some(command) = online::LockedCommand::from_arguments() {
         return exit_code(command.run());
     }

@@ -5,10 +5,10 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use quorate_core::descriptors;
-use rustix::process::{Resource, getrlimit};
 use socket2::{SockRef, TcpKeepalive};
 
 use crate::net::{TcpListener, TcpStream, UdpSocket};
+use crate::platform;
 
 /// Why a transport could not listen. Nothing is bound then.
 #[derive(Debug, thiserror::Error)]
@@ -104,8 +104,7 @@ fn explain(address: SocketAddr, protocol: &'static str, source: io::Error) -> Bi
 /// The limit of open files of this process. Incoming connections get about a third of it: if no
 /// file can be opened, the journal cannot begin its next segment.
 pub(crate) fn files_max() -> usize {
-    let soft = getrlimit(Resource::Nofile).current;
-    soft.and_then(|files| files.try_into().ok()).unwrap_or(usize::MAX)
+    platform::open_files_max().and_then(|files| files.try_into().ok()).unwrap_or(usize::MAX)
 }
 
 /// Sets the options of a connection on which we send.
@@ -122,19 +121,13 @@ pub(crate) fn tune_outbound(stream: &TcpStream, unacknowledged_max: Duration) ->
     let TcpStream::Real(stream) = stream else { return Ok(()) };
     descriptors::note(stream);
     stream.set_nodelay(true)?;
-    #[cfg(any(target_os = "linux", target_os = "android"))]
-    {
-        const UNSENT_MAX: u32 = 256 << 10;
-        const PROBE_EVERY: Duration = Duration::from_secs(1);
-        let socket = SockRef::from(stream);
-        let _ = socket.set_tcp_notsent_lowat(UNSENT_MAX);
-        let _ = socket.set_tcp_user_timeout(Some(unacknowledged_max));
-        // The limit leaves time for several probes, because some may be lost.
-        let silent = unacknowledged_max / 2;
-        let probe = TcpKeepalive::new().with_time(silent).with_interval(PROBE_EVERY);
-        let _ = socket.set_tcp_keepalive(&probe);
-    }
-    let _ = unacknowledged_max;
+    const PROBE_EVERY: Duration = Duration::from_secs(1);
+    let socket = SockRef::from(stream);
+    platform::limit_pending_data(&socket, unacknowledged_max);
+    // The limit leaves time for several probes, because some may be lost.
+    let silent = unacknowledged_max / 2;
+    let probe = TcpKeepalive::new().with_time(silent).with_interval(PROBE_EVERY);
+    let _ = socket.set_tcp_keepalive(&probe);
     Ok(())
 }
 

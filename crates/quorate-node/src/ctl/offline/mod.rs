@@ -6,7 +6,6 @@ mod recover;
 mod restore;
 
 use std::io::{self, BufRead as _};
-use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use quorate::DataDirError;
@@ -47,15 +46,14 @@ impl From<OfflineError> for CommandError {
 fn lock_data_dir(path: &Path) -> Result<Box<dyn Disk>, CommandError> {
     // The node must be able to write the files that are created here, so both need the same user.
     // The node created the file `lock`; the directory itself may be a mount point owned by root.
-    if let Ok(made) = path.join("lock").metadata().or_else(|_| path.metadata()) {
-        let (owner, me) = (made.uid(), rustix::process::geteuid().as_raw());
-        if owner != me {
-            return Err(CommandError::Refused(format!(
-                "{} belongs to user {owner}, and you are user {me}: run the command as the user of \
-                 the node, `sudo -u '#{owner}' quoratectl ..`",
-                path.display()
-            )));
-        }
+    if let Ok(made) = path.join("lock").metadata().or_else(|_| path.metadata())
+        && let Some((owner, me)) = crate::platform::other_owner(&made)
+    {
+        return Err(CommandError::Refused(format!(
+            "{} belongs to user {owner}, and you are user {me}: run the command as the user of \
+             the node, `sudo -u '#{owner}' quoratectl ..`",
+            path.display()
+        )));
     }
     Ok(lock(path)?)
 }

@@ -2,8 +2,6 @@
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, ErrorKind, IsTerminal as _, Write as _};
-use std::os::fd::AsFd as _;
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -13,6 +11,7 @@ use quorate::offline;
 use super::Api;
 use crate::exit::CommandError;
 use crate::output::print_line;
+use crate::platform;
 
 /// Saves the shared state of a running cluster to a file
 ///
@@ -48,7 +47,8 @@ impl Backup {
         if to_stdout {
             let failed =
                 |error| format!("standard output: {error}; what was written is not a backup");
-            return print(&bytes).map_err(|error| CommandError::Failed(failed(error)));
+            return platform::print_durably(&bytes)
+                .map_err(|error| CommandError::Failed(failed(error)));
         }
         let failed = |error| format!("{}: {error}; there is no backup", file.display());
         write(file, &bytes).map_err(|error| CommandError::Failed(failed(error)))?;
@@ -58,24 +58,13 @@ impl Backup {
     }
 }
 
-/// Writes to standard output, which may be a pipe or a file.
-fn print(bytes: &[u8]) -> io::Result<()> {
-    let mut stdout = File::from(io::stdout().as_fd().try_clone_to_owned()?);
-    stdout.write_all(bytes)?;
-    match stdout.sync_all() {
-        // A pipe cannot be synced.
-        Err(error) if error.kind() == ErrorKind::InvalidInput => Ok(()),
-        synced => synced,
-    }
-}
-
 /// Writes the new file `path`. If this fails or the process ends early, there is no such file. Only its
 /// owner can read it.
 fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let mut draft = path.as_os_str().to_owned();
     draft.push(".part");
-    let mut options = File::options();
-    let mut part = options.write(true).create(true).truncate(false).mode(0o600).open(&draft)?;
+    let mut options = platform::private_file()?;
+    let mut part = options.write(true).create(true).truncate(false).open(&draft)?;
     // Two backups to the same file would mix their bytes in the draft. Some file systems have no locks.
     if matches!(part.try_lock(), Err(TryLockError::WouldBlock)) {
         return Err(io::Error::other("another backup to this file is running"));

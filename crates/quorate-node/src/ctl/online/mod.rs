@@ -7,19 +7,16 @@ mod can_stop;
 mod ephemeral;
 mod events;
 mod failover;
-mod groups;
 mod health;
 mod jobs;
 mod kv;
 mod lock;
-mod lock_deadline;
-mod locked_command;
 mod members;
 mod probe;
 mod remove;
-mod running_command;
-mod signals;
 mod status;
+#[cfg(target_os = "linux")]
+mod supervision;
 
 use std::time::Duration;
 
@@ -36,11 +33,12 @@ pub(crate) use health::Health;
 pub(crate) use jobs::Jobs;
 pub(crate) use kv::Kv;
 pub(crate) use lock::Lock;
-pub(crate) use locked_command::LockedCommand;
 pub(crate) use members::Members;
 pub(crate) use probe::Probe;
 pub(crate) use remove::Remove;
 pub(crate) use status::Status;
+#[cfg(target_os = "linux")]
+pub(crate) use supervision::LockedCommand;
 
 /// Waits before the next poll of a process or an API.
 #[expect(clippy::disallowed_methods, reason = "the end of a process and an API can only be polled")]

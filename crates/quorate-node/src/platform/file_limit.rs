@@ -7,7 +7,9 @@ use rustix::process::{Resource, getrlimit, setrlimit};
 /// Most systems set the soft limit to 1,024 for programs that use `select`. `quorated` does not.
 pub(crate) fn raise() {
     let mut limit = getrlimit(Resource::Nofile);
-    limit.current = limit.maximum;
+    // macOS reports no hard limit, but may refuse a soft limit above its `OPEN_MAX`.
+    let fallback = limit.current.filter(|_| cfg!(target_os = "macos")).map(|it| it.max(10_240));
+    limit.current = limit.maximum.or(fallback);
     // After an error the soft limit still applies.
     let _ = setrlimit(Resource::Nofile, limit);
 }

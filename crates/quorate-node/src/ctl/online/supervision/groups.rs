@@ -19,18 +19,10 @@ pub(super) fn outside(all: Vec<Pid>, process: Pid) -> impl Iterator<Item = Pid> 
 /// The group of a process, and the group that gets the keys of its terminal. Without a terminal that is -1.
 ///
 /// The system call fails for group 0.
-#[cfg(any(target_os = "linux", target_os = "android"))]
 fn groups(process: Pid) -> Option<[i32; 2]> {
     let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).ok()?;
     // The name of the program may contain spaces and parentheses.
     let (_, fields) = stat.rsplit_once(") ")?;
     let field = |place| fields.split(' ').nth(place)?.parse().ok();
     Some([field(2)?, field(5)?])
-}
-
-/// Elsewhere the group of the terminal is unknown.
-#[cfg(not(any(target_os = "linux", target_os = "android")))]
-fn groups(process: Pid) -> Option<[i32; 2]> {
-    let group = rustix::process::getpgid(Some(process)).ok()?.as_raw_pid();
-    Some([group, group])
 }

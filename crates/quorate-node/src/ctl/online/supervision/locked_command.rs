@@ -185,23 +185,10 @@ const SAME: Duration = Duration::from_secs(6);
 pub(super) const KILL: Signal = Signal::USR1;
 
 /// Makes this process the parent of all orphans below it.
-#[cfg(any(target_os = "linux", target_os = "android"))]
 pub(super) fn adopt_orphans() -> io::Result<()> {
     Ok(rustix::process::set_child_subreaper(Some(getpid()))?)
 }
 
-#[cfg(any(target_os = "linux", target_os = "android"))]
 fn end_with_parent() -> io::Result<()> {
     Ok(rustix::process::set_parent_process_death_signal(Some(KILL))?)
-}
-
-/// Elsewhere only the command itself gets the signals.
-#[cfg(not(any(target_os = "linux", target_os = "android")))]
-pub(super) fn adopt_orphans() -> io::Result<()> {
-    Ok(())
-}
-
-#[cfg(not(any(target_os = "linux", target_os = "android")))]
-fn end_with_parent() -> io::Result<()> {
-    Ok(())
 }

@@ -1,0 +1,65 @@
+//! The file operations of `quoratectl` that differ between operating systems.
+
+#[cfg(unix)]
+pub(crate) use unix::{other_owner, print_durably, private_file};
+#[cfg(windows)]
+pub(crate) use windows::{other_owner, print_durably, private_file};
+
+#[cfg(unix)]
+mod unix {
+    use std::fs::{File, Metadata, OpenOptions};
+    use std::io::{self, ErrorKind, Write as _};
+    use std::os::fd::AsFd as _;
+    use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
+
+    /// Writes to standard output, which may be a pipe or a file.
+    pub(crate) fn print_durably(bytes: &[u8]) -> io::Result<()> {
+        let mut stdout = File::from(io::stdout().as_fd().try_clone_to_owned()?);
+        stdout.write_all(bytes)?;
+        match stdout.sync_all() {
+            // A pipe cannot be synced. Each system reports that with another error.
+            Err(error) if error.kind() == ErrorKind::InvalidInput => Ok(()),
+            Err(_) if cfg!(target_os = "macos") && !stdout.metadata()?.is_file() => Ok(()),
+            synced => synced,
+        }
+    }
+
+    /// Options for a file that only its owner can read.
+    pub(crate) fn private_file() -> io::Result<OpenOptions> {
+        let mut options = OpenOptions::new();
+        options.mode(0o600);
+        Ok(options)
+    }
+
+    /// The owner of a file and the user of this process, if they differ.
+    pub(crate) fn other_owner(file: &Metadata) -> Option<(u32, u32)> {
+        let (owner, me) = (file.uid(), rustix::process::geteuid().as_raw());
+        (owner != me).then_some((owner, me))
+    }
+}
+
+#[cfg(windows)]
+mod windows {
+    use std::fs::{File, Metadata, OpenOptions};
+    use std::io::{self, ErrorKind, Write as _};
+    use std::os::windows::io::AsHandle as _;
+
+    /// Writes to standard output. For a pipe, the sync waits until the reader has read everything.
+    pub(crate) fn print_durably(bytes: &[u8]) -> io::Result<()> {
+        let mut stdout = File::from(io::stdout().as_handle().try_clone_to_owned()?);
+        stdout.write_all(bytes)?;
+        stdout.sync_all()
+    }
+
+    /// Always fails, because a new file would get the permissions of its directory.
+    pub(crate) fn private_file() -> io::Result<OpenOptions> {
+        let text =
+            "quoratectl cannot create a private file on Windows: use `-`, and redirect the output";
+        Err(io::Error::new(ErrorKind::Unsupported, text))
+    }
+
+    /// The owner isn't known. If it is another user, the permissions of the data directory refuse access.
+    pub(crate) const fn other_owner(_: &Metadata) -> Option<(u32, u32)> {
+        None
+    }
+}
