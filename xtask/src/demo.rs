@@ -1,5 +1,6 @@
 //! `cargo xtask demo`: builds and starts the demo.
 
+use std::env::consts::EXE_EXTENSION;
 use std::process::{Command, ExitCode};
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use crate::cargo::{cargo, exit_code, say, target};
 const WITHOUT_TLS: &str = r#"--config=build.rustflags=["--cfg", "quorate_without_tls"]"#;
 
 pub(crate) fn run(options: &[String]) -> ExitCode {
-    let program = target().join("demo").join("xtask-demo");
+    let program = target().join("demo").join("xtask-demo").with_extension(EXE_EXTENSION);
     if !program.is_file() {
         say("Building the demo: about a minute the first time.");
     }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use quorate_client::Client;
 use tokio::time::{Instant, sleep};
 
-use crate::node;
+use crate::{node, platform};
 
 /// The longest wait for any step. It is reached only if the cluster does not work.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -66,7 +66,7 @@ impl Cluster {
             .arg(self.folder.join(&member.id))
             .args([member.address.to_string(), member.api.to_string(), self.timing.clone()])
             .args(seeds)
-            .stdin(Stdio::null())
+            .stdin(platform::node_input())
             // A node that is kept must not keep a pipe of the demo open.
             .stdout(Stdio::null())
             .stderr(log.map_err(|error| error.to_string())?)
@@ -87,8 +87,8 @@ impl Cluster {
     /// Asks the process of `node` to stop, and waits for its end.
     pub(crate) fn stop(&mut self, node: usize) -> Result<(), String> {
         let Some(mut process) = self.nodes[node].process.take() else { return Ok(()) };
-        let asked = Command::new("kill").arg(process.id().to_string()).status();
-        let ended = asked.and_then(|_| process.wait());
+        let asked = platform::ask_to_stop(&mut process);
+        let ended = asked.and_then(|()| process.wait());
         ended.map(drop).map_err(|error| error.to_string())
     }
 
@@ -133,10 +133,10 @@ impl Cluster {
         let processes = self.nodes.iter().filter_map(|node| node.process.as_ref());
         let ids: Vec<String> = processes.map(|process| process.id().to_string()).collect();
         format!(
-            "\nThe cluster keeps running. Its dashboards:\n{}\nIts data is in {}\nStop it with: kill {}",
+            "\nThe cluster keeps running. Its dashboards:\n{}\nIts data is in {}\nStop it with: {}",
             dashboards.collect::<String>(),
             self.folder.display(),
-            ids.join(" ")
+            platform::stop_command(&ids)
         )
     }
 

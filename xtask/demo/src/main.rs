@@ -3,6 +3,7 @@
 mod cluster;
 mod load;
 mod node;
+mod platform;
 mod report;
 mod story;
 

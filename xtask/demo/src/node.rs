@@ -54,6 +54,7 @@ async fn serve(arguments: &[String]) -> Result<(), Box<dyn Error>> {
         .enable_state()
         .enable_failover();
     let node = start(config, api).await?;
+    crate::platform::stop_when_asked(&node);
     let job = node.job("demo").takeover(TAKEOVER);
     let job = job.run(async |lock| act(&lock, JOB, id).await);
     let failover = node.failover();
