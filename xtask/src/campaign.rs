@@ -7,7 +7,9 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::USAGE;
 use crate::bench::{BENCHES, MADSIM};
-use crate::cargo::{Build, PROJECT, cargo_command, libraries, root, say, succeeds, target};
+use crate::cargo::{
+    Build, PROJECT, cargo_command, is_installed, libraries, root, say, succeeds, target,
+};
 use crate::suite::{self, Run};
 use crate::test::{cargo, now, print_summary};
 
@@ -25,6 +27,9 @@ Usage: cargo xtask campaign [PART]
   members      Simulates gossip in a cluster of 1,000 nodes
   scenarios    Runs each named scenario with 20 seeds, and `deployment` with 10,000
   outside      Packages and documents all crates
+  platforms    Checks the oldest supported Rust, macOS and Windows, and runs the demo under wine
+  deny         Checks the licenses, sources and advisories of all dependencies with cargo-deny
+  workflow     Checks the GitHub workflow with actionlint
   demo         Builds and runs the demo with its own profile, as users do
   python       Installs the Python package as a wheel, and runs its long tests and its benchmark
   benches      Lints and tests the benchmarks";
@@ -48,6 +53,9 @@ const PARTS: &[Part] = &[
         vec![all.with("SEEDS", "20"), tools("deployments", &Build::CHECKED, &deployment)]
     }),
     ("outside", || vec![own("outside")]),
+    ("platforms", crate::platforms::runs),
+    ("deny", deny),
+    ("workflow", workflow),
     ("demo", || vec![own("demo")]),
     ("python", || vec![own("python").filtered(&["--wheel"])]),
     ("benches", benches),
@@ -177,6 +185,31 @@ fn document(source: &Path) -> bool {
     let flags = "-Zunstable-options --output-format=json --document-hidden-items --cap-lints=allow";
     cargo.env("RUSTC_BOOTSTRAP", "1").env("RUSTDOCFLAGS", flags);
     succeeds(cargo.env("CARGO_TARGET_DIR", target().join("api")).current_dir(source))
+}
+
+fn deny() -> Vec<Run> {
+    if !is_installed("cargo-deny") {
+        suite::skip("cargo deny", "install it with `cargo install --locked cargo-deny`");
+        return Vec::new();
+    }
+    let deny = |name: &str, checks: &[&str]| {
+        cargo(name, &[&["deny", "--workspace", "--all-features", "check"], checks].concat(), &[])
+    };
+    let mut runs = vec![deny("licenses, bans and sources", &["licenses", "bans", "sources"])];
+    if succeeds(cargo_command().args(["deny", "fetch", "db"])) {
+        runs.push(deny("advisories", &["advisories"]));
+    } else {
+        suite::skip("advisories", "the advisory database cannot be fetched");
+    }
+    runs
+}
+
+fn workflow() -> Vec<Run> {
+    if !is_installed("actionlint") {
+        suite::skip("the workflow", "actionlint is not installed");
+        return Vec::new();
+    }
+    vec![Run::new("the workflow", "actionlint".into(), &[".github/workflows/ci.yml"], root())]
 }
 
 /// Runs a task of this program.

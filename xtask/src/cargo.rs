@@ -141,6 +141,11 @@ const OWN_PACKAGE: &[&str] = &[
     "CARGO_PKG_VERSION_PRE",
 ];
 
+/// Whether `program` is on the `PATH`, and tells its version.
+pub(crate) fn is_installed(program: &str) -> bool {
+    Command::new(program).arg("--version").output().is_ok_and(|output| output.status.success())
+}
+
 /// Prints and runs `command`. Returns whether it succeeds.
 pub(crate) fn succeeds(command: &mut Command) -> bool {
     let program = Path::new(command.get_program()).file_name().unwrap_or_default();

@@ -6,6 +6,7 @@ mod cargo;
 mod check;
 mod demo;
 mod outside;
+mod platforms;
 mod python;
 mod rustc;
 mod suite;

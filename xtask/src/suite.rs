@@ -98,6 +98,7 @@ pub(crate) fn skip(what: &str, why: &str) {
     let line = format!("SKIPPED {what}: {why}");
     say(&line);
     // The summary is optional.
+    let _ = fs::create_dir_all(logs());
     let file = File::options().create(true).append(true).open(logs().join(SKIPPED));
     let _ = file.and_then(|mut file| writeln!(file, "{line}"));
 }

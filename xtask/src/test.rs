@@ -105,7 +105,7 @@ pub(crate) fn print_summary(begun: Instant, finished: &[Finished]) -> ExitCode {
     let failed: Vec<&str> =
         finished.iter().filter(|part| !part.good).map(|part| part.name.as_str()).collect();
     let tests: usize = finished.iter().map(|part| part.passed).sum();
-    if finished.is_empty() {
+    if finished.is_empty() && skipped.is_empty() {
         say("no check ran: no name contains the text of `--only`");
     }
     say(&format!("{} checks in {} s", finished.len(), (now() - begun).as_secs()));

@@ -1,0 +1,65 @@
+# Each job only installs tools and calls `cargo xtask`, so that every failure can be reproduced locally.
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  schedule:
+    # New advisories appear without a commit.
+    - cron: "17 4 * * 1"
+
+permissions:
+  contents: read
+
+env:
+  RUSTUP_TOOLCHAIN: "1.95"
+
+jobs:
+  test:
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@v4
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile default
+      - name: Install servers for the tests, which skip those that are missing
+        run: |
+          sudo apt-get update
+          sudo apt-get install -y --no-install-recommends etcd-server pgbouncer postgresql prometheus redis-server
+      - run: cargo xtask test
+
+  packages:
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@v4
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
+      - run: cargo install --locked cargo-deny
+      - run: cargo xtask campaign deny
+      - run: cargo xtask campaign outside
+
+  platforms:
+    strategy:
+      fail-fast: false
+      matrix:
+        # Linux covers Windows through mingw-w64 and wine, and macOS covers itself.
+        os: [ubuntu-latest, macos-latest]
+    runs-on: ${{ matrix.os }}
+    steps:
+      - uses: actions/checkout@v4
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" 1.89 --profile default
+      - if: runner.os == 'Linux'
+        run: |
+          rustup target add x86_64-pc-windows-gnu
+          sudo apt-get update
+          sudo apt-get install -y --no-install-recommends gcc-mingw-w64-x86-64-win32 wine wine64
+      - run: cargo xtask campaign platforms
+
+  demo:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [ubuntu-latest, macos-latest, windows-latest]
+    runs-on: ${{ matrix.os }}
+    steps:
+      - uses: actions/checkout@v4
+      - run: rustup toolchain install ${{ env.RUSTUP_TOOLCHAIN }} --profile minimal
+      - run: cargo xtask demo
