@@ -143,8 +143,8 @@ impl Cluster {
                     self.handle(place, NodeInput::Persisted(token));
                 }
             }
-            while let Some((_, from, to, message)) =
-                self.mail.pop_front_if(|(at, ..)| *at <= self.now)
+            while self.mail.front().is_some_and(|(at, ..)| *at <= self.now)
+                && let Some((_, from, to, message)) = self.mail.pop_front()
             {
                 let (from, disk) = (id(NAMES[from]), disk(from));
                 self.handle(to, NodeInput::Message { from, disk, message });

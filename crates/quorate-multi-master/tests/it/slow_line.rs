@@ -100,8 +100,8 @@ impl Pair {
             });
             self.now = next.flatten().min().unwrap().clamp(self.now, end);
             for end in 0..2 {
-                while let Some((_, message)) =
-                    self.ends[end].line.pop_front_if(|(arrival, _)| *arrival <= self.now)
+                while self.ends[end].line.front().is_some_and(|(arrival, _)| *arrival <= self.now)
+                    && let Some((_, message)) = self.ends[end].line.pop_front()
                 {
                     let from = self.ends[1 - end].id.clone();
                     self.give(end, Some(Input::Received { from, message }));
