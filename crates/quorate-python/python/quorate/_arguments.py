@@ -12,7 +12,7 @@ _SECONDS_MAX = 1e9
 def data(name: str, value: object) -> bytes:
     if isinstance(value, str):
         return value.encode()
-    if isinstance(value, bytes | bytearray | memoryview):
+    if isinstance(value, (bytes, bytearray, memoryview)):
         return bytes(value)
     hint = "" if name in ("key", "prefix") else "; use .json for other objects"
     raise TypeError(f"{name} must be str or bytes, not {type(value).__name__}{hint}")

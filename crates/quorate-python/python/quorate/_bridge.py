@@ -21,13 +21,28 @@ EVENTS = frozenset({"begin", "ending", "lost", "check", "recover"})
 class _Dispatcher:
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self.queue = _native.Queue()
-        self.calls: dict[int, tuple[_native.Call, Handler]] = {}
+        self.handlers: dict[int, Handler | asyncio.Future[Outcome]] = {}
+        self.batch: list[tuple[_native.Call, asyncio.Future[Outcome]]] = []
         loop.add_reader(self.queue.fileno(), self._drain)
+
+    def start(self, call: _native.Call, handler: Handler | asyncio.Future[Outcome]) -> None:
+        number = next(_numbers)
+        self.handlers[number] = handler
+        call.start(self.queue, number)
+
+    def start_batch(self) -> None:
+        batch, self.batch = self.batch, []
+        for call, future in batch:
+            if not future.cancelled():
+                self.start(call, future)
 
     def _drain(self) -> None:
         for number, kind, value in self.queue.drain():
-            _, handler = self.calls[number] if kind in EVENTS else self.calls.pop(number)
-            handler(kind, value)
+            handler = self.handlers[number] if kind in EVENTS else self.handlers.pop(number)
+            if callable(handler):
+                handler(kind, value)
+            elif not handler.done():
+                handler.set_result((kind, value))
         forward_log()
 
 
@@ -35,32 +50,30 @@ _dispatchers: dict[asyncio.AbstractEventLoop, _Dispatcher] = {}
 _numbers = itertools.count()
 
 
-def start(call: _native.Call, handler: Handler) -> None:
-    """Starts a call. The running loop passes its messages to a handler that never raises."""
-    loop = asyncio.get_running_loop()
-    dispatcher = _dispatchers.get(loop)
-    if dispatcher is None:
-        _forget_closed_loops()
-        dispatcher = _dispatchers[loop] = _Dispatcher(loop)
-    number = next(_numbers)
-    dispatcher.calls[number] = (call, handler)
-    call.start(dispatcher.queue, number)
+def start(call: _native.Call, handler: Handler | asyncio.Future[Outcome]) -> None:
+    """Starts a call. Its messages go to a handler that never raises, or its result to a future."""
+    _dispatcher_of(asyncio.get_running_loop()).start(call, handler)
 
 
 def begin(call: _native.Call) -> asyncio.Future[Outcome]:
-    """Starts a call that has no events."""
-    future = asyncio.get_running_loop().create_future()
-    start(call, lambda *outcome: settle(future, outcome))
+    future: asyncio.Future[Outcome] = asyncio.Future()
+    start(call, future)
     return future
 
 
 async def run(call: _native.Call) -> Any:
+    loop = asyncio.get_running_loop()
+    dispatcher, future = _dispatcher_of(loop), loop.create_future()
+    # The calls of one turn of the loop start together, so that Rust's threads wake up only once.
+    if not dispatcher.batch:
+        loop.call_soon(dispatcher.start_batch)
+    dispatcher.batch.append((call, future))
     try:
-        outcome = await begin(call)
+        kind, value = outcome = await future
     except BaseException:
         call.cancel()
         raise
-    return unwrap(outcome)
+    return value if kind == "ok" else unwrap(outcome)
 
 
 def settle(future: asyncio.Future[Any], value: object) -> None:
@@ -83,11 +96,15 @@ def forward_log() -> None:
         logger.warning("dropped %d log lines, because no event loop was reading them", dropped)
 
 
-def _forget_closed_loops() -> None:
-    # Their calls are left alone, because a thread may still be working under a lock.
-    for loop in list(_dispatchers):
-        if loop.is_closed():
-            _dispatchers.pop(loop, None)
+def _dispatcher_of(loop: asyncio.AbstractEventLoop) -> _Dispatcher:
+    dispatcher = _dispatchers.get(loop)
+    if dispatcher is None:
+        # The calls of closed loops are left alone, because a thread may still work under a lock.
+        for other in list(_dispatchers):
+            if other.is_closed():
+                _dispatchers.pop(other, None)
+        dispatcher = _dispatchers[loop] = _Dispatcher(loop)
+    return dispatcher
 
 
 def _after_fork() -> None:
