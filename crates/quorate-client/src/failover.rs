@@ -1,5 +1,6 @@
 //! Failover: connects to one node at a time, and to the next one if that node fails.
 
+use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -23,7 +24,7 @@ pub(crate) struct Failover {
     tls_ca: Option<PathBuf>,
     current: watch::Sender<Current>,
     /// Calls that wait for a connection get it in their order. `current` alone would wake them in a random one.
-    waiting: Mutex<()>,
+    waiting: AssertUnwindSafe<Mutex<()>>,
     /// The number of successive failures to connect to a node or to use it.
     failures: AtomicU32,
 }
@@ -71,7 +72,7 @@ impl Failover {
             hello,
             tls_ca,
             current,
-            waiting: Mutex::new(()),
+            waiting: AssertUnwindSafe(Mutex::new(())),
             failures: AtomicU32::new(0),
         })
     }
