@@ -82,6 +82,22 @@ class Process(Case):
         await until(lambda: parent.process.returncode)
         await (await self.node(bind=bind, api=api)).ready()
 
+    async def test_p6_p8_a_watch_of_the_parent_raises_and_blocks_no_other_call(self):
+        source = """
+            loop = asyncio.new_event_loop()
+            node = loop.run_until_complete(quorate.Node(data_dir="d", bind=bind, timeout=40))
+            watch = node.watch()
+            async def child():
+                client = await quorate.connect(bind, timeout=40)
+                ended = await asyncio.gather(watch.__aenter__(), client.get("k"), return_exceptions=True)
+                print([type(it).__name__ for it in ended])
+            if os.fork() == 0:
+                asyncio.run(child())
+            else:
+                os.wait()"""
+        program = await self.program(source, bind=address())
+        self.assertEqual(await program.line(), "['Forked', 'NoneType']")
+
     async def test_p8_log_lines_reach_logging_and_dropped_ones_are_counted(self):
         with self.assertLogs("quorate", logging.INFO) as logs:
             await (await self.node()).ready()

@@ -27,14 +27,17 @@ class _Dispatcher:
 
     def start(self, call: _native.Call, handler: Handler | asyncio.Future[Outcome]) -> None:
         number = next(_numbers)
-        self.handlers[number] = handler
         call.start(self.queue, number)
+        self.handlers[number] = handler
 
     def start_batch(self) -> None:
         batch, self.batch = self.batch, []
         for call, future in batch:
-            if not future.cancelled():
-                self.start(call, future)
+            try:
+                if not future.cancelled():
+                    self.start(call, future)
+            except _errors.Forked as error:
+                future.set_exception(error)
 
     def _drain(self) -> None:
         for number, kind, value in self.queue.drain():
