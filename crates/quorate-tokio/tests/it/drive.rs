@@ -195,3 +195,37 @@ async fn the_error_of_a_task_counts_before_that_of_an_output() {
     assert_eq!(end_with(Some("disk full"), Ok(())).await, Err("disk full"));
     assert_eq!(end_with(None, Err("no thread")).await, Err("no thread"));
 }
+
+/// Records what the loop tells its driver.
+#[derive(Default)]
+struct Calls(Vec<&'static str>);
+
+impl Perform<Batching> for Calls {
+    type Error = ();
+
+    fn perform(&mut self, _: Instant, _: Output) -> Result<(), ()> {
+        self.0.push("perform");
+        Ok(())
+    }
+
+    fn stepping(&mut self) {
+        self.0.push("stepping");
+    }
+
+    fn stepped(&mut self, machine: &Batching) {
+        assert!(machine.batch.is_empty(), "the last wake-up is part of the step");
+        self.0.push("stepped");
+    }
+}
+
+/// A node withdraws its view for readers before a step, and publishes the next one before it wakes them.
+#[tokio::test]
+async fn the_driver_hears_of_both_ends_of_a_step_before_its_outputs() {
+    let (inputs, mut received) = mpsc::channel(1);
+    inputs.send(Input::Add(1)).await.unwrap();
+    drop(inputs);
+    let (mut machine, mut calls, pulse) = (Batching::default(), Calls::default(), Pulse::new());
+    let end = drive(&mut machine, &BootClock, &mut received, &mut calls, &pulse, pending());
+    assert_eq!(patiently(end).await, Ok(DriveEnd::InputsClosed));
+    assert_eq!(calls.0, ["stepping", "stepped", "perform"]);
+}
