@@ -9,7 +9,7 @@ use crate::load::{Copies, Work};
 use crate::machine_limits::MachineLimits;
 use crate::report::{self, Cell, Row, describe_load, progress};
 use crate::system::{Load, Protocol, System};
-use quorate_bench_report::say;
+use quorate_bench_report::{peak_memory_mib, say};
 
 /// Durable writes, linearizable reads and compare-and-swap, compared with etcd
 ///
@@ -93,6 +93,7 @@ impl Bench {
             bar.set_message(format!("{}: filling", system.name));
             system.fill(self.keys, Copies::Majority).await?;
         }
+        let filled: Vec<f64> = systems.iter().map(peak_mib).collect();
         for round in 1..=self.rounds {
             for (row, (work, clients)) in rows.iter_mut().zip(self.works()) {
                 for (contestant, cell) in contestants.iter().zip(&mut row.cells) {
@@ -115,6 +116,12 @@ impl Bench {
         }
         bar.finish_and_clear();
         report::print(&rows);
+        for (system, filled) in systems.iter().zip(filled) {
+            let (name, at_end) = (&system.name, peak_mib(system));
+            say(&format!(
+                "{name}: a node used at most {filled:.0} MiB until all keys were written, and {at_end:.0} MiB overall"
+            ));
+        }
         Ok(())
     }
 
@@ -146,6 +153,10 @@ impl Bench {
         };
         self.works().into_iter().map(row).collect()
     }
+}
+
+fn peak_mib(system: &System) -> f64 {
+    system.pids().into_iter().map(peak_memory_mib).fold(0.0, f64::max)
 }
 
 const fn waited(work: Work) -> &'static str {

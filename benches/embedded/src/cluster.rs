@@ -148,11 +148,18 @@ impl Cluster {
         Ok(Measured { sample, leader_cpu: per_answer[leader], nodes_cpu: per_answer.iter().sum() })
     }
 
-    /// Kills the leader with SIGKILL, and returns the time until another node has confirmed a write.
-    pub(crate) fn kill(&mut self, leader: usize) -> Result<Duration> {
-        let killed = now();
+    /// Kills the leader, and returns the time until another node has confirmed a write. If it is to fall `silent`, it
+    /// is paused until then, so that its connections stay open.
+    pub(crate) fn kill(&mut self, leader: usize, silent: bool) -> Result<Duration> {
         let mut process = self.nodes[leader].take().context("the leader does not run")?;
-        process.child.kill()?;
+        let killed = now();
+        if silent {
+            let paused =
+                Command::new("kill").arg("-STOP").arg(process.child.id().to_string()).status()?;
+            ensure!(paused.success(), "cannot pause the leader");
+        } else {
+            process.child.kill()?;
+        }
         for process in self.nodes.iter_mut().flatten() {
             process.order(Order::Write)?;
         }

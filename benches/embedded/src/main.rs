@@ -75,6 +75,9 @@ struct Options {
     /// Number of times that the leader of each system is killed.
     #[arg(long, value_name = "N", default_value_t = 10)]
     kills: usize,
+    /// Pause the leader with SIGSTOP instead of killing it, as if its host had lost power.
+    #[arg(long)]
+    silent: bool,
     /// The systems to compare.
     #[arg(long, value_name = "LIST", value_delimiter = ',', default_values_t = System::DEFAULT)]
     systems: Vec<System>,
@@ -143,7 +146,7 @@ impl Options {
             let leader = cluster.wait_ready()?;
             // A node that has restarted catches up.
             cluster.rest(Duration::from_secs(2));
-            outages.push(cluster.kill(leader)?);
+            outages.push(cluster.kill(leader, self.silent)?);
             cluster.restart(leader)?;
         }
         Ok(outages)

@@ -24,8 +24,13 @@ pub(crate) enum System {
 
 impl System {
     /// The systems that are compared by default.
-    pub(crate) const DEFAULT: [Self; 4] =
-        [Self::Quorate, Self::HiqliteSqlite, Self::HiqliteCache, Self::Openraft];
+    pub(crate) const DEFAULT: [Self; 5] = [
+        Self::Quorate,
+        Self::QuorateShared,
+        Self::HiqliteSqlite,
+        Self::HiqliteCache,
+        Self::Openraft,
+    ];
 
     /// The name in the tables.
     pub(crate) const fn name(self) -> &'static str {

@@ -38,6 +38,13 @@ pub fn memory_mib(pid: u32) -> f64 {
     (own + shared) as f64 / 1024.0
 }
 
+/// The most memory that a process has ever used, in MiB. Zero without `/proc`.
+#[must_use]
+pub fn peak_memory_mib(pid: u32) -> f64 {
+    let text = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
+    kib(&text, "VmHWM:") as f64 / 1024.0
+}
+
 /// A process and its children. PostgreSQL has a process for each client.
 #[must_use]
 pub fn process_tree(pid: u32) -> Vec<u32> {
