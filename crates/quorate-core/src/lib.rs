@@ -84,6 +84,7 @@ mod quorum;
 mod rng;
 #[cfg(feature = "simulated")]
 mod simulated;
+mod snapshot_source;
 mod time;
 mod traits;
 mod vote_count;
@@ -130,6 +131,7 @@ pub use quorum::{VoteResult, committed_index, majority, vote_result};
 pub use rng::Rng;
 #[cfg(feature = "simulated")]
 pub use simulated::SimulatedMachine;
+pub use snapshot_source::{LazyState, SnapshotSource};
 pub use time::{ClusterTime, Instant, millis};
 pub use traits::{Applied, BoxFuture, Clock, LogView, RawStateMachine, RestoreError};
 pub use vote_count::{CurrentTerm, LeadershipProof, VoteCertificate, VoteCount};

@@ -1,13 +1,15 @@
 //! The image (snapshot) of the store, for the disk or for another replica.
 
 use std::fmt;
+use std::ops::{Bound, Deref};
+use std::sync::Arc;
 
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
 use crate::applied_commands::AppliedCommands;
 use crate::deduplication::AnswerMap;
-use crate::key::Key;
+use crate::keys::ItemMap;
 use crate::session_keys::SessionKeysImage;
 use crate::ticket_calls::CallImage;
 use crate::{
@@ -21,7 +23,7 @@ pub struct Image {
     pub(crate) limits: Limits,
     pub(crate) revision: Revision,
     #[serde(with = "sorted")]
-    pub(crate) items: OrdMap<Key, Item>,
+    pub(crate) items: ItemMap,
     pub(crate) session_last: SessionId,
     #[serde(with = "sorted")]
     pub(crate) sessions: OrdMap<SessionId, Session>,
@@ -47,6 +49,48 @@ impl Image {
         self.digest
     }
 
+    /// What the encoding of the image has before its items, and after them. With
+    /// [`items_from`](Self::items_from), a large image can be encoded in pieces.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn around_items(&self) -> (impl Serialize, impl Serialize) {
+        #[derive(Serialize)]
+        struct After<'a> {
+            session_last: SessionId,
+            #[serde(serialize_with = "sorted::serialize")]
+            sessions: &'a OrdMap<SessionId, Session>,
+            #[serde(serialize_with = "sorted::serialize")]
+            answers: &'a AnswerMap,
+            rest: (&'a AppliedCommands, u64, u64),
+        }
+        let Self {
+            limits,
+            revision,
+            items,
+            session_last,
+            sessions,
+            answers,
+            past,
+            past_digest,
+            digest,
+        } = self;
+        let rest = (past, *past_digest, *digest);
+        (
+            (limits, revision, items.len()),
+            After { session_last: *session_last, sessions, answers, rest },
+        )
+    }
+
+    /// The keys from `first` on, with their items.
+    #[doc(hidden)]
+    pub fn items_from<'a>(
+        &'a self,
+        first: &'a [u8],
+    ) -> impl Iterator<Item = (&'a (impl Serialize + Deref<Target = [u8]>), &'a Item)> {
+        let items = self.items.range::<_, [u8]>((Bound::Included(first), Bound::Unbounded));
+        items.map(|(key, item)| (key, &**item))
+    }
+
     /// Checks that the parts of the image are consistent. O(state).
     pub(crate) fn check(&self) -> Result<(), RestoreError> {
         let wrong = |what| Err(RestoreError::Inconsistent { what });
@@ -54,7 +98,7 @@ impl Image {
         if self.revision.0.max(self.session_last.0) > u64::MAX / 2 {
             return wrong("its revision or session id is impossibly high");
         }
-        let is_possible = |item: &Item| {
+        let is_possible = |item: &Arc<Item>| {
             Revision::ZERO < item.create_revision
                 && item.create_revision <= item.mod_revision
                 && item.mod_revision <= self.revision

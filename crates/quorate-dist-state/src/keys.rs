@@ -1,6 +1,7 @@
 //! The keys of the store with their items, and the revision.
 
 use std::ops::Bound;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use imbl::OrdMap;
@@ -10,10 +11,14 @@ use crate::digest::Digest;
 use crate::key::{Key, is_reserved};
 use crate::{Expected, Item, Page, Revision};
 
+/// The items by key. The leaves of the map are often half empty, and a write copies a leaf that a snapshot shares.
+/// Both cost less with a pointer than with the item itself.
+pub(crate) type ItemMap = OrdMap<Key, Arc<Item>>;
+
 /// All keys with their items, and the revision of the store.
 #[derive(Clone, Default)]
 pub(crate) struct Keys {
-    map: OrdMap<Key, Item>,
+    map: ItemMap,
     revision: Revision,
     /// Invariant: the sum of the digests of all items. A change updates only the digest of its
     /// item.
@@ -24,15 +29,23 @@ pub(crate) struct Keys {
 
 impl Keys {
     /// Restores the keys in `map` with the last revision `revision`. O(keys).
-    pub(crate) fn restore(map: OrdMap<Key, Item>, revision: Revision) -> Self {
+    pub(crate) fn restore(map: ItemMap, revision: Revision) -> Self {
         let sum =
             map.iter().fold(0, |sum: u64, (key, item)| sum.wrapping_add(item_digest(key, item)));
         let bytes = map.iter().map(|(key, item)| size(key, &item.value)).sum();
         Self { map, revision, sum, bytes }
     }
 
-    pub(crate) const fn map(&self) -> &OrdMap<Key, Item> {
+    pub(crate) const fn map(&self) -> &ItemMap {
         &self.map
+    }
+
+    pub(crate) fn get(&self, key: &[u8]) -> Option<&Item> {
+        let found = match Key::short(key) {
+            Some(short) => self.map.get(&short),
+            None => self.map.get(key),
+        };
+        found.map(Arc::as_ref)
     }
 
     pub(crate) const fn revision(&self) -> Revision {
@@ -57,7 +70,11 @@ impl Keys {
     pub(crate) fn put(&mut self, now: Revision, key: Bytes, value: Bytes) -> (Revision, u64) {
         self.revision = now;
         self.bytes += size(&key, &value);
-        if let Some(item) = self.map.get_mut(&*key) {
+        let found = match Key::short(&key) {
+            Some(short) => self.map.get_mut(&short),
+            None => self.map.get_mut(&*key),
+        };
+        if let Some(item) = found.map(Arc::make_mut) {
             self.bytes -= size(&key, &item.value);
             self.sum = self.sum.wrapping_sub(item_digest(&key, item));
             item.value = value;
@@ -68,7 +85,7 @@ impl Keys {
         }
         let item = Item { value, create_revision: now, mod_revision: now, version: 1 };
         self.sum = self.sum.wrapping_add(item_digest(&key, &item));
-        self.map.insert(Key::from(&*key), item);
+        self.map.insert(Key::from(&*key), Arc::new(item));
         (now, 1)
     }
 
@@ -84,7 +101,7 @@ impl Keys {
 
     /// Whether `key` fulfils the condition.
     pub(crate) fn matches(&self, key: &[u8], expected: &Expected) -> bool {
-        let current = self.map.get(key);
+        let current = self.get(key);
         match expected {
             Expected::Absent => current.is_none(),
             Expected::Value(value) => current.is_some_and(|item| item.value == value),
@@ -121,7 +138,7 @@ impl Keys {
                 page.more = !mutant!("page-claims-all");
                 break;
             }
-            page.items.push((key.to_bytes(), item.clone()));
+            page.items.push((key.to_bytes(), Item::clone(item)));
         }
         page
     }

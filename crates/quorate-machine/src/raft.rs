@@ -16,7 +16,7 @@ use quorate_replication::{
     self as replication, Consensus, ConsensusEffect, ConsensusTurn, ProposalId, Replicator,
 };
 
-use crate::applier::{Applier, DecodedState};
+use crate::applier::{Applier, DecodedState, Done};
 use crate::disk_trust::DiskTrust;
 use crate::setup::{NodeError, NodeSetup};
 use crate::state::State;
@@ -428,14 +428,19 @@ impl RaftReplica {
 
     /// Replaces the log up to `snapshot`, unless the state has diverged.
     pub(crate) fn encoded(&mut self, now: Instant, snapshot: Snapshot, out: &mut Outbox<Effect>) {
+        self.compact(out, |raft| raft.replicate(now, replication::Input::Snapshotted(snapshot)));
+    }
+
+    fn compact(&mut self, out: &mut Outbox<Effect>, compact: impl FnOnce(&mut Self)) {
         if self.replicator().has_diverged() {
             return;
         }
-        let last = snapshot.last;
-        self.replicate(now, replication::Input::Snapshotted(snapshot));
+        let before = self.log().snapshot_index();
+        compact(self);
         // A newer snapshot of the leader may have been installed meanwhile.
-        if self.log().snapshot().is_some_and(|newest| newest.last == last) {
-            out.push(Effect::Event(NodeEvent::Compacted { index: last.index }));
+        let index = self.log().snapshot_index();
+        if index > before {
+            out.push(Effect::Event(NodeEvent::Compacted { index }));
         }
     }
 
@@ -447,9 +452,14 @@ impl RaftReplica {
         }
     }
 
-    /// The driver has decoded a snapshot of the leader.
+    /// The driver has finished slow work.
     pub(crate) fn decoded(&mut self, state: DecodedState, out: &mut Outbox<Effect>) {
-        self.state.decoded(state, out);
+        match state.0 {
+            Done::Lazy(lazy) => {
+                self.compact(out, |raft| raft.consensus.compact_lazily(lazy.0, lazy.1));
+            }
+            Done::Snapshot(..) | Done::Batch(_) => self.state.decoded(state, out),
+        }
     }
 
     /// Whether this node has a state that a reader may see.

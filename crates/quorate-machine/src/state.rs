@@ -194,6 +194,7 @@ impl State {
                 }
                 return;
             }
+            Done::Lazy(_) => unreachable!("the log takes it"),
         };
         match decoded {
             Ok(newer)
@@ -206,12 +207,22 @@ impl State {
                     out.push(Effect::Discard(ReplacedState::new(replaced)));
                 }
                 out.push(Effect::Event(NodeEvent::Installed { last: self.applier.applied() }));
+                self.release_encoded_snapshot(out);
             }
             // A later snapshot was decoded earlier.
             Ok(_) => {}
             // The snapshot is intact by its checksums, but this release cannot read it. Going on would
             // apply later entries to an older state.
             Err(error) => self.failure = Some(error),
+        }
+    }
+
+    /// Called when the state was just decoded. The driver may answer with a lazy snapshot of it, which replaces the
+    /// encoded one in the log.
+    pub(crate) fn release_encoded_snapshot(&self, out: &mut Outbox<Effect>) {
+        let image = self.applier.image();
+        if image.is_large() {
+            out.push(Effect::Encode(image));
         }
     }
 

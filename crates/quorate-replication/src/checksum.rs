@@ -1,10 +1,25 @@
 //! The checksum of a snapshot's state.
 
+use std::ops::Range;
+
+use bytes::Bytes;
+
 /// A 64-bit checksum that detects a state put together from two different snapshots. It does not
 /// resist deliberate collisions: only a leader could create them. `O(bytes)`, some 5 GB/s.
-pub(crate) fn checksum(bytes: &[u8]) -> u64 {
-    RunningChecksum::new(bytes.len() as u64).finish(bytes)
+///
+/// `read` returns a range of the state, which has `length` bytes.
+pub(crate) fn checksum(length: usize, read: impl Fn(Range<usize>) -> Bytes) -> u64 {
+    let mut running = RunningChecksum::new(length as u64);
+    let last_piece = length - length % PIECE;
+    for start in (0..last_piece).step_by(PIECE) {
+        running.advance(&read(start..start + PIECE));
+        running.summed = 0;
+    }
+    running.finish(&read(last_piece..length))
 }
+
+/// The bytes that are read at once: a whole number of words.
+const PIECE: usize = 256 << 10;
 
 /// The [`checksum`] of a state that arrives in pieces.
 #[derive(Debug, Hash)]
@@ -50,7 +65,21 @@ const FACTOR: u64 = 0x9e37_79b9_7f4a_7c15;
 mod tests {
     use std::collections::BTreeSet;
 
-    use super::{RunningChecksum, checksum};
+    use bytes::Bytes;
+
+    use super::{PIECE, RunningChecksum};
+
+    fn checksum(state: &[u8]) -> u64 {
+        super::checksum(state.len(), |range| Bytes::copy_from_slice(&state[range]))
+    }
+
+    #[test]
+    fn the_sender_of_a_large_state_computes_the_same_checksum_as_its_receiver() {
+        for length in [PIECE - 1, PIECE, PIECE + 1, 3 * PIECE + 13] {
+            let state: Vec<u8> = (0..length).map(|at| (at % 251) as u8).collect();
+            assert_eq!(checksum(&state), RunningChecksum::new(length as u64).finish(&state));
+        }
+    }
 
     #[test]
     fn a_state_in_pieces_has_the_checksum_of_the_whole() {

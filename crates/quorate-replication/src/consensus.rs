@@ -232,6 +232,16 @@ impl<L: Leadership> Consensus<L> {
         self.replicator.bootstrap_at(now, snapshot, &mut self.log_out);
     }
 
+    /// See [`Replicator::compact_lazily`].
+    #[doc(hidden)]
+    pub fn compact_lazily(
+        &mut self,
+        snapshot: quorate_core::SnapshotSource,
+        head: crate::SnapshotHead,
+    ) {
+        self.replicator.compact_lazily(snapshot, head);
+    }
+
     /// Applies one input to the leadership.
     pub fn step_leadership(&mut self, now: Instant, input: L::Input) {
         self.leadership.step(now, input, &self.replicator, &mut self.leadership_out);

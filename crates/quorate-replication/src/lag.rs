@@ -90,9 +90,9 @@ impl Replicator {
             return Position { index, lag: Lag::default() };
         }
         let is_here = index >= log.base().index;
-        let snapshot = log.snapshot().filter(|_| !is_here);
-        let from = snapshot.map_or(index, |snapshot| snapshot.last.index);
-        let state = snapshot.map_or(0, |snapshot| snapshot.state.len());
+        let snapshot = log.snapshot_source().filter(|_| !is_here);
+        let from = snapshot.map_or(index, |snapshot| snapshot.last().index);
+        let state = snapshot.map_or(0, |snapshot| snapshot.state_len());
         let oldest = if mutant!("lag-age-of-newest") { target } else { index.next() };
         let appended = if is_here { log.time_at(oldest) } else { append_times.time_behind(index) };
         // If the time is unknown, the missing entry is at least as old as the last compacted entry.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_core::{
     ClusterTime, CurrentTerm, Entry, Instant, Lane, LeadershipProof, LogId, LogIndex, LogView,
-    NodeId, Outbox, Payload, Snapshot, Term, buggify, mutant,
+    NodeId, Outbox, Payload, Term, buggify, mutant,
 };
 
 use crate::io::{Output, ProposalId, ProposeRefused, ReadId};
@@ -494,10 +494,10 @@ impl Replicator {
 
     /// The last entry that compaction may remove. Entries after a snapshot that is being sent stay,
     /// unless the log is too large.
-    pub(crate) fn compaction_limit(&self, snapshot: &Snapshot) -> LogIndex {
+    pub(crate) fn compaction_limit(&self, snapshot_index: LogIndex) -> LogIndex {
         let transfers = self.leading.iter().flat_map(|leading| &leading.peers);
         let least = transfers.filter_map(Peer::snapshot_in_transfer).min();
         let room = self.log.bytes() < self.config.compact_log_bytes.saturating_mul(2);
-        least.filter(|_| room).unwrap_or(snapshot.last.index)
+        least.filter(|_| room).unwrap_or(snapshot_index)
     }
 }

@@ -8,7 +8,7 @@ use std::sync::OnceLock;
 use bytes::Bytes;
 use quorate_core::{
     ClusterTime, Configuration, DiskId, DiskLossRisk, Entry, LogId, LogIndex, LogView, NodeId,
-    Payload, Recovered, Snapshot, Term, mutant,
+    Payload, Recovered, Snapshot, SnapshotSource, Term, mutant,
 };
 
 use crate::message::{EpochTable, SnapshotHead};
@@ -44,7 +44,7 @@ pub struct Log {
     commit: LogIndex,
     /// Entries up to here are on this node's disk.
     durable: LogIndex,
-    snapshot: Option<Snapshot>,
+    snapshot: Option<SnapshotSource>,
     snapshot_head: OnceLock<SnapshotHead>,
     /// The size of all retained entries.
     bytes: usize,
@@ -120,7 +120,7 @@ impl Log {
             formats: snapshot.as_ref().and_then(format_of).into_iter().collect(),
             commit: base.index,
             durable: base.index,
-            snapshot,
+            snapshot: snapshot.map(Into::into),
             snapshot_head: OnceLock::new(),
             bytes: 0,
             bytes_after_snapshot: 0,
@@ -233,7 +233,24 @@ impl Log {
     /// The newest snapshot.
     #[must_use]
     pub const fn snapshot(&self) -> Option<&Snapshot> {
+        match &self.snapshot {
+            Some(source) => source.encoded(),
+            None => None,
+        }
+    }
+
+    /// The newest snapshot, also if it is [lazy](crate::Replicator::compact_lazily).
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn snapshot_source(&self) -> Option<&SnapshotSource> {
         self.snapshot.as_ref()
+    }
+
+    /// The index of the last entry in the newest snapshot.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn snapshot_index(&self) -> LogIndex {
+        self.snapshot.as_ref().map_or(LogIndex::ZERO, |snapshot| snapshot.last().index)
     }
 
     /// The size of the retained entries, in bytes.
@@ -325,7 +342,8 @@ impl Log {
     #[must_use]
     pub fn tolerates_lost_tail(&self, marked: LogIndex) -> bool {
         match self.possible_configurations(marked) {
-            [(_, only)] => !only.is_joint() && !only.depends_on_one_disk(),
+            // Otherwise compaction has removed the configuration at `marked`.
+            [(from, only)] if *from <= marked => !only.is_joint() && !only.depends_on_one_disk(),
             _ => false,
         }
     }
@@ -447,14 +465,13 @@ impl Log {
 
     /// The number and size of the committed entries after the newest snapshot.
     pub(crate) fn compactable(&self) -> (u64, usize) {
-        let from = self.snapshot.as_ref().map_or(LogIndex::ZERO, |snapshot| snapshot.last.index);
-        (self.commit.0 - from.0, self.compactable_bytes)
+        (self.commit.0 - self.snapshot_index().0, self.compactable_bytes)
     }
 
     /// The first index at which the committed entries after the snapshot reach `entries` or
     /// `bytes`. `O(entries after the snapshot)`.
     pub(crate) fn compaction_index(&self, entries: u64, bytes: usize) -> LogIndex {
-        let from = self.snapshot.as_ref().map_or(LogIndex::ZERO, |snapshot| snapshot.last.index);
+        let from = self.snapshot_index();
         let full = LogIndex(from.0.saturating_add(entries)).min(self.commit);
         let mut sum = 0;
         let mut behind = self.entries(from.next()..=full);
@@ -467,8 +484,9 @@ impl Log {
 
     /// Remembers the metadata of the newest snapshot, if `head` is that.
     pub(crate) fn describe_snapshot(&self, head: SnapshotHead) {
-        let is_of =
-            |it: &Snapshot| it.last == head.last && it.state.len() as u64 == head.state_bytes;
+        let is_of = |it: &SnapshotSource| {
+            it.last() == head.last && it.state_len() as u64 == head.state_bytes
+        };
         if self.snapshot.as_ref().is_some_and(is_of) {
             // Otherwise it is known already.
             let _ = self.snapshot_head.set(head);
@@ -478,7 +496,7 @@ impl Log {
     /// The metadata of the newest snapshot. `O(state)` unless it is known.
     pub(crate) fn snapshot_head(&self) -> Option<&SnapshotHead> {
         let snapshot = self.snapshot.as_ref()?;
-        Some(self.snapshot_head.get_or_init(|| SnapshotHead::of(snapshot)))
+        Some(self.snapshot_head.get_or_init(|| SnapshotHead::of_source(snapshot)))
     }
 
     /// The size of the retained entries after `after`, up to `last`.
@@ -488,14 +506,11 @@ impl Log {
 
     /// Stores a snapshot of this node's state machine and drops the entries that it contains,
     /// except the last `keep_bytes` of them and all entries after `limit`.
-    pub(crate) fn compact(&mut self, snapshot: Snapshot, keep_bytes: usize, limit: LogIndex) {
-        assert!(
-            self.holds(snapshot.last),
-            "the state machine applied another entry at {}",
-            snapshot.last
-        );
-        assert!(snapshot.last.index <= self.commit, "{} is not committed", snapshot.last);
-        let last = snapshot.last.index;
+    pub(crate) fn compact(&mut self, snapshot: SnapshotSource, keep_bytes: usize, limit: LogIndex) {
+        let last = snapshot.last();
+        assert!(self.holds(last), "the state machine applied another entry at {last}");
+        assert!(last.index <= self.commit, "{last} is not committed");
+        let last = last.index;
         self.snapshot = Some(snapshot);
         self.snapshot_head = OnceLock::new();
         self.bytes_after_snapshot = self.sizes(last, self.tip().index);
@@ -539,7 +554,7 @@ impl Log {
         self.commit = snapshot.last.index;
         // Nothing of this log is on disk until the snapshot's record is.
         self.durable = LogIndex::ZERO;
-        self.snapshot = Some(snapshot);
+        self.snapshot = Some(snapshot.into());
         self.snapshot_head = OnceLock::new();
         self.bytes = 0;
         self.bytes_after_snapshot = 0;
@@ -576,4 +591,27 @@ impl Log {
 /// format 2.
 fn format_of(snapshot: &Snapshot) -> Option<(LogIndex, u32)> {
     Some((snapshot.last.index, snapshot.format())).filter(|(_, format)| *format > 2)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn compaction_does_not_hide_a_membership_change_that_the_disk_has_not_seen_committed() {
+        let voters = |names: &[&str]| {
+            let ids = names.iter().map(|name| NodeId::new(name).expect("a name"));
+            Payload::Configuration(Configuration::of_voters(ids))
+        };
+        let payloads = [voters(&["a", "b"]), voters(&["a", "b", "c"]), Payload::Noop];
+        let entry =
+            |(index, payload)| Entry { id: LogId::new(1, index), time: ClusterTime::ZERO, payload };
+        let entries = (1..).zip(payloads).map(entry).collect();
+        let mut log =
+            Log::recover(&Recovered { entries, commit: LogIndex(3), ..Recovered::default() });
+        let snapshot = log.snapshot_of(LogIndex(3), Bytes::new()).expect("it is committed");
+        log.compact(snapshot.into(), 0, LogIndex(3));
+        assert!(!log.tolerates_lost_tail(LogIndex(1)));
+        assert!(log.tolerates_lost_tail(LogIndex(2)));
+    }
 }

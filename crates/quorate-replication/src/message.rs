@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use quorate_core::{
-    ClusterTime, Configuration, Entry, LogId, LogIndex, Snapshot, StateDigest, Term,
+    ClusterTime, Configuration, Entry, LogId, LogIndex, Snapshot, SnapshotSource, StateDigest, Term,
 };
 use serde::{Deserialize, Serialize};
 
@@ -153,18 +153,22 @@ impl SnapshotHead {
     /// The metadata of `snapshot`. `O(state)`.
     #[must_use]
     pub fn of(snapshot: &Snapshot) -> Self {
-        let Snapshot { last, time, configuration, state } = snapshot;
+        Self::of_source(&snapshot.clone().into())
+    }
+
+    /// The metadata of `snapshot`. `O(state)`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_source(snapshot: &SnapshotSource) -> Self {
         Self {
-            last: *last,
-            time: *time,
-            configuration: configuration.clone(),
-            state_bytes: state.len() as u64,
-            state_sum: checksum(state),
+            last: snapshot.last(),
+            time: snapshot.time(),
+            configuration: snapshot.configuration().clone(),
+            state_bytes: snapshot.state_len() as u64,
+            state_sum: checksum(snapshot.state_len(), |range| snapshot.read(range)),
         }
     }
-}
 
-impl SnapshotHead {
     /// Stands for the length of a state that is not sent.
     pub const WITHHELD: u64 = u64::MAX;
 

@@ -7,8 +7,8 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use quorate_core::{
-    Entry, Instant, Lane, LogId, LogIndex, LogView, NodeId, Outbox, PeerState, Snapshot, Term,
-    buggify,
+    Entry, Instant, Lane, LogId, LogIndex, LogView, NodeId, Outbox, PeerState, SnapshotSource,
+    Term, buggify,
 };
 
 use crate::config::Config;
@@ -96,7 +96,7 @@ enum Mode {
 
 #[derive(Debug, Hash)]
 struct SnapshotTransfer {
-    snapshot: Snapshot,
+    snapshot: SnapshotSource,
     /// The position of the next chunk; `None` when all chunks were sent.
     next: Option<usize>,
     /// The bytes that arrived without a gap.
@@ -184,7 +184,7 @@ impl Peer {
 
     /// The last entry of the snapshot that is being sent. The peer will need the entries after it.
     pub(crate) fn snapshot_in_transfer(&self) -> Option<LogIndex> {
-        self.transfer.as_ref().map(|transfer| transfer.snapshot.last.index)
+        self.transfer.as_ref().map(|transfer| transfer.snapshot.last().index)
     }
 
     pub(crate) fn progress(&self) -> Progress {
@@ -197,7 +197,7 @@ impl Peer {
             state: match (self.mode, &self.transfer) {
                 (Mode::Snapshot, Some(transfer)) => PeerState::Snapshot {
                     received: transfer.received as u64,
-                    total: transfer.snapshot.state.len() as u64,
+                    total: transfer.snapshot.state_len() as u64,
                 },
                 (Mode::Streaming, _) => PeerState::Streaming,
                 (Mode::Probing | Mode::Snapshot, _) => PeerState::Probing,
@@ -379,11 +379,11 @@ impl Peer {
     ) {
         let current = attempt == self.attempt && self.mode == Mode::Snapshot;
         let Some(transfer) =
-            self.transfer.as_mut().filter(|it| current && it.snapshot.last == last)
+            self.transfer.as_mut().filter(|it| current && it.snapshot.last() == last)
         else {
             return;
         };
-        let total = transfer.snapshot.state.len();
+        let total = transfer.snapshot.state_len();
         let received = usize::try_from(received).unwrap_or(usize::MAX).min(total);
         if transfer.answered && received <= transfer.received {
             return;
@@ -542,9 +542,9 @@ impl Peer {
 
     fn send_snapshot(&mut self, context: SendContext<'_>, out: &mut Outbox<Output>) {
         let log = context.log;
-        let Some((newest, head)) = log.snapshot().zip(log.snapshot_head()) else { return };
+        let Some((newest, head)) = log.snapshot_source().zip(log.snapshot_head()) else { return };
         // Finish a transfer in progress if the log still holds the entries after that snapshot.
-        let usable = |it: &SnapshotTransfer| it.snapshot.last.index >= log.base().index;
+        let usable = |it: &SnapshotTransfer| it.snapshot.last().index >= log.base().index;
         let mut transfer =
             self.transfer.take().filter(usable).unwrap_or_else(|| SnapshotTransfer {
                 snapshot: if self.is_witness { newest.without_state() } else { newest.clone() },
@@ -562,25 +562,25 @@ impl Peer {
             transfer.is_asked = false;
             self.ask_at = None;
         }
-        let state = &transfer.snapshot.state;
-        let tiny = state.len() < 4_096 && buggify("tiny chunks of a snapshot");
+        let total = transfer.snapshot.state_len();
+        let tiny = total < 4_096 && buggify("tiny chunks of a snapshot");
         let chunk = if tiny { 64 } else { context.config.snapshot_chunk_bytes };
         let window = chunk * context.config.snapshot_chunks;
         // The peer may have some chunks already. An empty chunk makes it report them.
-        let asks = !transfer.answered && state.len() > chunk;
+        let asks = !transfer.answered && total > chunk;
         let may_be_sent = |offset: &usize| *offset < transfer.received + window;
         while let Some(offset) = transfer.next.filter(may_be_sent) {
-            let end = if asks { offset } else { state.len().min(offset + chunk) };
+            let end = if asks { offset } else { total.min(offset + chunk) };
             let message = Message::SnapshotChunk {
                 term: context.term,
                 attempt: self.attempt,
                 head: transfer.head.clone(),
                 offset: offset as u64,
-                data: state.slice(offset..end),
+                data: transfer.snapshot.read(offset..end),
             };
             let (to, lane) = (self.id.clone(), Lane::Snapshot);
             out.push(Output::Send { to, lane, message, overtakes: true });
-            transfer.next = (end < state.len() && !asks).then_some(end);
+            transfer.next = (end < total && !asks).then_some(end);
             transfer.is_asked = asks;
         }
         self.transfer = Some(transfer);

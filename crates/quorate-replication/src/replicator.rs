@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use quorate_core::{
     ClusterTime, Configuration, CurrentTerm, DiskId, Entry, Instant, Lane, LogId, LogIndex,
-    LogView, NodeId, Outbox, Payload, Record, Recovered, Snapshot, buggify, mutant,
+    LogView, NodeId, Outbox, Payload, Record, Recovered, Snapshot, SnapshotSource, buggify, mutant,
 };
 
 use crate::config::Config;
@@ -15,7 +15,7 @@ use crate::install_snapshot::IncomingSnapshot;
 use crate::io::{Distrust, Input, Output};
 use crate::leader::LeaderState;
 use crate::log::Log;
-use crate::message::Message;
+use crate::message::{Message, SnapshotHead};
 use crate::peer::{Peer, Progress};
 use crate::state_digests::OwnState;
 
@@ -389,7 +389,7 @@ impl Replicator {
     fn snapshot_due(&self) -> Option<LogIndex> {
         // Wait until the log has grown by the size of the newest snapshot. So all snapshots
         // together write no more than the log does, however large the state is.
-        let newest = self.log.snapshot().map_or(0, |snapshot| snapshot.state.len());
+        let newest = self.log.snapshot_source().map_or(0, SnapshotSource::state_len);
         let bytes_max = self.config.compact_log_bytes.max(newest);
         let (entries, bytes) = self.log.compactable();
         if entries >= self.config.compact_log_entries || bytes >= bytes_max {
@@ -401,17 +401,33 @@ impl Replicator {
     /// Compacts the log with a snapshot of this node's state machine. An outdated snapshot is
     /// dropped.
     fn compact(&mut self, snapshot: Snapshot, out: &mut Outbox<Output>) {
-        let newest = self.log.snapshot().map_or(LogIndex::ZERO, |newest| newest.last.index);
-        if snapshot.last.index <= newest {
+        if snapshot.last.index <= self.log.snapshot_index() {
             return;
         }
-        self.snapshot_asked = false;
+        self.compact_log(snapshot.clone().into());
+        self.commit_persisted(snapshot.last.index);
+        out.push(Output::Persist(Record::Snapshot(snapshot)));
+    }
+
+    /// Compacts the log with a snapshot that is encoded on demand, and whose metadata is `head`. It also replaces
+    /// the newest snapshot if both end with the same entry, which frees the encoded state.
+    ///
+    /// No record is emitted. The owner passes [`Log::snapshot_source`] to the journal, which keeps the entries until
+    /// it has written the snapshot.
+    #[doc(hidden)]
+    pub fn compact_lazily(&mut self, snapshot: SnapshotSource, head: SnapshotHead) {
+        if snapshot.last().index >= self.log.snapshot_index() {
+            self.compact_log(snapshot);
+            self.log.describe_snapshot(head);
+        }
+    }
+
+    fn compact_log(&mut self, snapshot: SnapshotSource) {
+        let index = snapshot.last().index;
+        self.snapshot_asked &= index == self.log.snapshot_index();
         for peer in self.leading.iter_mut().flat_map(|leading| &mut leading.peers) {
             peer.keep_append_times(&self.log);
         }
-        let limit = self.compaction_limit(&snapshot);
-        self.log.compact(snapshot.clone(), self.config.keep_log_bytes, limit);
-        self.commit_persisted(snapshot.last.index);
-        out.push(Output::Persist(Record::Snapshot(snapshot)));
+        self.log.compact(snapshot, self.config.keep_log_bytes, self.compaction_limit(index));
     }
 }

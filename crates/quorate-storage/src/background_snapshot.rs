@@ -3,7 +3,7 @@
 //! This is safe if the journal has the entries of the snapshot. The entries stay until the snapshot
 //! file is complete, so a start finds the same state in either.
 
-use quorate_core::{LogId, Record, Snapshot, mutant};
+use quorate_core::{LogId, Record, Snapshot, SnapshotSource, mutant};
 
 use crate::error::WriteError;
 use crate::frame::Kind;
@@ -17,10 +17,28 @@ pub(crate) struct PendingSnapshots {
     /// would interrupt each other, and none would be completed.
     current: Option<SnapshotWriter>,
     /// The newest snapshot that arrived in the meantime.
-    next: Option<Snapshot>,
+    next: Option<SnapshotSource>,
 }
 
+/// How much faster a lazy snapshot is written. Until it is done, it keeps all values alive that are overwritten.
+const LAZY_PACE: usize = 4;
+
 impl Journal {
+    /// Writes `snapshot` as background work, which takes no memory for a lazy state. It is ignored unless the
+    /// journal has its last entry and no newer snapshot, so it never replaces anything but its own entries.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::write`].
+    #[doc(hidden)]
+    pub fn compact(&mut self, snapshot: &SnapshotSource) -> Result<(), WriteError> {
+        let last = snapshot.last();
+        if last.index <= self.terms.base().index || !self.terms.contains(last) {
+            return Ok(());
+        }
+        self.guarded(|journal| journal.queue_snapshot(snapshot))
+    }
+
     pub(crate) const fn has_pending_snapshot(&self) -> bool {
         self.pending_snapshots.current.is_some() || self.pending_snapshots.next.is_some()
     }
@@ -38,12 +56,12 @@ impl Journal {
     }
 
     /// Accepts `snapshot` for writing in the background.
-    pub(crate) fn queue_snapshot(&mut self, snapshot: &Snapshot) -> Result<(), WriteError> {
+    pub(crate) fn queue_snapshot(&mut self, snapshot: &SnapshotSource) -> Result<(), WriteError> {
         self.reset_pace();
         // The entries of a snapshot are committed. The commit index is written now, not when the
         // file is complete.
         if !mutant!("draft-tells-no-commit") {
-            let commit = Record::Commit(snapshot.last.index);
+            let commit = Record::Commit(snapshot.last().index);
             self.push(Kind::Record, &commit)?;
             self.state.apply(&commit);
         }
@@ -51,7 +69,7 @@ impl Journal {
             .pending_snapshots
             .next
             .as_ref()
-            .is_none_or(|next| next.last.index < snapshot.last.index)
+            .is_none_or(|next| next.last().index < snapshot.last().index)
         {
             self.pending_snapshots.next = Some(snapshot.clone());
         }
@@ -64,7 +82,7 @@ impl Journal {
         let mut draft = match self.pending_snapshots.current.take() {
             Some(draft) => draft,
             None => match self.pending_snapshots.next.take() {
-                Some(next) if next.last.index > self.terms.base().index => {
+                Some(next) if next.last().index > self.terms.base().index => {
                     SnapshotWriter::begin(&mut *self.disk, next)?
                 }
                 _ => return Ok(None),
@@ -76,7 +94,8 @@ impl Journal {
             self.mark_snapshot(last)?;
             return Ok(Some(last));
         }
-        draft.write_and_sync(&mut *self.disk, bytes)?;
+        let pace = if draft.is_lazy() { LAZY_PACE } else { 1 };
+        draft.write_and_sync(&mut *self.disk, bytes.saturating_mul(pace))?;
         self.pending_snapshots.current = Some(draft);
         Ok(None)
     }

@@ -262,7 +262,7 @@ impl Journal {
             return Ok(());
         }
         if self.can_write_in_background(snapshot) {
-            return self.queue_snapshot(snapshot);
+            return self.queue_snapshot(&snapshot.clone().into());
         }
         self.cancel_snapshots();
         snapshot::write(&mut *self.disk, snapshot)?;

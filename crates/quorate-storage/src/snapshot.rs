@@ -12,7 +12,9 @@
 use std::io;
 
 use bytes::Bytes;
-use quorate_core::{ClusterTime, Configuration, Disk, DiskFile, LogId, Snapshot, mutant};
+use quorate_core::{
+    ClusterTime, Configuration, Disk, DiskFile, LogId, Snapshot, SnapshotSource, mutant,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::codec;
@@ -36,7 +38,7 @@ struct Description {
 
 /// A snapshot that is being written to its file.
 pub(crate) struct SnapshotWriter {
-    snapshot: Snapshot,
+    snapshot: SnapshotSource,
     file: Box<dyn DiskFile>,
     /// The part of the file before the checksums of the state. Its own checksum is filled in at the
     /// end.
@@ -48,7 +50,7 @@ pub(crate) struct SnapshotWriter {
 
 /// Writes `snapshot` to its own file. Content and name are durable on return.
 pub(crate) fn write(disk: &mut dyn Disk, snapshot: &Snapshot) -> Result<(), WriteError> {
-    let mut writer = SnapshotWriter::begin(disk, snapshot.clone())?;
+    let mut writer = SnapshotWriter::begin(disk, snapshot.clone().into())?;
     let length = snapshot.state.len();
     let written = writer.write(length).and_then(|()| writer.name(disk));
     writer.done(disk, written)
@@ -56,11 +58,11 @@ pub(crate) fn write(disk: &mut dyn Disk, snapshot: &Snapshot) -> Result<(), Writ
 
 impl SnapshotWriter {
     /// Creates the file under its temporary name.
-    pub(crate) fn begin(disk: &mut dyn Disk, snapshot: Snapshot) -> Result<Self, WriteError> {
+    pub(crate) fn begin(disk: &mut dyn Disk, snapshot: SnapshotSource) -> Result<Self, WriteError> {
         let description = Description {
-            last: snapshot.last,
-            time: snapshot.time,
-            configuration: snapshot.configuration.clone(),
+            last: snapshot.last(),
+            time: snapshot.time(),
+            configuration: snapshot.configuration().clone(),
         };
         let mut head = vec![0; FIXED];
         codec::encode_into(&description, &mut head)?;
@@ -68,19 +70,23 @@ impl SnapshotWriter {
         head[..8].copy_from_slice(&MAGIC);
         head[8..12].copy_from_slice(&snapshot.format().to_le_bytes());
         head[12..16].copy_from_slice(&meta.to_le_bytes());
-        head[16..24].copy_from_slice(&(snapshot.state.len() as u64).to_le_bytes());
-        let file = disk.open(&Name::Unfinished(snapshot.last.index.0).text())?;
+        head[16..24].copy_from_slice(&(snapshot.state_len() as u64).to_le_bytes());
+        let file = disk.open(&Name::Unfinished(snapshot.last().index.0).text())?;
         Ok(Self { snapshot, file, head, sums: Vec::new(), written: 0 })
     }
 
     /// The last entry that the snapshot contains.
     pub(crate) const fn last(&self) -> LogId {
-        self.snapshot.last
+        self.snapshot.last()
+    }
+
+    pub(crate) const fn is_lazy(&self) -> bool {
+        self.snapshot.encoded().is_none()
     }
 
     /// Whether the whole state is written.
-    pub(crate) const fn is_written(&self) -> bool {
-        self.written == self.snapshot.state.len()
+    pub(crate) fn is_written(&self) -> bool {
+        self.written == self.snapshot.state_len()
     }
 
     /// Writes and syncs the next `bytes` of the state.
@@ -101,12 +107,12 @@ impl SnapshotWriter {
     }
 
     fn write(&mut self, bytes: usize) -> io::Result<()> {
-        let state = &self.snapshot.state;
-        let state_at = self.head.len() + 4 * state.len().div_ceil(CHUNK);
-        let end = state.len().min(self.written.saturating_add(bytes));
+        let length = self.snapshot.state_len();
+        let state_at = self.head.len() + 4 * length.div_ceil(CHUNK);
+        let end = length.min(self.written.saturating_add(bytes));
         while self.written < end {
             let begun = self.written % CHUNK;
-            let piece = &state[self.written..end.min(self.written - begun + CHUNK)];
+            let piece = &self.snapshot.read(self.written..end.min(self.written - begun + CHUNK));
             self.file.write_at((state_at + self.written) as u64, piece)?;
             let sum = self.sums.pop_if(|_| begun > 0).unwrap_or(0);
             self.sums.push(crc32c::crc32c_append(sum, piece));
@@ -123,7 +129,7 @@ impl SnapshotWriter {
         if !mutant!("snapshot-mark-before-file") {
             self.file.sync()?;
         }
-        let index = self.snapshot.last.index.0;
+        let index = self.last().index.0;
         disk.rename(&Name::Unfinished(index).text(), &Name::Snapshot(index).text())
     }
 
@@ -146,7 +152,7 @@ impl SnapshotWriter {
 
     /// Removes the file. A failure is harmless: the next start removes it.
     pub(crate) fn remove_unfinished(&self, disk: &mut dyn Disk) {
-        let _ = disk.remove(&Name::Unfinished(self.snapshot.last.index.0).text());
+        let _ = disk.remove(&Name::Unfinished(self.last().index.0).text());
     }
 }
 

@@ -8,7 +8,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender};
-use quorate_core::{Clock, Durability, Instant, Record, Token};
+use quorate_core::{Clock, Durability, Instant, Record, SnapshotSource, Token};
 use quorate_storage::{Journal, WriteError};
 
 use crate::BootClock;
@@ -148,7 +148,7 @@ impl StorageThread {
     /// [`StorageEnded`] if the thread has ended.
     pub fn submit(&self, token: Token, record: Record) -> Result<(), StorageEnded> {
         let on_disk = !matches!(record, Record::Entries(_) | Record::Commit(_));
-        self.enqueue(token, record, on_disk)
+        self.enqueue(Work::Write(token, record), on_disk)
     }
 
     /// As [`submit`](Self::submit), but the record and all before it are reported only when they
@@ -158,17 +158,30 @@ impl StorageThread {
     ///
     /// As [`submit`](Self::submit).
     pub fn submit_to_disk(&self, token: Token, record: Record) -> Result<(), StorageEnded> {
-        self.enqueue(token, record, true)
+        self.enqueue(Work::Write(token, record), true)
     }
 
-    fn enqueue(&self, token: Token, record: Record, on_disk: bool) -> Result<(), StorageEnded> {
-        let bytes = record_bytes(&record);
+    /// Submits a snapshot for [`Journal::compact`]. Nothing is reported for it.
+    ///
+    /// # Errors
+    ///
+    /// As [`submit`](Self::submit).
+    #[doc(hidden)]
+    pub fn compact(&self, snapshot: SnapshotSource) -> Result<(), StorageEnded> {
+        self.enqueue(Work::Compact(snapshot), false)
+    }
+
+    fn enqueue(&self, work: Work, on_disk: bool) -> Result<(), StorageEnded> {
+        let bytes = match &work {
+            Work::Write(_, record) => record_bytes(record),
+            Work::Compact(_) => 0,
+        };
         self.gauges.queued(bytes);
         #[cfg(feature = "simulated")]
         if let Thread::Simulated(host, _) = &self.thread {
             host.submitted();
         }
-        self.queue.send(Job { token, record, bytes, on_disk }).map_err(|_| {
+        self.queue.send(Job { work, bytes, on_disk }).map_err(|_| {
             self.gauges.unqueued(1, bytes);
             StorageEnded
         })
@@ -218,11 +231,15 @@ impl StorageThread {
 
 /// A submitted record with its size in the queue.
 struct Job {
-    token: Token,
-    record: Record,
+    work: Work,
     bytes: u64,
     /// Whether it is reported only when it is durable.
     on_disk: bool,
+}
+
+enum Work {
+    Write(Token, Record),
+    Compact(SnapshotSource),
 }
 
 struct Worker<F: Fn(Result<Token, StorageError>)> {
@@ -319,14 +336,19 @@ impl<F: Fn(Result<Token, StorageError>)> Worker<F> {
         let mut done = Batch { on_disk, ..Batch::default() };
         let mut next = Some(first);
         while let Some(job) = next {
-            if let Err(error) = self.journal.write(&job.record) {
+            let written = match &job.work {
+                Work::Write(_, record) => self.journal.write(record),
+                Work::Compact(snapshot) => self.journal.compact(snapshot),
+            };
+            if let Err(error) = written {
                 done.failed = Some(error);
                 break;
             }
             done.add(&job);
             // The sync after a snapshot frees the segments that it replaces, so it must not be
             // delayed.
-            let goes_on = done.bytes < BATCH_BYTES && !matches!(job.record, Record::Snapshot(_));
+            let goes_on = done.bytes < BATCH_BYTES
+                && !matches!(job.work, Work::Write(_, Record::Snapshot(_)));
             next = if goes_on { jobs.try_recv().ok() } else { None };
         }
         done
@@ -482,7 +504,9 @@ impl Batch {
         self.on_disk |= job.on_disk;
         self.records += 1;
         self.bytes += job.bytes;
-        self.last = Some(job.token);
+        if let Work::Write(token, _) = job.work {
+            self.last = Some(token);
+        }
     }
 }
 

@@ -361,7 +361,7 @@ impl Store {
     /// The item of `key`; `None` if the key does not exist. O(log keys).
     #[must_use]
     pub fn get(&self, key: &[u8]) -> Option<Item> {
-        self.keys.map().get(key).cloned()
+        self.keys.get(key).cloned()
     }
 
     /// The first keys with `prefix`, ordered by their bytes, and after the key `after` if it is
@@ -400,7 +400,7 @@ impl Store {
         let has_room = |more: u64| self.bytes().saturating_add(more) <= bytes_max;
         // An item can always replace an item of at least the same size.
         let replaces = |(key, value): (&Bytes, &Bytes)| {
-            let old = self.keys.map().get(&**key);
+            let old = self.keys.get(key);
             old.is_some_and(|item| size(key, &item.value) >= size(key, value))
         };
         let fits = match op {

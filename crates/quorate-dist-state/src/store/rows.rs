@@ -63,7 +63,7 @@ impl Store {
         let (mut items, mut sessions, mut answers) =
             (OrdMap::new(), OrdMap::new(), AnswerMap::new());
         for (key, (item, session)) in rows.keys {
-            items.insert(Key::from(&*key), item);
+            items.insert(Key::from(&*key), item.into());
             session.into_iter().for_each(|session| store.session_keys.insert(&key, session));
         }
         for (id, row) in rows.sessions {

@@ -120,6 +120,7 @@ impl NodeMachine {
         if let Some(proposal) = proposal {
             node.bootstrapping.create(now, proposal, &mut node.raft, &mut node.peers, out);
         }
+        node.raft.state().release_encoded_snapshot(out);
         node.apply(now, out);
         while node.raft.goes_on_applying(Instant::FAR) {
             node.apply(now, out);

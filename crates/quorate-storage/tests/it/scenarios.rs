@@ -174,6 +174,25 @@ fn a_snapshot_of_the_log_keeps_later_entries() {
     assert_eq!(recovered.snapshot.unwrap().last, LogId::new(1, 5), "older snapshots are skipped");
 }
 
+/// Its node passes it on outside of the order of the records, so the log may have been replaced meanwhile.
+#[test]
+fn compaction_ignores_a_snapshot_of_entries_that_the_journal_lacks() {
+    let mut world = World::new(1, 1024);
+    world.write(entries(1, 1, 10, 10));
+    for last in [LogId::new(2, 5), LogId::new(1, 11)] {
+        let Record::Snapshot(snapshot) = snapshot(last, 10, 1) else { unreachable!() };
+        world.journal().compact(&snapshot.into()).unwrap();
+        while world.journal().has_background_work() {
+            world.do_background_work();
+        }
+    }
+    let recovered = world.sync_and_reboot();
+    assert_eq!(
+        (recovered.snapshot, recovered.entries.len(), recovered.commit),
+        (None, 10, LogIndex::ZERO)
+    );
+}
+
 #[test]
 fn committed_entries_are_never_overwritten() {
     let mut world = World::new(1, 4096);

@@ -7,9 +7,11 @@ mod everyday;
 mod failover;
 #[cfg(feature = "health")]
 mod health;
+mod large_states;
 mod locks;
 mod offline;
 mod one_node_down;
+mod reads;
 mod released;
 mod running;
 mod separate_fates;

@@ -10,7 +10,6 @@ use parking_lot::Mutex;
 use quorate_core::{Instant, Lane, NodeId, Record, Token};
 use quorate_election::BootstrapStatus;
 use quorate_membership::{self as membership, Channel};
-use quorate_replication::SnapshotHead;
 use quorate_tokio::{
     Perform, Resolver, SendError, StorageEnded, StorageError, StorageThread, blocking,
     encode_packet,
@@ -22,6 +21,7 @@ use tracing::Level;
 use super::disk_lease::DiskLease;
 use super::known_peers::KnownPeers;
 use super::power_loss::PowerMark;
+use super::snapshots::Snapshots;
 use crate::runtime::diagnosis::SizeLog;
 use crate::runtime::error::{StopReason, catching};
 use crate::runtime::inner::Inner;
@@ -39,8 +39,7 @@ pub(super) struct Performer {
     pub(super) resolver: Resolver,
     pub(super) lookups: Arc<Mutex<Lookups>>,
     pub(super) size_log: SizeLog,
-    /// When to try a failed snapshot again. The log asks only once.
-    pub(super) snapshot_retry: Arc<Mutex<Option<Instant>>>,
+    pub(super) snapshots: Snapshots,
     /// Whether the cluster was created since the last turn.
     pub(super) has_created_cluster: bool,
     /// Whether the configured priority has been compared with the one in the cluster.
@@ -158,40 +157,7 @@ impl Perform<NodeMachine> for Performer {
                 let (resolver, lookups) = (self.resolver.clone(), self.lookups.clone());
                 tokio::spawn(resolve(name, resolver, lookups, self.inner.clone()));
             }
-            Effect::Encode(image) => {
-                let (inner, retry) = (self.inner.clone(), self.snapshot_retry.clone());
-                tokio::spawn(async move {
-                    let encode =
-                        || catching(|| image.try_encode().map(|it| (SnapshotHead::of(&it), it)));
-                    let error = match blocking(encode).await {
-                        // An error means that the node has stopped.
-                        Ok(Ok(Ok((head, snapshot)))) => {
-                            drop(
-                                inner
-                                    .calls
-                                    .inputs()
-                                    .send(NodeInput::Encoded(snapshot).into())
-                                    .await,
-                            );
-                            drop(
-                                inner.calls.inputs().send(NodeInput::Described(head).into()).await,
-                            );
-                            inner.symptoms.set_outside_problem("snapshot", None);
-                            return;
-                        }
-                        Ok(Ok(Err(error))) => error.0,
-                        Ok(Err(panic)) => panic.to_string(),
-                        Err(error) => error.to_string(),
-                    };
-                    let text = format!(
-                        "{} cannot take a snapshot, so its log keeps growing: {error}",
-                        inner.me
-                    );
-                    tracing::error!("{text}");
-                    inner.symptoms.set_outside_problem("snapshot", Some(text));
-                    *retry.lock() = Some(now + Duration::from_secs(30));
-                });
-            }
+            Effect::Encode(image) => self.snapshots.take(now, image, self.inner.clone()),
             Effect::Decode(state) => {
                 let inputs = self.inner.calls.inputs().clone();
                 let failed = self.failed.clone();
@@ -296,9 +262,13 @@ impl Perform<NodeMachine> for Performer {
         if !machine.is_finishing() {
             self.inner.stop.has_transferred();
         }
-        let retry = self.snapshot_retry.lock().take_if(|at| *at <= now && machine.is_state_whole());
-        if let Some(image) = retry.and_then(|_| machine.copy_state()) {
+        if let Some(image) = self.snapshots.to_retry(now, machine) {
             self.perform(now, Effect::Encode(image))?;
+        }
+        if let Some((snapshot, thread)) =
+            self.snapshots.unsubmitted(machine).zip(self.storage.0.as_ref())
+        {
+            thread.compact(snapshot).map_err(|error| StopReason::Storage(error.to_string()))?;
         }
         self.inner.symptoms.turned(now, &LimitUsage::of(machine.store()));
         if let Some((runs, version)) =

@@ -196,7 +196,9 @@ async fn take_last_snapshot(machine: &mut NodeMachine, performer: &mut Performer
         // The panic hook has reported it.
         _ => return false,
     };
-    let (mut out, mut is_submitted) = (Outbox::new(), false);
+    // The journal may still be writing a snapshot of the same state.
+    let mut is_submitted = machine.log().snapshot_index() == snapshot.last.index;
+    let mut out = Outbox::new();
     machine.handle(BootClock.now(), NodeInput::Encoded(snapshot), &mut out);
     for effect in out.drain() {
         if let Effect::Persist { record, .. } = &effect {

@@ -10,6 +10,7 @@ mod known_peers;
 mod listener;
 mod named_master;
 mod power_loss;
+mod snapshots;
 mod start;
 mod start_error;
 mod state_machine;

@@ -23,6 +23,7 @@ use super::identity::{handle_power_loss, identify, new_disk, wait_for_old_lease}
 use super::known_peers::KnownPeers;
 use super::listener::listen;
 use super::power_loss::PowerMark;
+use super::snapshots::Snapshots;
 use super::start_error::StartError;
 use super::{named_master, state_machine};
 use crate::runtime::diagnosis::{SizeLog, log, own_warnings, unserved_api};
@@ -293,7 +294,7 @@ impl NodeBuilder {
             failed: undecoded,
             resolver,
             lookups: Arc::default(),
-            snapshot_retry: Arc::default(),
+            snapshots: Snapshots::default(),
             size_log: SizeLog::new(now),
             has_created_cluster: false,
             priority_checked: false,

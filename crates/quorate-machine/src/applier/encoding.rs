@@ -1,0 +1,154 @@
+//! The encoding of the shared state in a snapshot.
+
+use bytes::Bytes;
+use quorate_core::{
+    ClusterTime, Configuration, LogId, RestoreError, Snapshot, mutant, newest_format,
+};
+use quorate_dist_state::{
+    CallImage, Image, ImageParts, LockImage, SessionKeysImage, StateMachineRecord,
+};
+use quorate_wire::{DecodeError, Limit};
+
+use crate::NamedStateMachine;
+
+/// Further parts of a state from format 3 on, behind the image of the store, by name.
+///
+/// A node refuses a snapshot with a part that it does not know, because later commands may depend on
+/// it.
+type Parts = Vec<(String, Bytes)>;
+
+/// The part with the locks. It is missing until a lock was acquired.
+const LOCKS: &str = "locks";
+
+/// The part with the calls that hold the tickets of locks. Only in format 4.
+const CALLS: &str = "calls";
+
+/// The part with the keys that end with their session. Only in format 4.
+const SESSION_KEYS: &str = "session_keys";
+
+/// The part with the state machine of the program: its record in the store, and its encoded state. It is
+/// missing until the state machine has begun.
+const STATE_MACHINE: &str = "state_machine";
+
+/// The shared state at one moment, not encoded yet. Encoding takes time in proportion to the size
+/// of the state.
+#[derive(Debug, Clone)]
+pub struct StateImage {
+    pub(super) last: LogId,
+    pub(super) time: ClusterTime,
+    pub(super) configuration: Configuration,
+    pub(super) image: Box<Image>,
+    /// An upper bound for the size of the encoded `image`, in bytes.
+    pub(super) image_bytes: usize,
+    pub(super) parts: ImageParts,
+    /// The state machine of this program.
+    pub(super) own: Option<NamedStateMachine>,
+}
+
+impl StateImage {
+    /// Encodes the state as a snapshot; `None` if it is too large, or if the program's state machine cannot read its own
+    /// encoding. O(state).
+    #[must_use]
+    pub fn encode(self) -> Option<Snapshot> {
+        self.try_encode().ok()
+    }
+
+    /// Like [`encode`](Self::encode), with the reason for a failure.
+    #[doc(hidden)]
+    pub fn try_encode(self) -> Result<Snapshot, RestoreError> {
+        // A growing buffer would take up to three times the memory for a moment.
+        let mut state = Vec::with_capacity(self.image_bytes);
+        Limit::Record.encode_into(&self.image, &mut state).map_err(|_| too_large())?;
+        self.append_parts(&mut state)?;
+        let Self { last, time, configuration, .. } = self;
+        Ok(Snapshot { last, time, configuration, state: Bytes::from(state) })
+    }
+
+    /// Appends what follows the image of the store.
+    pub(super) fn append_parts(&self, state: &mut Vec<u8>) -> Result<(), RestoreError> {
+        let own = self.own.as_ref().filter(|_| self.parts.state_machine.is_some());
+        let own = own.map(NamedStateMachine::encode_checked).transpose()?;
+        self.append_parts_with(own, state).ok_or_else(too_large)
+    }
+
+    fn append_parts_with(&self, own: Option<Bytes>, state: &mut Vec<u8>) -> Option<()> {
+        let ImageParts { format, locks, calls, session_keys, state_machine } = self.parts.clone();
+        if format >= 3 {
+            let mut parts = Parts::new();
+            if !locks.is_unused() && !mutant!("locks-not-in-snapshot") {
+                parts.push((LOCKS.to_owned(), Limit::Record.encode(&locks).ok()?.into()));
+            }
+            if let Some(part) = state_machine.zip(own) {
+                parts.push((STATE_MACHINE.to_owned(), Limit::Record.encode(&part).ok()?.into()));
+            }
+            if format >= 4 {
+                parts.push((CALLS.to_owned(), Limit::Record.encode(&calls).ok()?.into()));
+                if !mutant!("session-keys-not-in-snapshot") {
+                    let part = Limit::Record.encode(&session_keys).ok()?;
+                    parts.push((SESSION_KEYS.to_owned(), part.into()));
+                }
+            }
+            Limit::Record.encode_into(&parts, state).ok()?;
+            state.extend_from_slice(match format {
+                3 => &Snapshot::FORMAT_3,
+                _ => &Snapshot::FORMAT_4,
+            });
+        }
+        Some(())
+    }
+}
+
+pub(super) fn too_large() -> RestoreError {
+    RestoreError("the state is too large for a snapshot".to_owned())
+}
+
+impl PartialEq for StateImage {
+    fn eq(&self, other: &Self) -> bool {
+        (self.last, self.image.digest()) == (other.last, other.image.digest())
+    }
+}
+
+impl Eq for StateImage {}
+
+/// The parts of a snapshot.
+pub(super) struct Decoded {
+    pub(super) image: Image,
+    pub(super) parts: ImageParts,
+    /// The state of the program's state machine, encoded; empty until it has begun.
+    pub(super) state: Bytes,
+}
+
+/// The parts of `snapshot`, if this release knows all of them.
+pub(super) fn decode(snapshot: &Snapshot) -> Result<Decoded, RestoreError> {
+    let unreadable = |error: DecodeError| RestoreError(error.to_string());
+    // Releases that read only earlier formats take the last bytes for a part of the state.
+    let format = snapshot.format();
+    let (image, encoded): (Image, Parts) = if format >= 3 && format <= newest_format() {
+        let end = snapshot.state.len() - Snapshot::FORMAT_3.len();
+        Limit::Record.decode(&snapshot.state[..end]).map_err(unreadable)?
+    } else {
+        (Limit::Record.decode(&snapshot.state).map_err(unreadable)?, Parts::new())
+    };
+    let (mut locks, mut calls) = (LockImage::default(), CallImage::default());
+    let (mut session_keys, mut state_machine) = (SessionKeysImage::default(), None);
+    for (name, bytes) in encoded {
+        match name.as_str() {
+            LOCKS => locks = Limit::Record.decode(&bytes).map_err(unreadable)?,
+            CALLS => calls = Limit::Record.decode(&bytes).map_err(unreadable)?,
+            SESSION_KEYS => session_keys = Limit::Record.decode(&bytes).map_err(unreadable)?,
+            STATE_MACHINE => {
+                let part: (StateMachineRecord, Bytes) =
+                    Limit::Record.decode(&bytes).map_err(unreadable)?;
+                state_machine = Some(part);
+            }
+            _ => {
+                return Err(RestoreError(format!(
+                    "it has the part `{name}`, which a newer release wrote: upgrade this node"
+                )));
+            }
+        }
+    }
+    let (state_machine, state) = state_machine.unzip();
+    let parts = ImageParts { format, locks, calls, session_keys, state_machine };
+    Ok(Decoded { image, parts, state: state.unwrap_or_default() })
+}
