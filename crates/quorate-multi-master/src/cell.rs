@@ -60,14 +60,14 @@ pub struct Cell {
     pub(crate) value: Value,
     /// The writes under this key that the writer had seen, as the highest number per actor. Those
     /// of its own actor are left out.
-    replaced: Box<[WriteId]>,
+    replaced: Vec<WriteId>,
 }
 
 impl Cell {
     /// A new write over `old`.
     pub(crate) fn new(id: WriteId, time: Time, value: Value, old: Option<&Self>) -> Self {
         let Time { rank, stamp } = time;
-        let mut cell = Self { id, stamp, rank, value, replaced: Box::default() };
+        let mut cell = Self { id, stamp, rank, value, replaced: Vec::new() };
         if let Some(old) = old {
             cell.remember(old);
         }
@@ -80,7 +80,7 @@ impl Cell {
     }
 
     fn renumber(self, id: WriteId) -> Self {
-        let mut cell = Self { id, replaced: Box::default(), ..self.clone() };
+        let mut cell = Self { id, replaced: Vec::new(), ..self.clone() };
         cell.remember(&self);
         cell
     }
@@ -145,15 +145,14 @@ impl Cell {
     }
 
     fn remember(&mut self, older: &Self) {
-        let mut replaced = std::mem::take(&mut self.replaced).into_vec();
         for id in older.replaced.iter().chain([&older.id]).filter(|id| id.actor != self.id.actor) {
-            replaced.retain(|known| known.actor != id.actor || known.number > id.number);
-            if replaced.iter().all(|known| known.actor != id.actor) {
-                replaced.push(*id);
+            self.replaced.retain(|known| known.actor != id.actor || known.number > id.number);
+            if !self.had_seen(*id) {
+                self.replaced.push(*id);
             }
         }
-        let excess = replaced.len().saturating_sub(REPLACED_MAX);
-        self.replaced = replaced[excess..].into();
+        let excess = self.replaced.len().saturating_sub(REPLACED_MAX);
+        self.replaced.drain(..excess);
     }
 
     pub(crate) const fn size_bytes(&self) -> usize {

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
-use std::sync::Arc;
 
 use bytes::Bytes;
 use imbl::OrdMap;
@@ -17,7 +16,7 @@ use crate::{Actor, Cell, Conflict, Key, Value, VersionVector, WriteId};
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Store {
     #[serde(serialize_with = "serialize_cells", deserialize_with = "deserialize_cells")]
-    cells: Cells,
+    cells: OrdMap<Key, Cell>,
     /// Invariant: for each write in this set, `cells` has that write, a later one under its key, or
     /// a deletion that was forgotten.
     seen: VersionVector,
@@ -31,9 +30,6 @@ pub struct Store {
     #[serde(skip)]
     deletions: OrdMap<WriteId, Key>,
 }
-
-/// The leaves of the map are often half empty, so a pointer takes less memory than the cell itself.
-type Cells = OrdMap<Key, Arc<Cell>>;
 
 /// The deletions that no master needs any longer.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -101,7 +97,7 @@ impl Store {
         let deleted = self.cells.iter().filter(|(_, cell)| cell.value == Value::Deleted);
         self.deletions = deleted.map(|(key, cell)| (cell.id, key.clone())).collect();
         if self.forgotten.rank < self.latest.rank {
-            let times = self.cells.values().map(|cell| cell.time());
+            let times = self.cells.values().map(Cell::time);
             self.latest =
                 times.filter(|time| time.rank == self.latest.rank).max().unwrap_or(self.latest);
         }
@@ -138,7 +134,7 @@ impl Store {
 
     fn merge(&mut self, key: Key, cell: Cell) -> Option<Conflict> {
         self.latest = self.latest.max(cell.time());
-        let old = self.cells.remove(&key).map(Arc::unwrap_or_clone);
+        let old = self.cells.remove(&key);
         if let Some(old) = &old {
             self.deletions.remove(&old.id);
         }
@@ -151,7 +147,7 @@ impl Store {
         }
         let kept = cell.value.clone();
         let conflict = lost.map(|lost| Conflict { key: key.clone(), kept, lost });
-        self.cells.insert(key, Arc::new(cell));
+        self.cells.insert(key, cell);
         conflict
     }
 
@@ -169,7 +165,7 @@ impl Store {
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
         let to = until.map_or(Bound::Unbounded, Bound::Included);
         let range = self.cells.range::<_, Key>((from, to));
-        let old: Vec<_> = range.map(|(key, cell)| (key.clone(), Cell::clone(cell))).collect();
+        let old: Vec<_> = range.map(|(key, cell)| (key.clone(), cell.clone())).collect();
         for (key, cell) in &old {
             self.cells.remove(key);
             self.deletions.remove(&cell.id);
@@ -208,7 +204,7 @@ impl Store {
     pub(crate) fn write(&self, actor: Actor, wall: u64, key: Key, value: Value) -> Change {
         let id = self.next_id(actor);
         let time = self.latest.next(wall);
-        let cell = Cell::new(id, time, value, self.cell(&key));
+        let cell = Cell::new(id, time, value, self.cells.get(&key));
         let seen = [id].into_iter().collect();
         Change::Merge(Received { cells: vec![(key, cell)], seen, stamp: time.rank })
     }
@@ -238,7 +234,7 @@ impl Store {
         for (visited, (key, cell)) in rest.enumerate() {
             if !known.covers(cell.id) {
                 bytes += key.size_bytes() + cell.size_bytes();
-                cells.push((key.clone(), Cell::clone(cell)));
+                cells.push((key.clone(), cell.clone()));
             }
             if bytes >= bytes_max || visited + 1 >= PART_VISITS {
                 return Part { cells, next: Some(key.clone()) };
@@ -343,7 +339,7 @@ impl Store {
     /// The newest write under `key`; `None` also if its deletion was forgotten.
     #[must_use]
     pub fn cell(&self, key: &Key) -> Option<&Cell> {
-        self.cells.get(key).map(Arc::as_ref)
+        self.cells.get(key)
     }
 
     pub(crate) fn has_deletions(&self) -> bool {
@@ -358,7 +354,7 @@ impl Store {
 
     /// All cells, in the order of their keys.
     pub fn cells(&self) -> impl ExactSizeIterator<Item = (&Key, &Cell)> {
-        self.cells.iter().map(|(key, cell)| (key, &**cell))
+        self.cells.iter()
     }
 }
 
@@ -370,12 +366,17 @@ fn deserialize_rank<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Time, 
     u64::deserialize(deserializer).map(Time::of_rank)
 }
 
-fn serialize_cells<S: Serializer>(cells: &Cells, serializer: S) -> Result<S::Ok, S::Error> {
+fn serialize_cells<S: Serializer>(
+    cells: &OrdMap<Key, Cell>,
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
     serializer.collect_map(cells)
 }
 
-fn deserialize_cells<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Cells, D::Error> {
-    Ok(BTreeMap::<Key, Arc<Cell>>::deserialize(deserializer)?.into_iter().collect())
+fn deserialize_cells<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<OrdMap<Key, Cell>, D::Error> {
+    Ok(BTreeMap::deserialize(deserializer)?.into_iter().collect())
 }
 
 /// The most cells that a master looks at for one part, so that it answers other masters meanwhile.
