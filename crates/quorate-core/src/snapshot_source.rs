@@ -72,6 +72,13 @@ impl SnapshotSource {
         self.lazy.as_ref().map_or(self.snapshot.state.len(), |state| state.encoded_len())
     }
 
+    /// How many bytes of snapshots may be written for each byte of the log. A lazy snapshot keeps everything alive
+    /// that is overwritten after it, so it is written faster and replaced sooner.
+    #[must_use]
+    pub const fn pace(&self) -> usize {
+        if self.lazy.is_some() { 4 } else { 1 }
+    }
+
     /// The bytes of the encoded state in `range`, which must end within it.
     #[must_use]
     pub fn read(&self, range: Range<usize>) -> Bytes {

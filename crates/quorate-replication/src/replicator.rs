@@ -387,9 +387,9 @@ impl Replicator {
     /// `None` if they do not. All nodes with the same snapshot get the same index, so their next
     /// snapshots match, too.
     fn snapshot_due(&self) -> Option<LogIndex> {
-        // Wait until the log has grown by the size of the newest snapshot. So all snapshots
-        // together write no more than the log does, however large the state is.
-        let newest = self.log.snapshot_source().map_or(0, SnapshotSource::state_len);
+        // Wait until the log has grown in proportion to the newest snapshot. So the bytes of all
+        // snapshots are bounded by those of the log, however large the state is.
+        let newest = self.log.snapshot_source().map_or(0, |it| it.state_len() / it.pace());
         let bytes_max = self.config.compact_log_bytes.max(newest);
         let (entries, bytes) = self.log.compactable();
         if entries >= self.config.compact_log_entries || bytes >= bytes_max {

@@ -20,9 +20,6 @@ pub(crate) struct PendingSnapshots {
     next: Option<SnapshotSource>,
 }
 
-/// How much faster a lazy snapshot is written. Until it is done, it keeps all values alive that are overwritten.
-const LAZY_PACE: usize = 4;
-
 impl Journal {
     /// Writes `snapshot` as background work, which takes no memory for a lazy state. It is ignored unless the
     /// journal has its last entry and no newer snapshot, so it never replaces anything but its own entries.
@@ -94,8 +91,7 @@ impl Journal {
             self.mark_snapshot(last)?;
             return Ok(Some(last));
         }
-        let pace = if draft.is_lazy() { LAZY_PACE } else { 1 };
-        draft.write_and_sync(&mut *self.disk, bytes.saturating_mul(pace))?;
+        draft.write_and_sync(&mut *self.disk, bytes.saturating_mul(draft.pace()))?;
         self.pending_snapshots.current = Some(draft);
         Ok(None)
     }

@@ -80,8 +80,8 @@ impl SnapshotWriter {
         self.snapshot.last()
     }
 
-    pub(crate) const fn is_lazy(&self) -> bool {
-        self.snapshot.encoded().is_none()
+    pub(crate) const fn pace(&self) -> usize {
+        self.snapshot.pace()
     }
 
     /// Whether the whole state is written.
