@@ -4,7 +4,7 @@ Usage: python3 benches/python/production.py COMMAND...
 
 The command runs in a network namespace of its own, where every packet to 127.0.0.1 passes through this script. strace
 delays each fsync and fdatasync. Both work for any program, so all compared systems get the same delays. Needs Linux,
-iproute2 and strace, but no privileges if user namespaces are enabled.
+iproute2, strace, user namespaces, and access to /dev/net/tun.
 """
 
 from __future__ import annotations
