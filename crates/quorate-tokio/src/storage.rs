@@ -119,16 +119,7 @@ impl StorageThread {
     ) -> io::Result<Self> {
         let (queue, jobs) = crossbeam_channel::unbounded();
         let gauges = Arc::new(Gauges::default());
-        let (now, report) = (BootClock.now(), Report(on_done));
-        let shared = Arc::clone(&gauges);
-        let worker = Worker {
-            journal,
-            durability,
-            synced: now,
-            background_work_at: now,
-            gauges: shared,
-            report,
-        };
+        let worker = Worker::new(journal, durability, Arc::clone(&gauges), on_done);
         #[cfg(feature = "simulated")]
         if let Some(host) = SimulatedHost::current() {
             let index =
@@ -266,6 +257,11 @@ impl<F: Fn(Result<Token, StorageError>)> Drop for Report<F> {
 }
 
 impl<F: Fn(Result<Token, StorageError>)> Worker<F> {
+    fn new(journal: Journal, durability: Durability, gauges: Arc<Gauges>, on_done: F) -> Self {
+        let (now, report) = (BootClock.now(), Report(on_done));
+        Self { journal, durability, synced: now, background_work_at: now, gauges, report }
+    }
+
     fn run(mut self, jobs: &Receiver<Job>) -> Journal {
         let (mut is_marked, mut pauses) = (true, false);
         loop {
@@ -325,13 +321,14 @@ impl<F: Fn(Result<Token, StorageError>)> Worker<F> {
     /// Writes `first` and the waiting records, up to [`BATCH_BYTES`], and syncs once.
     fn batch(&mut self, first: Job, jobs: &Receiver<Job>) -> Result<(), WriteError> {
         let began = self.gauges.begin();
-        let done = self.write(first, jobs);
+        let done = self.write(first, jobs, ENTRIES_AFTER_COMMIT);
         let synced = self.sync_batch(&done);
         self.report_batch(began, done, synced)
     }
 
-    /// Writes `first` and the waiting records, up to [`BATCH_BYTES`].
-    fn write(&mut self, first: Job, jobs: &Receiver<Job>) -> Batch {
+    /// Writes `first` and the waiting records, up to [`BATCH_BYTES`]. If `first` is a commit index, it waits up to
+    /// `patience` for the next record.
+    fn write(&mut self, first: Job, jobs: &Receiver<Job>, patience: Duration) -> Batch {
         let on_disk = self.durability == Durability::Fsync;
         let mut done = Batch { on_disk, ..Batch::default() };
         let mut next = Some(first);
@@ -349,7 +346,13 @@ impl<F: Fn(Result<Token, StorageError>)> Worker<F> {
             // delayed.
             let goes_on = done.bytes < BATCH_BYTES
                 && !matches!(job.work, Work::Write(_, Record::Snapshot(_)));
-            next = if goes_on { jobs.try_recv().ok() } else { None };
+            next = match job.work {
+                _ if !goes_on => None,
+                Work::Write(_, Record::Commit(_)) if done.records == 1 && !patience.is_zero() => {
+                    jobs.recv_timeout(patience).ok()
+                }
+                _ => jobs.try_recv().ok(),
+            };
         }
         done
     }
@@ -436,7 +439,7 @@ impl<F: Fn(Result<Token, StorageError>) + Send> DiskWork for SimulatedWorker<F> 
     fn write(&mut self) {
         let Ok(first) = self.jobs.try_recv() else { return };
         let began = self.worker.gauges.begin();
-        let batch = self.worker.write(first, &self.jobs);
+        let batch = self.worker.write(first, &self.jobs, Duration::ZERO);
         // The bytes reach the disk now, so that a power failure before the sync can lose or tear them.
         self.batch = Some((began, batch, self.worker.journal.flush()));
     }
@@ -513,6 +516,10 @@ impl Batch {
 /// The size at which a batch ends, in bytes. It bounds the delay of the first token in a long
 /// queue. Disks reach their full speed with much smaller batches.
 const BATCH_BYTES: u64 = 16 << 20;
+
+/// How long a batch that begins with a commit index waits for more. A node submits its commit index just before
+/// new entries. If the thread synced between the two, the entries would have to wait for two syncs.
+const ENTRIES_AFTER_COMMIT: Duration = Duration::from_millis(1);
 
 /// How long the queue must be empty before a durable mark is written. Long enough that a steady
 /// trickle of records causes no marks.
@@ -609,7 +616,32 @@ fn record_bytes(record: &Record) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use quorate_core::{Ballot, LogIndex, Term};
+    use quorate_storage::{Options, SimDisk};
+
     use super::*;
+
+    #[test]
+    fn only_a_batch_that_begins_with_a_commit_index_waits_for_more_records() {
+        let (journal, _) = Journal::open(Box::new(SimDisk::new()), Options::default()).unwrap();
+        let mut worker = Worker::new(journal, Durability::Fsync, Arc::default(), drop);
+        let job = |record| Job { work: Work::Write(Token(1), record), bytes: 0, on_disk: true };
+        let commit = || job(Record::Commit(LogIndex(0)));
+        let ballot = || job(Record::Ballot(Ballot { term: Term(1), vote: None }));
+        let (queue, jobs) = crossbeam_channel::unbounded();
+
+        let (began, patience) = (BootClock.now(), Duration::from_millis(50));
+        assert_eq!(worker.write(commit(), &jobs, patience).records, 1);
+        assert!(BootClock.now() - began >= patience);
+
+        let (began, patience) = (BootClock.now(), Duration::from_secs(60));
+        assert_eq!(worker.write(ballot(), &jobs, patience).records, 1);
+        queue.send(commit()).unwrap();
+        assert_eq!(worker.write(ballot(), &jobs, patience).records, 2);
+        queue.send(ballot()).unwrap();
+        assert_eq!(worker.write(commit(), &jobs, patience).records, 2);
+        assert!(BootClock.now() - began < patience);
+    }
 
     #[test]
     fn a_sync_without_space_is_reported_as_a_full_disk() {
