@@ -623,7 +623,7 @@ mod tests {
 
     #[test]
     fn only_a_batch_that_begins_with_a_commit_index_waits_for_more_records() {
-        let (journal, _) = Journal::open(Box::new(SimDisk::new()), Options::default()).unwrap();
+        let (journal, _) = Journal::open(SimDisk::new().attach(), Options::default()).unwrap();
         let mut worker = Worker::new(journal, Durability::Fsync, Arc::default(), drop);
         let job = |record| Job { work: Work::Write(Token(1), record), bytes: 0, on_disk: true };
         let commit = || job(Record::Commit(LogIndex(0)));
