@@ -125,6 +125,8 @@ pub mod merged {
 #[cfg(feature = "tokio")]
 pub mod offline;
 #[cfg(feature = "tokio")]
+mod platform;
+#[cfg(feature = "tokio")]
 mod runtime;
 pub mod status;
 

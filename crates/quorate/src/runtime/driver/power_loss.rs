@@ -1,8 +1,8 @@
 //! Power loss detection for `replication.durability = memory`: finds out after a start whether the
 //! machine may have lost entries that this node acknowledged.
 
+use std::io;
 use std::path::Path;
-use std::{fs, io};
 
 use quorate_core::Durability;
 use quorate_storage::{Journal, SimDisk};
@@ -81,15 +81,7 @@ impl PowerMark {
 /// An id that is unique for each boot of any machine. If the system has none, a random id of this
 /// process.
 fn run_of_machine() -> String {
-    let text = fs::read_to_string("/proc/sys/kernel/random/boot_id");
-    #[cfg(target_os = "macos")]
-    let text = text.or_else(|error| {
-        let mut sysctl = std::process::Command::new("/usr/sbin/sysctl");
-        let output = sysctl.args(["-n", "kern.bootsessionuuid"]).output()?;
-        let id = String::from_utf8(output.stdout).ok();
-        id.filter(|id| output.status.success() && !id.trim().is_empty()).ok_or(error)
-    });
-    text.map_or_else(|_| format!("{:016x}", entropy()), |id| id.trim().to_owned())
+    crate::platform::boot_id().unwrap_or_else(|| format!("{:016x}", entropy()))
 }
 
 /// A subdirectory of the data directory.
@@ -138,7 +130,7 @@ mod tests {
         in_another_run().end(&journal);
         assert!(!open(Durability::Memory), "it stopped cleanly");
 
-        fs::write(data.path().join(SUBDIRECTORY).join(FILE), b"noise").unwrap();
+        std::fs::write(data.path().join(SUBDIRECTORY).join(FILE), b"noise").unwrap();
         assert!(open(Durability::Memory), "the mark is unreadable");
         let nowhere = PowerMark::open(None, Durability::Memory);
         assert!(matches!(nowhere, Err(StartError::MemoryWithoutFolder)));

@@ -1,6 +1,6 @@
 //! Gossip encryption keys: changed while the node runs, and stored in their file.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use quorate_core::bare;
 use quorate_tokio::{Key, KeyError, KeyId, Plain};
 
-use crate::{Config, ConfigError, PlainGossip};
+use crate::{Config, ConfigError, PlainGossip, platform};
 
 /// A handle to the keyring of a node: the keys that decrypt gossip, and the one that encrypts it.
 ///
@@ -237,37 +237,20 @@ impl StoredKeys {
 
 /// Creates a file that only its owner can read.
 fn private(path: &Path) -> io::Result<File> {
-    require_file_modes()?;
     // A file left by a crash may have other permissions.
     match fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}
     }
-    let mut options = OpenOptions::new();
-    options.write(true).create_new(true);
-    #[cfg(unix)]
-    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    options.open(path)
+    platform::create_private(path)
 }
 
 /// Reads the keys of a file, one per line; lines that start with `#` are comments.
 fn read(file: &Path) -> Result<Vec<Key>, KeyringError> {
-    require_file_modes().map_err(|source| file_error(file, source))?;
+    let is_private = platform::keep_private(file).map_err(|source| file_error(file, source))?;
     let text = fs::read_to_string(file).map_err(|source| file_error(file, source))?;
-    #[cfg(unix)]
-    {
-        use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
-        let metadata = fs::metadata(file).map_err(|source| file_error(file, source))?;
-        if metadata.mode() & 0o007 != 0 {
-            return Err(KeyringError::Readable { file: file.display().to_string() });
-        }
-        // A mounted secret belongs to another user, and is readable through its group.
-        let is_own = fs::metadata("/proc/self").is_ok_and(|me| me.uid() == metadata.uid());
-        if is_own && metadata.mode() & 0o070 != 0 {
-            // Kubernetes permits the group of a pod to read each file on its volume, at each start. On a read-only
-            // volume this fails, and the group can only be that of the pod.
-            let _ = fs::set_permissions(file, fs::Permissions::from_mode(0o600));
-        }
+    if !is_private {
+        return Err(KeyringError::Readable { file: file.display().to_string() });
     }
     let lines = text.lines().enumerate().map(|(n, line)| (n + 1, bare(line)));
     let keys = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));
@@ -276,12 +259,6 @@ fn read(file: &Path) -> Result<Vec<Key>, KeyringError> {
         text.parse().map_err(|why| KeyringError::Line { file: file(), line, why })
     })
     .collect()
-}
-
-/// Without Unix file modes, nothing here could tell whether other users can read the keys.
-fn require_file_modes() -> io::Result<()> {
-    let text = "a keyring file is not supported on Windows: use the option cluster.keyring";
-    if cfg!(unix) { Ok(()) } else { Err(io::Error::new(io::ErrorKind::Unsupported, text)) }
 }
 
 fn file_error(file: &Path, source: io::Error) -> KeyringError {
