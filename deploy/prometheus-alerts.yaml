@@ -12,6 +12,14 @@ groups:
             If all nodes report this, writes are down. Start the missing voters, or recover the cluster:
             docs/operations/recovery.md#a-quorum-is-lost
 
+      - alert: QuorateAllNodesDown
+        expr: max(up{job="quorate"}) == 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: All nodes are down or can't be scraped
+          description: "Start them with their data directories: docs/operations/recovery.md"
+
       - alert: QuorateNodeDown
         expr: up{job="quorate"} == 0
         for: 1m
@@ -29,8 +37,8 @@ groups:
         annotations:
           summary: Prometheus has no targets in the job quorate
           description: >-
-            QuorateNodeDown can't fire. Check the service discovery, or put the name of your scrape job into both
-            rules.
+            QuorateNodeDown can't fire. Check the service discovery, or put the name of your scrape job into
+            these rules.
 
       - alert: QuorateLeaderFlapping
         expr: increase(quorate_leader_changes_total[10m]) > 3
@@ -57,10 +65,10 @@ groups:
   - name: quorate-data
     rules:
       - alert: QuorateStatesDiffer
-        expr: quorate_states_differ > 0
+        expr: increase(quorate_states_differ[1h]) > 0
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} and another node have different data"
+          summary: "{{ $labels.instance }} found different data on another node"
           description: "Compare them: docs/operations/recovery.md#two-nodes-have-different-states"
 
       - alert: QuorateProtocolViolation
@@ -86,7 +94,10 @@ groups:
           description: "Start the other nodes: docs/operations/recovery.md#a-node-replaced-a-damaged-journal"
 
       - alert: QuorateWritesRolledBack
-        expr: increase(quorate_rejected_writes_total[1h]) > 0
+        # A node rolls writes back when it rejoins, which may be before its first scrape.
+        expr: >-
+          increase(quorate_rejected_writes_total[1h]) > 0
+          or (quorate_rejected_writes_total > 0 unless quorate_rejected_writes_total offset 1h)
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} rolled back writes after a leader change"
@@ -104,7 +115,7 @@ groups:
   - name: quorate-jobs
     rules:
       - alert: QuorateJobFailing
-        expr: quorate_job_failed_attempts > 0
+        expr: max by (job, exported_job) (quorate_job_failed_attempts) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -114,8 +125,9 @@ groups:
             docs/guides/jobs.md#operating-jobs
 
       - alert: QuorateJobLate
-        expr: time() - quorate_job_next_run_timestamp_seconds > 3600
+        expr: time() - max by (job, exported_job) (quorate_job_next_run_timestamp_seconds) > 3600
         labels: { severity: warning }
         annotations:
           summary: "Job {{ $labels.exported_job }} is {{ $value | humanizeDuration }} late"
-          description: Start its program, or check whether the previous run hangs.
+          description: >-
+            Start its program, or check whether a run hangs. Raise the threshold if a healthy run takes over an hour.

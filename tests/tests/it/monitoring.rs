@@ -12,10 +12,11 @@ use crate::common::ready_cluster;
 
 const RULES: &str = include_str!("../../../deploy/prometheus-alerts.yaml");
 const DASHBOARD: &str = include_str!("../../../deploy/grafana-dashboard.json");
+const SCENARIOS: &str = include_str!("alert_scenarios.yaml");
 const TOKEN: &str = "token-of-the-clients";
 
 /// The words in the queries that are neither metrics nor functions.
-const OPERATORS: [&str; 7] = ["and", "or", "unless", "sum", "min", "max", "count"];
+const OPERATORS: [&str; 8] = ["and", "or", "unless", "offset", "sum", "min", "max", "count"];
 
 #[test]
 fn queries_name_only_metrics_and_labels_that_nodes_export() {
@@ -45,16 +46,21 @@ fn queries_name_only_metrics_and_labels_that_nodes_export() {
 }
 
 #[test]
-fn promtool_accepts_the_rules_and_the_queries_of_the_dashboard() {
+fn promtool_accepts_all_queries_and_the_alerts_fire_when_they_should() {
     // promtool checks queries only as part of a rule.
     let rule = |(n, query): (usize, &Query)| json!({ "record": format!("query_{n}"), "expr": query.expr.replace("$__rate_interval", "1m") });
     let rules: Vec<Value> = panels().iter().enumerate().map(rule).collect();
     let dashboard = json!({ "groups": [{ "name": "dashboard", "rules": rules }] }).to_string();
     let directory = tempfile::tempdir().unwrap();
-    for (name, text) in [("alerts", RULES), ("dashboard", &dashboard)] {
+    let files = [
+        ("check", "alerts", RULES),
+        ("check", "dashboard", &dashboard),
+        ("test", "scenarios", SCENARIOS),
+    ];
+    for (command, name, text) in files {
         let file = directory.path().join(name);
         fs::write(&file, text).unwrap();
-        let output = match Command::new("promtool").args(["check", "rules"]).arg(file).output() {
+        let output = match Command::new("promtool").args([command, "rules"]).arg(file).output() {
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 return skip("the syntax of alerts and dashboard", "promtool is not installed");
             }

@@ -1,0 +1,53 @@
+# For `promtool test rules`: how many alerts fire in each scenario.
+rule_files: [alerts]
+tests:
+  - name: one node dies, and then the other
+    interval: 1m
+    input_series:
+      - { series: 'up{job="quorate", instance="a"}', values: 0x10 }
+      - { series: 'up{job="quorate", instance="b"}', values: 1x4 0x5 }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="QuorateNodeDown", alertstate="firing"})
+        eval_time: 3m
+        exp_samples: [{ labels: '{}', value: 1 }]
+      - expr: count(ALERTS{alertname="QuorateAllNodesDown", alertstate="firing"})
+        eval_time: 3m
+        exp_samples: []
+      - expr: count(ALERTS{alertname="QuorateAllNodesDown", alertstate="firing"})
+        eval_time: 8m
+        exp_samples: [{ labels: '{}', value: 1 }]
+
+  - name: a difference is found and repaired
+    interval: 1m
+    input_series:
+      - { series: 'quorate_states_differ{job="quorate", instance="a"}', values: 0x4 1x120 }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="QuorateStatesDiffer", alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{ labels: '{}', value: 1 }]
+      - expr: count(ALERTS{alertname="QuorateStatesDiffer", alertstate="firing"})
+        eval_time: 2h
+        exp_samples: []
+
+  - name: a new pod rolls writes back before its first scrape
+    interval: 1m
+    input_series:
+      - { series: 'quorate_rejected_writes_total{job="quorate", instance="a"}', values: _x5 3x120 }
+      - { series: 'quorate_rejected_writes_total{job="quorate", instance="b"}', values: 0x125 }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="QuorateWritesRolledBack", alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{ labels: '{}', value: 1 }]
+      - expr: count(ALERTS{alertname="QuorateWritesRolledBack", alertstate="firing"})
+        eval_time: 2h
+        exp_samples: []
+
+  - name: two nodes report one failing job
+    interval: 1m
+    input_series:
+      - { series: 'quorate_job_failed_attempts{job="quorate", instance="a", exported_job="j"}', values: 2x10 }
+      - { series: 'quorate_job_failed_attempts{job="quorate", instance="b", exported_job="j"}', values: 2x10 }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="QuorateJobFailing", alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{ labels: '{}', value: 1 }]
