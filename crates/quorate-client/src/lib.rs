@@ -42,7 +42,7 @@
 //! - [`Runner`] runs your servers and background tasks, and shuts them down gracefully.
 //! - Collections return [`Error`]. The raw calls return [`ReadError`] and [`WriteError`], which convert into it.
 //!
-//! `docs/guides/clients.md` has more examples, and describes the protocol.
+//! `docs/guides/clients.md` has more examples.
 //!
 //! # Invariants
 //!
