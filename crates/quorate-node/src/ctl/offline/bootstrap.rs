@@ -33,7 +33,7 @@ enum Command {
 /// If the command refuses because a node already has a cluster, the bootstrap was complete. Then do
 /// not run it on any further directory, and start all nodes.
 ///
-///   quoratectl bootstrap abort --data-dir /var/lib/quorate
+///   quoratectl bootstrap abort --data-dir /var/lib/quorate/data
 #[derive(Debug, Args)]
 #[command(verbatim_doc_comment)]
 struct Abort {

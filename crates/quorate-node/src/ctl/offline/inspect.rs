@@ -21,8 +21,8 @@ use crate::output::{Output, print_line};
 /// To find the most complete of several data directories, compare `log`; the highest one is the
 /// newest:
 ///
-///   quoratectl inspect --data-dir /var/lib/quorate
-///   quoratectl inspect --data-dir /var/lib/quorate -o json | jq .log.tip
+///   quoratectl inspect --data-dir /var/lib/quorate/data
+///   quoratectl inspect --data-dir /var/lib/quorate/data -o json | jq .log.tip
 #[derive(Debug, Args)]
 #[command(verbatim_doc_comment)]
 pub(crate) struct Inspect {

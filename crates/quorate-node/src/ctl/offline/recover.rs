@@ -21,8 +21,8 @@ use crate::output::print_line;
 /// all other old nodes: empty their data directories and start them with `--join`.
 ///
 ///   systemctl stop quorated
-///   cp -a /var/lib/quorate /var/lib/quorate.before
-///   quoratectl recover --from-this-node --data-dir /var/lib/quorate
+///   cp -a /var/lib/quorate/data /var/lib/quorate/data.before
+///   quoratectl recover --from-this-node --data-dir /var/lib/quorate/data
 ///
 /// Ephemeral nodes recover while they run, on the node that `quoratectl status` names:
 ///
