@@ -26,7 +26,7 @@ Usage: cargo xtask campaign [PART]
   exhaust      Model checks small clusters within large bounds
   members      Simulates gossip in a cluster of 1,000 nodes
   scenarios    Runs each named scenario with 20 seeds, and `deployment` with 10,000
-  outside      Packages and documents all crates
+  outside      Builds all crates from their packages, and their documentation as on docs.rs
   platforms    Checks the oldest supported Rust, macOS and Windows, and runs the demo under wine
   deny         Checks the licenses, sources and advisories of all dependencies with cargo-deny
   workflow     Checks the GitHub workflow with actionlint
@@ -196,7 +196,9 @@ fn deny() -> Vec<Run> {
         cargo(name, &[&["deny", "--workspace", "--all-features", "check"], checks].concat(), &[])
     };
     let mut runs = vec![deny("licenses, bans and sources", &["licenses", "bans", "sources"])];
-    if succeeds(cargo_command().args(["deny", "fetch", "db"])) {
+    // The weekly run of the workflow exists for this check, so it must not be skipped there.
+    let is_required = std::env::var_os("GITHUB_ACTIONS").is_some();
+    if is_required || succeeds(cargo_command().args(["deny", "fetch", "db"])) {
         runs.push(deny("advisories", &["advisories"]));
     } else {
         suite::skip("advisories", "the advisory database cannot be fetched");

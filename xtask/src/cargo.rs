@@ -10,6 +10,7 @@ use std::process::{Command, ExitCode, Stdio};
 pub(crate) const PROJECT: &[&str] = &[
     "--workspace",
     "--exclude=quorate-examples",
+    "--exclude=simulator-examples",
     "--features=quorate-node/stores,quorate-sim/axum",
 ];
 

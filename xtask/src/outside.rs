@@ -6,9 +6,10 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
-use crate::cargo::{cargo, is_library, libraries, root, say, target};
+use crate::cargo::{cargo, cargo_command, is_library, libraries, root, say, succeeds, target};
 
-const PACKAGE: &[&str] = &["package", "--quiet", "--no-verify", "--allow-dirty", "--workspace"];
+/// Packages crates, and compiles each one from its package.
+const PACKAGE: &[&str] = &["package", "--quiet", "--allow-dirty", "--package=quorate-node"];
 
 /// The documentation of all libraries without optional features. This finds links to items that
 /// exist only with a feature.
@@ -50,8 +51,7 @@ const FEATURES: [(&str, &[&str]); 2] = [
 /// Whether all crates can be packaged and documented, and [`programs`] compile.
 pub(crate) fn run() -> bool {
     let libraries = libraries(root());
-    let document: Vec<&str> =
-        DOCUMENT.iter().copied().chain(libraries.iter().map(String::as_str)).collect();
+    let libraries: Vec<&str> = libraries.iter().map(String::as_str).collect();
     let alone = |(package, features): (&str, &[&str])| {
         features.iter().all(|feature| {
             cargo(&[
@@ -65,11 +65,21 @@ pub(crate) fn run() -> bool {
             ])
         })
     };
-    cargo(PACKAGE)
-        && cargo(&document)
+    cargo(&[PACKAGE, &libraries].concat())
+        && hosted_documentation(&libraries)
+        && cargo(&[DOCUMENT, &libraries].concat())
         && FEATURES.into_iter().all(alone)
         && programs()
         && in_copy(DOCUMENT_FEATURES)
+}
+
+/// Builds the documentation in `target/hosted`, with the options that the manifests give to docs.rs.
+fn hosted_documentation(libraries: &[&str]) -> bool {
+    let mut cargo = cargo_command();
+    cargo.args(["doc", "--quiet", "--no-deps", "--all-features"]).args(libraries);
+    // docs.rs has a nightly toolchain.
+    cargo.env("RUSTC_BOOTSTRAP", "1").env("RUSTDOCFLAGS", "-Zcrate-attr=feature(doc_cfg)");
+    succeeds(cargo.env("CARGO_TARGET_DIR", target().join("hosted")))
 }
 
 /// Whether the programs in the README, in the tutorial, on the page of each library and in `examples/` compile with
@@ -105,7 +115,8 @@ fn copy_programs(directory: &Path) -> io::Result<()> {
         copy(directory, &name, &page, &program(&page, &name)?)?;
         names.push(name);
     }
-    for entry in fs::read_dir(root().join("examples/examples"))? {
+    let examples = |package: &str| fs::read_dir(root().join(package).join("examples"));
+    for entry in examples("examples")?.chain(examples("examples/simulator")?) {
         let path = entry?.path();
         let name = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
         let program = fs::read_to_string(&path)?;

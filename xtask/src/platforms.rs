@@ -40,7 +40,10 @@ fn minimum(name: &str) -> Result<Vec<Run>, String> {
     let packages: Vec<String> = libraries(root()).into_iter().filter(|it| it != NEWER).collect();
     let packages: Vec<&str> = packages.iter().map(String::as_str).collect();
     let call = [&["check", "--keep-going", "--all-features"], &packages[..]].concat();
-    Ok(vec![Toolchain::minimum()?.cargo(name, &call)])
+    let toolchain = Toolchain::minimum()?;
+    let programs = format!("the programs on Rust {MINIMUM}");
+    let node = ["check", "--package=quorate-node", "--features=etcd,postgres,srv"];
+    Ok(vec![toolchain.cargo(name, &call), toolchain.cargo(&programs, &node)])
 }
 
 fn macos(name: &str) -> Result<Vec<Run>, String> {
@@ -62,12 +65,13 @@ fn windows_toolchain() -> Result<Toolchain, String> {
     is_installed(MINGW).then_some(toolchain).ok_or_else(|| format!("install mingw-w64 ({MINGW})"))
 }
 
-/// Checks all libraries, `quorated`, `quoratectl` and the demo. Nothing is linked.
+/// Checks all libraries, `quorated`, `quoratectl`, xtask and the demo. Nothing is linked.
 fn lints(name: &str, toolchain: &Toolchain, triple: &str) -> Run {
     let libraries = libraries(root());
     let mut call = vec!["clippy", "--keep-going", "--all-features", "--target", triple];
     call.extend(libraries.iter().map(String::as_str));
-    call.extend(["--package=quorate-node", "--package=xtask-demo", "--", "-D", "warnings"]);
+    call.extend(["--package=quorate-node", "--package=xtask", "--package=xtask-demo"]);
+    call.extend(["--", "-D", "warnings"]);
     // For Windows, this lint also reports initializers that are `const` already.
     call.extend(["-A", "clippy::missing_const_for_thread_local"]);
     toolchain.cargo(name, &call)

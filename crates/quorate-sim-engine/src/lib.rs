@@ -48,7 +48,7 @@
 //! }
 //! ```
 //!
-//! `examples/examples/simulate_machine.rs` finds a bug in a protocol, and `examples/examples/simulate_state_machine.rs`
+//! `examples/simulator/examples/simulate_machine.rs` finds a bug in a protocol, and `examples/simulator/examples/simulate_state_machine.rs`
 //! finds one in a replicated state machine.
 //!
 //! # Invariants

@@ -32,8 +32,8 @@
 //! }
 //! ```
 //!
-//! `docs/guides/testing.md` shows how to test a service. `examples/examples/simulate_machine.rs` finds a bug in a
-//! protocol, and `examples/examples/simulate_state_machine.rs` finds one in a replicated state machine.
+//! `docs/guides/testing.md` shows how to test a service. `examples/simulator/examples/simulate_machine.rs` finds a bug in a
+//! protocol, and `examples/simulator/examples/simulate_state_machine.rs` finds one in a replicated state machine.
 //!
 //! # A tour of the API
 //!

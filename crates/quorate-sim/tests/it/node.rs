@@ -7,13 +7,13 @@ use quorate_sim::service;
 use quorate_sim::service::{Me, Simulation};
 use serde::{Deserialize, Serialize};
 
-#[path = "../../../../examples/examples/address_given_twice.rs"]
+#[path = "../../../../examples/simulator/examples/address_given_twice.rs"]
 mod address_given_twice;
-#[path = "../../../../examples/examples/job_run_twice.rs"]
+#[path = "../../../../examples/simulator/examples/job_run_twice.rs"]
 mod job_run_twice;
-#[path = "../../../../examples/examples/late_payment.rs"]
+#[path = "../../../../examples/simulator/examples/late_payment.rs"]
 mod late_payment;
-#[path = "../../../../examples/examples/stale_controller.rs"]
+#[path = "../../../../examples/simulator/examples/stale_controller.rs"]
 mod stale_controller;
 
 /// The bug is found, and the fix holds.

@@ -143,6 +143,27 @@ fn manifest(folder: &Path, broken: &mut Vec<String>) {
     if table.get("lints").and_then(|lints| lints.get("workspace")).is_none() {
         broken.push(format!("{name} needs `[lints] workspace = true`"));
     }
+    if let Some(package) = table.get("package").filter(|package| package.get("publish").is_none()) {
+        published(folder, package, broken);
+    }
+}
+
+/// Checks what crates.io and docs.rs need of a published crate.
+fn published(folder: &Path, package: &toml::Value, broken: &mut Vec<String>) {
+    let has = |file: &str| folder.join(file).is_file();
+    let all_features = ["metadata", "docs", "rs", "all-features"];
+    let needs = [
+        ("a README", has("README.md") || package.get("readme").is_some()),
+        ("links to both license files", has("LICENSE-MIT") && has("LICENSE-APACHE")),
+        ("`keywords`", package.get("keywords").is_some()),
+        (
+            "`all-features` for docs.rs",
+            all_features.iter().try_fold(package, |table, key| table.get(key)).is_some(),
+        ),
+    ];
+    for (what, _) in needs.iter().filter(|(_, is_there)| !is_there) {
+        broken.push(format!("{} is published, so it needs {what}", name_of(folder)));
+    }
 }
 
 /// In the picture at the top of `docs/internals/architecture.md`, each crate must depend only on crates in lower rows.

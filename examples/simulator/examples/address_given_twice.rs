@@ -1,6 +1,6 @@
 //! Operators allocate addresses: each reads the next free address and assigns it while holding a lock. If one is
 //! paused in between, its lock expires and another operator allocates the same address.
-//! `cargo run --features simulator --example address_given_twice` finds this bug, then checks the fix.
+//! `cargo run -p simulator-examples --example address_given_twice` finds this bug, then checks the fix.
 //!
 //! The fix needs no lock: the first operator to record an address with compare-and-swap owns it.
 //!

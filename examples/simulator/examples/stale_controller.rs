@@ -1,5 +1,5 @@
 //! One of three controllers is elected. It keeps working after it has lost its lock, alongside its successor.
-//! `cargo run --features simulator --example stale_controller` finds this bug, then checks the fix.
+//! `cargo run -p simulator-examples --example stale_controller` finds this bug, then checks the fix.
 //!
 //! The fix is `Lock::run`, which cancels the work when the lock is lost. Only an action that was already in flight
 //! can still arrive late.

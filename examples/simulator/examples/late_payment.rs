@@ -1,6 +1,6 @@
 //! A service checks under a lock whether a salary has been paid, is paused, and then pays. Meanwhile its lock has
 //! expired and another instance has paid, too.
-//! `cargo run --features simulator --example late_payment` finds this bug, then checks the fix.
+//! `cargo run -p simulator-examples --example late_payment` finds this bug, then checks the fix.
 //!
 //! The fix is a fencing token: the bank rejects any call whose token is lower than one it has already seen.
 //!

@@ -1,5 +1,5 @@
 //! A replicated state machine of your own in the simulator: a bank moves money, and no fault creates any.
-//! Run it: `cargo run --features simulator --example simulate_state_machine`; with `-- --broken` it has a bug, which the simulator finds.
+//! Run it: `cargo run -p simulator-examples --example simulate_state_machine`; with `-- --broken` it has a bug, which the simulator finds.
 //!
 //! The bug: `restore` keeps the old accounts. It shows only when a replica restores a snapshot in which an
 //! account has become empty.

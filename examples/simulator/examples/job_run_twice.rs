@@ -1,6 +1,6 @@
 //! A common scheduler bug: three instances write a report at the same time of day, each under a lock. The second
 //! gets the lock after the first has finished, and writes the report again.
-//! `cargo run --features simulator --example job_run_twice` finds this bug, then checks the fix.
+//! `cargo run -p simulator-examples --example job_run_twice` finds this bug, then checks the fix.
 //!
 //! The fix records the day in the shared state before the work starts, which only one instance can do.
 //!

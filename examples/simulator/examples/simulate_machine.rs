@@ -1,5 +1,5 @@
 //! A protocol of your own in the simulator: nodes hand out numbered tickets, and no fault makes them repeat a number.
-//! Run it: `cargo run --features simulator --example simulate_machine`; with `-- --broken` it has a bug, which the simulator finds.
+//! Run it: `cargo run -p simulator-examples --example simulate_machine`; with `-- --broken` it has a bug, which the simulator finds.
 //!
 //! The run that shows the bug is reduced to its smallest plan and written as an HTML page.
 //!
