@@ -77,6 +77,9 @@ class Case(unittest.IsolatedAsyncioTestCase):
     async def asyncSetUp(self):
         asyncio.get_running_loop().set_debug(False)
         self.directory = self.enterContext(tempfile.TemporaryDirectory())
+        # A background job of a shell ignores SIGINT, and the tested programs would inherit that.
+        if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
+            signal.signal(signal.SIGINT, signal.default_int_handler)
 
     def skip_loudly(self, why):
         line = f"SKIPPED {self.id()}: {why}"
