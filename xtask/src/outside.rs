@@ -73,7 +73,7 @@ pub(crate) fn run() -> bool {
         && in_copy(DOCUMENT_FEATURES)
 }
 
-/// Builds the documentation in `target/hosted`, with the options that the manifests give to docs.rs.
+/// Builds the documentation in `target/hosted`, with all features and their labels, as on docs.rs.
 fn hosted_documentation(libraries: &[&str]) -> bool {
     let mut cargo = cargo_command();
     cargo.args(["doc", "--quiet", "--no-deps", "--all-features"]).args(libraries);

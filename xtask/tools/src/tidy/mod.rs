@@ -151,14 +151,15 @@ fn manifest(folder: &Path, broken: &mut Vec<String>) {
 /// Checks what crates.io and docs.rs need of a published crate.
 fn published(folder: &Path, package: &toml::Value, broken: &mut Vec<String>) {
     let has = |file: &str| folder.join(file).is_file();
-    let all_features = ["metadata", "docs", "rs", "all-features"];
+    let hosted =
+        |option| ["metadata", "docs", "rs", option].iter().try_fold(package, |it, key| it.get(key));
     let needs = [
         ("a README", has("README.md") || package.get("readme").is_some()),
         ("links to both license files", has("LICENSE-MIT") && has("LICENSE-APACHE")),
         ("`keywords`", package.get("keywords").is_some()),
         (
-            "`all-features` for docs.rs",
-            all_features.iter().try_fold(package, |table, key| table.get(key)).is_some(),
+            "`all-features` or `features` for docs.rs",
+            hosted("all-features").or(hosted("features")).is_some(),
         ),
     ];
     for (what, _) in needs.iter().filter(|(_, is_there)| !is_there) {
