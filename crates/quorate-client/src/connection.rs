@@ -524,10 +524,7 @@ async fn connect(address: &str, tls_ca: Option<&Path>) -> Result<Stream, DialErr
     let stream = dial(address).await?;
     quorate_core::descriptors::note(&stream);
     stream.set_nodelay(true)?;
-    // Limit the unsent bytes in the kernel: they count as sent, and pings wait behind them. Not
-    // every system supports this.
-    #[cfg(any(target_os = "linux", target_os = "android"))]
-    let _ = socket2::SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_MAX);
+    crate::platform::limit_unsent_data(&stream);
     let Some(file) = tls_ca else { return Ok(Stream::Plain(stream)) };
     let secured = quorate_tls::connect(file, stream).await;
     secured.map_err(|error| DialError::Tls(error.to_string()))
@@ -604,9 +601,6 @@ const SLOT_BYTES: usize = 16 << 10;
 
 /// How long before the caller's deadline the node must answer.
 const ANSWER_MARGIN: Duration = Duration::from_millis(50);
-
-#[cfg(any(target_os = "linux", target_os = "android"))]
-const UNSENT_MAX: u32 = 64 << 10;
 
 /// The interval between checks of a node with an overdue answer, and of a waiting call.
 const CHECK_EVERY: Duration = Duration::from_millis(500);

@@ -80,6 +80,7 @@ mod deprecated;
 mod error;
 mod failover;
 mod locks;
+mod platform;
 mod watch;
 
 pub use client::{Client, ClientBuilder, Collection, Remote, Runner, Session};

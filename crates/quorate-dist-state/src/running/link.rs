@@ -12,7 +12,7 @@ use quorate_core::{
 };
 
 use super::error::without_effect;
-use super::{Changes, Error, ErrorKind, Pools, State, runner};
+use super::{Changes, Error, ErrorKind, Pools, State, platform};
 use crate::{
     Command, Failure, LockError, NotDone, Query, Ran, ReadLevel, Revision, Seen, UnknownOutcome,
 };
@@ -157,7 +157,7 @@ pub trait Link: Clone + fmt::Debug + Send + Sync + 'static {
     ///
     /// Those of the operating system.
     fn stop_signal(&self) -> std::io::Result<BoxFuture<'static, ()>> {
-        runner::stop_signal()
+        platform::stop_signal()
     }
 
     /// Keeps the node in this process from stopping, for at most `max`, until the result is dropped.

@@ -11,6 +11,7 @@ mod error;
 mod link;
 mod locks;
 mod outside;
+mod platform;
 mod pools;
 mod queue;
 mod retries;
