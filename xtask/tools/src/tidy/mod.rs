@@ -159,7 +159,7 @@ fn published(folder: &Path, package: &toml::Value, broken: &mut Vec<String>) {
         ("`keywords`", package.get("keywords").is_some()),
         (
             "`all-features` or `features` for docs.rs",
-            hosted("all-features").or(hosted("features")).is_some(),
+            hosted("all-features").is_some() || hosted("features").is_some(),
         ),
     ];
     for (what, _) in needs.iter().filter(|(_, is_there)| !is_there) {
