@@ -12,12 +12,12 @@ use crate::layers::Layers;
 
 impl Layers {
     /// Replaces a host name in `SECTION.address` by an address of this machine. Peers and clients get the
-    /// name, unless `SECTION.advertise` is set. `look_up` returns the addresses of a name.
+    /// name, unless `SECTION.advertise` is set. `look_up` returns the address to bind for a name.
     pub(crate) fn resolve_address(
         &mut self,
         section: &str,
         port: u16,
-        look_up: impl Fn(&str) -> Vec<IpAddr>,
+        look_up: impl Fn(&str) -> IpAddr,
     ) -> Result<(), ConfigError> {
         let [address, port_name, advertise] =
             ["address", "port", "advertise"].map(|option| format!("{section}.{option}"));
@@ -41,8 +41,7 @@ impl Layers {
         if self.get(&advertise).is_none() && port != 0 {
             self.set(&advertise, format!("{text}:{port}").into(), origin)?;
         }
-        let bound = local_address(&look_up(&text));
-        self.set(&address, bound.to_string().into(), origin)
+        self.set(&address, look_up(&text).to_string().into(), origin)
     }
 }
 
@@ -53,8 +52,13 @@ fn is_host_name(text: &str) -> bool {
     !is_number && text.len() < 254 && text.chars().all(is_allowed)
 }
 
+/// The address to bind for a host name.
+pub(crate) fn address_to_bind(host: &str) -> IpAddr {
+    local_address(&addresses_of(host), |address| UdpSocket::bind((address, 0)).is_ok())
+}
+
 /// The addresses of a host name; none if the lookup fails or takes too long.
-pub(crate) fn addresses_of(host: &str) -> Vec<IpAddr> {
+fn addresses_of(host: &str) -> Vec<IpAddr> {
     let (found, addresses) = mpsc::channel();
     let name = host.to_owned();
     // A lookup cannot be stopped, so it has a thread of its own.
@@ -71,12 +75,10 @@ pub(crate) fn addresses_of(host: &str) -> Vec<IpAddr> {
 /// precedence, because nodes with different versions of IP cannot reach one another.
 ///
 /// Some systems give their own name a loopback address, which other machines cannot reach.
-fn local_address(addresses: &[IpAddr]) -> IpAddr {
+fn local_address(addresses: &[IpAddr], can_bind: impl Fn(IpAddr) -> bool) -> IpAddr {
     let is_v6 = !addresses.is_empty() && addresses.iter().all(IpAddr::is_ipv6);
     let is_local = |address: &&IpAddr| {
-        address.is_ipv6() == is_v6
-            && !address.is_loopback()
-            && UdpSocket::bind((**address, 0)).is_ok()
+        address.is_ipv6() == is_v6 && !address.is_loopback() && can_bind(**address)
     };
     let all = if is_v6 { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() };
     addresses.iter().find(is_local).copied().unwrap_or(all)
@@ -96,7 +98,8 @@ mod tests {
         layers.set_text("cluster.address", text, Origin::File)?;
         let found = addresses.iter().map(|address| address.parse().expect("an address"));
         let found: Vec<IpAddr> = found.collect();
-        layers.resolve_address("cluster", 7946, |_| found.clone())?;
+        let can_bind = |it: IpAddr| it.is_loopback() || it == Ipv4Addr::new(192, 0, 2, 7);
+        layers.resolve_address("cluster", 7946, |_| local_address(&found, can_bind))?;
         let get = |name| Some(layers.get(name)?.0.as_str()?.to_owned());
         Ok((get("cluster.address").expect("it was set"), get("cluster.advertise")))
     }
@@ -109,6 +112,8 @@ mod tests {
         for addresses in [&[][..], &["127.0.1.1"], &["192.0.2.1"]] {
             assert_eq!(resolved("us-east", addresses), Ok(("0.0.0.0".to_owned(), named.clone())));
         }
+        let found = ["127.0.1.1", "192.0.2.1", "192.0.2.7"];
+        assert_eq!(resolved("us-east", &found), Ok(("192.0.2.7".to_owned(), named.clone())));
         assert_eq!(resolved("us-east", &["2001:db8::1"]), Ok(("::".to_owned(), named)));
         assert_eq!(resolved("localhost", &[]), Ok(("127.0.0.1".to_owned(), None)));
         assert_eq!(resolved("[::1]", &[]), Ok(("::1".to_owned(), None)));

@@ -519,8 +519,8 @@ impl Config {
     pub(crate) fn from_layers(mut layers: Layers) -> Result<Self, ConfigError> {
         layers.add_implied()?;
         let (cluster, api) = (ClusterConfig::default().port, ApiConfig::default().port);
-        layers.resolve_address("cluster", cluster, host::addresses_of)?;
-        layers.resolve_address("api", api, host::addresses_of)?;
+        layers.resolve_address("cluster", cluster, host::address_to_bind)?;
+        layers.resolve_address("api", api, host::address_to_bind)?;
         let unreadable = |error: toml::de::Error| {
             ConfigError::Syntax(layers.without_secrets(&plain_error(&error.to_string())))
         };

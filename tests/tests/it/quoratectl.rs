@@ -276,7 +276,7 @@ fn an_error_names_its_cause() {
             _ => (&*address, value.to_owned()),
         };
         let mut quoratectl = Command::new(binary().with_file_name("quoratectl"));
-        quoratectl.args(["--api", api, "backup", "-"]).env(variable, &value);
+        quoratectl.args(["--api", api, "backup", "-"]).env_clear().env(variable, &value);
         let output = quoratectl.output().expect("quoratectl is built");
         let said = String::from_utf8_lossy(&output.stderr);
         assert!(said.contains(wanted) && !said.contains("panicked"), "{variable}={value}: {said}");
