@@ -12,8 +12,14 @@ use crate::cargo::{cargo, cargo_command, is_library, libraries, root, say, succe
 const PACKAGE: &[&str] = &["package", "--quiet", "--allow-dirty", "--package=quorate-node"];
 
 /// The documentation of all libraries without optional features. This finds links to items that
-/// exist only with a feature.
-const DOCUMENT: &[&str] = &["doc", "--quiet", "--no-deps", "--no-default-features"];
+/// exist only with a feature. `k8s-openapi` does not compile without an API version.
+const DOCUMENT: &[&str] = &[
+    "doc",
+    "--quiet",
+    "--no-deps",
+    "--no-default-features",
+    "--features=quorate-kubernetes/latest",
+];
 
 /// The documentation of the libraries that have features. The example programs enable the features.
 const DOCUMENT_FEATURES: &[&str] = &[
