@@ -40,15 +40,15 @@
 //!
 //! # A tour of the API
 //!
-//! Build a [`Config`], pass it to `Node::builder`, and start the node. Everything else is reached through the `Node`:
+//! Build a [`Config`], pass it to `Node::builder`, and start the node. Everything else is reached through the [`Node`]:
 //!
-//! - `node.state()` returns `State`, the handle to the key-value store. It reads and writes bytes, and offers
+//! - `node.state()` returns [`State`], the handle to the key-value store. It reads and writes bytes, and offers
 //!   compare-and-swap, [`Transaction`]s and watches. You can use it on any node; requests are forwarded to the leader.
-//! - `state.collection::<T>(prefix)` returns a `Collection` of serde values, with atomic updates and safe retries. A
-//!   `Mirror` caches a collection locally, and `Collection::register` publishes a value for service discovery.
-//! - `state.lock(name, ttl)` returns a `Lock` guard that renews itself and carries a [`FencingToken`].
-//! - `node.job(name)` returns a `Job`, which runs on one node at a time. `node.failover()` returns `Failover`, which
-//!   makes one node the primary and replaces it when it fails.
+//! - `state.collection::<T>(prefix)` returns a [`Collection`] of serde values, with atomic updates and safe retries. A
+//!   [`Mirror`] caches a collection locally, and `Collection::register` publishes a value for service discovery.
+//! - `state.lock(name, ttl)` returns a [`Lock`] guard that renews itself and carries a [`FencingToken`].
+//! - `node.job(name)` returns a [`Job`], which runs on one node at a time. `node.failover()` returns [`Failover`],
+//!   which makes one node the primary and replaces it when it fails.
 //! - `node.machine()` accesses your own replicated [`StateMachine`], if you passed one to the builder.
 //! - `node.cluster()` lists and changes the members. `node.leadership()`, `node.status()` and `node.events()` let you
 //!   observe the node.
@@ -78,6 +78,17 @@
 //!   from then on.
 //!
 //! The invariants of each protocol are listed in the crate that implements it.
+//!
+#![cfg_attr(
+    not(feature = "tokio"),
+    doc = "[`Collection`]: #cargo-features
+[`Failover`]: #cargo-features
+[`Job`]: #cargo-features
+[`Lock`]: #cargo-features
+[`Mirror`]: #cargo-features
+[`Node`]: #cargo-features
+[`State`]: #cargo-features"
+)]
 
 /// Compiles the examples in the manual.
 #[cfg(all(doctest, feature = "tokio"))]
