@@ -122,7 +122,10 @@ fn a_locked_command_ends_with_everything_that_it_started() {
                         .contains("exec 3>")
                 };
                 // The holder comes last, because the others end with it.
-                send("KILL", &all.into_iter().rev().filter(is_matched).collect::<Vec<_>>());
+                let matched: Vec<u32> = all.into_iter().rev().filter(is_matched).collect();
+                // Otherwise the shell could exit with its children, before its own signal arrives.
+                send("STOP", &matched);
+                send("KILL", &matched);
             }
             "the loss of the lock" => cluster.kill(0),
             _ => {}
