@@ -48,6 +48,9 @@ impl Crates {
     /// Adds the facts about `item`, which programs reach as `path`, and about all that it contains.
     fn describe(&self, path: &str, item: Item<'_>, facts: &mut BTreeSet<String>) {
         let (kind, inner) = item.kind();
+        if kind == "module" && is_exempt(path) {
+            return;
+        }
         let details = match kind {
             "function" => item.render(&serde_json::json!([
                 inner["header"]["is_async"],
@@ -206,6 +209,12 @@ impl<'a> Item<'a> {
             _ => String::new(),
         }
     }
+}
+
+/// Whether the module at `path` only connects the workspace's own crates, so that programs can't rely
+/// on it. An item in it is still described under any other path that exports it.
+fn is_exempt(path: &str) -> bool {
+    path.ends_with("::internal") || path == "quorate_tokio::driver"
 }
 
 fn array(json: &Value) -> std::slice::Iter<'_, Value> {

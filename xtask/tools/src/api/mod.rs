@@ -1,7 +1,8 @@
 //! Compares the public API with that of an earlier release, from rustdoc's JSON of both.
 //!
 //! `cargo-semver-checks` looks at one crate at a time, so it takes an item that has moved to another crate for removed.
-//! This comparison follows re-exports through the workspace, and includes hidden items.
+//! This comparison follows re-exports through the workspace, and includes hidden items. Only the `internal` modules
+//! and `quorate_tokio::driver` are exempt.
 
 mod facts;
 
@@ -102,6 +103,35 @@ mod tests {
         let moved = format!("mod private {{ {RELEASED} }} pub use private::*;");
         let moved = facts(&moved, "#[doc(hidden)] pub use back::*; pub fn new() {}");
         assert_eq!(broken(&facts("", RELEASED), &moved, ""), [""; 0]);
+    }
+
+    /// The facts about the crate `name`, whose `module` has the items of `RELEASED`.
+    fn facts_with_module(name: &str, module: &str, exports: &str) -> BTreeSet<String> {
+        let attribute = format!("#![crate_name = \"{name}\"]");
+        facts("", &format!("{attribute} pub mod {module} {{ {RELEASED} }} {exports}"))
+    }
+
+    #[test]
+    fn only_internal_modules_and_the_tokio_driver_are_exempt() {
+        for (name, module, is_exempt) in [
+            ("quorate_raft", "internal", true),
+            ("quorate_tokio", "driver", true),
+            ("quorate_raft", "driver", false),
+            ("quorate_raft", "internals", false),
+        ] {
+            let facts = facts_with_module(name, module, "");
+            let is_covered =
+                facts.iter().any(|fact| fact.contains(module) || fact.contains("Node"));
+            assert_eq!(is_covered, !is_exempt, "{name}::{module}: {facts:?}");
+        }
+    }
+
+    #[test]
+    fn an_internal_item_is_covered_where_it_is_exported_again() {
+        for exports in ["pub use internal::Node;", "pub use internal::*;"] {
+            let facts = facts_with_module("front", "internal", exports);
+            assert!(facts.iter().any(|fact| fact.starts_with("front::Node::start")), "{facts:?}");
+        }
     }
 
     #[test]
