@@ -6,5 +6,6 @@ mod fence;
 mod locks;
 mod migration;
 mod proxy;
+mod released;
 mod state;
 mod tls;

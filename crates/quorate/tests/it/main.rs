@@ -13,6 +13,7 @@ mod offline;
 mod one_node_down;
 mod reads;
 mod released;
+mod released_ephemeral;
 mod running;
 mod separate_fates;
 mod session_keys;

@@ -19,7 +19,7 @@ use crate::test_node::{TestNode, id};
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// A copy of the directory that `release` wrote.
-fn directory(release: &str) -> TempDir {
+pub(crate) fn directory(release: &str) -> TempDir {
     let copy = tempfile::tempdir().expect("a directory");
     let kept = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(release);
     for file in kept.read_dir().expect("it is there") {
@@ -58,7 +58,7 @@ async fn count(state: &State, seq: u64) -> Reply {
     state.write(Command { tag, op }).await.expect("a cluster of one takes a write").reply
 }
 
-async fn value(state: &State, key: &str) -> Option<String> {
+pub(crate) async fn value(state: &State, key: &str) -> Option<String> {
     let item = state.get(key.to_owned()).await.expect("a cluster of one answers")?;
     Some(String::from_utf8(item.value.to_vec()).expect("it is text"))
 }
