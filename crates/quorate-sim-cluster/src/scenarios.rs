@@ -19,7 +19,9 @@ pub struct Scenario {
     pub story: &'static str,
     /// The result that every run must show, besides that no invariant breaks.
     pub shows: &'static str,
-    /// What the cluster simulator lacks to run this scenario.
+    /// Always `None`.
+    #[doc(hidden)]
+    #[deprecated(note = "every scenario can run, so this is always `None`")]
     pub awaits: Option<&'static str>,
     /// The default number of nodes.
     pub nodes: u8,
@@ -36,8 +38,6 @@ enum Kind {
     },
     /// Random faults, as in a campaign.
     Drawn(fn() -> Profile),
-    /// The scenario cannot run yet.
-    Nothing,
 }
 
 /// All scenarios, in the order of the list for users.
@@ -53,33 +53,17 @@ impl Scenario {
         SCENARIOS.iter().find(|scenario| scenario.name == name)
     }
 
-    /// A campaign profile of this scenario with `nodes` nodes; `None` if it cannot run yet.
+    /// A campaign profile of this scenario with `nodes` nodes. It is never `None`.
     #[must_use]
     pub fn profile(&'static self, nodes: u8) -> Option<Profile> {
-        match self.kind {
-            Kind::Told { .. } => Some(Profile { scenario: Some((self, nodes)), ..Profile::long() }),
-            Kind::Drawn(draw) => {
-                let mut profile = draw();
-                profile.set_nodes(nodes);
-                Some(profile)
-            }
-            Kind::Nothing => None,
-        }
+        Some(self.profile_for(nodes))
     }
 
-    /// The plan of `seed` with `nodes` nodes; `None` if the scenario cannot run yet. The plan has
-    /// another seed, with settings that fit the scenario.
+    /// The plan of `seed` with `nodes` nodes. It is never `None`. The plan has another seed, with
+    /// settings that fit the scenario.
     #[must_use]
     pub fn plan(&'static self, seed: u64, nodes: u8) -> Option<Plan<KvOperation>> {
-        match self.kind {
-            Kind::Told { tell, fits, .. } => {
-                let mut script = Script::new(self.name, seed, nodes, fits);
-                tell(&mut script);
-                Some(script.finish())
-            }
-            Kind::Drawn(_) => Some(self.profile(nodes)?.plan(seed)),
-            Kind::Nothing => None,
-        }
+        Some(self.plan_for(seed, nodes))
     }
 
     /// Runs the plan of `seed` and checks its results.
@@ -88,18 +72,39 @@ impl Scenario {
     ///
     /// The broken invariant, or the result that is missing.
     pub fn try_out(&'static self, seed: u64, nodes: u8) -> Result<(), String> {
-        let Some((plan, profile)) = self.plan(seed, nodes).zip(self.profile(nodes)) else {
-            return Ok(());
-        };
-        let run = ScenarioRun::of(&plan, &profile);
+        let plan = self.plan_for(seed, nodes);
+        let run = ScenarioRun::of(&plan, &self.profile_for(nodes));
         match (&run.outcome.failure, self.kind) {
             (Some(failure), _) => Err(format!("{}: {}", failure.invariant, failure.message)),
             (None, Kind::Told { check, .. }) => check(&run),
-            (None, Kind::Drawn(_) | Kind::Nothing) => Ok(()),
+            (None, Kind::Drawn(_)) => Ok(()),
+        }
+    }
+
+    fn profile_for(&'static self, nodes: u8) -> Profile {
+        match self.kind {
+            Kind::Told { .. } => Profile { scenario: Some((self, nodes)), ..Profile::long() },
+            Kind::Drawn(draw) => {
+                let mut profile = draw();
+                profile.set_nodes(nodes);
+                profile
+            }
+        }
+    }
+
+    fn plan_for(&'static self, seed: u64, nodes: u8) -> Plan<KvOperation> {
+        match self.kind {
+            Kind::Told { tell, fits, .. } => {
+                let mut script = Script::new(self.name, seed, nodes, fits);
+                tell(&mut script);
+                script.finish()
+            }
+            Kind::Drawn(_) => self.profile_for(nodes).plan(seed),
         }
     }
 }
 
+#[expect(deprecated, reason = "programs of earlier releases still read `awaits`")]
 const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "formation",
@@ -172,22 +177,6 @@ const SCENARIOS: &[Scenario] = &[
         awaits: None,
         nodes: 5,
         kind: Kind::Told { tell: disaster, fits: is_plain, check: recovers },
-    },
-    Scenario {
-        name: "multi-master",
-        story: "Several nodes accept writes during a network partition.",
-        shows: "all nodes reach the same state, and no write is lost",
-        awaits: Some("multi-master workload"),
-        nodes: 5,
-        kind: Kind::Nothing,
-    },
-    Scenario {
-        name: "locks",
-        story: "Owners of locks crash, stall and return.",
-        shows: "fencing tokens increase, and no write with an old token succeeds",
-        awaits: Some("separate plan for locks"),
-        nodes: 5,
-        kind: Kind::Nothing,
     },
     Scenario {
         name: "disk",

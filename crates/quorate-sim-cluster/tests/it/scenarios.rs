@@ -1,6 +1,6 @@
 //! Runs each named scenario with several seeds; `SEEDS` sets their number.
 
-use quorate_sim_cluster::{KvOperation, Profile, Scenario, scenarios};
+use quorate_sim_cluster::{KvOperation, Outcome, Profile, Scenario, scenarios};
 use quorate_sim_engine::{FaultKind, Plan};
 
 fn shows_what_it_must(name: &str) {
@@ -19,13 +19,9 @@ macro_rules! each {
         $(#[test] fn $test() { shows_what_it_must($name); })*
 
         #[test]
-        fn every_scenario_has_a_test_or_awaits_a_feature() {
-            let supported: Vec<&str> = vec![$($name),*];
-            for scenario in scenarios() {
-                let can = scenario.plan(1, scenario.nodes).is_some();
-                assert_eq!(can, scenario.awaits.is_none(), "{}", scenario.name);
-                assert_eq!(can, supported.contains(&scenario.name), "{}", scenario.name);
-            }
+        fn every_scenario_has_a_test() {
+            let names: Vec<&str> = scenarios().iter().map(|scenario| scenario.name).collect();
+            assert_eq!(names, [$($name),*]);
         }
     };
 }
@@ -47,7 +43,7 @@ each! {
 
 #[test]
 fn scenarios_run_with_other_numbers_of_nodes() {
-    for scenario in scenarios().iter().filter(|scenario| scenario.awaits.is_none()) {
+    for scenario in scenarios() {
         for nodes in [1, 2, 3, 7] {
             let plan = scenario.plan(5, nodes).unwrap();
             assert_eq!((plan.nodes, scenario.plan(5, nodes).as_ref()), (nodes, Some(&plan)));
@@ -66,7 +62,12 @@ fn random_scenarios_inject_all_faults_of_their_kind() {
         let scenario = Scenario::named(name).unwrap();
         let profile = scenario.profile(scenario.nodes).unwrap();
         let mut seeds = 0..60;
-        let summary = quorate_sim_cluster::run_seeds(&profile, || seeds.next(), |_| true);
+        let check = |outcome: &Outcome| {
+            let failure = outcome.failure.as_ref().map(|failure| &failure.message);
+            assert_eq!(failure, None, "{name}, seed {}", outcome.seed);
+            true
+        };
+        let summary = quorate_sim_cluster::run_seeds(&profile, || seeds.next(), check);
         for kind in FaultKind::supported().filter(|kind| kind.id().starts_with(letter)) {
             assert!(summary.tally.faults.of(kind) > 0, "{name}: {} never struck", kind.id());
         }

@@ -19,7 +19,7 @@ pub(super) enum Chosen {
     Deployment,
 }
 
-/// The scenario with this name, if it is supported.
+/// The scenario with this name.
 pub(super) fn scenario(name: &str) -> Result<Chosen, String> {
     if name == deployment::NAME {
         return Ok(Chosen::Deployment);
@@ -34,10 +34,7 @@ pub(super) fn scenario(name: &str) -> Result<Chosen, String> {
     };
     let scenario = Scenario::named(name)
         .ok_or_else(|| format!("unknown scenario `{name}`; choose one of {}", known()))?;
-    match scenario.awaits {
-        Some(part) => Err(format!("`{name}` cannot run: the cluster simulator has no {part}")),
-        None => Ok(Chosen::Cluster(scenario)),
-    }
+    Ok(Chosen::Cluster(scenario))
 }
 
 /// Parses the number of nodes.
@@ -52,11 +49,8 @@ pub(super) fn list() -> ExitCode {
     let mut table = Table::new();
     table.load_preset(presets::NOTHING);
     for scenario in scenarios() {
-        let shows = match scenario.awaits {
-            Some(part) => format!("n/a: the cluster simulator has no {part}"),
-            None => format!("shows that {}", scenario.shows),
-        };
-        table.add_row([scenario.name, &format!("{}\n{shows}", scenario.story)]);
+        let about = format!("{}\nshows that {}", scenario.story, scenario.shows);
+        table.add_row([scenario.name, &about]);
     }
     table.add_row([deployment::NAME, deployment::ABOUT]);
     say(&table.to_string());
