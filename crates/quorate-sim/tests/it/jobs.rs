@@ -5,15 +5,21 @@ use std::time::Duration;
 
 use quorate::jobs::{Missed, Run};
 use quorate::{Config, LockService, State};
-use quorate_sim::service;
-use quorate_sim::service::{Outside, Simulation};
+use quorate_sim::service::{Me, Outside, Simulation};
+use quorate_sim::{Plan, service};
 use tokio::time::sleep;
 
-use crate::scene::{FOREVER, at, node, note, now, play};
+use crate::scene::{
+    FOREVER, at, correct_wall_clock, drift_max, nanos, node, note, now, play, wall_clock,
+};
 
 /// The effects of the job outside of its cluster.
 #[derive(Debug, Default)]
 struct Months {
+    /// The most that any process's wall clock has been ahead, in milliseconds.
+    lead_ms: u64,
+    /// `None` until the faults have ended.
+    recovery: Option<Recovery>,
     /// The keys of the steps that have returned.
     finished: BTreeSet<String>,
     /// Each due time, in milliseconds, once the last step of its run has returned.
@@ -24,12 +30,26 @@ struct Months {
     forgotten: u32,
 }
 
+/// The progress of the job since the faults ended. Times are in milliseconds.
+#[derive(Debug, Default)]
+struct Recovery {
+    /// The latest due time that had been paid by then.
+    paid_up_to: u64,
+    /// For how long the job has not run, without the due times that it had already paid early.
+    pause: u64,
+    /// The longest `pause` that the job may take at this point; see [`pause_max`].
+    pause_max: u64,
+}
+
 impl Months {
     fn begin(&mut self, key: &str) {
         self.repeated += u32::from(self.finished.contains(key));
     }
 
     fn pay(&mut self, due: u64) {
+        if let Some(recovery) = &mut self.recovery {
+            recovery.pause = 0;
+        }
         match self.paid.last() {
             // The node died before it could record the end of the run.
             Some(last) if *last == due => {}
@@ -40,9 +60,74 @@ impl Months {
             None => self.paid.push(due),
         }
     }
+
+    fn end_faults(&mut self) {
+        let paid_up_to = self.paid.iter().copied().max().unwrap_or(0);
+        self.recovery = Some(Recovery { paid_up_to, ..Recovery::default() });
+    }
+
+    /// Notes that the time for `due` has really come.
+    fn reach(&mut self, due: u64, drift_ms: u64) {
+        let Some(recovery) = &mut self.recovery else { return };
+        if !self.paid.contains(&due) {
+            recovery.pause += PERIOD_MS;
+        }
+        recovery.pause_max = pause_max(self.lead_ms, drift_ms);
+    }
+
+    fn is_pause_bounded(&self) -> bool {
+        self.recovery.as_ref().is_none_or(|recovery| recovery.pause <= recovery.pause_max)
+    }
+
+    /// Whether the job has moved past every due time that it paid during the faults.
+    fn has_moved_on(&self) -> bool {
+        let Some(recovery) = &self.recovery else { return false };
+        self.paid.last().is_some_and(|due| *due > recovery.paid_up_to)
+    }
 }
 
+/// The bound of `docs/guides/jobs.md` on a pause after the clocks have been corrected.
+///
+/// A clock that was `lead_ms` ahead has moved the job's record at most that far into the future. The
+/// due times up to there have either run early, which doesn't count as a pause here, or were skipped.
+/// Skipped ones still run, except in the last minute, because the job tolerates clocks that differ
+/// by that much.
+fn pause_max(lead_ms: u64, drift_ms: u64) -> u64 {
+    const TOLERATED_MS: u64 = 60_000;
+    lead_ms.min(TOLERATED_MS) + drift_ms + RECOVERY_MS
+}
+
+/// The time that the simulator gives any service to recover from its faults. Here it covers an
+/// election, the takeover of the job or its next look at the clock, and the backoff before a retry.
+const RECOVERY_MS: u64 = 30_000;
+
+/// The simulator sets a wall clock at most this far ahead.
+const LEAD_MAX_MS: u64 = 600_000;
+
 const PERIOD_MS: u64 = 2_000;
+
+/// Reports how far the wall clock of this process is ahead. It looks as often as the process wakes.
+async fn report_lead(outside: Outside<Months>) {
+    let mut reported = 0;
+    loop {
+        let lead_ms = wall_clock().saturating_sub(correct_wall_clock());
+        if lead_ms > reported {
+            reported = lead_ms;
+            outside.tell(move |months| months.lead_ms = months.lead_ms.max(lead_ms));
+        }
+        sleep(Duration::from_millis(5)).await;
+    }
+}
+
+/// Reports each due time when it really comes.
+async fn keep_time(me: Me<Months>) {
+    loop {
+        let due = correct_wall_clock() / PERIOD_MS * PERIOD_MS;
+        let drift_ms = drift_max();
+        me.outside().tell(move |months| months.reach(due, drift_ms));
+        sleep(Duration::from_millis(PERIOD_MS)).await;
+    }
+}
 
 async fn payroll(run: Run<State>, outside: Outside<Months>) -> Result<(), quorate::jobs::RunError> {
     for step in ["export", "pay"] {
@@ -62,6 +147,7 @@ async fn payroll(run: Run<State>, outside: Outside<Months>) -> Result<(), quorat
 
 fn payrolls() -> Simulation<Months> {
     service(3, Months::default, |me| async move {
+        tokio::spawn(report_lead(me.outside()));
         let node = me.node(Config::builder().enable_state().build()?).await?;
         let outside = me.outside();
         let job = node.job("payroll").cron("*/2 * * * * *", "Europe/Berlin").missed(Missed::All);
@@ -85,11 +171,46 @@ fn no_due_time_is_forgotten_and_no_finished_step_repeated() {
     assert!(hunt.found.is_none(), "{hunt}");
 }
 
-/// A clock that is ahead runs later due times first, so their order is not checked.
+fn payrolls_with_wrong_clocks() -> Simulation<Months> {
+    payrolls()
+        .clients(1, keep_time)
+        .after_faults(Months::end_faults)
+        .always("a pause stays within its bound", Months::is_pause_bounded)
+        .finally("the job moves on to new due times", Months::has_moved_on)
+}
+
+/// The faults of `seed`, followed by enough time for the slowest clock to reach any due time that a
+/// fast one has run early. A run still ends as soon as its `finally` conditions hold.
+fn plan_with_time_to_catch_up(seed: u64) -> Plan<()> {
+    // Only a failed run hands out its plan, so this one fails at its first step.
+    let failing = payrolls_with_wrong_clocks().always("fails", |_| false).minimise_runs(0);
+    let plan = failing.seeds(seed..seed + 1).found.expect("the run fails").whole;
+    let drift_ms = LEAD_MAX_MS / 10;
+    let lasting_ms = LEAD_MAX_MS + pause_max(LEAD_MAX_MS, drift_ms);
+    Plan { calm_lasting: nanos(lasting_ms), ..plan }
+}
+
+/// A clock that is ahead runs later due times first, so their order is not checked. Afterwards the
+/// job may pause, but only for [`pause_max`].
 #[test]
 fn no_finished_step_is_repeated_whatever_the_clocks_say() {
-    let hunt = payrolls().seeds(seeds(20));
-    assert!(hunt.found.is_none(), "{hunt}");
+    for seed in seeds(20) {
+        let hunt = payrolls_with_wrong_clocks().plan(plan_with_time_to_catch_up(seed));
+        assert!(hunt.found.is_none(), "seed {seed}: {hunt}");
+    }
+}
+
+/// Long pauses are too rare to leave to a few random seeds. In these two, a fast clock has moved the
+/// job's record ahead by about one minute and by three minutes.
+#[test]
+fn a_job_resumes_within_its_bound_after_a_fast_clock() {
+    for seed in [10, 26] {
+        let plan = plan_with_time_to_catch_up(seed);
+        let usual_end = plan.calm_at + nanos(RECOVERY_MS);
+        let hunt = payrolls_with_wrong_clocks().plan(plan);
+        assert!(hunt.found.is_none(), "seed {seed}: {hunt}");
+        assert!(hunt.nanos > usual_end.into(), "seed {seed} no longer pauses the job: {hunt}");
+    }
 }
 
 #[test]

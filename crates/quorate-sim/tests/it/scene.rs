@@ -17,6 +17,9 @@ pub(crate) const FOREVER: Duration = Duration::from_secs(10_000);
 /// What the clock of a simulated machine shows when a run begins.
 const BOOTED_MS: u64 = 1_000;
 
+/// The date at which a run begins, in milliseconds since 1970.
+const STARTED_MS: u64 = 1_767_225_600_000;
+
 /// What the processes reported: the time in milliseconds, the process, and a text.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Notes(Arc<Mutex<Vec<(u64, usize, String)>>>);
@@ -45,6 +48,22 @@ pub(crate) fn note(me: &Actor, text: &str) {
 /// The milliseconds since the run began.
 pub(crate) fn now() -> u64 {
     BootClock.now().as_nanos() / 1_000_000 - BOOTED_MS
+}
+
+/// What this machine's wall clock shows, in milliseconds since 1970.
+pub(crate) fn wall_clock() -> u64 {
+    quorate_core::millis(quorate_core::since_1970())
+}
+
+/// What this machine's wall clock would show if nobody had set it wrong. It still drifts.
+pub(crate) fn correct_wall_clock() -> u64 {
+    STARTED_MS + now()
+}
+
+/// The most by which two clocks can have drifted apart so far, in milliseconds. The simulator makes
+/// each clock up to 5 % fast or slow, even after the faults have ended.
+pub(crate) fn drift_max() -> u64 {
+    now() / 10
 }
 
 pub(crate) async fn at(millis: u64) {
