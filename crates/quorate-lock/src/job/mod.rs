@@ -95,7 +95,7 @@ impl<S: LockService + Clone + 'static> Job<S> {
     }
 
     /// Runs the job once in each `period`, counted from the start of its last run. The first run begins at
-    /// once.
+    /// once. A retry doesn't wait for the period, and a clock that is ahead starts a run early.
     pub const fn every(mut self, period: Duration) -> Self {
         self.every = Some(period);
         self
