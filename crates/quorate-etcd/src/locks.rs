@@ -15,7 +15,11 @@ use crate::servers::Servers;
 
 /// Locks in an etcd cluster. Clones share their connections.
 ///
-/// All calls go to one server. If it does not answer within 100 ms, they go to the next one.
+/// All calls go to one server. If it does not respond within 100 ms, they go to the next one. A pending call is
+/// sent again every 500 ms, so if etcd's leader hangs, the call succeeds soon after the election of the next one.
+///
+/// The final write of `try_lock` and `compare_and_swap` is not idempotent, so it is sent only once. If a server begins to
+/// hang at that very step, the call ends after 5 s with an unknown outcome.
 #[derive(Debug, Clone)]
 pub struct EtcdLocks {
     servers: Servers,
@@ -38,7 +42,10 @@ impl EtcdLocks {
         servers.map(|servers| Self { servers }).map_err(Unanswered::Refused)
     }
 
-    /// Sends a request that more than one server may carry out.
+    /// Sends a request that etcd may carry out several times, even after this call has returned.
+    ///
+    /// Reads and watches change nothing. Renewing or revoking a lease is idempotent, and so is a release, because it
+    /// names the revision of its lock. A repeated grant leaves a spare lease, which never gets a key and expires.
     async fn call<Q, A>(&self, path: &'static str, request: Q) -> Result<A, Unanswered>
     where
         Q: prost::Message + Clone + 'static,

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures_util::future::select_ok;
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
 
 use crate::api::{CallError, Connection};
 
@@ -61,8 +62,11 @@ impl Servers {
         answer
     }
 
-    /// Makes a call that may take effect more than once. The server that answered last gets it first, and
-    /// one more server after each [`NEXT_AFTER`] without an answer. The first answer counts.
+    /// Makes a call that may take effect more than once, and repeats it every [`REPEAT_AFTER`] while it is pending.
+    /// The first response counts. The caller must set a timeout.
+    ///
+    /// Followers forward requests to their leader. If that one hangs, the requests are lost, and etcd reports it only
+    /// after 7 s, long after it has elected a new leader. Earlier attempts stay open, because etcd may just be slow.
     ///
     /// # Errors
     ///
@@ -71,10 +75,24 @@ impl Servers {
     where
         F: Future<Output = Result<T, E>>,
     {
+        let mut attempts = FuturesUnordered::new();
+        loop {
+            attempts.push(self.ask_in_turn(&call));
+            if let Ok(Some(answer)) = tokio::time::timeout(REPEAT_AFTER, attempts.next()).await {
+                return answer;
+            }
+        }
+    }
+
+    /// Sends a call to the server that answered last, and to one more server after each [`NEXT_AFTER`] without a
+    /// response. Fails only when it has failed on every server.
+    async fn ask_in_turn<T, E, F>(&self, call: &impl Fn(Connection) -> F) -> Result<T, E>
+    where
+        F: Future<Output = Result<T, E>>,
+    {
         let Shared { connections, current } = &*self.0;
         let first = current.load(Ordering::Relaxed);
         let order = (first..connections.len()).chain(0..first);
-        let call = &call;
         let calls = order.zip(0..).map(|(server, turn)| {
             Box::pin(async move {
                 if turn > 0 {
@@ -97,12 +115,16 @@ impl Servers {
 /// role if its lock is extended within 400 ms.
 const NEXT_AFTER: Duration = Duration::from_millis(100);
 
+/// How long a call may be pending before it is sent again: half of etcd's default election timeout. An overloaded etcd
+/// thus gets each call at most ten times per server within the timeout of 5 s.
+const REPEAT_AFTER: Duration = Duration::from_millis(500);
+
 #[cfg(test)]
 mod tests {
     use std::future::pending;
 
     use quorate_failover::FailoverPolicy;
-    use tokio::time::Instant;
+    use tokio::time::{Instant, sleep, timeout, timeout_at};
     use tonic::codegen::http::uri::PathAndQuery;
 
     use super::*;
@@ -110,9 +132,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn calls_leave_a_silent_server_and_stay_with_the_next_one() {
-        // Nothing connects to these addresses.
-        let urls = (1..4).map(|port| format!("http://127.0.0.1:{port}"));
-        let servers = Servers::new(urls).expect("three addresses");
+        let servers = three_servers();
         let asked = AtomicUsize::new(0);
         let began = Instant::now();
         let answer = servers.ask(async |_| match asked.fetch_add(1, Ordering::Relaxed) {
@@ -137,6 +157,51 @@ mod tests {
         assert_eq!(refused, Err("no leader".to_owned()));
     }
 
+    fn three_servers() -> Servers {
+        // Nothing connects to these addresses.
+        let urls = (1..4).map(|port| format!("http://127.0.0.1:{port}"));
+        Servers::new(urls).expect("three addresses")
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_call_that_a_hanging_leader_has_swallowed_reaches_the_next_leader() {
+        let servers = three_servers();
+        let elected = Instant::now() + Duration::from_millis(1_750);
+        let answer = servers.ask(async |_| {
+            if Instant::now() < elected {
+                pending::<()>().await;
+            }
+            Ok::<_, String>("from the next leader")
+        });
+        let answer = timeout_at(elected + Duration::from_millis(500), answer).await;
+        assert_eq!(answer, Ok(Ok("from the next leader")));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_response_counts_although_the_call_was_repeated() {
+        let servers = three_servers();
+        let asked = AtomicUsize::new(0);
+        let answer = servers.ask(async |_| {
+            let number = asked.fetch_add(1, Ordering::Relaxed);
+            sleep(Duration::from_millis(4_900)).await;
+            Ok::<_, String>(number)
+        });
+        assert_eq!(timeout(Duration::from_secs(5), answer).await, Ok(Ok(0)));
+        assert_eq!(asked.load(Ordering::Relaxed), 30, "ten times to each server");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_call_that_is_not_idempotent_is_not_repeated_while_it_is_pending() {
+        let servers = three_servers();
+        let asked = AtomicUsize::new(0);
+        let answer = servers.ask_once(async |_| {
+            asked.fetch_add(1, Ordering::Relaxed);
+            pending::<Result<(), CallError>>().await
+        });
+        assert!(timeout(Duration::from_secs(5), answer).await.is_err());
+        assert_eq!(asked.load(Ordering::Relaxed), 1);
+    }
+
     #[tokio::test]
     async fn only_addresses_for_plain_http_are_accepted() {
         for (url, expected) in [
@@ -153,8 +218,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_call_is_repeated_only_if_it_was_not_sent() {
-        let urls = (1..4).map(|port| format!("http://127.0.0.1:{port}"));
-        let servers = Servers::new(urls).expect("three addresses");
+        let servers = three_servers();
         let asked = AtomicUsize::new(0);
         let answer = servers.ask_once(async |mut server: Connection| {
             asked.fetch_add(1, Ordering::Relaxed);
