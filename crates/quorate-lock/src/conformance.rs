@@ -3,13 +3,21 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorate_core::{BootClock, Clock as _, FencingToken, LockService, Unanswered, certain};
+use quorate_core::{Asked, BootClock, Clock as _, FencingToken, LockService, Unanswered, certain};
+
+use crate::repeat;
 
 /// The TTL of locks that must not expire during the suite.
 const LONG_TTL: Duration = Duration::from_secs(600);
 
 /// The TTL of locks that the suite lets expire. etcd grants no shorter lease.
 const SHORT_TTL: Duration = Duration::from_secs(2);
+
+/// How long a caller offers to wait for a change. A correct store wakes it much earlier.
+const LONG_WAIT: Duration = Duration::from_secs(60);
+
+/// How long [`patiently`] repeats a call.
+const PATIENCE: Duration = Duration::from_secs(30);
 
 /// How often each race is repeated.
 const ROUNDS: usize = 20;
@@ -78,14 +86,17 @@ impl<'a> Pair<'a> {
 
     /// Lets four owners race for a lock. Returns the token of the winner, if there is one.
     async fn contend(self, name: &'a str) -> Result<Option<FencingToken>, String> {
-        let answers = self.race(|service, owner| service.try_lock(name, owner, LONG_TTL)).await?;
+        let try_lock = |service: &'a dyn LockService, owner| {
+            patiently(move || service.try_lock(name, owner, LONG_TTL))
+        };
+        let answers = self.race(try_lock).await?;
         let mut winners =
             answers.into_iter().filter_map(|(owner, token)| Some((owner.to_owned(), token?)));
         let Some(winner) = winners.next() else { return Ok(None) };
         expect(winners.next().is_none(), "two racing callers got the same lock")?;
         let token = winner.1;
         expect(
-            ok(self.other.holder(name).await)? == Some(winner),
+            ok(patiently(|| self.other.holder(name)).await)? == Some(winner),
             "the winner of a race is the holder",
         )?;
         Ok(Some(token))
@@ -95,6 +106,12 @@ impl<'a> Pair<'a> {
 /// An answer, or the reason why there is none.
 fn ok<T>(answer: Result<T, Unanswered>) -> Result<T, String> {
     answer.map_err(|error| error.to_string())
+}
+
+/// Repeats an idempotent call while its outcome is unknown. A store may derive its timeouts from the shortest TTL, so
+/// while a short lock is held, even a brief stall of the test's machine can leave a call unanswered.
+async fn patiently<'a, T>(call: impl Fn() -> Asked<'a, T>) -> Result<T, Unanswered> {
+    repeat(PATIENCE, call).await
 }
 
 fn expect(is_met: bool, rule: &str) -> Result<(), String> {
@@ -236,13 +253,14 @@ async fn lifetimes(pair: Pair<'_>, prefix: &str) -> Result<(), String> {
 async fn expiry(pair: Pair<'_>, name: &str, extended_for: Duration) -> Result<(), String> {
     let began = BootClock.now();
     let first = acquire(pair.one, name, SHORT_TTL).await?;
+    let extend = || patiently(|| pair.one.extend(name, first));
     let mut renewed = began;
     let has_lapsed = |renewed| BootClock.now().since(renewed) >= certain(SHORT_TTL);
     let early = "a lock expired before 0.8 of its ttl had passed since it was acquired or extended";
     let second = loop {
         let now = BootClock.now();
         if now.since(began) < extended_for {
-            match ok(pair.one.extend(name, first).await)? {
+            match ok(extend().await)? {
                 true => renewed = now,
                 false => expect(has_lapsed(renewed), early)?,
             }
@@ -255,34 +273,41 @@ async fn expiry(pair: Pair<'_>, name: &str, extended_for: Duration) -> Result<()
     };
     expect(has_lapsed(renewed), early)?;
     expect(second > first, "tickets rise after an expiry")?;
-    expect(!ok(pair.one.extend(name, first).await)?, "an expired ticket extended the lock")?;
-    ok(pair.other.release(name, second).await)
+    expect(!ok(extend().await)?, "an expired ticket extended the lock")?;
+    ok(patiently(|| pair.other.release(name, second)).await)
 }
 
 /// One connection waits for the changes of the other.
 async fn changes(Pair { one, other }: Pair<'_>, name: &str) -> Result<(), String> {
-    let (long, short) = (Duration::from_secs(4), Duration::from_millis(200));
-    let began = BootClock.now();
-    let seen = ok(one.changed(name, 0, long).await)?;
-    expect(BootClock.now().since(began) < long, "0 returns at once")?;
-    let ticket =
-        ok(other.try_lock(name, "a", long * 10).await)?.ok_or("a free lock was refused")?;
-    let began = BootClock.now();
-    let seen = ok(one.changed(name, seen, long).await)?;
-    expect(BootClock.now().since(began) < long, "a new holder is a change")?;
+    let wait = |seen| one.changed(name, seen, LONG_WAIT);
+    let seen = promptly(wait(0), "0 returns at once").await?;
+    let ticket = acquire(other, name, LONG_TTL).await?;
+    let seen = promptly(wait(seen), "a new holder is a change").await?;
     // An unknown later change of other names may wake the call, so only the end counts.
-    let seen = ok(one.changed(name, seen, short).await)?;
+    let seen = ok(one.changed(name, seen, Duration::from_millis(200)).await)?;
     let release = async {
         tokio::task::yield_now().await;
         ok(other.release(name, ticket).await)
     };
-    let began = BootClock.now();
-    let (changed, released) = tokio::join!(one.changed(name, seen, long), release);
+    let woken = promptly(wait(seen), "a release wakes a waiting caller");
+    let (woken, released) = tokio::join!(woken, release);
     released?;
-    let seen = ok(changed)?;
-    expect(BootClock.now().since(began) < long, "a release wakes a waiting caller")?;
+    let seen = woken?;
     expect(ok(other.compare_and_swap(name, 0, b"1".to_vec()).await)?, "version 0 creates a key")?;
-    let began = BootClock.now();
-    ok(one.changed(name, seen, long).await)?;
-    expect(BootClock.now().since(began) < long, "a new value is a change")
+    promptly(wait(seen), "a new value is a change").await.map(drop)
+}
+
+/// Returns the response to `call`, or `rule` as the error if there is none within 4 s. The time is counted in short
+/// sleeps, so a stall of the test's machine uses up only one of them, however long it lasts.
+async fn promptly<T>(call: Asked<'_, T>, rule: &str) -> Result<T, String> {
+    let limit = async {
+        for _ in 0..40 {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        response = call => ok(response),
+        () = limit => Err(rule.to_owned()),
+    }
 }
