@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -10,6 +10,7 @@ use std::time::Duration;
 use quorate_client::Client;
 use tokio::time::{Instant, sleep};
 
+use crate::ports::Ports;
 use crate::{node, platform};
 
 /// The longest wait for any step. It is reached only if the cluster does not work.
@@ -17,6 +18,8 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 pub(crate) struct Cluster {
     pub(crate) nodes: Vec<Member>,
+    /// Keeps the ports of a node reserved while it is down.
+    _ports: Ports,
     folder: PathBuf,
     timing: String,
     is_kept: bool,
@@ -31,28 +34,15 @@ pub(crate) struct Member {
 
 impl Cluster {
     pub(crate) fn new(timing: &str) -> io::Result<Self> {
+        let mut ports = Ports::claim()?;
         let folder = std::env::temp_dir().join(format!("quorate-demo-{}", std::process::id()));
         std::fs::create_dir(&folder)?;
-        // All ports stay occupied until each node has its own.
-        let mut occupied = Vec::new();
-        let mut port = || {
-            loop {
-                let tcp = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
-                let address = tcp.local_addr()?;
-                let udp = UdpSocket::bind(address);
-                let is_free = udp.is_ok();
-                occupied.push((tcp, udp));
-                if is_free {
-                    return io::Result::Ok(address);
-                }
-            }
-        };
         let mut nodes = Vec::new();
         for number in 1..=3 {
-            let (id, address, api) = (format!("n{number}"), port()?, port()?);
-            nodes.push(Member { id, address, api, process: None });
+            let id = format!("n{number}");
+            nodes.push(Member { id, address: ports.take()?, api: ports.take()?, process: None });
         }
-        Ok(Self { nodes, folder, timing: timing.to_owned(), is_kept: false })
+        Ok(Self { nodes, _ports: ports, folder, timing: timing.to_owned(), is_kept: false })
     }
 
     pub(crate) fn start(&mut self, node: usize) -> Result<(), String> {

@@ -4,6 +4,7 @@ mod cluster;
 mod load;
 mod node;
 mod platform;
+mod ports;
 mod report;
 mod story;
 
@@ -83,7 +84,7 @@ async fn main() -> ExitCode {
     let mut cluster = match Cluster::new(&options.preset) {
         Ok(cluster) => cluster,
         Err(error) => {
-            eprintln!("the demo cannot create its folder: {error}");
+            eprintln!("the demo cannot reserve its ports or create its folder: {error}");
             return ExitCode::FAILURE;
         }
     };

@@ -24,11 +24,14 @@ pub(crate) async fn show(cluster: &mut Cluster, report: &Report, kills: u32) -> 
     let mut leader = cluster.named(&reader, LEADER, "").await?;
     report.found(&format!("three nodes found each other, and {} leads", cluster.nodes[leader].id));
 
-    let lock = reader.acquire_lock("demo", Duration::from_secs(600), Duration::ZERO).await;
-    let lock = lock.map_err(|error| error.to_string())?.ok_or("the lock is not free")?;
+    // A call with a named owner can be repeated if an election leaves its outcome unknown.
+    let owner = reader.clone().owner("demo");
+    let acquire = || owner.acquire_lock("demo", Duration::from_secs(600), Duration::ZERO);
+    let lock = until("a lock", async || acquire().await.ok()).await?;
+    let lock = lock.ok_or("the lock is not free")?;
     let mut clients = Vec::new();
     for number in 0..CLIENTS {
-        clients.push(client(cluster, number).await?);
+        clients.push(until("a node", async || client(cluster, number).await.ok()).await?);
     }
     let load = Load::start(clients);
     until("500 operations", async || (load.ok() > 500).then_some(())).await?;
@@ -91,7 +94,7 @@ pub(crate) async fn show(cluster: &mut Cluster, report: &Report, kills: u32) -> 
 
 /// The node that writes under `key` now. The key may have the name of an earlier one.
 async fn holder(cluster: &Cluster, reader: &Client, key: &'static str) -> Result<usize, String> {
-    reader.delete(key).await.map_err(|error| error.to_string())?;
+    until("a deletion", async || reader.delete(key).await.ok()).await?;
     cluster.named(reader, key, "").await
 }
 
