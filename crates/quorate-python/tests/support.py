@@ -24,9 +24,19 @@ def _ports():
     for first in range(29_900, 15_000, -100):
         with contextlib.suppress(OSError), socket.create_server(("127.0.0.1", first)):
             for port in range(first + 1, first + 100):
-                with contextlib.suppress(OSError):
-                    socket.create_server(("127.0.0.1", port)).close()
+                if _is_free(port):
                     yield port
+
+
+def _is_free(port):
+    """Binds without listening, so a copy that a forked child still holds blocks nobody."""
+    with socket.socket() as probe:
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        try:
+            probe.bind(("127.0.0.1", port))
+        except OSError:
+            return False
+    return True
 
 
 _free = _ports()

@@ -10,13 +10,17 @@ from support import IS_FULL_SIZE, Case, address, soon, until
 LONG_LEASE = {"failover.health_check_interval": 20}
 HOME = LONG_LEASE | {"failover.role": "primary"}
 
+# A stall of two seconds causes no election, which would leave writes with an unknown outcome.
+LASTING_LEADER = {"election.timeout_min": 2.6, "election.timeout_max": 3}
+
 
 class Cluster(Case):
     async def asyncSetUp(self):
         await super().asyncSetUp()
         self.seeds = [address() for _ in range(3)]
 
-    async def member(self, number, body, **settings):
+    async def member(self, number, body, options=None, **settings):
+        settings["options"] = LASTING_LEADER | (options or {})
         settings |= {"data_dir": f"n{number}", "bind": self.seeds[number], "seeds": self.seeds}
         source = f"""
             async def main():
@@ -24,7 +28,8 @@ class Cluster(Case):
                     await node.ready(){body}"""
         return await self.program(source, settings=settings)
 
-    async def local(self, number, **settings):
+    async def local(self, number, options=None, **settings):
+        settings["options"] = LASTING_LEADER | (options or {})
         return await self.node(f"n{number}", bind=self.seeds[number], seeds=self.seeds, **settings)
 
     def offer(self, job):
@@ -35,7 +40,7 @@ class Cluster(Case):
     async def test_p1_a_held_gil_does_not_stop_the_node_while_a_peer_dies(self):
         body = """
                     import ctypes
-                    async with node.lock("l", ttl=3, timeout=40) as lock:
+                    async with node.lock("l", ttl=10, timeout=40) as lock:
                         print("holding")
                         ctypes.PyDLL(None).sleep(15)
                         await lock.state.set("k", "kept")"""
@@ -55,7 +60,7 @@ class Cluster(Case):
                     await asyncio.to_thread(input)
                     print("hanging")
                     time.sleep(600)"""
-        first = await self.member(0, body, max_stall=2, options=HOME)
+        first = await self.member(0, body, max_stall=3, options=HOME)
         nodes = [await self.local(number, options=LONG_LEASE) for number in (1, 2)]
         self.assertEqual([await first.line() for _ in "12"], ["working"] * 2)
         taken = set()
@@ -70,7 +75,7 @@ class Cluster(Case):
         self.assertEqual((await first.line(), taken), ("hanging", set()))
         began = time.monotonic()
         await until(lambda: len(taken) == 2)
-        print(f"role and job moved after {time.monotonic() - began:.1f} s, with max_stall=2")
+        print(f"role and job moved after {time.monotonic() - began:.1f} s, with max_stall=3")
 
     async def test_p7_sigterm_in_serve_hands_over_the_role(self):
         body = """

@@ -110,6 +110,7 @@ class Status(Case):
         wanted = dict.fromkeys(["false", "raises", "stuck"], "unhealthy") | {"good": "healthy"}
         await until(lambda: {k: v.status for k, v in node.health().components.items()} == wanted)
         self.assertIn("no route", node.health().components["raises"].detail)
+        await until(lambda: calls)
         self.assertEqual(len(calls), 1)
         with self.assertRaisesRegex(quorate.Failed, "not ready.*raises"):
             await node.ready(0)

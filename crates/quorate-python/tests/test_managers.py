@@ -93,14 +93,14 @@ class Managers(Case):
     async def test_a_lock_lasts_as_long_as_its_task_and_one_more_ttl(self):
         body = """
             await state.enable()
-            [token] = await asyncio.gather(state.acquire_lock("l", 2))
-            assert await state.acquire_lock("l", 2, 3) is None
+            [token] = await asyncio.gather(state.acquire_lock("l", 5))
+            assert await state.acquire_lock("l", 5, 6) is None
             assert await state.release_lock("l", token) and not await state.release_lock("l", token)
             async def forgetful():
-                return await state.acquire_lock("l", 2)
+                return await state.acquire_lock("l", 5)
             token = await asyncio.create_task(forgetful())
-            assert await state.acquire_lock("l", 2, 0) is None
-            assert await state.acquire_lock("l", 2, 30) > token
+            assert await state.acquire_lock("l", 5, 0) is None
+            assert await state.acquire_lock("l", 5, 30) > token
             assert not await state.release_lock("l", token)"""
         await self.succeeds(await self.start(body))
 
