@@ -7,6 +7,7 @@ mod collections;
 mod collections_under_faults;
 mod direct_reads;
 mod examples;
+mod expiry;
 mod failover;
 mod false_passes;
 mod faults;

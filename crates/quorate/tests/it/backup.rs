@@ -5,7 +5,7 @@ use quorate::offline::{Backup, InvalidBackup, OfflineError, restore, restore_to}
 use quorate_core::{Ballot, NodeId, Record, Rng, Term};
 use quorate_storage::{CrashMode, FileDisk, Journal, OpenError, Options, SimDisk};
 
-use crate::common::{local, started};
+use crate::common::{PATIENCE, local, started};
 use crate::offline;
 
 async fn start(directory: &std::path::Path) -> Node {
@@ -16,7 +16,7 @@ async fn start(directory: &std::path::Path) -> Node {
 async fn u7_a_restored_cluster_continues_above_the_old_one() {
     let (old, new) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let node = start(old.path()).await;
-    let state = node.state();
+    let state = node.state().within(PATIENCE);
     state.set("k", "before").await.expect("a write");
     let session = state.session(std::time::Duration::from_secs(600)).await.expect("a session");
     let backup = state.backup().await.expect("a backup");
@@ -46,9 +46,17 @@ async fn u7_a_restored_cluster_continues_above_the_old_one() {
     let statement = restore(new.path(), me(), &backup, 0).and_then(|it| it.carry_out()).unwrap();
     assert_ne!(statement.from, statement.to);
     let node = start(new.path()).await;
-    let item = node.state().get("k").await.expect("a read").expect("the key exists");
+    let item =
+        node.state().within(PATIENCE).get("k").await.expect("a read").expect("the key exists");
     assert_eq!(item.value, "before");
-    let next = node.state().set("k", "anew").await.expect("a write").mod_revision.unwrap();
+    let next = node
+        .state()
+        .within(PATIENCE)
+        .set("k", "anew")
+        .await
+        .expect("a write")
+        .mod_revision
+        .unwrap();
     assert!(next.0 > after.0 + (1 << 39), "{next} after {after}");
     node.shutdown().await;
 }
@@ -67,8 +75,8 @@ enum End {
 async fn u8_no_node_starts_on_half_a_restore_and_the_next_restore_works() {
     let directory = tempfile::tempdir().unwrap();
     let node = start(directory.path()).await;
-    node.state().set("k", "v").await.expect("a write");
-    let backup = node.state().backup().await.expect("a backup");
+    node.state().within(PATIENCE).set("k", "v").await.expect("a write");
+    let backup = node.state().within(PATIENCE).backup().await.expect("a backup");
     node.shutdown().await;
 
     let me = || NodeId::new("a").unwrap();

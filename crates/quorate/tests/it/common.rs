@@ -15,6 +15,17 @@ pub(crate) fn local(id: &str) -> ConfigBuilder {
     Config::builder().node_id(id).bind("127.0.0.1:0".parse().expect("an address"))
 }
 
+/// The longest election timeout of [`with_lasting_leader`].
+pub(crate) const ELECTION_MAX: Duration = Duration::from_secs(3);
+
+/// Sets election timeouts that outlast a stall of two seconds, for tests that need their leader to stay. The first
+/// election takes equally long. A cluster of one node keeps its leader anyway.
+pub(crate) fn with_lasting_leader(config: ConfigBuilder) -> ConfigBuilder {
+    config
+        .flag("election.timeout_min", "2600ms")
+        .flag("election.timeout_max", &format!("{}ms", ELECTION_MAX.as_millis()))
+}
+
 /// A cluster of one node, for a disk in memory.
 pub(crate) fn alone() -> Config {
     let config = local("a").flag("storage.segment_bytes", "65536").enable_state();
@@ -53,14 +64,18 @@ pub(crate) fn member(directory: &Path, id: &str, seed: Option<SocketAddr>) -> Co
     }
 }
 
-/// Waits until a step of the health summary contains `text`.
-pub(crate) async fn until_advised(node: &Node, text: &str) {
+/// Waits until a step of the health summary contains `text`, and returns that step.
+pub(crate) async fn until_advised(node: &Node, text: &str) -> String {
     let advised = async {
-        while !node.cluster().verdict().await.next.iter().any(|step| step.contains(text)) {
+        loop {
+            let steps = node.cluster().verdict().await.next;
+            if let Some(step) = steps.into_iter().find(|step| step.contains(text)) {
+                return step;
+            }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
     tokio::time::timeout(PATIENCE, advised)
         .await
-        .unwrap_or_else(|_| panic!("never advised: {text}"));
+        .unwrap_or_else(|_| panic!("never advised: {text}"))
 }

@@ -8,7 +8,7 @@ use quorate::{
     ClusterId, Configuration, FailoverRole, FailoverStatus, Lock, Node, NodeId, Timing, Unanswered,
 };
 
-use crate::common::{PATIENCE, local};
+use crate::common::{PATIENCE, local, with_lasting_leader};
 
 /// Three nodes with long timeouts, so that a slow machine does not move the role.
 async fn start(directory: &std::path::Path) -> Vec<Node> {
@@ -16,7 +16,7 @@ async fn start(directory: &std::path::Path) -> Vec<Node> {
     let mut nodes: Vec<Node> = Vec::new();
     for id in &ids {
         let is_home = nodes.is_empty();
-        let config = local(id.as_str())
+        let config = with_lasting_leader(local(id.as_str()))
             .data_dir(directory.join(id.as_str()))
             .seeds(nodes.first().map(|node| node.address().to_string()))
             .timing(Timing::Wan)

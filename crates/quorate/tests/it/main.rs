@@ -15,11 +15,12 @@ mod reads;
 mod released;
 mod running;
 mod separate_fates;
-mod session_keys;
 mod state_machine_calls;
 mod upgrades;
 mod watches;
 
+#[path = "../../../quorate-core/tests/support/loopback.rs"]
+mod loopback;
 #[path = "../../../quorate-machine/tests/it/stock.rs"]
 mod stock;
 #[allow(dead_code, reason = "shared with the tests of `quorate-machine`, which use all of it")]

@@ -2,19 +2,18 @@
 
 use std::time::Duration;
 
-use quorate::{ClusterId, Configuration, Node, NodeId};
+use quorate::{ClusterId, ConfigBuilder, Configuration, Node, NodeId};
 
-use crate::common::{PATIENCE, local};
+use crate::common::{PATIENCE, local, with_lasting_leader};
 
-/// Starts two of the three first members, with `consistency` as the default level of writes.
-async fn start(consistency: &str) -> Vec<Node> {
+/// Starts two of the three first members. `with` changes their configuration.
+async fn start(with: fn(ConfigBuilder) -> ConfigBuilder) -> Vec<Node> {
     let ids = ["a", "b", "c"].map(|name| NodeId::new(name).expect("a name"));
     let mut nodes: Vec<Node> = Vec::new();
     for id in &ids[..2] {
-        let config = local(id.as_str())
+        let config = with(local(id.as_str()))
             .seeds(nodes.first().map(|node| node.address().to_string()))
             .flag("storage.segment_bytes", "65536")
-            .flag("replication.consistency", consistency)
             .enable_state()
             .enable_failover()
             .build()
@@ -28,9 +27,13 @@ async fn start(consistency: &str) -> Vec<Node> {
     nodes
 }
 
+fn with_strong_writes(config: ConfigBuilder) -> ConfigBuilder {
+    config.flag("replication.consistency", "strong")
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn locks_transactions_and_session_keys_work_from_the_start() {
-    for node in &start("quorum").await {
+    for node in &start(with_lasting_leader).await {
         assert_eq!(node.status().format, 4);
         let state = node.state().within(PATIENCE);
         let lock = state.lock("lock", PATIENCE).await.expect("the lock is free");
@@ -45,7 +48,7 @@ async fn locks_transactions_and_session_keys_work_from_the_start() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_becomes_primary_with_strong_consistency() {
-    let nodes = start("strong").await;
+    let nodes = start(with_strong_writes).await;
     let primary = tokio::time::timeout(PATIENCE, nodes[0].failover().primary()).await;
     let _role = primary.expect("the role is recorded").expect("failover is on");
     let refused = nodes[0].state().set("k", "v").await;
@@ -54,7 +57,7 @@ async fn a_node_becomes_primary_with_strong_consistency() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_job_repeats_with_strong_consistency() {
-    let nodes = start("strong").await;
+    let nodes = start(with_strong_writes).await;
     let (report, mut runs) = tokio::sync::mpsc::unbounded_channel();
     let job = nodes[0].job("report").every(Duration::from_millis(100));
     let job = tokio::spawn(job.run(move |_| {
@@ -70,7 +73,7 @@ async fn a_job_repeats_with_strong_consistency() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_and_a_follower_are_one_lock_service() {
-    let nodes = start("quorum").await;
+    let nodes = start(with_lasting_leader).await;
     let [one, other] = [0, 1].map(|at| nodes[at].state().within(PATIENCE));
     one.set("k", "v").await.expect("two nodes elect a leader");
     assert_eq!(quorate_lock::check_lock_service_pair(&one, &other, "suite").await, Ok(()));

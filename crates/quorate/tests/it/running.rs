@@ -1,7 +1,6 @@
 //! Running nodes with sockets, a disk and a clock.
 
 use std::future::Future as _;
-use std::net::SocketAddr;
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
@@ -15,7 +14,10 @@ use quorate_tokio::BootClock;
 use tokio::runtime::Runtime;
 use tokio::sync::broadcast::error::RecvError;
 
-use crate::common::{PATIENCE, alone, local, started, started_in_memory, until};
+use crate::common::{
+    PATIENCE, alone, local, started, started_in_memory, until, with_lasting_leader,
+};
+use crate::loopback::own_address;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn requests_during_a_stop_are_answered() {
@@ -54,10 +56,10 @@ async fn requests_during_a_stop_are_answered() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn x22_a_node_sends_nothing_after_its_disk_lease() {
     let (clock, disk_lease) = (BootClock::new(), DiskLease::of("its key"));
-    disk_lease.set_end(clock.now() + PATIENCE);
+    disk_lease.set_end(clock.now() + PATIENCE * 10);
     let node = Node::builder(alone()).disk(SimDisk::new().attach()).disk_lease(disk_lease.clone());
     let node = node.start().await.expect("it starts");
-    node.state().set("k", "v").await.expect("a cluster of one takes a write");
+    node.state().within(PATIENCE).set("k", "v").await.expect("a cluster of one takes a write");
     disk_lease.set_end(clock.now());
     assert!(node.state().set("k", "v").await.is_err());
     let stopped = tokio::time::timeout(PATIENCE, node.stopped()).await.expect("it stops");
@@ -68,12 +70,10 @@ async fn x22_a_node_sends_nothing_after_its_disk_lease() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_restarts_on_its_port_while_old_handles_exist() {
     let directory = tempfile::tempdir().expect("a temporary directory");
-    // No other test uses this address, so the port stays free between the starts.
-    let mut at: SocketAddr = "127.0.0.77:0".parse().expect("an address");
+    let at = own_address();
     let mut held = Vec::new();
     for life in 1..=3_u64 {
         let node = started(local("a").data_dir(directory.path()).bind(at).enable_state()).await;
-        at = node.address();
         let (state, cluster) = (node.state().within(PATIENCE), node.cluster());
         state.set("k", "v").await.expect("a cluster of one takes a write");
         assert_eq!(state.seen().0, life);
@@ -92,7 +92,9 @@ fn nobody_waits_for_a_node_whose_runtime_has_ended() {
     let its_own = runtime();
     let node = its_own.block_on(started_in_memory(alone()));
     let mut events = node.events();
-    its_own.block_on(node.state().set("k", "v")).expect("a cluster of one takes a write");
+    its_own
+        .block_on(node.state().within(PATIENCE).set("k", "v"))
+        .expect("a cluster of one takes a write");
     drop(its_own);
     runtime().block_on(async {
         let stopped = tokio::time::timeout(PATIENCE, node.stopped()).await;
@@ -108,7 +110,7 @@ fn nobody_waits_for_a_node_whose_runtime_has_ended() {
 fn a_node_can_be_asked_from_outside_of_any_runtime() {
     let its_own = runtime();
     let node = its_own.block_on(started_in_memory(alone()));
-    let mut asked = pin!(async { node.state().set("k", "v").await });
+    let mut asked = pin!(async { node.state().within(PATIENCE).set("k", "v").await });
     // A minimal executor without a runtime.
     let mut context = Context::from_waker(Waker::noop());
     let answer = loop {
@@ -135,7 +137,7 @@ async fn a_configuration_changed_after_build_is_checked_at_start() {
 async fn a_disk_failure_during_a_stop_is_reported() {
     let disk = SimDisk::new();
     let node = Node::builder(alone()).disk(disk.attach()).start().await.expect("it starts");
-    node.state().set("k", "v").await.expect("a cluster of one takes a write");
+    node.state().within(PATIENCE).set("k", "v").await.expect("a cluster of one takes a write");
     disk.inject(Fault::SyncFails);
     node.stop();
     let stopped = tokio::time::timeout(PATIENCE, node.stopped()).await.expect("it stops");
@@ -160,7 +162,7 @@ async fn sigterm_stops_a_node_that_runs_until_a_signal() {
 async fn a_node_whose_disk_fails_does_not_wait_for_a_signal() {
     let disk = SimDisk::new();
     let node = Node::builder(alone()).disk(disk.attach()).start().await.expect("it starts");
-    node.state().set("k", "v").await.expect("a cluster of one takes a write");
+    node.state().within(PATIENCE).set("k", "v").await.expect("a cluster of one takes a write");
     disk.inject(Fault::SyncFails);
     assert!(node.state().set("k", "v").await.is_err());
     let ended = tokio::time::timeout(PATIENCE, node.run_until_signal()).await;
@@ -197,7 +199,13 @@ async fn a_degraded_leader_transfers_its_leadership() {
     let state = |node: &Node| node.status().nodes().get(nodes[0].id()).copied();
     until("all see it", || nodes.iter().all(|node| state(node) == Some(NodeState::Degraded))).await;
     assert!(!cluster.info().is_healthy);
-    assert_eq!(cluster.verdict().await.title, "Health checks are failing on a");
+    // After a stall, the summary may report an election first.
+    let is_named = async {
+        while cluster.verdict().await.title != "Health checks are failing on a" {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    tokio::time::timeout(PATIENCE, is_named).await.expect("the summary names the degraded node");
     cluster.report_health(HealthDigest::Healthy).await;
     until("it leads again", || leads("a") && cluster.info().is_healthy).await;
     for node in &nodes {
@@ -252,7 +260,7 @@ async fn leadership_moves_to_the_named_master() {
     let master = NamedMaster::new();
     let mut nodes: Vec<Node> = Vec::new();
     for id in &ids {
-        let config = local(id.as_str())
+        let config = with_lasting_leader(local(id.as_str()))
             .data_dir(directory.path().join(id.as_str()))
             .seeds(nodes.first().map(|node| node.address().to_string()))
             .enable_state()

@@ -1,14 +1,17 @@
 //! A slow, blocked or panicking program does not harm its cluster, and a node that has ended holds nothing.
 
-use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
-use quorate::{Applied, Node, NodeBuilder, StateMachine, StopReason};
+use quorate::{Applied, ConfigBuilder, Node, NodeBuilder, StateMachine, StopReason};
+use quorate_core::{BootClock, Clock as _};
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Builder;
 
-use crate::common::{PATIENCE, member, started, until, until_advised};
+use crate::common::{
+    ELECTION_MAX, PATIENCE, member, started, until, until_advised, with_lasting_leader,
+};
+use crate::loopback::own_address;
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct Counter(u64);
@@ -38,33 +41,61 @@ fn block(time: Duration) {
     std::thread::sleep(time);
 }
 
-fn counter(directory: &Path, id: &str, seed: Option<SocketAddr>) -> NodeBuilder<Counter> {
-    // Far below the times for which these tests block, and far above the delays of a busy machine.
-    let config = member(directory, id, seed)
-        .flag("election.timeout_min", "700ms")
-        .flag("election.timeout_max", "1400ms");
+/// Blocks the thread like [`block`]. Returns whether the whole process kept running meanwhile.
+fn block_without_stall(time: Duration) -> bool {
+    let end = BootClock.now() + time;
+    let mut longest_gap = Duration::ZERO;
+    while BootClock.now() < end {
+        let before = BootClock.now();
+        block(Duration::from_millis(20));
+        longest_gap = longest_gap.max(BootClock.now().since(before));
+    }
+    longest_gap < Duration::from_millis(500)
+}
+
+fn counter(config: ConfigBuilder) -> NodeBuilder<Counter> {
     Node::builder(config.build().expect("a whole configuration"))
         .state_machine("counter", Counter(0))
+}
+
+/// A cluster of one node, whose port no other test takes after its end.
+fn lone_counter(directory: &Path) -> NodeBuilder<Counter> {
+    counter(member(directory, "a", None).bind(own_address()))
 }
 
 #[tokio::test]
 async fn neither_a_slow_command_nor_a_blocked_runtime_causes_an_election() {
     let directory = tempfile::tempdir().unwrap();
-    let a = counter(directory.path(), "a", None).start().await.unwrap();
+    let start = |id, seed| counter(with_lasting_leader(member(directory.path(), id, seed))).start();
+    let a = start("a", None).await.unwrap();
     let mut others = Vec::new();
     for id in ["b", "c"] {
-        others.push(counter(directory.path(), id, Some(a.address())).start().await.unwrap());
+        others.push(start(id, Some(a.address())).await.unwrap());
     }
     until("three voters", || a.cluster().info().voters == 3).await;
     let machine = a.machine().within(PATIENCE);
     assert_eq!(machine.apply(Step::Count).await, Ok(1));
     let term = a.status().term;
 
-    assert_eq!(machine.apply(Step::Block(Duration::from_secs(2))).await, Ok(1));
-    until_advised(&a.untyped(), "the state machine `counter` took 2.").await;
-    // This runtime has one thread.
-    block(Duration::from_secs(5));
-    until_advised(&a.untyped(), "the tokio runtime of a was blocked").await;
+    let too_long = ELECTION_MAX + Duration::from_millis(500);
+    assert_eq!(machine.apply(Step::Block(too_long)).await, Ok(1));
+    let advice = until_advised(&a.untyped(), "the state machine `counter` took ").await;
+    let seconds = advice.split(' ').find_map(|word| word.strip_suffix('s')?.parse::<f64>().ok());
+    assert!(seconds >= Some(too_long.as_secs_f64()), "{advice}");
+
+    // This runtime has one thread. A node blames it only if the node's own thread has kept running, so the block is
+    // repeated if the whole process has stalled during it.
+    let untyped = a.untyped();
+    let mut blamed = std::pin::pin!(until_advised(&untyped, "the tokio runtime of a was blocked"));
+    loop {
+        if block_without_stall(too_long) {
+            blamed.await;
+            break;
+        }
+        if tokio::time::timeout(Duration::from_millis(500), &mut blamed).await.is_ok() {
+            break;
+        }
+    }
     assert_eq!(others[0].machine().within(PATIENCE).apply(Step::Count).await, Ok(2));
     assert_eq!([&a, &others[0], &others[1]].map(|node| node.status().term), [term; 3]);
 }
@@ -72,7 +103,7 @@ async fn neither_a_slow_command_nor_a_blocked_runtime_causes_an_election() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn concurrent_commands_get_their_own_replies_and_reads_are_not_starved() {
     let directory = tempfile::tempdir().unwrap();
-    let node = counter(directory.path(), "a", None).start().await.unwrap();
+    let node = lone_counter(directory.path()).start().await.unwrap();
     let mut callers = tokio::task::JoinSet::new();
     for _ in 0..16 {
         let (machine, state) = (node.machine().within(PATIENCE), node.state().within(PATIENCE));
@@ -95,7 +126,7 @@ async fn concurrent_commands_get_their_own_replies_and_reads_are_not_starved() {
 #[tokio::test]
 async fn a_panic_names_the_state_machine_and_frees_the_port_and_the_directory() {
     let directory = tempfile::tempdir().unwrap();
-    let node = counter(directory.path(), "a", None).start().await.unwrap();
+    let node = lone_counter(directory.path()).start().await.unwrap();
     assert!(node.machine().within(PATIENCE).apply(Step::Panic).await.is_err());
     let StopReason::StateMachinePanicked(text) = node.stopped().await else {
         panic!("another reason")
@@ -120,7 +151,7 @@ fn a_node_holds_nothing_once_its_runtime_is_dropped() {
     for round in 1..=6 {
         let runtime = Builder::new_current_thread().enable_all().build().unwrap();
         let node = runtime.block_on(async {
-            let builder = counter(directory.path(), "a", None);
+            let builder = lone_counter(directory.path());
             let node = if round % 2 == 0 { builder.share_runtime() } else { builder }
                 .start()
                 .await

@@ -6,36 +6,31 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use quorate::offline::{OfflineError, Recovery, lock, restore, restore_with};
 use quorate::{
-    Applied, ApplyError, Command, Config, Failure, KeyChange, Node, NodeError, NodeId, Op,
+    Applied, ApplyError, Command, ConfigBuilder, Failure, KeyChange, Node, NodeError, NodeId, Op,
     Rejection, Reply, SessionId, StartError, StateMachine, StateMachineHandle, Watched, WriteError,
 };
 use serde::{Deserialize, Serialize};
 
 use tokio::runtime::Runtime;
 
-use crate::common::{PATIENCE, local, until};
+use crate::common::{PATIENCE, local, until, with_lasting_leader};
 use crate::stock::{Order, Stock, sell_3, stock};
 
-fn config<S>(directory: &Path, id: &str, first: Option<&Node<S>>) -> Config {
+fn config<S>(directory: &Path, id: &str, first: Option<&Node<S>>) -> ConfigBuilder {
     let config = local(id).data_dir(directory.join(id)).flag("cluster.stabilisation", "100ms");
     let config = match first {
         Some(first) => config.seeds([first.address().to_string()]).join(),
         None => config,
     };
-    config.enable_cluster().build().expect("a whole configuration")
+    config.enable_cluster()
 }
 
 async fn start(directory: &Path, id: &str, first: Option<&Node<Stock>>) -> Node<Stock> {
-    start_with(Stock { left: 10 }, directory, id, first).await
+    start_with(Stock { left: 10 }, config(directory, id, first)).await
 }
 
-async fn start_with<S: StateMachine>(
-    state: S,
-    directory: &Path,
-    id: &str,
-    first: Option<&Node<S>>,
-) -> Node<S> {
-    let builder = Node::builder(config(directory, id, first));
+async fn start_with<S: StateMachine>(state: S, config: ConfigBuilder) -> Node<S> {
+    let builder = Node::builder(config.build().expect("a whole configuration"));
     builder.state_machine("stock", state).start().await.expect("it starts")
 }
 
@@ -100,13 +95,14 @@ fn each_command_counts_once_when_the_leader_crashes() {
     let mut runtimes = [(); 3].map(|()| Some(Runtime::new().expect("a runtime")));
     let mut nodes: Vec<Node<Stock>> = Vec::new();
     for (runtime, id) in runtimes.iter().flatten().zip(["a", "b", "c"]) {
-        nodes.push(runtime.block_on(start(directory.path(), id, nodes.first())));
+        let config = with_lasting_leader(config(directory.path(), id, nodes.first()));
+        nodes.push(runtime.block_on(start_with(Stock { left: 10 }, config)));
     }
     let waiter = Runtime::new().expect("a runtime");
     let until = |what: &str, is_met: &dyn Fn() -> bool| waiter.block_on(until(what, is_met));
     until("three voters", &|| nodes[0].cluster().info().voters == 3);
-    let leader = nodes[0].cluster().leader_node().expect("there is a leader").node_id;
-    let leader = nodes.iter().position(|node| *node.id() == leader).expect("it is one of them");
+    // The node that has formed the cluster.
+    let leader = 0;
 
     // So many commands are under way that some are committed, but not answered, at the crash.
     let (sent, is_over) = (Arc::new(AtomicU32::new(0)), Arc::new(AtomicBool::new(false)));
@@ -123,6 +119,7 @@ fn each_command_counts_once_when_the_leader_crashes() {
     });
     let callers: Vec<_> = callers.collect();
     until("commands", &|| sent.load(Ordering::Relaxed) > 500);
+    assert_eq!(nodes[leader].status().leader.as_ref(), Some(nodes[leader].id()));
     runtimes[leader].take().expect("it runs").shutdown_background();
     let before = sent.load(Ordering::Relaxed);
     until("commands after the crash", &|| sent.load(Ordering::Relaxed) > before + 500);
@@ -179,8 +176,10 @@ impl StateMachine for Calls {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_caller_learns_at_once_that_a_reply_is_too_large_to_be_sent() {
     let directory = tempfile::tempdir().unwrap();
-    let leader = start_with(Calls(0), directory.path(), "a", None).await;
-    let other = start_with(Calls(0), directory.path(), "b", Some(&leader)).await;
+    // The second node never votes, so the first one stays the leader.
+    let leader = start_with(Calls(0), config::<Calls>(directory.path(), "a", None)).await;
+    let observer = config(directory.path(), "b", Some(&leader)).flag("cluster.observer", "true");
+    let other = start_with(Calls(0), observer).await;
     assert_eq!(handle(&other).apply(7 << 20).await.map(|reply| reply.len()), Ok(7 << 20));
     assert_eq!(handle(&leader).apply(9 << 20).await.map(|reply| reply.len()), Ok(9 << 20));
     let refused = handle(&other).apply(9 << 20).await;
@@ -195,7 +194,7 @@ async fn a_caller_learns_at_once_that_a_reply_is_too_large_to_be_sent() {
 async fn commands_between_changes_of_keys_leave_no_gap_in_a_watch() {
     let directory = tempfile::tempdir().unwrap();
     let node = start(directory.path(), "a", None).await;
-    let mut watch = node.state().watch("").await.expect("a watch");
+    let mut watch = node.state().within(PATIENCE).watch("").await.expect("a watch");
     for round in ["1", "2"] {
         handle(&node).apply(Order::Restock { amount: 1 }).await.expect("it is applied");
         node.state().set("k", round).await.expect("a write");
@@ -229,7 +228,8 @@ async fn only_the_program_itself_restores_and_recovers_its_state() {
     handle(&node).apply(Order::Sell { amount: 2 }).await.expect("it is sold");
     node.shutdown().await;
 
-    let refused = Node::builder(config::<()>(directory.path(), "a", None)).start().await;
+    let plain = config::<()>(directory.path(), "a", None).build().expect("a whole configuration");
+    let refused = Node::builder(plain).start().await;
     let refused = refused.expect_err("it has no state machine");
     assert!(matches!(&refused, StartError::Node(NodeError::StateMachine(_))), "{refused}");
     assert!(refused.to_string().contains("`stock`"), "{refused}");

@@ -10,7 +10,8 @@ use quorate::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::common::{PATIENCE, member, until, until_advised};
+use crate::common::{PATIENCE, member, until, until_advised, with_lasting_leader};
+use crate::loopback::own_address;
 
 /// The first build. With a `FEE`, it is a build that changes the rule and forgets to raise `VERSION`.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -103,6 +104,21 @@ async fn start<S: StateMachine + Default>(
     try_start(member(directory, id, seed)).await.expect("it starts")
 }
 
+/// Starts the voters `a`, `b` and `c` with the first build. `with` changes their configuration.
+async fn three_voters(
+    directory: &Path,
+    with: fn(ConfigBuilder) -> ConfigBuilder,
+) -> [Node<Old>; 3] {
+    let start = async |id, seed| {
+        try_start::<Old>(with(member(directory, id, seed))).await.expect("it starts")
+    };
+    let a = start("a", None).await;
+    let b = start("b", Some(a.address())).await;
+    let c = start("c", Some(a.address())).await;
+    until("three voters", || a.cluster().info().voters == 3).await;
+    [a, b, c]
+}
+
 /// Replaces `node` with another build, and waits until it is connected to `peers` others.
 async fn redeploy<Before, S: StateMachine + Default>(node: Node<Before>, peers: usize) -> Node<S> {
     let config = node.config().clone();
@@ -125,10 +141,7 @@ fn ids(names: &[&str]) -> Vec<NodeId> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_upgrade_can_be_rolled_back_until_it_is_finalized() {
     let directory = tempfile::tempdir().unwrap();
-    let a = start::<Old>(directory.path(), "a", None).await;
-    let b = start::<Old>(directory.path(), "b", Some(a.address())).await;
-    let c = start::<Old>(directory.path(), "c", Some(a.address())).await;
-    until("three voters", || a.cluster().info().voters == 3).await;
+    let [a, b, c] = three_voters(directory.path(), with_lasting_leader).await;
     assert_eq!(shop(&a).apply(OldOrder::Pay { amount: 100 }).await, Ok(100));
 
     let c = redeploy::<_, New>(c, 2).await;
@@ -275,7 +288,7 @@ async fn a_state_that_cannot_be_read_back_does_not_replace_the_log() {
     let node = try_start::<Noted>(config()).await.unwrap();
     shop(&node).apply(None).await.unwrap();
     for _ in 0..10 {
-        node.state().set("filler", vec![0; 30_000]).await.unwrap();
+        node.state().within(PATIENCE).set("filler", vec![0; 30_000]).await.unwrap();
     }
     until_advised(&node.untyped(), "cannot be saved and read back").await;
     node.shutdown().await;
@@ -286,15 +299,12 @@ async fn a_state_that_cannot_be_read_back_does_not_replace_the_log() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_command_waits_for_the_dry_run_of_a_quorum() {
     let directory = tempfile::tempdir().unwrap();
-    let a = start::<Old>(directory.path(), "a", None).await;
-    let b = start::<Old>(directory.path(), "b", Some(a.address())).await;
-    let c = start::<Old>(directory.path(), "c", Some(a.address())).await;
-    until("three voters", || a.cluster().info().voters == 3).await;
+    // Two of them stop, and return at the same address.
+    let [a, b, c] = three_voters(directory.path(), |config| config.bind(own_address())).await;
     assert_eq!(shop(&c).apply(OldOrder::Pay { amount: 100 }).await, Ok(100));
     let c = redeploy::<_, New>(c, 2).await;
     assert_eq!(shop(&c).apply(pay(None)).await, Ok(200), "this opens the session");
     let configs = [&a, &b].map(|node| node.config().clone());
-    let addresses = [a.address(), b.address()];
     a.shutdown().await;
     b.shutdown().await;
     until("c is alone", || c.status().connected.is_empty()).await;
@@ -304,8 +314,7 @@ async fn a_command_waits_for_the_dry_run_of_a_quorum() {
     let mut tipping = std::pin::pin!(machine.apply(pay(Some(7))));
     assert!(tokio::time::timeout(std::time::Duration::ZERO, &mut tipping).await.is_err());
     let mut back = Vec::new();
-    for (mut config, address) in configs.into_iter().zip(addresses) {
-        config.cluster.port = address.port();
+    for mut config in configs {
         config.cluster.seeds = vec![c.address().to_string()];
         back.push(
             Node::builder(config).state_machine("shop", Old::<0>::default()).start().await.unwrap(),
