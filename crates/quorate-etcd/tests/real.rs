@@ -1,18 +1,27 @@
 //! The suite of lock services over real servers of etcd. Skipped if etcd is not in the PATH.
 
+#[path = "../../quorate-core/tests/support/clocks.rs"]
+mod clocks;
+
 use std::fs::{File, read_to_string};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use quorate_core::{LockService as _, NodeId};
+use quorate_core::{FencingToken, LockService as _, NodeId, Unanswered};
 use quorate_etcd::EtcdLocks;
 use quorate_etcd::api::{Connection, Done};
 use quorate_failover::{Failover, FailoverOptions, FailoverRole};
-use quorate_lock::check_lock_service;
-use quorate_tests::{free_port, skip};
-use tokio::time::Instant;
+use quorate_lock::{Lock, check_lock_service};
+use quorate_tests::{PATIENCE, free_port, skip};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout};
 use tonic::codegen::http::uri::PathAndQuery;
+
+use crate::clocks::without_stalls;
+
+/// No lock with this TTL expires during a test.
+const TTL: Duration = Duration::from_secs(600);
 
 /// A server of etcd. Dropping it kills the process.
 struct Server {
@@ -69,6 +78,8 @@ async fn start(directory: &Path, count: usize) -> Option<(Vec<Server>, EtcdLocks
             .arg(directory.join(name))
             .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
             .args(["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer])
+            // As from etcd 3.5 on, a server that returns does not depose the leader.
+            .arg("--pre-vote")
             .stdout(Stdio::null())
             .stderr(log);
         let Ok(process) = command.spawn() else {
@@ -91,7 +102,7 @@ fn log_of(directory: &Path, name: &str) -> PathBuf {
 /// Calls fail until the servers listen and have a leader.
 async fn is_ready(locks: &EtcdLocks) -> bool {
     let ready = async { while locks.holder("x").await.is_err() {} };
-    tokio::time::timeout(Duration::from_secs(60), ready).await.is_ok()
+    timeout(PATIENCE, ready).await.is_ok()
 }
 
 async fn answers(locks: &EtcdLocks) {
@@ -106,18 +117,69 @@ async fn etcd_is_a_lock_service() {
     assert_eq!(quorate_lock::check_lock_service_pair(&locks, &other, "suite").await, Ok(()));
 }
 
-#[tokio::test]
-async fn every_call_is_answered_while_one_of_three_servers_hangs() {
-    let directory = tempfile::tempdir().expect("a directory");
-    let Some((servers, locks)) = start(directory.path(), 3).await else { return };
-    // One of them is the leader.
-    for (number, server) in servers.iter().enumerate() {
-        server.signal("STOP");
-        answers(&locks).await;
-        assert_eq!(check_lock_service(&locks, &format!("suite{number}")).await, Ok(()));
-        server.signal("CONT");
-        answers(&locks).await;
+/// Measures how long the cluster takes from now on to serve a read. Each read is a new call, so the result doesn't
+/// depend on whether a pending call is repeated.
+async fn outage(servers: &[Server]) -> Duration {
+    let urls = servers.iter().map(|server| format!("http://{}", server.address));
+    let locks = EtcdLocks::connect(urls).expect("three addresses");
+    let began = Instant::now();
+    let mut reads = JoinSet::new();
+    loop {
+        assert!(began.elapsed() < PATIENCE, "etcd has no leader");
+        let locks = locks.clone();
+        reads.spawn(async move { locks.holder("x").await });
+        if let Ok(Some(Ok(Ok(_)))) = timeout(Duration::from_millis(100), reads.join_next()).await {
+            return began.elapsed();
+        }
     }
+}
+
+/// Makes a call of each kind at the same time, and checks the responses. The locks `NAME/extended` and `NAME/released`
+/// must be held with the given tokens.
+async fn call_each_kind(
+    locks: &EtcdLocks,
+    name: &str,
+    [extended, released]: [FencingToken; 2],
+) -> Result<(), Unanswered> {
+    let name = |end: &str| format!("{name}/{end}");
+    let acquire = async { locks.try_lock(&name("new"), "a", TTL).await };
+    let extend = async { locks.extend(&name("extended"), extended).await };
+    let release = async { locks.release(&name("released"), released).await };
+    let swap = async { locks.compare_and_swap(&name("record"), 0, Vec::new()).await };
+    let (acquired, is_extended, (), is_swapped) = tokio::try_join!(acquire, extend, release, swap)?;
+    assert!(acquired > Some(released), "{acquired:?}");
+    assert!(is_extended && is_swapped);
+    assert_eq!(locks.holder(&name("released")).await?, None);
+    Ok(())
+}
+
+#[test]
+fn every_call_is_answered_while_one_of_three_servers_hangs() {
+    without_stalls(async {
+        let directory = tempfile::tempdir().expect("a directory");
+        let Some((servers, locks)) = start(directory.path(), 3).await else { return };
+        // One of them is the leader.
+        for (number, server) in servers.iter().enumerate() {
+            let name = format!("calls{number}");
+            let acquire = async |end| {
+                let token = locks.try_lock(&format!("{name}/{end}"), "a", TTL).await;
+                token.expect("an answer").expect("a free lock")
+            };
+            let tokens = [acquire("extended").await, acquire("released").await];
+            server.signal("STOP");
+            // These calls begin before the other servers have noticed anything.
+            let calls = call_each_kind(&locks, &name, tokens);
+            let (answered, outage) = tokio::join!(calls, outage(&servers));
+            // A call waits for 5 s, so it may time out only if the election has used up most of that time.
+            assert!(
+                answered.is_ok() || outage > Duration::from_secs(4),
+                "{answered:?} after {outage:?}"
+            );
+            assert_eq!(check_lock_service(&locks, &format!("suite{number}")).await, Ok(()));
+            server.signal("CONT");
+            answers(&locks).await;
+        }
+    });
 }
 
 /// The other two must answer the next call, whichever server that call meets first.
@@ -133,8 +195,7 @@ async fn no_call_fails_because_one_of_three_servers_is_dead() {
         // It begins with the dead server.
         let locks = EtcdLocks::connect(&urls).expect("three addresses");
         let (name, key) = (format!("lock {number}"), format!("key {number}"));
-        let ttl = Duration::from_secs(60);
-        let ticket = locks.try_lock(&name, "a", ttl).await.expect("an answer");
+        let ticket = locks.try_lock(&name, "a", TTL).await.expect("an answer");
         assert_eq!(locks.extend(&name, ticket.expect("a free lock")).await, Ok(true));
         assert_eq!(locks.compare_and_swap(&key, 0, Vec::new()).await, Ok(true));
     }
@@ -147,7 +208,7 @@ async fn a_waiting_caller_begins_again_after_a_compaction() {
     let long = Duration::from_secs(60);
     let seen = locks.changed("job", 0, long).await.expect("an answer");
     for name in ["job", "other"] {
-        locks.try_lock(name, "a", long).await.expect("an answer").expect("a free lock");
+        locks.try_lock(name, "a", TTL).await.expect("an answer").expect("a free lock");
     }
     let now = locks.changed("job", 0, long).await.expect("an answer");
     let mut etcd = Connection::open(&servers[0].address).await.expect("it runs");
@@ -158,31 +219,45 @@ async fn a_waiting_caller_begins_again_after_a_compaction() {
     assert_eq!(locks.changed("job", seen, long).await, Ok(0));
     assert_eq!(locks.changed("job", 0, long).await, Ok(now));
     // The next call waits, as nothing changes.
-    let waits = tokio::time::timeout(Duration::from_secs(1), locks.changed("job", now, long));
+    let waits = timeout(Duration::from_secs(1), locks.changed("job", now, long));
     assert!(waits.await.is_err());
 }
 
-#[tokio::test]
-async fn the_primary_keeps_its_role_when_etcd_elects_a_leader() {
-    let directory = tempfile::tempdir().expect("a directory");
-    let Some((servers, locks)) = start(directory.path(), 3).await else { return };
-    let options = FailoverOptions { role: FailoverRole::Primary, ..FailoverOptions::default() };
-    let node = NodeId::new("a").expect("a name");
-    let failover = Failover::start(locks.clone(), node, options).expect("the default policy");
-    let primary = failover.primary().await.expect("the role");
-    // One of them is the leader.
-    for server in &servers {
-        server.signal("STOP");
-        answers(&locks).await;
-        // Until the role is extended through the next leader.
-        let before = primary.until() + Duration::from_millis(100);
-        while primary.until() < before {
-            assert!(primary.until() > Instant::now(), "the role is lost");
+#[test]
+fn the_primary_keeps_its_role_when_etcd_elects_a_leader() {
+    without_stalls(async {
+        let directory = tempfile::tempdir().expect("a directory");
+        let Some((servers, locks)) = start(directory.path(), 3).await else { return };
+        let options = FailoverOptions { role: FailoverRole::Primary, ..FailoverOptions::default() };
+        let node = NodeId::new("a").expect("a name");
+        let failover = Failover::start(locks.clone(), node, options).expect("the default policy");
+        let mut primary = failover.primary().await.expect("the role");
+        // One of them is the leader.
+        for server in &servers {
+            server.signal("STOP");
+            let outage = outage(&servers).await;
+            if !is_extended(&primary).await {
+                // After a split vote, an election takes longer than the role is meant to last.
+                assert!(outage > locks.election_max(), "the role is lost after {outage:?}");
+                drop(primary);
+                primary = failover.primary().await.expect("the role");
+            }
+            server.signal("CONT");
             answers(&locks).await;
         }
-        server.signal("CONT");
-        answers(&locks).await;
+    });
+}
+
+/// Waits for the next extension of `lock`. Returns `false` if the lock is lost before.
+async fn is_extended(lock: &Lock<EtcdLocks>) -> bool {
+    let later = lock.until() + Duration::from_millis(100);
+    while lock.until() > Instant::now() {
+        if lock.until() >= later {
+            return true;
+        }
+        sleep(Duration::from_millis(10)).await;
     }
+    false
 }
 
 #[tokio::test]

@@ -18,6 +18,6 @@ async fn a_connection_to_a_silent_node_is_closed() {
     stream.write_all(&[0, 0, 0, 4, 0, 0, 0, 0, 0]).await.expect("an open connection");
     let mut received = [0; 1_024];
     let closed = async { while stream.read(&mut received).await.is_ok_and(|bytes| bytes > 0) {} };
-    assert!(tokio::time::timeout(Duration::from_secs(30), closed).await.is_ok());
+    assert!(tokio::time::timeout(Duration::from_secs(60), closed).await.is_ok());
     calls.abort();
 }

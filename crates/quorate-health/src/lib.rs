@@ -21,7 +21,7 @@
 //!
 //! # #[cfg(not(feature = "tokio"))] fn main() {}
 //! # #[cfg(feature = "tokio")]
-//! #[tokio::main]
+//! #[tokio::main(flavor = "current_thread")]
 //! async fn main() {
 //!     let health = Health::start();
 //!     health.add(Check::postgres("db", "127.0.0.1:5432").critical());

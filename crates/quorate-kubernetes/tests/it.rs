@@ -2,6 +2,9 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests are tests")]
 
+#[path = "../../quorate-core/tests/support/clocks.rs"]
+mod clocks;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,6 +16,8 @@ use quorate_lock::{check_lock_service_pair, repeat};
 use quorate_tests::{PATIENCE, Server, apply_rbac, kubernetes, kubernetes_call};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{Instant, sleep, timeout};
+
+use crate::clocks::without_stalls;
 
 async fn connect(server: &Server, user: &str, namespace: &str) -> KubernetesLocks {
     let file = Kubeconfig::read_from(server.path(user)).unwrap();
@@ -111,21 +116,23 @@ async fn mock(
 
 const NOT_FOUND: (&str, &str) = ("404 Not Found", r#"{"kind":"Status","reason":"NotFound"}"#);
 
-#[tokio::test]
-async fn a_throttled_request_is_repeated_after_the_time_that_the_server_names() {
-    let (locks, requests) = mock(|_, number| match number {
-        0 => ("429 Too Many Requests\r\nRetry-After: 2", "try again later"),
-        1 => NOT_FOUND,
-        _ => ("429 Too Many Requests\r\nRetry-After: 60", ""),
-    })
-    .await;
-    assert_eq!(locks.get("key").await, Ok(None));
-    for _ in 0..2 {
-        assert!(locks.get("key").await.unwrap_err().to_string().contains("throttling"));
-    }
-    let requests = requests.lock();
-    assert_eq!(requests.len(), 3, "nothing is sent while the server throttles");
-    assert!(requests[1].0 - requests[0].0 >= Duration::from_secs(2));
+#[test]
+fn a_throttled_request_is_repeated_after_the_time_that_the_server_names() {
+    without_stalls(async {
+        let (locks, requests) = mock(|_, number| match number {
+            0 => ("429 Too Many Requests\r\nRetry-After: 2", "try again later"),
+            1 => NOT_FOUND,
+            _ => ("429 Too Many Requests\r\nRetry-After: 60", ""),
+        })
+        .await;
+        assert_eq!(locks.get("key").await, Ok(None));
+        for _ in 0..2 {
+            assert!(locks.get("key").await.unwrap_err().to_string().contains("throttling"));
+        }
+        let requests = requests.lock();
+        assert_eq!(requests.len(), 3, "nothing is sent while the server throttles");
+        assert!(requests[1].0 - requests[0].0 >= Duration::from_secs(2));
+    });
 }
 
 #[tokio::test]

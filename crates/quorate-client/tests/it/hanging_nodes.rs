@@ -11,6 +11,7 @@ use tokio::runtime::Builder;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
+use crate::clocks::without_stalls;
 use crate::retries::connected_pair;
 use crate::scripted::{CLUSTER, Node, set};
 use crate::within_limit;
@@ -24,73 +25,84 @@ fn flood(client: &Client) -> Vec<JoinHandle<Result<Written, WriteError>>> {
     (0..600).map(call).collect()
 }
 
-#[tokio::test]
-async fn a3_calls_end_by_their_deadline_if_the_node_reads_nothing() {
-    let node = Node::listen().await;
-    let (client, _hanging) = connected_pair(&node).await;
-    let client = client.within(Duration::from_millis(300));
-    let calls = flood(&client);
-    for call in calls {
-        let ended = within_limit(call).await.expect("no panic");
-        let known =
-            matches!(ended, Err(WriteError::Unknown(_) | WriteError::Failed(Failure::Overloaded)));
-        assert!(known, "{ended:?}");
-    }
-}
-
-#[tokio::test]
-async fn a8_the_client_leaves_a_node_that_hangs_behind_a_full_socket() {
-    let node = Node::listen().await;
-    let (client, _hanging) = connected_pair(&node).await;
-    let client = client.within(Duration::from_secs(50));
-    let calls = flood(&client);
-    let mut working = node.welcome(CLUSTER).await;
-    let answering = tokio::spawn(async move {
-        while let Some((number, _)) = working.next_call().await {
-            working.answer(number, set()).await;
+#[test]
+fn a3_calls_end_by_their_deadline_if_the_node_reads_nothing() {
+    without_stalls(async {
+        let node = Node::listen().await;
+        let (client, _hanging) = connected_pair(&node).await;
+        let client = client.within(Duration::from_millis(300));
+        let calls = flood(&client);
+        for call in calls {
+            let ended = within_limit(call).await.expect("no panic");
+            let known = matches!(
+                ended,
+                Err(WriteError::Unknown(_) | WriteError::Failed(Failure::Overloaded))
+            );
+            assert!(known, "{ended:?}");
         }
     });
-    let mut answered_elsewhere = 0;
-    for call in calls {
-        match within_limit(call).await.expect("no panic") {
-            Ok(_) => answered_elsewhere += 1,
-            Err(error) => assert!(matches!(error, WriteError::Unknown(_)), "{error:?}"),
-        }
-    }
-    // Unsent calls go to the other node: far more than the kernel buffers.
-    assert!(answered_elsewhere > 300, "{answered_elsewhere}");
-    drop(client);
-    within_limit(answering).await.expect("the connection ends with its client");
 }
 
-#[tokio::test]
-async fn a8_a_read_leaves_a_node_without_a_leader() {
-    let node = Node::listen().await;
-    let (client, mut not_serving) = connected_pair(&node).await;
-    let client = client.within(Duration::from_secs(50));
-    let reading = tokio::spawn(async move { client.get("k").await });
-    not_serving.next_call().await.expect("a read");
-    assert_eq!(not_serving.receive().await, Some(ClientMessage::Ping));
-    not_serving.send(&NodeMessage::Pong { serves: false }).await;
-    let mut working = node.welcome(CLUSTER).await;
-    let (number, _) = working.next_call().await.expect("the same read");
-    let found = Answer::Found { found: Found::Item(None), revision: Revision(0) };
-    working.answer(number, found).await;
-    assert_eq!(within_limit(reading).await.expect("no panic"), Ok(None));
-}
-
-#[tokio::test]
-async fn a8_short_calls_also_detect_a_hanging_node() {
-    let node = Node::listen().await;
-    let (client, _hanging) = tokio::join!(Client::connect([node.address()]), node.welcome(CLUSTER));
-    let client = client.expect("the node accepts the client");
-    let asking = tokio::spawn(async move {
-        loop {
-            let _ = timeout(Duration::from_millis(50), client.get("k")).await;
+#[test]
+fn a8_the_client_leaves_a_node_that_hangs_behind_a_full_socket() {
+    without_stalls(async {
+        let node = Node::listen().await;
+        let (client, _hanging) = connected_pair(&node).await;
+        let client = client.within(Duration::from_secs(50));
+        let calls = flood(&client);
+        let mut working = node.welcome(CLUSTER).await;
+        let answering = tokio::spawn(async move {
+            while let Some((number, _)) = working.next_call().await {
+                working.answer(number, set()).await;
+            }
+        });
+        let mut answered_elsewhere = 0;
+        for call in calls {
+            match within_limit(call).await.expect("no panic") {
+                Ok(_) => answered_elsewhere += 1,
+                Err(error) => assert!(matches!(error, WriteError::Unknown(_)), "{error:?}"),
+            }
         }
+        // Unsent calls go to the other node: far more than the kernel buffers.
+        assert!(answered_elsewhere > 300, "{answered_elsewhere}");
+        drop(client);
+        within_limit(answering).await.expect("the connection ends with its client");
     });
-    node.welcome(CLUSTER).await;
-    asking.abort();
+}
+
+#[test]
+fn a8_a_read_leaves_a_node_without_a_leader() {
+    without_stalls(async {
+        let node = Node::listen().await;
+        let (client, mut not_serving) = connected_pair(&node).await;
+        let client = client.within(Duration::from_secs(50));
+        let reading = tokio::spawn(async move { client.get("k").await });
+        not_serving.next_call().await.expect("a read");
+        assert_eq!(not_serving.receive().await, Some(ClientMessage::Ping));
+        not_serving.send(&NodeMessage::Pong { serves: false }).await;
+        let mut working = node.welcome(CLUSTER).await;
+        let (number, _) = working.next_call().await.expect("the same read");
+        let found = Answer::Found { found: Found::Item(None), revision: Revision(0) };
+        working.answer(number, found).await;
+        assert_eq!(within_limit(reading).await.expect("no panic"), Ok(None));
+    });
+}
+
+#[test]
+fn a8_short_calls_also_detect_a_hanging_node() {
+    without_stalls(async {
+        let node = Node::listen().await;
+        let (client, _hanging) =
+            tokio::join!(Client::connect([node.address()]), node.welcome(CLUSTER));
+        let client = client.expect("the node accepts the client");
+        let asking = tokio::spawn(async move {
+            loop {
+                let _ = timeout(Duration::from_millis(50), client.get("k")).await;
+            }
+        });
+        node.welcome(CLUSTER).await;
+        asking.abort();
+    });
 }
 
 #[test]
@@ -114,31 +126,33 @@ fn a_client_survives_the_runtime_that_connected_it() {
     assert!(written.is_ok(), "{written:?}");
 }
 
-#[tokio::test]
-async fn a8_many_calls_dial_no_more_often_than_one() {
-    let node = Node::listen().await;
-    let (client, first) = connected_pair(&node).await;
-    let client = client.within(Duration::from_secs(1));
-    drop(first);
-    let dials = Arc::new(AtomicUsize::new(0));
-    let counting = Arc::clone(&dials);
-    let refusing = tokio::spawn(async move {
-        loop {
-            node.refuse(ClientRefusal::NoCluster).await;
-            counting.fetch_add(1, Ordering::Relaxed);
+#[test]
+fn a8_many_calls_dial_no_more_often_than_one() {
+    without_stalls(async {
+        let node = Node::listen().await;
+        let (client, first) = connected_pair(&node).await;
+        let client = client.within(Duration::from_secs(1));
+        drop(first);
+        let dials = Arc::new(AtomicUsize::new(0));
+        let counting = Arc::clone(&dials);
+        let refusing = tokio::spawn(async move {
+            loop {
+                node.refuse(ClientRefusal::NoCluster).await;
+                counting.fetch_add(1, Ordering::Relaxed);
+            }
+        });
+        let calls: Vec<_> = (0..200)
+            .map(|_| {
+                let client = client.clone();
+                tokio::spawn(async move { client.get("k").await })
+            })
+            .collect();
+        for call in calls {
+            assert!(within_limit(call).await.expect("no panic").is_err());
         }
+        // The pauses start at 10 ms or more and double, so a second holds few of them.
+        let dials = dials.load(Ordering::Relaxed);
+        assert!(dials < 20, "{dials}");
+        refusing.abort();
     });
-    let calls: Vec<_> = (0..200)
-        .map(|_| {
-            let client = client.clone();
-            tokio::spawn(async move { client.get("k").await })
-        })
-        .collect();
-    for call in calls {
-        assert!(within_limit(call).await.expect("no panic").is_err());
-    }
-    // The pauses start at 10 ms or more and double, so a second holds few of them.
-    let dials = dials.load(Ordering::Relaxed);
-    assert!(dials < 20, "{dials}");
-    refusing.abort();
 }

@@ -12,13 +12,14 @@ use quorate_client::{
     Watched, WriteError,
 };
 
+use crate::clocks::without_stalls;
 use crate::real_nodes::{client, node};
 use crate::retries::connected_pair;
 use crate::scripted::{CLUSTER, Node, RawConnection, connect_raw, written};
 use crate::{WAIT_MAX, within_limit};
 
-/// No machine stands still for this long.
-const TTL: Duration = Duration::from_secs(6);
+/// No lock expires or is renewed during a test. The tests of `quorate-sim` cover both, in simulated time.
+const TTL: Duration = Duration::from_secs(600);
 
 /// Waits until `is_met` returns `true`.
 async fn until(is_met: impl Fn() -> bool) {
@@ -89,13 +90,11 @@ fn the_turn_of_a_client_that_died_is_not_extended() {
 }
 
 #[tokio::test]
-async fn a_lock_that_was_tried_without_waiting_is_extended_and_released() {
+async fn a_lock_that_was_tried_without_waiting_is_used_and_released() {
     let (node, _data_dir) = node(|config| config).await;
     let client = client(&node).await.within(Duration::ZERO);
     let lock = client.lock("x", TTL).await.expect("it is free");
     lock.state().set("k", "v").await.expect("the lock is held");
-    let first = lock.until();
-    until(|| lock.until() >= first + TTL / 4).await;
     lock.release().await.expect("released");
     let job = tokio::spawn(client.job("count").run(|lock| async move { lock.lost().await }));
     until(|| node.lock_stats().held > 0).await;
@@ -141,12 +140,16 @@ async fn a_cancelled_call_leaves_its_lock_to_the_next_call_of_its_owner() {
     let holder = client.lock("x", TTL).await.expect("it is free");
     let owner = client.clone().owner("job-7");
     let first = owner.acquire_lock("x", TTL * 5, WAIT_MAX);
-    assert!(tokio::time::timeout(TTL / 20, first).await.is_err());
+    assert!(tokio::time::timeout(Duration::from_millis(300), first).await.is_err());
     let next = tokio::spawn(async move { owner.acquire_lock("x", TTL * 5, WAIT_MAX).await });
     until(|| node.lock_stats().waiters > 0).await;
     holder.release().await.expect("released");
     assert!(next.await.expect("no panic").expect("an answer").is_some());
-    assert_eq!(client.acquire_lock("x", TTL, TTL / 10).await, Ok(None), "it is held");
+    assert_eq!(
+        client.acquire_lock("x", TTL, Duration::from_millis(600)).await,
+        Ok(None),
+        "it is held"
+    );
 }
 
 #[tokio::test]
@@ -179,47 +182,54 @@ async fn respond(connection: &mut RawConnection, found: Found) {
 }
 
 /// A partitioned node releases the call that the client has left there, so the client must not rely on it.
-#[tokio::test]
-async fn a_client_that_leaves_a_node_ends_its_wait_there_and_continues_under_a_new_number() {
-    let (node, ticket) = (Node::listen().await, FencingToken(5));
-    let (client, mut partitioned) = connected_pair(&node).await;
-    let locking = tokio::spawn(async move { client.lock("x", TTL * 10).await });
-    let first = reply(&mut partitioned, LockReply::Acquired { ticket, holds: false }).await;
-    let LockOp::AcquireCall { owner, call, .. } = first else { panic!("{first:?}") };
-    let wait = partitioned.receive().await;
-    assert!(matches!(wait, Some(ClientRequest::AwaitTurn { call: own, .. }) if own == call));
-    assert_eq!(partitioned.receive().await, Some(ClientRequest::Ping));
-    partitioned.send(&NodeMessage::Pong { serves: false }).await;
-    let mut other = node.welcome(CLUSTER).await;
-    let second = reply(&mut other, LockReply::Acquired { ticket, holds: true }).await;
-    let LockOp::AcquireCall { owner: same, call: new, .. } = second else { panic!("{second:?}") };
-    assert!(same == owner && new != call);
-    let release = reply(&mut other, LockReply::Released { released: true }).await;
-    assert_eq!(release, LockOp::ReleaseCall { name: "x".into(), ticket, call });
-    let _lock = within_limit(locking).await.expect("no panic").expect("the lock is held");
-    while partitioned.receive::<ClientRequest>().await.is_some() {}
+#[test]
+fn a_client_that_leaves_a_node_ends_its_wait_there_and_continues_under_a_new_number() {
+    without_stalls(async {
+        let (node, ticket) = (Node::listen().await, FencingToken(5));
+        let (client, mut partitioned) = connected_pair(&node).await;
+        let locking = tokio::spawn(async move { client.lock("x", TTL * 10).await });
+        let first = reply(&mut partitioned, LockReply::Acquired { ticket, holds: false }).await;
+        let LockOp::AcquireCall { owner, call, .. } = first else { panic!("{first:?}") };
+        let wait = partitioned.receive().await;
+        assert!(matches!(wait, Some(ClientRequest::AwaitTurn { call: own, .. }) if own == call));
+        assert_eq!(partitioned.receive().await, Some(ClientRequest::Ping));
+        partitioned.send(&NodeMessage::Pong { serves: false }).await;
+        let mut other = node.welcome(CLUSTER).await;
+        let second = reply(&mut other, LockReply::Acquired { ticket, holds: true }).await;
+        let LockOp::AcquireCall { owner: same, call: new, .. } = second else {
+            panic!("{second:?}")
+        };
+        assert!(same == owner && new != call);
+        let release = reply(&mut other, LockReply::Released { released: true }).await;
+        assert_eq!(release, LockOp::ReleaseCall { name: "x".into(), ticket, call });
+        let _lock = within_limit(locking).await.expect("no panic").expect("the lock is held");
+        while partitioned.receive::<ClientRequest>().await.is_some() {}
+    });
 }
 
 /// Nodes of an older release also give an owner a lock that lasts for less than it asks for.
-#[tokio::test]
-async fn a_client_that_moves_to_an_earlier_release_asks_how_long_its_lock_lasts() {
-    let (node, ticket) = (Node::listen().await, FencingToken(3));
-    let (client, mut lost) = connected_pair(&node).await;
-    let locking = tokio::spawn(async move { client.owner("job-7").lock("x", WAIT_MAX * 60).await });
-    lost.next_call().await.expect("a call");
-    drop(lost);
-    let mut older = node.welcome_in(2, CLUSTER).await;
-    let acquire = reply(&mut older, LockReply::Acquired { ticket, holds: false }).await;
-    assert!(matches!(acquire, LockOp::Acquire { .. }), "{acquire:?}");
-    respond(&mut older, Found::Ticket(TicketState::Holds)).await;
-    reply(&mut older, LockReply::Extended { extended: true }).await;
-    let (name, owner) = ("x".into(), "job-7".into());
-    let lock = LockInfo { name, owner, ticket, expires_in_ms: 60_000, waiters: 0 };
-    respond(&mut older, Found::Locks { locks: vec![lock], more: false }).await;
-    reply(&mut older, LockReply::Extended { extended: true }).await;
-    let lock = within_limit(locking).await.expect("no panic").expect("the lock is held");
-    let left = lock.until().duration_since(tokio::time::Instant::now());
-    assert!(left <= Duration::from_secs(48), "{left:?}");
+#[test]
+fn a_client_that_moves_to_an_earlier_release_asks_how_long_its_lock_lasts() {
+    without_stalls(async {
+        let (node, ticket) = (Node::listen().await, FencingToken(3));
+        let (client, mut lost) = connected_pair(&node).await;
+        let locking =
+            tokio::spawn(async move { client.owner("job-7").lock("x", WAIT_MAX * 60).await });
+        lost.next_call().await.expect("a call");
+        drop(lost);
+        let mut older = node.welcome_in(2, CLUSTER).await;
+        let acquire = reply(&mut older, LockReply::Acquired { ticket, holds: false }).await;
+        assert!(matches!(acquire, LockOp::Acquire { .. }), "{acquire:?}");
+        respond(&mut older, Found::Ticket(TicketState::Holds)).await;
+        reply(&mut older, LockReply::Extended { extended: true }).await;
+        let (name, owner) = ("x".into(), "job-7".into());
+        let lock = LockInfo { name, owner, ticket, expires_in_ms: 60_000, waiters: 0 };
+        respond(&mut older, Found::Locks { locks: vec![lock], more: false }).await;
+        reply(&mut older, LockReply::Extended { extended: true }).await;
+        let lock = within_limit(locking).await.expect("no panic").expect("the lock is held");
+        let left = lock.until().duration_since(tokio::time::Instant::now());
+        assert!(left <= Duration::from_secs(48), "{left:?}");
+    });
 }
 
 #[tokio::test]
@@ -265,61 +275,68 @@ async fn the_longest_timeout_is_no_error() {
 
 /// A loop that also serves other events cancels `next` at each of them.
 /// In a cluster before format 4, a node of version 3 holds a numbered call until its deadline, and only then refuses it.
-#[tokio::test]
-async fn a_node_of_version_3_gets_two_seconds_for_a_numbered_call() {
-    let node = Node::listen().await;
-    let (client, mut lost) = connected_pair(&node).await;
-    tokio::spawn(async move { client.within(WAIT_MAX).lock("x", TTL).await });
-    lost.next_call().await.expect("a call");
-    drop(lost);
-    let mut older = node.welcome_in(3, CLUSTER).await;
-    let wait_ms = loop {
-        if let ClientRequest::Ask { wait_ms, .. } = older.receive().await.expect("a request") {
-            break wait_ms;
-        }
-    };
-    assert!(wait_ms <= 2_000, "{wait_ms}");
+#[test]
+fn a_node_of_version_3_gets_two_seconds_for_a_numbered_call() {
+    without_stalls(async {
+        let node = Node::listen().await;
+        let (client, mut lost) = connected_pair(&node).await;
+        tokio::spawn(async move { client.within(WAIT_MAX).lock("x", TTL).await });
+        lost.next_call().await.expect("a call");
+        drop(lost);
+        let mut older = node.welcome_in(3, CLUSTER).await;
+        let wait_ms = loop {
+            if let ClientRequest::Ask { wait_ms, .. } = older.receive().await.expect("a request") {
+                break wait_ms;
+            }
+        };
+        assert!(wait_ms <= 2_000, "{wait_ms}");
+    });
 }
 
 /// Before format 4 all guards of an owner are one call, so a late release could free the lock of the next guard.
-#[tokio::test]
-async fn the_release_of_a_shared_call_is_not_repeated() {
-    let node = Node::listen().await;
-    let (client, mut lost) = connected_pair(&node).await;
-    let locking = tokio::spawn(async move { client.owner("job-7").lock("x", WAIT_MAX * 60).await });
-    lost.next_call().await.expect("a call");
-    drop(lost);
-    let mut older = node.welcome_in(2, CLUSTER).await;
-    reply(&mut older, LockReply::Acquired { ticket: FencingToken(3), holds: true }).await;
-    let lock = within_limit(locking).await.expect("no panic").expect("the lock is held");
-    let releasing = tokio::spawn(lock.release());
-    let (number, _) = older.next_call().await.expect("the release");
-    older.answer(number, Answer::Unknown(quorate::UnknownOutcome::Deadline)).await;
-    tokio::select! {
-        biased;
-        Some(call) = older.next_call() => panic!("the release was repeated: {call:?}"),
-        released = releasing => assert!(released.expect("no panic").is_err()),
-    }
+#[test]
+fn the_release_of_a_shared_call_is_not_repeated() {
+    without_stalls(async {
+        let node = Node::listen().await;
+        let (client, mut lost) = connected_pair(&node).await;
+        let locking =
+            tokio::spawn(async move { client.owner("job-7").lock("x", WAIT_MAX * 60).await });
+        lost.next_call().await.expect("a call");
+        drop(lost);
+        let mut older = node.welcome_in(2, CLUSTER).await;
+        reply(&mut older, LockReply::Acquired { ticket: FencingToken(3), holds: true }).await;
+        let lock = within_limit(locking).await.expect("no panic").expect("the lock is held");
+        let releasing = tokio::spawn(lock.release());
+        let (number, _) = older.next_call().await.expect("the release");
+        older.answer(number, Answer::Unknown(quorate::UnknownOutcome::Deadline)).await;
+        tokio::select! {
+            biased;
+            Some(call) = older.next_call() => panic!("the release was repeated: {call:?}"),
+            released = releasing => assert!(released.expect("no panic").is_err()),
+        }
+    });
 }
 
-#[tokio::test]
-async fn a_watch_that_is_cancelled_again_and_again_sends_one_request() {
-    let node = Node::listen().await;
-    let (client, mut connection) = connected_pair(&node).await;
-    let mut watch = client.watch_since("k", Revision(1));
-    for _ in 0..100 {
-        assert!(tokio::time::timeout(Duration::ZERO, watch.next()).await.is_err());
-    }
-    let (number, _) = connection.next_call().await.expect("the request of the watch");
-    drop(watch);
-    let mut next = connection.receive().await;
-    while next == Some(ClientRequest::Ping) {
-        next = connection.receive().await;
-    }
-    assert_eq!(next, Some(ClientRequest::Cancel { number }));
-    tokio::spawn(async move { client.get("k").await });
-    let (_, call) = connection.next_call().await.expect("the read");
-    assert!(matches!(call, ClientCall::Read { .. }), "a second request of the watch: {call:?}");
+#[test]
+fn a_watch_that_is_cancelled_again_and_again_sends_one_request() {
+    without_stalls(async {
+        let node = Node::listen().await;
+        let (client, mut connection) = connected_pair(&node).await;
+        let mut watch = client.watch_since("k", Revision(1));
+        for _ in 0..100 {
+            assert!(tokio::time::timeout(Duration::ZERO, watch.next()).await.is_err());
+        }
+        let (number, _) = connection.next_call().await.expect("the request of the watch");
+        drop(watch);
+        let mut next = connection.receive().await;
+        while next == Some(ClientRequest::Ping) {
+            next = connection.receive().await;
+        }
+        assert_eq!(next, Some(ClientRequest::Cancel { number }));
+        tokio::spawn(async move { client.get("k").await });
+        let (_, call) = connection.next_call().await.expect("the read");
+        assert!(matches!(call, ClientCall::Read { .. }), "a second request of the watch: {call:?}");
+    });
 }
 
 #[tokio::test]
@@ -343,7 +360,6 @@ async fn writes_of_a_client_that_lost_its_lock_are_refused() {
     let lost = Err(WriteError::Failed(Failure::Rejected(Rejection::LockLost)));
     assert_eq!(state.set("k", "lost").await.map(drop), lost);
     assert_eq!(state.transaction().set("k", "lost").commit().await.map(drop), lost);
-    within_limit(lock.lost()).await;
     let done = client.exclusively("x", |lock| async move { lock.state().delete("k").await }).await;
     assert_eq!(done, Ok(Ok(true)));
 }

@@ -8,6 +8,9 @@ mod real_nodes;
 mod retries;
 mod scripted;
 
+#[path = "../../../quorate-core/tests/support/clocks.rs"]
+mod clocks;
+
 use std::future::Future;
 use std::time::Duration;
 

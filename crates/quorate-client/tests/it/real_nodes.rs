@@ -58,7 +58,7 @@ async fn a_client_supports_all_calls_of_a_local_handle() {
     let seen = client.set("l", "y").await.expect("written").mod_revision.expect("applied");
     let found = client.get_since("l", seen).await.expect("read").expect("there");
     assert_eq!(found.value, "y");
-    assert!(client.get_bounded("l", Duration::from_secs(1)).await.expect("read").is_some());
+    assert!(client.get_bounded("l", WAIT_MAX).await.expect("read").is_some());
     assert!(client.delete("l").await.expect("written"));
     assert!(!client.delete("l").await.expect("written"));
 
@@ -67,8 +67,7 @@ async fn a_client_supports_all_calls_of_a_local_handle() {
     assert_eq!(strong.reached, ConsistencyLevel::Strong);
     let status = client.write_status(strong.log_id).await.expect("asked");
     assert_eq!(status.state, WriteState::Committed);
-    let wait = Duration::from_secs(5);
-    let status = client.await_level(strong.log_id, ConsistencyLevel::Strong, wait).await;
+    let status = client.await_level(strong.log_id, ConsistencyLevel::Strong, WAIT_MAX).await;
     assert_eq!(status.expect("asked").reached, Some(ConsistencyLevel::Strong));
 
     let session = client.session(Duration::from_secs(60)).await.expect("opened");

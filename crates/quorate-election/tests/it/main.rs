@@ -14,3 +14,10 @@ mod running;
 mod scenarios;
 mod script;
 mod slow;
+
+#[cfg(feature = "tokio")]
+#[path = "../../../quorate-core/tests/support/clocks.rs"]
+mod clocks;
+#[cfg(feature = "tokio")]
+#[path = "../../../quorate-core/tests/support/loopback.rs"]
+mod loopback;

@@ -1,14 +1,15 @@
 //! Runs real nodes on loopback. Each test waits for a condition, with a generous time limit.
 
 use std::future::Future;
-use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
-use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
 use quorate_core::NodeId;
 use quorate_election::{Config, Election, End, Leader, Options, StartError};
 use tokio::sync::broadcast::error::RecvError;
+
+use crate::clocks::without_stalls;
+use crate::loopback::own_address;
 
 /// Only a failing test waits this long.
 const WAIT_MAX: Duration = Duration::from_secs(60);
@@ -21,14 +22,9 @@ fn id(name: &str) -> NodeId {
     NodeId::new(name).unwrap()
 }
 
-/// The address of each voter: free ports, on an IP address of its own for each test.
+/// The address of each voter.
 fn addresses(names: &[&str]) -> Vec<(NodeId, String)> {
-    static NEXT: AtomicU8 = AtomicU8::new(1);
-    let ip = Ipv4Addr::new(127, 0, 2, NEXT.fetch_add(1, Ordering::Relaxed));
-    let listeners: Vec<TcpListener> =
-        names.iter().map(|_| TcpListener::bind((ip, 0)).unwrap()).collect();
-    let address = |listener: &TcpListener| listener.local_addr().unwrap().to_string();
-    names.iter().zip(&listeners).map(|(name, listener)| (id(name), address(listener))).collect()
+    names.iter().map(|name| (id(name), own_address().to_string())).collect()
 }
 
 fn options(at: &(NodeId, String), voters: &[(NodeId, String)], data_dir: &Path) -> Options {
@@ -50,87 +46,93 @@ async fn wait_for_leader(node: &Election, wanted: impl Fn(&Leader) -> bool) -> L
     .await
 }
 
-#[tokio::test]
-async fn another_voter_leads_when_the_leader_stops() {
-    let data_dir = tempfile::tempdir().unwrap();
-    let voters = addresses(&["a", "b", "c"]);
-    let mut nodes = Vec::new();
-    for at in &voters {
-        nodes.push(Election::start(options(at, &voters, data_dir.path())).await.unwrap());
-    }
-    let mut last = wait_for_leader(&nodes[0], |_| true).await;
-    for _ in 0..3 {
-        for node in &nodes {
-            wait_for_leader(node, |leader| leader.term >= last.term).await;
+#[test]
+fn another_voter_leads_when_the_leader_stops() {
+    without_stalls(async {
+        let data_dir = tempfile::tempdir().unwrap();
+        let voters = addresses(&["a", "b", "c"]);
+        let mut nodes = Vec::new();
+        for at in &voters {
+            nodes.push(Election::start(options(at, &voters, data_dir.path())).await.unwrap());
         }
-        last = wait_for_leader(&nodes[0], |leader| leader.term >= last.term).await;
-        let place = nodes.iter().position(|node| *node.id() == last.node).unwrap();
-        let leader = nodes.remove(place);
-        assert_eq!(within_limit(leader.stop()).await, End::Asked);
-        let next = wait_for_leader(&nodes[0], |leader| leader.term > last.term).await;
-        assert_ne!(next.node, last.node);
-        let at = voters.iter().find(|(id, _)| *id == last.node).unwrap();
-        let again = options(at, &voters, data_dir.path());
-        nodes.push(within_limit(Election::start(again)).await.unwrap());
-        last = next;
-    }
-    for node in nodes {
-        within_limit(node.stop()).await;
-    }
+        let mut last = wait_for_leader(&nodes[0], |_| true).await;
+        for _ in 0..3 {
+            for node in &nodes {
+                wait_for_leader(node, |leader| leader.term >= last.term).await;
+            }
+            last = wait_for_leader(&nodes[0], |leader| leader.term >= last.term).await;
+            let place = nodes.iter().position(|node| *node.id() == last.node).unwrap();
+            let leader = nodes.remove(place);
+            assert_eq!(within_limit(leader.stop()).await, End::Asked);
+            let next = wait_for_leader(&nodes[0], |leader| leader.term > last.term).await;
+            assert_ne!(next.node, last.node);
+            let at = voters.iter().find(|(id, _)| *id == last.node).unwrap();
+            let again = options(at, &voters, data_dir.path());
+            nodes.push(within_limit(Election::start(again)).await.unwrap());
+            last = next;
+        }
+        for node in nodes {
+            within_limit(node.stop()).await;
+        }
+    });
 }
 
-#[tokio::test]
-async fn the_highest_priority_leads_and_can_transfer_leadership() {
-    let data_dir = tempfile::tempdir().unwrap();
-    let voters = addresses(&["a", "b", "c"]);
-    let config = Config { stabilisation: Duration::from_millis(300), ..Config::lan() };
-    let begin = |at| {
-        let options = options(at, &voters, data_dir.path()).priority(&id("c"), 200);
-        Election::start(options.config(config.clone()))
-    };
-    let (a, b) = (begin(&voters[0]).await.unwrap(), begin(&voters[1]).await.unwrap());
-    wait_for_leader(&a, |_| true).await;
-    let c = begin(&voters[2]).await.unwrap();
-    wait_for_leader(&a, |leader| leader.node == id("c")).await;
-    assert!(a.leads().is_some() || !a.transfer_leadership(&id("b"), WAIT_MAX).await);
-    let given = async {
-        // On a slow disk the transfer may fail.
-        while !c.transfer_leadership(&id("b"), Duration::from_secs(2)).await {
-            wait_for_leader(&c, |leader| leader.node == id("c")).await;
+#[test]
+fn the_highest_priority_leads_and_can_transfer_leadership() {
+    without_stalls(async {
+        let data_dir = tempfile::tempdir().unwrap();
+        let voters = addresses(&["a", "b", "c"]);
+        let config = Config { stabilisation: Duration::from_millis(300), ..Config::lan() };
+        let begin = |at| {
+            let options = options(at, &voters, data_dir.path()).priority(&id("c"), 200);
+            Election::start(options.config(config.clone()))
+        };
+        let (a, b) = (begin(&voters[0]).await.unwrap(), begin(&voters[1]).await.unwrap());
+        wait_for_leader(&a, |_| true).await;
+        let c = begin(&voters[2]).await.unwrap();
+        wait_for_leader(&a, |leader| leader.node == id("c")).await;
+        assert!(a.leads().is_some() || !a.transfer_leadership(&id("b"), WAIT_MAX).await);
+        let given = async {
+            // On a slow disk the transfer may fail.
+            while !c.transfer_leadership(&id("b"), Duration::from_secs(2)).await {
+                wait_for_leader(&c, |leader| leader.node == id("c")).await;
+            }
+        };
+        within_limit(given).await;
+        for node in [a, b, c] {
+            within_limit(node.stop()).await;
         }
-    };
-    within_limit(given).await;
-    for node in [a, b, c] {
-        within_limit(node.stop()).await;
-    }
+    });
 }
 
-#[tokio::test]
-async fn a_node_does_not_start_with_an_unreadable_vote() {
-    let data_dir = tempfile::tempdir().unwrap();
-    let voters = addresses(&["a"]);
-    let begin = |name: &str| {
-        let options = Options::new("test", id(name), data_dir.path());
-        Election::start(options.voters([(id(name), voters[0].1.clone())]))
-    };
-    let node = begin("a").await.unwrap();
-    let first = wait_for_leader(&node, |_| true).await;
-    assert_eq!(node.leads(), Some(first.term));
-    let mut events = node.events();
-    assert!(matches!(begin("a").await, Err(StartError::Folder(_))));
-    let handle = node.clone();
-    within_limit(node.stop()).await;
-    assert_eq!((handle.leader(), handle.changed(None).await), (None, Err(End::Asked)));
-    while events.recv().await != Err(RecvError::Closed) {}
-    let again = begin("a").await.unwrap();
-    assert!(
-        wait_for_leader(&again, |_| true).await.term > first.term,
-        "the node has voted in the first term"
-    );
-    within_limit(again.stop()).await;
-    assert!(matches!(begin("b").await, Err(StartError::OtherNode { .. })));
-    std::fs::write(data_dir.path().join("ballot"), b"noise").unwrap();
-    assert!(matches!(begin("a").await, Err(StartError::Damaged { .. })));
-    let stranger = Options::new("test", id("a"), data_dir.path());
-    assert!(matches!(Election::start(stranger).await, Err(StartError::NoVoter { .. })));
+#[test]
+fn a_node_does_not_start_with_an_unreadable_vote() {
+    without_stalls(async {
+        let data_dir = tempfile::tempdir().unwrap();
+        let voters = addresses(&["a"]);
+        let begin = |name: &str| {
+            let options = Options::new("test", id(name), data_dir.path());
+            Election::start(options.voters([(id(name), voters[0].1.clone())]))
+        };
+        let node = begin("a").await.unwrap();
+        let first = wait_for_leader(&node, |_| true).await;
+        assert_eq!(node.leads(), Some(first.term));
+        let mut events = node.events();
+        assert!(matches!(begin("a").await, Err(StartError::Folder(_))));
+        let handle = node.clone();
+        within_limit(node.stop()).await;
+        assert_eq!((handle.leader(), handle.changed(None).await), (None, Err(End::Asked)));
+        while events.recv().await != Err(RecvError::Closed) {}
+        let again = begin("a").await.unwrap();
+        assert!(
+            wait_for_leader(&again, |_| true).await.term > first.term,
+            "the node has voted in the first term"
+        );
+        within_limit(again.stop()).await;
+        assert!(matches!(begin("b").await, Err(StartError::OtherNode { .. })));
+        std::fs::write(data_dir.path().join("ballot"), b"noise").unwrap();
+        assert!(matches!(begin("a").await, Err(StartError::Damaged { .. })));
+        let stranger = Options::new("test", id("a"), data_dir.path());
+        assert!(matches!(Election::start(stranger).await, Err(StartError::NoVoter { .. })));
+    });
 }

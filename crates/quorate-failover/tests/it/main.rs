@@ -9,3 +9,7 @@ mod running;
 mod service;
 mod simulation;
 mod world;
+
+#[cfg(feature = "tokio")]
+#[path = "../../../quorate-core/tests/support/clocks.rs"]
+mod clocks;

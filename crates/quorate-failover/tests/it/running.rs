@@ -1,4 +1,4 @@
-//! `Failover` over a lock service in memory.
+//! `Failover` over a lock service in memory, in simulated time.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -13,6 +13,8 @@ use quorate_lock::{Lock, MemoryLocks};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
+
+use crate::clocks::in_simulated_time;
 
 fn id(name: &str) -> NodeId {
     NodeId::new(name).unwrap()
@@ -62,76 +64,82 @@ async fn until<S: LockService + Clone + 'static>(
     tokio::time::timeout(Duration::from_secs(60), wait).await.unwrap()
 }
 
-#[tokio::test]
-async fn the_role_moves_by_order_and_when_a_node_stops() {
-    let locks = MemoryLocks::new();
-    let (begins, mut begun) = mpsc::channel(8);
-    let a = start(&locks, "a", FailoverRole::Primary);
-    let b = start(&locks, "b", FailoverRole::Secondary);
-    let of_a = serve(&a, "a", &begins);
-    assert_eq!(begun.recv().await.unwrap(), "a");
+#[test]
+fn the_role_moves_by_order_and_when_a_node_stops() {
+    in_simulated_time(async {
+        let locks = MemoryLocks::new();
+        let (begins, mut begun) = mpsc::channel(8);
+        let a = start(&locks, "a", FailoverRole::Primary);
+        let b = start(&locks, "b", FailoverRole::Secondary);
+        let of_a = serve(&a, "a", &begins);
+        assert_eq!(begun.recv().await.unwrap(), "a");
 
-    let error = a.switch_over(Some(id("b"))).await.unwrap_err();
-    assert!(matches!(error, MoveError::NotReady { .. }), "{error}");
-    let of_b = serve(&b, "b", &begins);
-    until(&a, |status| status.secondary_nodes == [id("b")]).await;
-    let change = a.switch_over(Some(id("b"))).await.unwrap();
-    assert_eq!(
-        (change.from, change.to, change.kind),
-        (Some(id("a")), id("b"), ChangeKind::Switchover)
-    );
-    assert_eq!(begun.recv().await.unwrap(), "b");
-    let status = until(&a, |status| status.primary_node == Some(id("b"))).await;
-    assert_eq!((status.state, status.home_node), (FailoverState::Normal, Some(id("b"))));
+        let error = a.switch_over(Some(id("b"))).await.unwrap_err();
+        assert!(matches!(error, MoveError::NotReady { .. }), "{error}");
+        let of_b = serve(&b, "b", &begins);
+        until(&a, |status| status.secondary_nodes == [id("b")]).await;
+        let change = a.switch_over(Some(id("b"))).await.unwrap();
+        assert_eq!(
+            (change.from, change.to, change.kind),
+            (Some(id("a")), id("b"), ChangeKind::Switchover)
+        );
+        assert_eq!(begun.recv().await.unwrap(), "b");
+        let status = until(&a, |status| status.primary_node == Some(id("b"))).await;
+        assert_eq!((status.state, status.home_node), (FailoverState::Normal, Some(id("b"))));
 
-    until(&a, |status| status.secondary_nodes == [id("a")]).await;
-    b.stop().await;
-    of_b.await.unwrap();
-    assert_eq!(begun.recv().await.unwrap(), "a");
-    let status = until(&a, |status| status.primary_node == Some(id("a"))).await;
-    assert_eq!(status.state, FailoverState::FailedOver);
-    assert!(b.status().await.is_err());
-    a.stop().await;
-    of_a.await.unwrap();
+        until(&a, |status| status.secondary_nodes == [id("a")]).await;
+        b.stop().await;
+        of_b.await.unwrap();
+        assert_eq!(begun.recv().await.unwrap(), "a");
+        let status = until(&a, |status| status.primary_node == Some(id("a"))).await;
+        assert_eq!(status.state, FailoverState::FailedOver);
+        assert!(b.status().await.is_err());
+        a.stop().await;
+        of_a.await.unwrap();
+    });
 }
 
-#[tokio::test]
-async fn a_repeated_failback_moves_nothing() {
-    let locks = MemoryLocks::new();
-    let (begins, mut begun) = mpsc::channel(8);
-    let a = start(&locks, "a", FailoverRole::Primary);
-    let b = start(&locks, "b", FailoverRole::Secondary);
-    let programs = [serve(&a, "a", &begins), serve(&b, "b", &begins)];
-    assert_eq!(begun.recv().await.unwrap(), "a");
-    until(&a, |status| status.secondary_nodes == [id("b")]).await;
-    a.fail_over(Some(id("b"))).await.unwrap();
-    until(&a, |status| status.secondary_nodes == [id("a")]).await;
-    let home = a.attempt_failback().await.unwrap();
-    assert_eq!((&home.to, home.kind), (&id("a"), ChangeKind::Failback));
-    until(&a, |status| status.secondary_nodes == [id("b")]).await;
-    assert_eq!(a.attempt_failback().await.unwrap(), home);
-    let status = a.status().await.unwrap();
-    assert_eq!((status.primary_node, status.home_node), (Some(id("a")), Some(id("a"))));
-    for program in programs {
-        program.abort();
-    }
+#[test]
+fn a_repeated_failback_moves_nothing() {
+    in_simulated_time(async {
+        let locks = MemoryLocks::new();
+        let (begins, mut begun) = mpsc::channel(8);
+        let a = start(&locks, "a", FailoverRole::Primary);
+        let b = start(&locks, "b", FailoverRole::Secondary);
+        let programs = [serve(&a, "a", &begins), serve(&b, "b", &begins)];
+        assert_eq!(begun.recv().await.unwrap(), "a");
+        until(&a, |status| status.secondary_nodes == [id("b")]).await;
+        a.fail_over(Some(id("b"))).await.unwrap();
+        until(&a, |status| status.secondary_nodes == [id("a")]).await;
+        let home = a.attempt_failback().await.unwrap();
+        assert_eq!((&home.to, home.kind), (&id("a"), ChangeKind::Failback));
+        until(&a, |status| status.secondary_nodes == [id("b")]).await;
+        assert_eq!(a.attempt_failback().await.unwrap(), home);
+        let status = a.status().await.unwrap();
+        assert_eq!((status.primary_node, status.home_node), (Some(id("a")), Some(id("a"))));
+        for program in programs {
+            program.abort();
+        }
+    });
 }
 
-#[tokio::test]
-async fn a_pause_keeps_the_role_free_until_an_order() {
-    let locks = MemoryLocks::new();
-    let a = start(&locks, "a", FailoverRole::Primary);
-    let b = start(&locks, "b", FailoverRole::Secondary);
-    let primary = a.primary().await.unwrap();
-    a.pause().await.unwrap();
-    primary.release().await.unwrap();
-    let waiting = b.clone();
-    let waiting = tokio::spawn(async move { waiting.primary().await.unwrap().token() });
-    let status =
-        until(&b, |status| status.action_required && !status.secondary_nodes.is_empty()).await;
-    assert!(status.reason.contains("paused"), "{}", status.reason);
-    b.fail_over(None).await.unwrap();
-    assert!(waiting.await.unwrap() > FencingToken(0));
+#[test]
+fn a_pause_keeps_the_role_free_until_an_order() {
+    in_simulated_time(async {
+        let locks = MemoryLocks::new();
+        let a = start(&locks, "a", FailoverRole::Primary);
+        let b = start(&locks, "b", FailoverRole::Secondary);
+        let primary = a.primary().await.unwrap();
+        a.pause().await.unwrap();
+        primary.release().await.unwrap();
+        let waiting = b.clone();
+        let waiting = tokio::spawn(async move { waiting.primary().await.unwrap().token() });
+        let status =
+            until(&b, |status| status.action_required && !status.secondary_nodes.is_empty()).await;
+        assert!(status.reason.contains("paused"), "{}", status.reason);
+        b.fail_over(None).await.unwrap();
+        assert!(waiting.await.unwrap() > FencingToken(0));
+    });
 }
 
 /// A lock service that can be cut off, and that needs some time to elect a leader.
@@ -193,93 +201,103 @@ impl Drop for Dropped {
     }
 }
 
-#[tokio::test]
-async fn a_node_that_is_cut_off_drops_its_program_and_another_one_begins() {
-    let (locks, is_cut) = (MemoryLocks::new(), Arc::new(AtomicBool::new(false)));
-    let cut = Cut(locks.clone(), is_cut.clone(), Duration::ZERO);
-    let a = start(&cut, "a", FailoverRole::Primary);
-    let b = start(&locks, "b", FailoverRole::Secondary);
-    let (drops, mut dropped) = mpsc::channel(1);
-    let (begins, mut begun) = mpsc::channel(1);
-    let running = a.clone();
-    let running = tokio::spawn(async move {
-        running
-            .run(|_primary| {
-                let (alive, begins) = (Dropped(drops.clone()), begins.clone());
-                async move {
-                    begins.send(()).await.unwrap();
-                    pending::<()>().await;
-                    drop(alive);
-                }
-            })
-            .await
+#[test]
+fn a_node_that_is_cut_off_drops_its_program_and_another_one_begins() {
+    in_simulated_time(async {
+        let (locks, is_cut) = (MemoryLocks::new(), Arc::new(AtomicBool::new(false)));
+        let cut = Cut(locks.clone(), is_cut.clone(), Duration::ZERO);
+        let a = start(&cut, "a", FailoverRole::Primary);
+        let b = start(&locks, "b", FailoverRole::Secondary);
+        let (drops, mut dropped) = mpsc::channel(1);
+        let (begins, mut begun) = mpsc::channel(1);
+        let running = a.clone();
+        let running = tokio::spawn(async move {
+            running
+                .run(|_primary| {
+                    let (alive, begins) = (Dropped(drops.clone()), begins.clone());
+                    async move {
+                        begins.send(()).await.unwrap();
+                        pending::<()>().await;
+                        drop(alive);
+                    }
+                })
+                .await
+        });
+        begun.recv().await.unwrap();
+        is_cut.store(true, SeqCst);
+        let primary = b.primary().await.unwrap();
+        // The program was dropped before the next one began.
+        dropped.try_recv().unwrap();
+        let status = until(&a, |status| status.reason.contains("may be partitioned")).await;
+        assert_eq!((status.state, status.primary_node), (FailoverState::Detecting, None));
+        drop(primary);
+        a.stop().await;
+        running.await.unwrap().unwrap();
     });
-    begun.recv().await.unwrap();
-    is_cut.store(true, SeqCst);
-    let primary = b.primary().await.unwrap();
-    // The program was dropped before the next one began.
-    dropped.try_recv().unwrap();
-    let status = until(&a, |status| status.reason.contains("may be partitioned")).await;
-    assert_eq!((status.state, status.primary_node), (FailoverState::Detecting, None));
-    drop(primary);
-    a.stop().await;
-    running.await.unwrap().unwrap();
 }
 
-#[tokio::test]
-async fn the_role_lasts_through_an_election_of_the_lock_service() {
-    let election = Duration::from_secs(60);
-    let locks = Cut(MemoryLocks::new(), Arc::default(), election);
-    let primary = start(&locks, "a", FailoverRole::Primary).primary().await.unwrap();
-    assert!(primary.until() > Instant::now() + election);
-}
-
-#[tokio::test]
-async fn groups_over_one_service_have_a_primary_each() {
-    let locks = MemoryLocks::new();
-    let mut primaries = Vec::new();
-    // The slash must not lead into the names of another group.
-    for group in ["", "shop/ready", "shop"] {
-        let role = FailoverRole::Primary;
-        let options = FailoverOptions { role, group: group.to_owned(), ..Default::default() };
-        let failover = Failover::start(locks.clone(), id("primary"), options).unwrap();
-        let primary = tokio::time::timeout(Duration::from_secs(60), failover.primary()).await;
-        let status = failover.status().await.unwrap();
-        assert_eq!(status.changes.len(), 1, "{status:?}");
-        primaries.push(primary.unwrap().unwrap());
-    }
-    // Nodes of released versions use this name.
-    let (_, ticket) = locks.holder("\0quorate/failover/primary").await.unwrap().unwrap();
-    assert_eq!(ticket, primaries[0].token());
-}
-
-#[tokio::test]
-async fn a_program_that_fails_is_started_less_and_less_often() {
-    let a = start(&MemoryLocks::new(), "a", FailoverRole::Primary);
-    let (begins, mut begun) = mpsc::channel(8);
-    let running = a.clone();
-    let running = tokio::spawn(async move {
-        let fail = |_primary| {
-            let begins = begins.clone();
-            async move { begins.send(Instant::now()).await }
-        };
-        running.run(fail).await
+#[test]
+fn the_role_lasts_through_an_election_of_the_lock_service() {
+    in_simulated_time(async {
+        let election = Duration::from_secs(60);
+        let locks = Cut(MemoryLocks::new(), Arc::default(), election);
+        let primary = start(&locks, "a", FailoverRole::Primary).primary().await.unwrap();
+        assert!(primary.until() > Instant::now() + election);
     });
-    let (_, second) = (begun.recv().await.unwrap(), begun.recv().await.unwrap());
-    let third = begun.recv().await.unwrap();
-    assert!(third - second > Duration::from_millis(1_500), "{:?}", third - second);
-    // The node does not wait for the next start.
-    a.stop().await;
-    running.await.unwrap().unwrap();
-    assert!(third.elapsed() < Duration::from_secs(3));
 }
 
-#[tokio::test]
-async fn a_caller_that_gives_up_does_not_become_primary() {
-    let locks = MemoryLocks::new();
-    let b = start(&locks, "b", FailoverRole::Secondary);
-    let waiting = tokio::time::timeout(Duration::from_millis(100), b.primary());
-    assert!(waiting.await.is_err());
-    let status = until(&b, |status| status.state == FailoverState::Failed).await;
-    assert!(status.changes.is_empty() && status.action_required, "{status:?}");
+#[test]
+fn groups_over_one_service_have_a_primary_each() {
+    in_simulated_time(async {
+        let locks = MemoryLocks::new();
+        let mut primaries = Vec::new();
+        // The slash must not lead into the names of another group.
+        for group in ["", "shop/ready", "shop"] {
+            let role = FailoverRole::Primary;
+            let options = FailoverOptions { role, group: group.to_owned(), ..Default::default() };
+            let failover = Failover::start(locks.clone(), id("primary"), options).unwrap();
+            let primary = tokio::time::timeout(Duration::from_secs(60), failover.primary()).await;
+            let status = failover.status().await.unwrap();
+            assert_eq!(status.changes.len(), 1, "{status:?}");
+            primaries.push(primary.unwrap().unwrap());
+        }
+        // Nodes of released versions use this name.
+        let (_, ticket) = locks.holder("\0quorate/failover/primary").await.unwrap().unwrap();
+        assert_eq!(ticket, primaries[0].token());
+    });
+}
+
+#[test]
+fn a_program_that_fails_is_started_less_and_less_often() {
+    in_simulated_time(async {
+        let a = start(&MemoryLocks::new(), "a", FailoverRole::Primary);
+        let (begins, mut begun) = mpsc::channel(8);
+        let running = a.clone();
+        let running = tokio::spawn(async move {
+            let fail = |_primary| {
+                let begins = begins.clone();
+                async move { begins.send(Instant::now()).await }
+            };
+            running.run(fail).await
+        });
+        let (_, second) = (begun.recv().await.unwrap(), begun.recv().await.unwrap());
+        let third = begun.recv().await.unwrap();
+        assert!(third - second > Duration::from_millis(1_500), "{:?}", third - second);
+        // The node does not wait for the next start.
+        a.stop().await;
+        running.await.unwrap().unwrap();
+        assert!(third.elapsed() < Duration::from_secs(3));
+    });
+}
+
+#[test]
+fn a_caller_that_gives_up_does_not_become_primary() {
+    in_simulated_time(async {
+        let locks = MemoryLocks::new();
+        let b = start(&locks, "b", FailoverRole::Secondary);
+        let waiting = tokio::time::timeout(Duration::from_millis(100), b.primary());
+        assert!(waiting.await.is_err());
+        let status = until(&b, |status| status.state == FailoverState::Failed).await;
+        assert!(status.changes.is_empty() && status.action_required, "{status:?}");
+    });
 }

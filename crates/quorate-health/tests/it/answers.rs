@@ -6,6 +6,7 @@ use quorate_health::{Check, Health, HealthStatus};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 
+use crate::clocks::without_stalls;
 use crate::running::until;
 use HealthStatus::{Degraded, Healthy, Unhealthy};
 
@@ -94,19 +95,21 @@ async fn mariadb_answers() {
 }
 
 /// The server counts an answer of another length towards the limit after which it blocks the host.
-#[tokio::test]
-async fn an_account_with_ed25519_gets_a_signature() {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let health = Health::start();
-    health.add(Check::mariadb("db", listener.local_addr().unwrap().to_string()));
-    let (mut client, _) = listener.accept().await.unwrap();
-    client.write_all(&packet(0, b"\x0a10.11\0")).await.unwrap();
-    let mut header = [0; 4];
-    client.read_exact(&mut header).await.unwrap();
-    client.read_exact(&mut vec![0; header[0].into()]).await.unwrap();
-    client.write_all(&packet(2, b"\xfeclient_ed25519\0scramble")).await.unwrap();
-    client.read_exact(&mut header).await.unwrap();
-    assert_eq!(header, [64, 0, 0, 3]);
+#[test]
+fn an_account_with_ed25519_gets_a_signature() {
+    without_stalls(async {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let health = Health::start();
+        health.add(Check::mariadb("db", listener.local_addr().unwrap().to_string()));
+        let (mut client, _) = listener.accept().await.unwrap();
+        client.write_all(&packet(0, b"\x0a10.11\0")).await.unwrap();
+        let mut header = [0; 4];
+        client.read_exact(&mut header).await.unwrap();
+        client.read_exact(&mut vec![0; header[0].into()]).await.unwrap();
+        client.write_all(&packet(2, b"\xfeclient_ed25519\0scramble")).await.unwrap();
+        client.read_exact(&mut header).await.unwrap();
+        assert_eq!(header, [64, 0, 0, 3]);
+    });
 }
 
 #[tokio::test]
@@ -121,33 +124,37 @@ async fn redis_answers() {
     expect(check, "", Unhealthy, "closed the connection").await;
 }
 
-#[tokio::test]
-async fn queue_answers() {
-    let rabbitmq = |name: &str, address| Check::rabbitmq(name, address);
-    let start = b"\x01\0\0\0\0\x01\0\0\x0a\0\x0a\0\x09";
-    expect(rabbitmq, start, Healthy, "").await;
-    expect(rabbitmq, b"AMQP\0\x01\0\0 another", Unhealthy, "not from a RabbitMQ").await;
-    let nats = |name: &str, address| Check::nats(name, address);
-    expect(nats, "INFO {\"version\":\"2.9\"}\r\n", Healthy, "").await;
-    let full = "INFO {\"version\":\"2.9\"} \r\n-ERR 'maximum connections exceeded'\r\n";
-    expect(nats, full, Degraded, "maximum").await;
-    let long =
-        format!("INFO {{\"connect_urls\":\"{}\"}} \r\n-ERR 'maximum'\r\n", "x".repeat(5_000));
-    expect(nats, long, Degraded, "maximum").await;
-    expect(nats, "-ERR 'maximum connections exceeded'\r\n", Degraded, "maximum").await;
-    expect(nats, "+OK\r\n", Unhealthy, "not from a NATS").await;
+#[test]
+fn queue_answers() {
+    without_stalls(async {
+        let rabbitmq = |name: &str, address| Check::rabbitmq(name, address);
+        let start = b"\x01\0\0\0\0\x01\0\0\x0a\0\x0a\0\x09";
+        expect(rabbitmq, start, Healthy, "").await;
+        expect(rabbitmq, b"AMQP\0\x01\0\0 another", Unhealthy, "not from a RabbitMQ").await;
+        let nats = |name: &str, address| Check::nats(name, address);
+        expect(nats, "INFO {\"version\":\"2.9\"}\r\n", Healthy, "").await;
+        let full = "INFO {\"version\":\"2.9\"} \r\n-ERR 'maximum connections exceeded'\r\n";
+        expect(nats, full, Degraded, "maximum").await;
+        let long =
+            format!("INFO {{\"connect_urls\":\"{}\"}} \r\n-ERR 'maximum'\r\n", "x".repeat(5_000));
+        expect(nats, long, Degraded, "maximum").await;
+        expect(nats, "-ERR 'maximum connections exceeded'\r\n", Degraded, "maximum").await;
+        expect(nats, "+OK\r\n", Unhealthy, "not from a NATS").await;
+    });
 }
 
-#[tokio::test]
-async fn a_request_has_a_path_that_servers_accept() {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let health = Health::start();
-    let url = format!("http://{}/a b/ü?x=1&y=%20", listener.local_addr().unwrap());
-    health.add(Check::http("web", url));
-    let (mut client, _) = listener.accept().await.unwrap();
-    let mut line = vec![0; 36];
-    client.read_exact(&mut line).await.unwrap();
-    assert_eq!(line, b"GET /a%20b/%C3%BC?x=1&y=%20 HTTP/1.1");
+#[test]
+fn a_request_has_a_path_that_servers_accept() {
+    without_stalls(async {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let health = Health::start();
+        let url = format!("http://{}/a b/ü?x=1&y=%20", listener.local_addr().unwrap());
+        health.add(Check::http("web", url));
+        let (mut client, _) = listener.accept().await.unwrap();
+        let mut line = vec![0; 36];
+        client.read_exact(&mut line).await.unwrap();
+        assert_eq!(line, b"GET /a%20b/%C3%BC?x=1&y=%20 HTTP/1.1");
+    });
 }
 
 #[tokio::test]

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use quorate_health::{Check, Health, HealthStatus, Recovery};
 
+use crate::clocks::without_stalls;
 use crate::running::until;
 use HealthStatus::{Degraded, Healthy, Unhealthy, Unknown};
 
@@ -48,32 +49,34 @@ async fn a_command_that_cannot_run_says_nothing_about_the_component() {
     }
 }
 
-#[tokio::test]
-async fn a_failed_command_gives_its_reason() {
-    let health = Health::start();
-    for (command, status, reason) in [
-        ("echo no file >&2; exit 2", Unhealthy, "no file"),
-        ("echo no file >&2; exit 1", Degraded, "no file (exit code 1 means degraded)"),
-        ("echo out; echo no file >&2; exit 2", Unhealthy, "out"),
-        ("echo no file >&2; echo out; exit 2", Unhealthy, "out"),
-        ("echo; echo no file >&2; exit 2", Unhealthy, "no file"),
-        ("(echo; echo progress; echo no file) >&2; exit 2", Unhealthy, "no file"),
-        // As `curl` and `systemctl` print them.
-        ("printf '%%\\r 0 0\\r 0 0\\rno file\\n' >&2; exit 2", Unhealthy, "no file"),
-        ("(echo no file; echo See systemctl status) >&2; exit 2", Unhealthy, "no file"),
-        ("exit 2", Unhealthy, "exit status: 2"),
-        ("yes | head -c 1000000 >&2; exit 2", Unhealthy, "y"),
-        ("echo a warning >&2", Healthy, ""),
-        // The child that stays keeps both pipes open.
-        ("sleep 3 & echo no file >&2; exit 2", Unhealthy, "no file"),
-        ("sleep 3 & echo fine", Healthy, "fine"),
-    ] {
-        // One run fails at once, so that no second child is left.
-        let check = Check::exec("command", command).timeout(Duration::from_secs(60));
-        health.add(check.unhealthy_after(1).healthy_after(1));
-        until(&health, "command", status).await;
-        assert_eq!(health.component("command").unwrap().detail, reason, "{command}");
-    }
+#[test]
+fn a_failed_command_gives_its_reason() {
+    without_stalls(async {
+        let health = Health::start();
+        for (command, status, reason) in [
+            ("echo no file >&2; exit 2", Unhealthy, "no file"),
+            ("echo no file >&2; exit 1", Degraded, "no file (exit code 1 means degraded)"),
+            ("echo out; echo no file >&2; exit 2", Unhealthy, "out"),
+            ("echo no file >&2; echo out; exit 2", Unhealthy, "out"),
+            ("echo; echo no file >&2; exit 2", Unhealthy, "no file"),
+            ("(echo; echo progress; echo no file) >&2; exit 2", Unhealthy, "no file"),
+            // As `curl` and `systemctl` print them.
+            ("printf '%%\\r 0 0\\r 0 0\\rno file\\n' >&2; exit 2", Unhealthy, "no file"),
+            ("(echo no file; echo See systemctl status) >&2; exit 2", Unhealthy, "no file"),
+            ("exit 2", Unhealthy, "exit status: 2"),
+            ("yes | head -c 1000000 >&2; exit 2", Unhealthy, "y"),
+            ("echo a warning >&2", Healthy, ""),
+            // The child that stays keeps both pipes open.
+            ("sleep 3 & echo no file >&2; exit 2", Unhealthy, "no file"),
+            ("sleep 3 & echo fine", Healthy, "fine"),
+        ] {
+            // One run fails at once, so that no second child is left.
+            let check = Check::exec("command", command).timeout(Duration::from_secs(60));
+            health.add(check.unhealthy_after(1).healthy_after(1));
+            until(&health, "command", status).await;
+            assert_eq!(health.component("command").unwrap().detail, reason, "{command}");
+        }
+    });
 }
 
 #[tokio::test]
@@ -99,21 +102,23 @@ async fn in_time<T: Send + 'static>(call: impl FnOnce() -> T + Send + 'static) -
     tokio::time::timeout(Duration::from_secs(60), result).await.expect("it is in time").unwrap()
 }
 
-#[tokio::test]
-async fn h8_a_check_ends_with_everything_that_it_started() {
-    for (command, timeout) in [
-        ("sleep 1000 > PIPE & sleep 1000 > PIPE", 1),
-        ("timeout 1000 sleep 1000 > PIPE", 1),
-        // The command ends, and leaves a child in the background.
-        ("exec 3> PIPE; sleep 1000 &", 60),
-        ("exec 3> PIPE; nohup sleep 1000 >&3 2>&1 & exit 2", 60),
-    ] {
-        let (directory, health) = (tempfile::tempdir().unwrap(), Health::start());
-        let pipe = pipe(&directory, "pipe");
-        let check = Check::exec("check", command.replace("PIPE", &pipe));
-        health.add(check.timeout(Duration::from_secs(timeout)).every(Duration::from_secs(600)));
-        in_time(|| std::fs::read(pipe)).await.unwrap();
-    }
+#[test]
+fn h8_a_check_ends_with_everything_that_it_started() {
+    without_stalls(async {
+        for (command, timeout) in [
+            ("sleep 1000 > PIPE & sleep 1000 > PIPE", 1),
+            ("timeout 1000 sleep 1000 > PIPE", 1),
+            // The command ends, and leaves a child in the background.
+            ("exec 3> PIPE; sleep 1000 &", 60),
+            ("exec 3> PIPE; nohup sleep 1000 >&3 2>&1 & exit 2", 60),
+        ] {
+            let (directory, health) = (tempfile::tempdir().unwrap(), Health::start());
+            let pipe = pipe(&directory, "pipe");
+            let check = Check::exec("check", command.replace("PIPE", &pipe));
+            health.add(check.timeout(Duration::from_secs(timeout)).every(Duration::from_secs(600)));
+            in_time(|| std::fs::read(pipe)).await.unwrap();
+        }
+    });
 }
 
 /// Adds a component that exists as a file, and removes the file once the component is healthy.

@@ -15,3 +15,7 @@ mod parsing;
 mod running;
 mod scenarios;
 mod world;
+
+#[cfg(feature = "tokio")]
+#[path = "../../../quorate-core/tests/support/clocks.rs"]
+mod clocks;

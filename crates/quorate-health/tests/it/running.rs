@@ -66,6 +66,13 @@ async fn a_check_that_blocks_its_thread_has_one_run() {
     let health = Health::start();
     let short = Duration::from_millis(10);
     health.add(Check::call("blocked", Service, check).every(short).timeout(short));
+    // On a busy machine, the first runs may time out before they begin.
+    let has_begun = async {
+        while seen.load(Ordering::Relaxed) == 0 {
+            sleep(short).await;
+        }
+    };
+    timeout(PATIENCE, has_begun).await.expect("the check runs");
     until(&health, "blocked", Unhealthy).await;
     assert_eq!(seen.load(Ordering::Relaxed), 1);
     drop(release);

@@ -10,6 +10,8 @@ use quorate_lock::{check_lock_service, check_lock_service_pair};
 use tokio::task::yield_now;
 use tokio::time::Instant;
 
+use crate::clocks::in_simulated_time;
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Defect {
     None,
@@ -212,43 +214,45 @@ async fn check(defect: Defect, is_pair: bool) -> Result<(), String> {
     }
 }
 
-#[tokio::test]
-async fn the_suite_names_each_planted_defect() {
-    let mut checks = Vec::new();
-    for (defect, rule) in [
-        (Defect::None, None),
-        (Defect::LockReadsThenWrites, Some("got the same lock")),
-        (Defect::TakeoverReadsThenWrites, Some("got the same lock")),
-        (Defect::CreateReadsThenWrites, Some("replaced the same version")),
-        (Defect::SwapReadsThenWrites, Some("replaced the same version")),
-        (Defect::ExtendDoesNothing, Some("expired before 0.8")),
-        (Defect::ExtendLastsForever, Some("expires soon after its ttl")),
-        (Defect::OneTtlForAllLocks, Some("a lock with a long ttl")),
-        (Defect::RefusesNul, Some("may contain NUL")),
-        (Defect::EndsNamesAtNul, Some("after a NUL")),
-        (Defect::DropsNul, Some("after a NUL")),
-        (Defect::TokensPerLock, Some("across all locks")),
-        (Defect::TokensPerConnection, Some("across all locks")),
-        (Defect::TokenReadsThenWrites, Some("different tokens")),
-    ] {
-        // A single connection has a single sequence of tokens.
-        for is_pair in [true, false]
-            .into_iter()
-            .filter(|is_pair| *is_pair || defect != Defect::TokensPerConnection)
-        {
-            checks.push((defect, rule, tokio::spawn(check(defect, is_pair))));
+#[test]
+fn the_suite_names_each_planted_defect() {
+    in_simulated_time(async {
+        let mut checks = Vec::new();
+        for (defect, rule) in [
+            (Defect::None, None),
+            (Defect::LockReadsThenWrites, Some("got the same lock")),
+            (Defect::TakeoverReadsThenWrites, Some("got the same lock")),
+            (Defect::CreateReadsThenWrites, Some("replaced the same version")),
+            (Defect::SwapReadsThenWrites, Some("replaced the same version")),
+            (Defect::ExtendDoesNothing, Some("expired before 0.8")),
+            (Defect::ExtendLastsForever, Some("expires soon after its ttl")),
+            (Defect::OneTtlForAllLocks, Some("a lock with a long ttl")),
+            (Defect::RefusesNul, Some("may contain NUL")),
+            (Defect::EndsNamesAtNul, Some("after a NUL")),
+            (Defect::DropsNul, Some("after a NUL")),
+            (Defect::TokensPerLock, Some("across all locks")),
+            (Defect::TokensPerConnection, Some("across all locks")),
+            (Defect::TokenReadsThenWrites, Some("different tokens")),
+        ] {
+            // A single connection has a single sequence of tokens.
+            for is_pair in [true, false]
+                .into_iter()
+                .filter(|is_pair| *is_pair || defect != Defect::TokensPerConnection)
+            {
+                checks.push((defect, rule, tokio::spawn(check(defect, is_pair))));
+            }
         }
-    }
-    let mut wrong = Vec::new();
-    for (defect, rule, check) in checks {
-        let found = check.await.expect("the suite does not panic").err();
-        let is_right = match (&found, rule) {
-            (Some(found), Some(rule)) => found.contains(rule),
-            (found, rule) => found.is_none() && rule.is_none(),
-        };
-        if !is_right {
-            wrong.push((defect, found));
+        let mut wrong = Vec::new();
+        for (defect, rule, check) in checks {
+            let found = check.await.expect("the suite does not panic").err();
+            let is_right = match (&found, rule) {
+                (Some(found), Some(rule)) => found.contains(rule),
+                (found, rule) => found.is_none() && rule.is_none(),
+            };
+            if !is_right {
+                wrong.push((defect, found));
+            }
         }
-    }
-    assert_eq!(wrong, []);
+        assert_eq!(wrong, []);
+    });
 }

@@ -3,6 +3,8 @@ use std::time::Duration;
 use quorate_core::{BootClock, Clock as _, LockService as _, Unanswered};
 use quorate_lock::{Lock, MemoryLocks, check_lock_service, hold};
 
+use crate::clocks::in_simulated_time;
+
 const TTL: Duration = Duration::from_millis(600);
 
 /// How long a holder may rely on a lock with this TTL.
@@ -25,60 +27,70 @@ async fn freed(service: &MemoryLocks) {
     }
 }
 
-#[tokio::test]
-async fn locks_in_memory_pass_the_suite() {
-    assert_eq!(check_lock_service(&MemoryLocks::new(), "suite").await, Ok(()));
+#[test]
+fn locks_in_memory_pass_the_suite() {
+    in_simulated_time(async {
+        assert_eq!(check_lock_service(&MemoryLocks::new(), "suite").await, Ok(()));
+    });
 }
 
-#[tokio::test]
-async fn z1_a_holder_stops_relying_on_a_lost_lock() {
-    let service = MemoryLocks::new();
-    let lock = acquire(&service).await;
-    let left = lock.until() - tokio::time::Instant::now();
-    assert!(left <= CERTAIN && left > Duration::ZERO, "{left:?}");
-    // Another holder takes the lock. The guard learns this with its next extension.
-    service.release("x", lock.token()).await.unwrap();
-    service.try_lock("x", "b", TTL).await.unwrap().unwrap();
-    lock.lost().await;
-    lock.ends().await;
-    assert!(lock.until() <= tokio::time::Instant::now());
-    // The lost guard releases nothing.
-    assert_eq!(lock.release().await, Ok(()));
-    assert_eq!(service.holder("x").await.unwrap().unwrap().0, "b");
+#[test]
+fn z1_a_holder_stops_relying_on_a_lost_lock() {
+    in_simulated_time(async {
+        let service = MemoryLocks::new();
+        let lock = acquire(&service).await;
+        let left = lock.until() - tokio::time::Instant::now();
+        assert!(left <= CERTAIN && left > Duration::ZERO, "{left:?}");
+        // Another holder takes the lock. The guard learns this with its next extension.
+        service.release("x", lock.token()).await.unwrap();
+        service.try_lock("x", "b", TTL).await.unwrap().unwrap();
+        lock.lost().await;
+        lock.ends().await;
+        assert!(lock.until() <= tokio::time::Instant::now());
+        // The lost guard releases nothing.
+        assert_eq!(lock.release().await, Ok(()));
+        assert_eq!(service.holder("x").await.unwrap().unwrap().0, "b");
+    });
 }
 
-#[tokio::test]
-async fn z1_a_holder_without_extensions_gives_up_in_time() {
-    let service = MemoryLocks::new();
-    let sent = BootClock.now();
-    let ticket = service.try_lock("x", "a", TTL).await.unwrap().unwrap();
-    let (lock, keeper) = Lock::new(service, "x".to_owned(), ticket, sent + CERTAIN);
-    lock.lost().await;
-    assert!(BootClock.now().since(sent) >= CERTAIN);
-    drop(keeper);
-    assert_eq!(lock.release().await, Err(Unanswered::Stopped));
+#[test]
+fn z1_a_holder_without_extensions_gives_up_in_time() {
+    in_simulated_time(async {
+        let service = MemoryLocks::new();
+        let sent = BootClock.now();
+        let ticket = service.try_lock("x", "a", TTL).await.unwrap().unwrap();
+        let (lock, keeper) = Lock::new(service, "x".to_owned(), ticket, sent + CERTAIN);
+        lock.lost().await;
+        assert!(BootClock.now().since(sent) >= CERTAIN);
+        drop(keeper);
+        assert_eq!(lock.release().await, Err(Unanswered::Stopped));
+    });
 }
 
-#[tokio::test]
-async fn a_guard_extends_its_lock() {
-    let service = MemoryLocks::new();
-    let lock = acquire(&service).await;
-    let first = lock.until();
-    let mut seen = 0;
-    while lock.until() <= first + TTL {
-        seen = service.changed("x", seen, TTL / 10).await.unwrap();
-    }
-    let holder = service.holder("x").await.unwrap();
-    assert_eq!(holder, Some(("a".to_owned(), lock.token())));
+#[test]
+fn a_guard_extends_its_lock() {
+    in_simulated_time(async {
+        let service = MemoryLocks::new();
+        let lock = acquire(&service).await;
+        let first = lock.until();
+        let mut seen = 0;
+        while lock.until() <= first + TTL {
+            seen = service.changed("x", seen, TTL / 10).await.unwrap();
+        }
+        let holder = service.holder("x").await.unwrap();
+        assert_eq!(holder, Some(("a".to_owned(), lock.token())));
+    });
 }
 
-#[tokio::test]
-async fn z2_a_dropped_lock_is_released() {
-    let service = MemoryLocks::new();
-    let lock = acquire(&service).await;
-    drop(lock);
-    freed(&service).await;
-    let lock = acquire(&service).await;
-    assert_eq!(lock.release().await, Ok(()));
-    assert_eq!(service.holder("x").await, Ok(None));
+#[test]
+fn z2_a_dropped_lock_is_released() {
+    in_simulated_time(async {
+        let service = MemoryLocks::new();
+        let lock = acquire(&service).await;
+        drop(lock);
+        freed(&service).await;
+        let lock = acquire(&service).await;
+        assert_eq!(lock.release().await, Ok(()));
+        assert_eq!(service.holder("x").await, Ok(None));
+    });
 }

@@ -6,3 +6,6 @@ mod locks;
 #[cfg(feature = "cron")]
 mod scheduled;
 mod sources;
+
+#[path = "../../../quorate-core/tests/support/clocks.rs"]
+mod clocks;

@@ -6,87 +6,98 @@ use quorate_core::{LockService as _, Unanswered};
 use quorate_lock::{Job, MemoryLocks, Missed, Run, RunError};
 use tokio::sync::mpsc;
 
+use crate::clocks::in_simulated_time;
+
 /// Each attempt fails after another step, in each way that a run can fail. The steps before are not repeated, and
 /// the run counts once.
-#[tokio::test]
-async fn z5_a_run_is_tried_again_without_its_finished_steps() {
-    let service = MemoryLocks::new();
-    let done: Arc<Mutex<BTreeMap<String, Vec<u32>>>> = Arc::default();
-    let (report, mut reported) = mpsc::channel(64);
-    let start = |hangs_at: u32| {
-        let (done, report) = (done.clone(), report.clone());
-        let job = Job::new(service.clone(), "pay").takeover(Duration::from_millis(300));
-        // Each second: with a sixth field for seconds.
-        let job = job.cron("* * * * * *", "Europe/Berlin").missed(Missed::Once);
-        tokio::spawn(job.run(move |run| {
+#[test]
+fn z5_a_run_is_tried_again_without_its_finished_steps() {
+    in_simulated_time(async {
+        let service = MemoryLocks::new();
+        let done: Arc<Mutex<BTreeMap<String, Vec<u32>>>> = Arc::default();
+        let (report, mut reported) = mpsc::channel(64);
+        let start = |hangs_at: u32| {
             let (done, report) = (done.clone(), report.clone());
-            async move {
-                let attempt = run.attempt();
-                let do_once = |name: &'static str| {
-                    done.lock().unwrap().entry(run.key(name)).or_default().push(attempt);
-                    std::future::ready(Ok::<_, std::io::Error>(name.to_owned()))
-                };
-                assert_eq!(run.step("export", || do_once("export")).await?, "export");
-                match attempt {
-                    1 => return Err("the bank is closed".into()),
-                    2 => panic!("a bug"),
-                    _ => {}
+            let job = Job::new(service.clone(), "pay").takeover(Duration::from_millis(300));
+            // Each second: with a sixth field for seconds.
+            let job = job.cron("* * * * * *", "Europe/Berlin").missed(Missed::Once);
+            tokio::spawn(job.run(move |run| {
+                let (done, report) = (done.clone(), report.clone());
+                async move {
+                    let attempt = run.attempt();
+                    let do_once = |name: &'static str| {
+                        done.lock().unwrap().entry(run.key(name)).or_default().push(attempt);
+                        std::future::ready(Ok::<_, std::io::Error>(name.to_owned()))
+                    };
+                    assert_eq!(run.step("export", || do_once("export")).await?, "export");
+                    match attempt {
+                        1 => return Err("the bank is closed".into()),
+                        2 => panic!("a bug"),
+                        _ => {}
+                    }
+                    assert_eq!(run.step("pay", || do_once("pay")).await?, "pay");
+                    report.send((run.due(), attempt)).await?;
+                    if attempt == hangs_at {
+                        std::future::pending::<()>().await;
+                    }
+                    Ok(())
                 }
-                assert_eq!(run.step("pay", || do_once("pay")).await?, "pay");
-                report.send((run.due(), attempt)).await?;
-                if attempt == hangs_at {
-                    std::future::pending::<()>().await;
-                }
-                Ok(())
-            }
-        }))
-    };
-    let dies = start(3);
-    let (due, attempt) = reported.recv().await.unwrap();
-    assert_eq!(attempt, 3);
-    dies.abort();
-    // The node died after its last step, so another node only ends the run.
-    let works = start(0);
-    assert_eq!(reported.recv().await, Some((due, 4)));
-    assert!(reported.recv().await.unwrap().0 > due, "the next due time follows");
-    works.abort();
-    for (step, attempts) in &*done.lock().unwrap() {
-        let first = if step.ends_with("/export") { 1 } else { 3 };
-        assert_eq!(attempts, &[first], "{step}");
-    }
+            }))
+        };
+        let dies = start(3);
+        let (due, attempt) = reported.recv().await.unwrap();
+        assert_eq!(attempt, 3);
+        dies.abort();
+        // The node died after its last step, so another node only ends the run.
+        let works = start(0);
+        assert_eq!(reported.recv().await, Some((due, 4)));
+        assert!(reported.recv().await.unwrap().0 > due, "the next due time follows");
+        works.abort();
+        for (step, attempts) in &*done.lock().unwrap() {
+            let first = if step.ends_with("/export") { 1 } else { 3 };
+            assert_eq!(attempts, &[first], "{step}");
+        }
+    });
 }
 
-#[tokio::test]
-async fn a_wrong_schedule_is_refused_before_the_lock_is_taken() {
-    let service = MemoryLocks::new();
-    let job = Job::new(service.clone(), "pay").cron("at night", "UTC");
-    let refused = job.run(|_| async { Ok(()) }).await.unwrap_err();
-    assert!(matches!(&refused, Unanswered::Refused(why) if why.contains("at night")), "{refused}");
-    assert_eq!(service.holder("\0quorate/job/pay").await, Ok(None));
+#[test]
+fn a_wrong_schedule_is_refused_before_the_lock_is_taken() {
+    in_simulated_time(async {
+        let service = MemoryLocks::new();
+        let job = Job::new(service.clone(), "pay").cron("at night", "UTC");
+        let refused = job.run(|_| async { Ok(()) }).await.unwrap_err();
+        assert!(
+            matches!(&refused, Unanswered::Refused(why) if why.contains("at night")),
+            "{refused}"
+        );
+        assert_eq!(service.holder("\0quorate/job/pay").await, Ok(None));
+    });
 }
 
 /// The stored record contains a fraction that this release writes with other digits, and a field of a later release.
-#[tokio::test]
-async fn a_record_that_this_release_would_write_in_another_way_is_continued() {
-    const RECORD: &str = "\0quorate/job/pay/runs";
-    let service = MemoryLocks::new();
-    let stored = br#"{"done":0,"later":true,"run":{"due":1000,"attempt":1,"node":"","token":1,
-        "steps":{"rate":122.416294033786585e-1}}}"#;
-    assert!(service.compare_and_swap(RECORD, 0, stored.to_vec()).await.unwrap());
-    let (report, mut reported) = mpsc::channel(64);
-    let job = Job::new(service, "pay").cron("0 0 1 1 *", "UTC").run(move |run| {
-        let report = report.clone();
-        async move {
-            let rate = run.step("rate", || async { Ok::<_, std::io::Error>(0.0) }).await?;
-            Ok(report.send((run.attempt(), rate)).await?)
-        }
+#[test]
+fn a_record_that_this_release_would_write_in_another_way_is_continued() {
+    in_simulated_time(async {
+        const RECORD: &str = "\0quorate/job/pay/runs";
+        let service = MemoryLocks::new();
+        let stored = br#"{"done":0,"later":true,"run":{"due":1000,"attempt":1,"node":"","token":1,
+            "steps":{"rate":122.416294033786585e-1}}}"#;
+        assert!(service.compare_and_swap(RECORD, 0, stored.to_vec()).await.unwrap());
+        let (report, mut reported) = mpsc::channel(64);
+        let job = Job::new(service, "pay").cron("0 0 1 1 *", "UTC").run(move |run| {
+            let report = report.clone();
+            async move {
+                let rate = run.step("rate", || async { Ok::<_, std::io::Error>(0.0) }).await?;
+                Ok(report.send((run.attempt(), rate)).await?)
+            }
+        });
+        let job = tokio::spawn(job);
+        let ran = tokio::time::timeout(Duration::from_secs(60), reported.recv()).await;
+        let (attempt, rate): (u32, f64) = ran.expect("the run goes on").unwrap();
+        assert_eq!(attempt, 2);
+        assert!((rate - 12.241_629_403_378_658).abs() < 1e-9, "{rate}");
+        job.abort();
     });
-    let job = tokio::spawn(job);
-    let ran = tokio::time::timeout(Duration::from_secs(60), reported.recv()).await;
-    let (attempt, rate): (u32, f64) = ran.expect("the run goes on").unwrap();
-    assert_eq!(attempt, 2);
-    assert!((rate - 12.241_629_403_378_658).abs() < 1e-9, "{rate}");
-    job.abort();
 }
 
 /// Runs `work` once, in a run that an earlier attempt began with the recorded `steps`. Returns the attempt's error.
@@ -124,50 +135,56 @@ async fn pay() -> Result<(), RunError> {
     Ok(())
 }
 
-#[tokio::test]
-async fn reusing_the_name_of_a_step_fails_the_attempt() {
-    let in_a_loop = |run: Run<_>| async move {
-        for _person in 0..3 {
-            run.step("pay", pay).await?;
+#[test]
+fn reusing_the_name_of_a_step_fails_the_attempt() {
+    in_simulated_time(async {
+        let in_a_loop = |run: Run<_>| async move {
+            for _person in 0..3 {
+                run.step("pay", pay).await?;
+            }
+            Ok(())
+        };
+        let at_once_and_ignored = |run: Run<_>| async move {
+            let clone = run.clone();
+            let _ = tokio::join!(run.step("pay", pay), clone.step("pay", pay));
+            Ok(())
+        };
+        for error in [
+            error_of("{}", in_a_loop).await,
+            error_of(r#"{"pay":null}"#, in_a_loop).await,
+            error_of("{}", at_once_and_ignored).await,
+        ] {
+            assert!(error.as_ref().is_some_and(|it| it.contains("`pay/{id}`")), "{error:?}");
         }
-        Ok(())
-    };
-    let at_once_and_ignored = |run: Run<_>| async move {
-        let clone = run.clone();
-        let _ = tokio::join!(run.step("pay", pay), clone.step("pay", pay));
-        Ok(())
-    };
-    for error in [
-        error_of("{}", in_a_loop).await,
-        error_of(r#"{"pay":null}"#, in_a_loop).await,
-        error_of("{}", at_once_and_ignored).await,
-    ] {
-        assert!(error.as_ref().is_some_and(|it| it.contains("`pay/{id}`")), "{error:?}");
-    }
+    });
 }
 
-#[tokio::test]
-async fn a_step_that_failed_or_was_dropped_can_be_tried_again() {
-    let retries = |run: Run<_>| async move {
-        run.step("pay", || async { Err::<(), _>("the bank is closed") }).await.unwrap_err();
-        let hangs = run.step("pay", std::future::pending::<Result<(), RunError>>);
-        tokio::time::timeout(Duration::ZERO, hangs).await.unwrap_err();
-        run.step("pay", pay).await
-    };
-    assert_eq!(error_of("{}", retries).await, None);
+#[test]
+fn a_step_that_failed_or_was_dropped_can_be_tried_again() {
+    in_simulated_time(async {
+        let retries = |run: Run<_>| async move {
+            run.step("pay", || async { Err::<(), _>("the bank is closed") }).await.unwrap_err();
+            let hangs = run.step("pay", std::future::pending::<Result<(), RunError>>);
+            tokio::time::timeout(Duration::ZERO, hangs).await.unwrap_err();
+            run.step("pay", pay).await
+        };
+        assert_eq!(error_of("{}", retries).await, None);
+    });
 }
 
 /// The test is that this compiles: the job is awaited inside of another future, which must be `Send`.
-#[tokio::test]
-async fn a_job_can_be_awaited_in_a_spawned_task() {
-    let task = tokio::spawn(async {
-        let job = Job::new(MemoryLocks::new(), "pay").cron("at night", "UTC");
-        job.run(|run| async move {
-            run.step("export", pay).await?;
-            run.step("pay", || async { Ok::<_, std::io::Error>(run.key("pay")) }).await?;
-            Ok(())
-        })
-        .await
+#[test]
+fn a_job_can_be_awaited_in_a_spawned_task() {
+    in_simulated_time(async {
+        let task = tokio::spawn(async {
+            let job = Job::new(MemoryLocks::new(), "pay").cron("at night", "UTC");
+            job.run(|run| async move {
+                run.step("export", pay).await?;
+                run.step("pay", || async { Ok::<_, std::io::Error>(run.key("pay")) }).await?;
+                Ok(())
+            })
+            .await
+        });
+        assert!(matches!(task.await, Ok(Err(Unanswered::Refused(_)))));
     });
-    assert!(matches!(task.await, Ok(Err(Unanswered::Refused(_)))));
 }

@@ -13,3 +13,10 @@ mod net;
 mod running;
 mod scenarios;
 mod script;
+
+#[cfg(feature = "tokio")]
+#[path = "../../../quorate-core/tests/support/clocks.rs"]
+mod clocks;
+#[cfg(feature = "tokio")]
+#[path = "../../../quorate-core/tests/support/loopback.rs"]
+mod loopback;

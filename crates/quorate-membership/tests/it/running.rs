@@ -14,6 +14,9 @@ use quorate_membership::{
 use quorate_tokio::{Key, Keyring};
 use tokio::net::UdpSocket;
 
+use crate::clocks::without_stalls;
+use crate::loopback::own_address;
+
 /// The deadline. Only a failing test reaches it.
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -29,7 +32,7 @@ fn options(name: &str) -> Options {
     // Timeouts that tolerate a machine busy with other tests.
     let (pause_tolerance, leave_timeout) = (Duration::from_secs(2), Duration::from_secs(30));
     let pace = Config { pause_tolerance, leave_timeout, ..Config::local() };
-    Options::new("test").id(id(name)).pace(pace)
+    Options::new("test").id(id(name)).bind(own_address()).pace(pace)
 }
 
 async fn start(options: Options) -> Running {
@@ -75,70 +78,76 @@ async fn three(with: impl Fn(Options) -> Options) -> [Running; 3] {
     [a, b, c]
 }
 
-#[tokio::test]
-async fn three_nodes_join_and_agree_on_the_view() {
-    let [a, b, c] = three(|options| options).await;
-    until(&a, |a| {
-        let hash = a.metrics().view_hash;
-        hash == b.metrics().view_hash && hash == c.metrics().view_hash
-    })
-    .await;
-    let metrics = a.metrics();
-    assert!(metrics.transfers.datagrams_sent > 0 && metrics.counters.sent > 0);
-    assert_eq!(metrics.undecodable, 0);
-    assert!(metrics.transfers.rejected_frames.is_empty(), "{metrics:?}");
-    let members = a.members();
-    assert_eq!(members.me(), a.id());
-    assert_eq!(members.get(b.id()).unwrap().info.address, at(&b));
-    until(&a, |a| a.members().get(b.id()).is_some_and(|b| b.rtt.is_some())).await;
-    until(&a, |a| a.metrics().health_multiplier == 1).await;
+#[test]
+fn three_nodes_join_and_agree_on_the_view() {
+    without_stalls(async {
+        let [a, b, c] = three(|options| options).await;
+        until(&a, |a| {
+            let hash = a.metrics().view_hash;
+            hash == b.metrics().view_hash && hash == c.metrics().view_hash
+        })
+        .await;
+        let metrics = a.metrics();
+        assert!(metrics.transfers.datagrams_sent > 0 && metrics.counters.sent > 0);
+        assert_eq!(metrics.undecodable, 0);
+        assert!(metrics.transfers.rejected_frames.is_empty(), "{metrics:?}");
+        let members = a.members();
+        assert_eq!(members.me(), a.id());
+        assert_eq!(members.get(b.id()).unwrap().info.address, at(&b));
+        until(&a, |a| a.members().get(b.id()).is_some_and(|b| b.rtt.is_some())).await;
+        until(&a, |a| a.metrics().health_multiplier == 1).await;
+    });
 }
 
-#[tokio::test]
-async fn a_crashed_node_is_unreachable_first_and_then_dead() {
-    let [a, b, c] = three(|options| options).await;
-    let mut events = a.events();
-    drop(c);
-    let mut seen = Vec::new();
-    patiently(async {
-        while !seen.contains(&Event::Dead { id: id("c") }) {
-            let notification = events.next().await.expect("it runs");
-            let Notification::Event(event) = notification else { panic!("nothing was missed") };
-            if event == (Event::Dead { id: id("c") }) {
-                assert_eq!(
-                    a.members().state(&id("c")),
-                    Some(State::Dead),
-                    "the snapshot is updated first"
-                );
+#[test]
+fn a_crashed_node_is_unreachable_first_and_then_dead() {
+    without_stalls(async {
+        let [a, b, c] = three(|options| options).await;
+        let mut events = a.events();
+        drop(c);
+        let mut seen = Vec::new();
+        patiently(async {
+            while !seen.contains(&Event::Dead { id: id("c") }) {
+                let notification = events.next().await.expect("it runs");
+                let Notification::Event(event) = notification else { panic!("nothing was missed") };
+                if event == (Event::Dead { id: id("c") }) {
+                    assert_eq!(
+                        a.members().state(&id("c")),
+                        Some(State::Dead),
+                        "the snapshot is updated first"
+                    );
+                }
+                seen.push(event);
             }
-            seen.push(event);
-        }
-    })
-    .await;
-    assert_eq!(seen, [Event::Unreachable { id: id("c") }, Event::Dead { id: id("c") }]);
-    sees(&b, "c", State::Dead).await;
-    all_see_all(&[&a, &b]).await;
+        })
+        .await;
+        assert_eq!(seen, [Event::Unreachable { id: id("c") }, Event::Dead { id: id("c") }]);
+        sees(&b, "c", State::Dead).await;
+        all_see_all(&[&a, &b]).await;
+    });
 }
 
-#[tokio::test]
-async fn a_node_can_leave_and_join_again_at_the_same_port() {
-    let [a, b, c] = three(|options| options).await;
-    let (port, events) = (c.local_addr(), c.events());
-    assert_eq!(patiently(c.leave()).await, Ok(()));
-    for node in [&a, &b] {
-        sees(node, "c", State::Left).await;
-    }
-    // The membership has ended and reports it.
-    assert_eq!(patiently(c.ended()).await, End::Asked);
-    assert_eq!(patiently(c.leave()).await, Err(LeaveError::Ended));
-    assert_eq!(c.set_tags(Tags::default()).await, Err(RequestError::Ended));
-    let mut events = events;
-    patiently(async { while events.next().await.is_some() {} }).await;
-    assert_eq!(c.events().next().await, None);
+#[test]
+fn a_node_can_leave_and_join_again_at_the_same_port() {
+    without_stalls(async {
+        let [a, b, c] = three(|options| options).await;
+        let (port, events) = (c.local_addr(), c.events());
+        assert_eq!(patiently(c.leave()).await, Ok(()));
+        for node in [&a, &b] {
+            sees(node, "c", State::Left).await;
+        }
+        // The membership has ended and reports it.
+        assert_eq!(patiently(c.ended()).await, End::Asked);
+        assert_eq!(patiently(c.leave()).await, Err(LeaveError::Ended));
+        assert_eq!(c.set_tags(Tags::default()).await, Err(RequestError::Ended));
+        let mut events = events;
+        patiently(async { while events.next().await.is_some() {} }).await;
+        assert_eq!(c.events().next().await, None);
 
-    let again = start(options("c").bind(port).seeds([at(&a)])).await;
-    assert_eq!(again.local_addr(), port);
-    all_see_all(&[&a, &b, &again]).await;
+        let again = start(options("c").bind(port).seeds([at(&a)])).await;
+        assert_eq!(again.local_addr(), port);
+        all_see_all(&[&a, &b, &again]).await;
+    });
 }
 
 #[tokio::test]
@@ -166,39 +175,43 @@ async fn changed_tags_reach_all_members() {
     assert!(matches!(b.set_tags(long).await, Err(RequestError::Tags(_))));
 }
 
-#[tokio::test]
-async fn a_broadcast_reaches_each_member_once() {
-    let nodes = three(|options| options).await;
-    let mut events = nodes.each_ref().map(Running::events);
-    nodes[1].broadcast(b"deploy 7".to_vec()).await.unwrap();
-    nodes[1].broadcast(b"deploy 8".to_vec()).await.unwrap();
-    // The author does not receive its own message.
-    for at in [0, 2] {
-        let events = &mut events[at];
-        let mut received = Vec::new();
-        while received.len() < 2 {
-            match patiently(events.next()).await.expect("it runs") {
-                Notification::Event(Event::Broadcast { from, payload }) => {
-                    assert_eq!(from, id("b"));
-                    received.push(payload);
+#[test]
+fn a_broadcast_reaches_each_member_once() {
+    without_stalls(async {
+        let nodes = three(|options| options).await;
+        let mut events = nodes.each_ref().map(Running::events);
+        nodes[1].broadcast(b"deploy 7".to_vec()).await.unwrap();
+        nodes[1].broadcast(b"deploy 8".to_vec()).await.unwrap();
+        // The author does not receive its own message.
+        for at in [0, 2] {
+            let events = &mut events[at];
+            let mut received = Vec::new();
+            while received.len() < 2 {
+                match patiently(events.next()).await.expect("it runs") {
+                    Notification::Event(Event::Broadcast { from, payload }) => {
+                        assert_eq!(from, id("b"));
+                        received.push(payload);
+                    }
+                    other => panic!("{other:?}"),
                 }
-                other => panic!("{other:?}"),
             }
+            received.sort_unstable();
+            assert_eq!(received, [b"deploy 7", b"deploy 8"]);
         }
-        received.sort_unstable();
-        assert_eq!(received, [b"deploy 7", b"deploy 8"]);
-    }
-    let long = nodes[0].broadcast(vec![0; 513]).await;
-    assert_eq!(long, Err(RequestError::TooLong { bytes: 513 }));
+        let long = nodes[0].broadcast(vec![0; 513]).await;
+        assert_eq!(long, Err(RequestError::TooLong { bytes: 513 }));
+    });
 }
 
-#[tokio::test]
-async fn a_second_process_with_the_same_id_is_rejected_while_the_first_answers() {
-    let [a, b, c] = three(|options| options).await;
-    let duplicate = start(options("b").seeds([at(&a), at(&c)])).await;
-    assert_eq!(patiently(duplicate.ended()).await, End::DuplicateId);
-    all_see_all(&[&a, &b, &c]).await;
-    assert_eq!(a.members().get(b.id()).unwrap().info.address, at(&b));
+#[test]
+fn a_second_process_with_the_same_id_is_rejected_while_the_first_answers() {
+    without_stalls(async {
+        let [a, b, c] = three(|options| options).await;
+        let duplicate = start(options("b").seeds([at(&a), at(&c)])).await;
+        assert_eq!(patiently(duplicate.ended()).await, End::DuplicateId);
+        all_see_all(&[&a, &b, &c]).await;
+        assert_eq!(a.members().get(b.id()).unwrap().info.address, at(&b));
+    });
 }
 
 fn keys() -> [Key; 2] {
@@ -209,33 +222,35 @@ fn keys() -> [Key; 2] {
     })
 }
 
-#[tokio::test]
-async fn keys_can_be_changed_without_losing_members() {
-    let [old, new] = keys();
-    let nodes = three(|options| options.keyring(Keyring::new(&old))).await;
-    let mut events = nodes.each_ref().map(Running::events);
-    let rings = || nodes.iter().map(|node| node.keyring().expect("the node has keys"));
-    let steps: [&dyn Fn(&Keyring); 3] = [
-        &|ring| assert_eq!(ring.install(&new), Ok(new.id())),
-        &|ring| assert_eq!(ring.use_key(new.id()), Ok(())),
-        &|ring| assert_eq!(ring.remove(old.id()), Ok(())),
-    ];
-    for step in steps {
-        for ring in rings() {
-            step(ring);
-            // All nodes exchange packets at each step of the key change.
-            let before = nodes.each_ref().map(|node| node.metrics().counters.received);
-            for (node, before) in nodes.iter().zip(before) {
-                until(node, |node| node.metrics().counters.received > before + 5).await;
+#[test]
+fn keys_can_be_changed_without_losing_members() {
+    without_stalls(async {
+        let [old, new] = keys();
+        let nodes = three(|options| options.keyring(Keyring::new(&old))).await;
+        let mut events = nodes.each_ref().map(Running::events);
+        let rings = || nodes.iter().map(|node| node.keyring().expect("the node has keys"));
+        let steps: [&dyn Fn(&Keyring); 3] = [
+            &|ring| assert_eq!(ring.install(&new), Ok(new.id())),
+            &|ring| assert_eq!(ring.use_key(new.id()), Ok(())),
+            &|ring| assert_eq!(ring.remove(old.id()), Ok(())),
+        ];
+        for step in steps {
+            for ring in rings() {
+                step(ring);
+                // All nodes exchange packets at each step of the key change.
+                let before = nodes.each_ref().map(|node| node.metrics().counters.received);
+                for (node, before) in nodes.iter().zip(before) {
+                    until(node, |node| node.metrics().counters.received > before + 5).await;
+                }
             }
         }
-    }
-    assert!(rings().all(|ring| ring.ids() == [new.id()]));
-    for (node, events) in nodes.iter().zip(&mut events) {
-        assert!(node.metrics().transfers.rejected_frames.is_empty(), "{:?}", node.metrics());
-        let received = tokio::time::timeout(Duration::ZERO, events.next()).await;
-        assert!(received.is_err(), "no member was suspected: {received:?}");
-    }
+        assert!(rings().all(|ring| ring.ids() == [new.id()]));
+        for (node, events) in nodes.iter().zip(&mut events) {
+            assert!(node.metrics().transfers.rejected_frames.is_empty(), "{:?}", node.metrics());
+            let received = tokio::time::timeout(Duration::ZERO, events.next()).await;
+            assert!(received.is_err(), "no member was suspected: {received:?}");
+        }
+    });
 }
 
 #[tokio::test]
@@ -258,34 +273,38 @@ async fn nodes_with_different_keys_reject_and_count_each_others_packets() {
     }
 }
 
-#[tokio::test]
-async fn a_cluster_works_over_tcp_alone() {
-    let [a, b, c] = three(|options| options.datagrams(false)).await;
-    for node in [&a, &b, &c] {
-        UdpSocket::bind(node.local_addr()).await.expect("the UDP port is free");
-        let transfers = node.metrics().transfers;
-        assert_eq!((transfers.datagrams_sent, transfers.datagrams_received), (0, 0));
-        assert_eq!(transfers.datagrams_dropped, 0, "no datagram was sent");
-        assert!(transfers.stream_packets_sent > 0 && transfers.stream_packets_received > 0);
-    }
-    until(&a, |a| a.members().get(b.id()).is_some_and(|b| b.rtt.is_some())).await;
-    drop(c);
-    sees(&a, "c", State::Dead).await;
-    sees(&b, "c", State::Dead).await;
-    assert_eq!(patiently(b.leave()).await, Ok(()));
-    sees(&a, "b", State::Left).await;
+#[test]
+fn a_cluster_works_over_tcp_alone() {
+    without_stalls(async {
+        let [a, b, c] = three(|options| options.datagrams(false)).await;
+        for node in [&a, &b, &c] {
+            UdpSocket::bind(node.local_addr()).await.expect("the UDP port is free");
+            let transfers = node.metrics().transfers;
+            assert_eq!((transfers.datagrams_sent, transfers.datagrams_received), (0, 0));
+            assert_eq!(transfers.datagrams_dropped, 0, "no datagram was sent");
+            assert!(transfers.stream_packets_sent > 0 && transfers.stream_packets_received > 0);
+        }
+        until(&a, |a| a.members().get(b.id()).is_some_and(|b| b.rtt.is_some())).await;
+        drop(c);
+        sees(&a, "c", State::Dead).await;
+        sees(&b, "c", State::Dead).await;
+        assert_eq!(patiently(b.leave()).await, Ok(()));
+        sees(&a, "b", State::Left).await;
+    });
 }
 
-#[tokio::test]
-async fn a_node_without_udp_is_a_member() {
-    let a = start(options("a")).await;
-    let b = start(options("b").datagrams(false).seeds([at(&a)])).await;
-    all_see_all(&[&a, &b]).await;
-    until(&a, |a| a.members().get(b.id()).is_some_and(|b| b.by_stream)).await;
-    let probed = a.metrics().counters.probes;
-    until(&a, |a| a.metrics().counters.probes > probed + 10).await;
-    all_see_all(&[&a, &b]).await;
-    assert_eq!(a.metrics().counters.deaths + b.metrics().counters.deaths, 0);
+#[test]
+fn a_node_without_udp_is_a_member() {
+    without_stalls(async {
+        let a = start(options("a")).await;
+        let b = start(options("b").datagrams(false).seeds([at(&a)])).await;
+        all_see_all(&[&a, &b]).await;
+        until(&a, |a| a.members().get(b.id()).is_some_and(|b| b.by_stream)).await;
+        let probed = a.metrics().counters.probes;
+        until(&a, |a| a.metrics().counters.probes > probed + 10).await;
+        all_see_all(&[&a, &b]).await;
+        assert_eq!(a.metrics().counters.deaths + b.metrics().counters.deaths, 0);
+    });
 }
 
 fn with_data_dir(name: &str, directory: &Path) -> Options {
@@ -311,24 +330,26 @@ async fn a_data_directory_serves_one_process_and_one_node() {
     assert!(life(&again) > life(&a));
 }
 
-#[tokio::test]
-async fn m11_a_restarted_node_rejoins_through_known_peers_when_its_seed_is_gone() {
-    let directory = tempfile::tempdir().unwrap();
-    let a = start(options("a")).await;
-    let b = start(options("b").seeds([at(&a)])).await;
-    let c = start(with_data_dir("c", directory.path()).seeds([at(&a)])).await;
-    all_see_all(&[&a, &b, &c]).await;
-    let seed = at(&a);
-    // The seed crashes, then `c`. Only `b` is left, and `b` is not a seed of `c`.
-    drop(a);
-    sees(&c, "a", State::Dead).await;
-    let mut events = c.events();
-    drop(c);
-    patiently(async { while events.next().await.is_some() {} }).await;
-    sees(&b, "c", State::Dead).await;
-    let c = start(with_data_dir("c", directory.path()).seeds([seed])).await;
-    assert!(c.damaged().is_empty());
-    all_see_all(&[&b, &c]).await;
+#[test]
+fn m11_a_restarted_node_rejoins_through_known_peers_when_its_seed_is_gone() {
+    without_stalls(async {
+        let directory = tempfile::tempdir().unwrap();
+        let a = start(options("a")).await;
+        let b = start(options("b").seeds([at(&a)])).await;
+        let c = start(with_data_dir("c", directory.path()).seeds([at(&a)])).await;
+        all_see_all(&[&a, &b, &c]).await;
+        let seed = at(&a);
+        // The seed crashes, then `c`. Only `b` is left, and `b` is not a seed of `c`.
+        drop(a);
+        sees(&c, "a", State::Dead).await;
+        let mut events = c.events();
+        drop(c);
+        patiently(async { while events.next().await.is_some() {} }).await;
+        sees(&b, "c", State::Dead).await;
+        let c = start(with_data_dir("c", directory.path()).seeds([seed])).await;
+        assert!(c.damaged().is_empty());
+        all_see_all(&[&b, &c]).await;
+    });
 }
 
 #[tokio::test]

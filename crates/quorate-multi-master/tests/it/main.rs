@@ -8,3 +8,7 @@ mod convergence;
 #[cfg(feature = "tokio")]
 mod running;
 mod slow_line;
+
+#[cfg(feature = "tokio")]
+#[path = "../../../quorate-core/tests/support/loopback.rs"]
+mod loopback;

@@ -2,10 +2,8 @@
 //! generous deadline.
 
 use std::future::Future;
-use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -20,6 +18,8 @@ use quorate_multi_master::{
 use quorate_tokio::{FileDisk, Journal, JournalOptions, MemoryPermit, encode};
 use tokio::sync::mpsc;
 
+use crate::loopback::own_address;
+
 /// The deadline of every call. Only a failing test waits this long.
 const PATIENCE: Duration = Duration::from_secs(120);
 
@@ -33,16 +33,9 @@ async fn until(master: &Merged, holds: impl Fn(&Merged) -> bool) {
 
 type Addresses = Vec<(NodeId, String)>;
 
-/// Ports that were free a moment ago, at an IP address that no other test uses.
 fn addresses(count: usize) -> Addresses {
-    static NEXT: AtomicU8 = AtomicU8::new(1);
-    let ip = Ipv4Addr::new(127, 0, 7, NEXT.fetch_add(1, Ordering::Relaxed));
-    let listeners: Vec<TcpListener> =
-        (0..count).map(|_| TcpListener::bind((ip, 0)).unwrap()).collect();
-    let address = |(n, listener): (usize, &TcpListener)| {
-        (NodeId::new(&format!("m{n}")).unwrap(), listener.local_addr().unwrap().to_string())
-    };
-    listeners.iter().enumerate().map(address).collect()
+    let master = |n| (NodeId::new(&format!("m{n}")).unwrap(), own_address().to_string());
+    (0..count).map(master).collect()
 }
 
 async fn start(masters: &Addresses, at: usize, folder: &Path) -> Merged {
@@ -50,7 +43,7 @@ async fn start(masters: &Addresses, at: usize, folder: &Path) -> Merged {
     let options = Options::new("test", id.clone(), folder.join(id.as_str()))
         .bind(address.parse().unwrap())
         .masters(masters.clone());
-    patiently(MultiMaster::start(options)).await.unwrap()
+    patiently(MultiMaster::start(options)).await.unwrap().within(PATIENCE)
 }
 
 fn reaches_all(master: &Merged) -> bool {
@@ -71,18 +64,25 @@ async fn masters_take_writes_while_others_are_away_and_converge() {
     }
     let (quorum, strong) =
         (a.at_level(ConsistencyLevel::Quorum), a.at_level(ConsistencyLevel::Strong));
-    strong.within(PATIENCE).add("visits", 2).await.unwrap();
+    strong.add("visits", 2).await.unwrap();
     assert_eq!((b.count("visits"), c.count("visits")), (2, 2));
 
     // One master is away, and both sides write.
     let stopped = c.clone();
-    assert_eq!((c.is_ready(), patiently(c.stop()).await), (true, End::Asked));
+    // A master whose disk has just stalled is not ready for a moment.
+    patiently(async {
+        while !c.is_ready() {
+            tokio::task::yield_now().await;
+        }
+    })
+    .await;
+    assert_eq!(patiently(c.stop()).await, End::Asked);
     assert!(!stopped.is_ready());
     drop(stopped);
     until(&a, |a| !reaches_all(a)).await;
     let refused = strong.add("visits", 1).await;
     assert!(matches!(refused, Err(WriteError::Unavailable { needed: 3, .. })), "{refused:?}");
-    quorum.within(PATIENCE).add("visits", 3).await.unwrap();
+    quorum.add("visits", 3).await.unwrap();
     a.set("k", "from a").await.unwrap();
     a.insert("tags", "red").await.unwrap();
     a.delete("none").await.unwrap();
@@ -115,7 +115,7 @@ async fn pair(folder: &Path) -> [(Merged, Arc<Link>); 2] {
         let started = MultiMaster::start_over(name.clone(), folder.join(name.as_str()), send);
         let (merged, link) = patiently(started).await.unwrap();
         link.masters(names.clone().into()).await;
-        pair.push((merged, Arc::new(link)));
+        pair.push((merged.within(PATIENCE), Arc::new(link)));
         queues.push(sent);
     }
     for (at, mut sent) in queues.into_iter().enumerate() {

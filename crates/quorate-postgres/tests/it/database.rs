@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use quorate_failover::{FailoverOptions, FailoverPolicy, FailoverRole};
 use quorate_postgres::State;
 use quorate_tests::{PATIENCE, Server, postgres, start_postgres};
 use tokio_postgres::{Client, NoTls};
@@ -27,10 +28,11 @@ impl Database {
         format!("host=127.0.0.1 port={} dbname=postgres user={user}", self.0.port)
     }
 
-    /// A new link to the shared state.
+    /// A new link to the shared state, whose calls wait patiently.
     pub(crate) async fn state(&self) -> State {
         self.connect().await;
-        quorate_postgres::connect(&self.address("postgres")).await.expect("the server runs")
+        let state = quorate_postgres::connect(&self.address("postgres")).await;
+        state.expect("the server runs").within(PATIENCE)
     }
 
     pub(crate) async fn run(&self, sql: &str) {
@@ -70,4 +72,10 @@ pub(crate) async fn until(what: &str, condition: impl AsyncFn() -> bool) {
         assert!(tokio::time::Instant::now() < deadline, "never: {what}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
+}
+
+/// The options of a primary whose role lasts for longer than any test.
+pub(crate) fn lasting_primary() -> FailoverOptions {
+    let policy = FailoverPolicy { health_check_interval: PATIENCE, ..FailoverPolicy::default() };
+    FailoverOptions { role: FailoverRole::Primary, policy, ..FailoverOptions::default() }
 }

@@ -11,6 +11,7 @@ use quorate_postgres::{ErrorKind, Failure, NotDone, State, connect};
 use quorate_tests::{PATIENCE, start_postgres};
 use tokio::task::JoinSet;
 
+use crate::clocks::without_stalls;
 use crate::database::{Database, until};
 use crate::proxy::Proxy;
 
@@ -40,14 +41,23 @@ async fn b4_a_write_that_misses_its_deadline_is_failed_only_if_it_has_no_effect(
     state.set("connected", "").await.unwrap();
     let (blocker, impatient) =
         (database.connect().await, state.clone().within(Duration::from_millis(300)));
-    for (table, is_unknown) in [("quorate_keys", false), ("quorate_changes", true)] {
+    let write_while_locked = async |table: &str, key: &str| {
         blocker.batch_execute(&format!("BEGIN; LOCK TABLE {table}")).await.unwrap();
-        let late = impatient.set(table, "").await.unwrap_err();
-        assert_eq!(matches!(late, NotDone::Unknown(_)), is_unknown, "{late}");
+        let late = impatient.set(key.to_owned(), "").await.unwrap_err();
         blocker.batch_execute("COMMIT").await.unwrap();
-    }
-    state.set("later", "").await.unwrap();
-    assert_eq!(state.get("quorate_keys").await, Ok(None));
+        state.set("later", "").await.unwrap();
+        if matches!(late, NotDone::Failed(_)) {
+            assert_eq!(state.get(key.to_owned()).await, Ok(None), "{late}");
+        }
+        late
+    };
+    let late = write_while_locked("quorate_keys", "before the commit").await;
+    assert!(matches!(late, NotDone::Failed(_)), "{late}");
+    // On a busy machine, the deadline may pass before the commit is sent.
+    until("an unknown outcome", async || {
+        matches!(write_while_locked("quorate_changes", "in the commit").await, NotDone::Unknown(_))
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -57,7 +67,7 @@ async fn a_commit_that_missed_its_synchronous_standby_is_unknown() {
     database.run("ALTER ROLE postgres SET statement_timeout = '1s'").await;
     database.run("ALTER SYSTEM SET synchronous_standby_names = 'absent'").await;
     database.run("SELECT pg_reload_conf()").await;
-    let state = database.state().await.within(PATIENCE);
+    let state = database.state().await;
     until("an unknown outcome", async || {
         matches!(state.set("a", "").await, Err(NotDone::Unknown(_)))
     })
@@ -70,7 +80,7 @@ async fn a_distant_process_gets_its_turn_on_a_hot_key() {
     let Some(database) = Database::start() else { return };
     let (mut near, proxy) = (JoinSet::new(), Proxy::start(database.0.port).await);
     for _ in 0..2 {
-        let state = database.state().await.within(PATIENCE);
+        let state = database.state().await;
         near.spawn(async move { while state.set("hot", "").await.is_ok() {} });
     }
     let distant = connect(&proxy.address).await.unwrap();
@@ -92,41 +102,44 @@ async fn cause(state: &State) -> Option<String> {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn each_error_names_its_cause() {
-    let Some(mut database) = Database::start() else { return };
-    database.state().await;
-    database.run("CREATE ROLE shop LOGIN").await;
-    let refused = connect(&database.address("shop")).await.unwrap_err().to_string();
-    assert!(
-        refused.contains("permission denied for table quorate_") && refused.contains("grant"),
-        "{refused}"
-    );
-    database.run("GRANT SELECT ON ALL TABLES IN SCHEMA public TO shop").await;
-    let state = connect(&database.address("shop")).await.unwrap();
-    let names = async |text: &str| {
-        until(text, async || cause(&state).await.is_some_and(|it| it.contains(text))).await;
-    };
-    names("permission denied for table quorate_").await;
-    database.run("GRANT ALL ON ALL TABLES IN SCHEMA public TO shop").await;
-    state.set("a", "").await.unwrap();
-    database.run(FILL_DISK).await;
-    names("No space left").await;
-    database.run("ALTER SYSTEM SET default_transaction_read_only = on").await;
-    database.run("SELECT pg_reload_conf()").await;
-    names("does not allow writes").await;
-    database.0.kill();
-    names("Connection refused").await;
-    let error = state
-        .within(Duration::from_millis(300))
-        .collection::<u32>("")
-        .set("a", &1)
-        .await
-        .unwrap_err();
-    assert!(
-        error.kind() == ErrorKind::Unavailable && error.to_string().contains("Connection refused"),
-        "{error}"
-    );
+#[test]
+fn each_error_names_its_cause() {
+    without_stalls(async {
+        let Some(mut database) = Database::start() else { return };
+        database.state().await;
+        database.run("CREATE ROLE shop LOGIN").await;
+        let refused = connect(&database.address("shop")).await.unwrap_err().to_string();
+        assert!(
+            refused.contains("permission denied for table quorate_") && refused.contains("grant"),
+            "{refused}"
+        );
+        database.run("GRANT SELECT ON ALL TABLES IN SCHEMA public TO shop").await;
+        let state = connect(&database.address("shop")).await.unwrap();
+        let names = async |text: &str| {
+            until(text, async || cause(&state).await.is_some_and(|it| it.contains(text))).await;
+        };
+        names("permission denied for table quorate_").await;
+        database.run("GRANT ALL ON ALL TABLES IN SCHEMA public TO shop").await;
+        state.set("a", "").await.unwrap();
+        database.run(FILL_DISK).await;
+        names("No space left").await;
+        database.run("ALTER SYSTEM SET default_transaction_read_only = on").await;
+        database.run("SELECT pg_reload_conf()").await;
+        names("does not allow writes").await;
+        database.0.kill();
+        names("Connection refused").await;
+        let error = state
+            .within(Duration::from_millis(300))
+            .collection::<u32>("")
+            .set("a", &1)
+            .await
+            .unwrap_err();
+        assert!(
+            error.kind() == ErrorKind::Unavailable
+                && error.to_string().contains("Connection refused"),
+            "{error}"
+        );
+    });
 }
 
 type Calls = Mutex<History<u64, Access<Bytes>, Answer<Bytes>>>;

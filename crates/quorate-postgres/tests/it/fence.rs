@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_core::{FencingToken, Instant, LockService as _, NodeId};
-use quorate_failover::{Failover, FailoverOptions, FailoverRole};
+use quorate_failover::Failover;
 use quorate_lock::{Keeper, Lock, MemoryLocks};
 use quorate_postgres::{
     Claim as _, FENCE, Fence as _, FenceError, PostgresLocks, SETUP, arguments,
@@ -12,7 +12,7 @@ use quorate_tests::PATIENCE;
 use tokio::sync::{mpsc, oneshot};
 use tokio_postgres::{Client, NoTls};
 
-use crate::database::Database;
+use crate::database::{Database, lasting_primary};
 
 /// The lock of a job, as the holder with `token` sees it: it does not know whether there is a later one.
 fn lock(token: u64) -> (Lock<MemoryLocks>, Keeper) {
@@ -172,10 +172,9 @@ async fn b1_a_job_is_claimed_when_it_is_acquired_and_only_in_its_own_schema() {
 async fn a_primary_writes_in_fenced_transactions() {
     let Some(database) = start().await else { return };
     let locks = PostgresLocks::connect(&database.address("postgres"), NoTls).await;
-    let options = FailoverOptions { role: FailoverRole::Primary, ..FailoverOptions::default() };
     let node = NodeId::new("a").expect("a name");
-    let failover = Failover::start(locks.expect("the server runs"), node, options);
-    let primary = failover.expect("the default policy").primary().await.expect("the role");
+    let failover = Failover::start(locks.expect("the server runs"), node, lasting_primary());
+    let primary = failover.expect("a valid policy").primary().await.expect("the role");
     let mut client = database.connect().await;
     let transaction = client.transaction().await.expect("the server runs");
     primary.fence(&transaction).await.expect("it has the role");

@@ -6,12 +6,13 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate_core::{BootClock, Clock as _, FencingToken, Instant, LockService as _, Unanswered};
-use quorate_lock::{check_lock_service, check_lock_service_pair, hold};
+use quorate_lock::{check_lock_service, check_lock_service_pair, hold, repeat};
 use quorate_postgres::PostgresLocks;
 use quorate_tests::PATIENCE;
 use tokio::task::JoinSet;
 use tokio_postgres::NoTls;
 
+use crate::clocks::without_stalls;
 use crate::database::{Database, until};
 
 async fn locks(database: &Database) -> PostgresLocks {
@@ -40,6 +41,8 @@ struct Last {
 }
 
 /// Eight processes want one lock. Some holders release it, some extend it once, and the others are silent.
+///
+/// With so short a TTL, a call gives up after a stall of one second. All calls are idempotent, so they are repeated.
 #[tokio::test(flavor = "multi_thread")]
 async fn b3_no_two_processes_rely_on_one_lock() {
     const TTL: Duration = Duration::from_millis(60);
@@ -56,11 +59,12 @@ async fn b3_no_two_processes_rely_on_one_lock() {
                 let mut seen = 0;
                 let (sent, ticket) = loop {
                     let sent = BootClock.now();
-                    if let Some(ticket) = locks.try_lock("x", &owner, TTL).await.expect("an answer")
-                    {
+                    let acquired = repeat(PATIENCE, || locks.try_lock("x", &owner, TTL)).await;
+                    if let Some(ticket) = acquired.expect("an answer") {
                         break (sent, ticket);
                     }
-                    seen = locks.changed("x", seen, LOOK_AGAIN).await.expect("an answer");
+                    let changed = repeat(PATIENCE, || locks.changed("x", seen, LOOK_AGAIN)).await;
+                    seen = changed.expect("an answer");
                 };
                 {
                     let mut last = last.lock();
@@ -76,13 +80,14 @@ async fn b3_no_two_processes_rely_on_one_lock() {
                 match turn % 3 {
                     0 => {
                         last.lock().until = BootClock.now();
-                        locks.release("x", ticket).await.expect("an answer");
+                        repeat(PATIENCE, || locks.release("x", ticket)).await.expect("an answer");
                     }
                     1 => {
                         // When others are about to take the lock.
                         tokio::time::sleep(TTL + Duration::from_millis(process)).await;
                         let sent = BootClock.now();
-                        if locks.extend("x", ticket).await.expect("an answer") {
+                        let extended = repeat(PATIENCE, || locks.extend("x", ticket)).await;
+                        if extended.expect("an answer") {
                             let (mut last, until) = (last.lock(), sent + TTL * 4 / 5);
                             if last.ticket == ticket {
                                 last.until = until;
@@ -172,17 +177,19 @@ async fn a_silent_connection_is_replaced_and_does_not_stay() {
     assert_eq!(locks.holder("x").await, Ok(None));
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn the_second_server_is_used_if_the_first_one_is_silent() {
-    let Some(database) = Database::start() else { return };
-    database.connect().await;
-    // It accepts connections, and never answers.
-    let silent = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let port = silent.local_addr().expect("an address").port();
-    let both = database.address("postgres").replace("host=", "host=127.0.0.1,");
-    let both = both.replace("port=", &format!("port={port},"));
-    let locks = PostgresLocks::connect(&both, NoTls).await.expect("the second server answers");
-    assert_eq!(locks.holder("x").await, Ok(None));
+#[test]
+fn the_second_server_is_used_if_the_first_one_is_silent() {
+    without_stalls(async {
+        let Some(database) = Database::start() else { return };
+        database.connect().await;
+        // It accepts connections, and never answers.
+        let silent = TcpListener::bind("127.0.0.1:0").expect("a free port");
+        let port = silent.local_addr().expect("an address").port();
+        let both = database.address("postgres").replace("host=", "host=127.0.0.1,");
+        let both = both.replace("port=", &format!("port={port},"));
+        let locks = PostgresLocks::connect(&both, NoTls).await.expect("the second server answers");
+        assert_eq!(locks.holder("x").await, Ok(None));
+    });
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -241,20 +248,22 @@ async fn lost_transactions_do_not_leave_two_holders_with_one_token() {
     assert_eq!(old.extend("x", first).await, Ok(false), "the owner differs");
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_locked_row_is_not_lost_and_delays_no_other_lock() {
-    let Some(database) = Database::start() else { return };
-    let (blocker, locks) = (database.connect().await, locks(&database).await);
-    let (x, y) = (
-        locks.try_lock("x", "a", PATIENCE).await.unwrap().unwrap(),
-        locks.try_lock("y", "a", PATIENCE).await.unwrap().unwrap(),
-    );
-    blocker
-        .batch_execute("BEGIN; SELECT FROM quorate_locks WHERE name = 'x' FOR UPDATE")
-        .await
-        .unwrap();
-    let extended = tokio::join!(locks.extend("x", x), locks.extend("y", y));
-    assert!(matches!(extended, (Err(Unanswered::Unknown(_)), Ok(true))), "{extended:?}");
+#[test]
+fn a_locked_row_is_not_lost_and_delays_no_other_lock() {
+    without_stalls(async {
+        let Some(database) = Database::start() else { return };
+        let (blocker, locks) = (database.connect().await, locks(&database).await);
+        let (x, y) = (
+            locks.try_lock("x", "a", PATIENCE).await.unwrap().unwrap(),
+            locks.try_lock("y", "a", PATIENCE).await.unwrap().unwrap(),
+        );
+        blocker
+            .batch_execute("BEGIN; SELECT FROM quorate_locks WHERE name = 'x' FOR UPDATE")
+            .await
+            .unwrap();
+        let extended = tokio::join!(locks.extend("x", x), locks.extend("y", y));
+        assert!(matches!(extended, (Err(Unanswered::Unknown(_)), Ok(true))), "{extended:?}");
+    });
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -8,3 +8,6 @@ mod migration;
 mod proxy;
 mod state;
 mod tls;
+
+#[path = "../../../quorate-core/tests/support/clocks.rs"]
+mod clocks;

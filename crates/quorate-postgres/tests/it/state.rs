@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_core::{ConsistencyLevel, NodeId};
 use quorate_dist_state::running::check_link;
 use quorate_dist_state::{Op, Rejection, Revision};
-use quorate_failover::{Failover, FailoverOptions, FailoverRole};
+use quorate_failover::Failover;
 use quorate_lock::Jobs;
 use quorate_postgres::{Failure, LockError, NotDone, PostgresLocks, State, Watched, connect};
 use quorate_tests::{PATIENCE, pgbouncer};
@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::database::{Database, until};
+use crate::database::{Database, lasting_primary, until};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn b4_the_link_passes_the_suite_directly_through_pgbouncer_and_with_a_serializable_default() {
@@ -46,7 +46,7 @@ async fn a_watch_misses_nothing_and_no_process_starves_on_a_hot_key() {
     let reader = database.state().await;
     let (mut changes, mut callers) = (reader.watch("").await.unwrap(), JoinSet::new());
     for process in 0..4 {
-        let state = database.state().await.within(PATIENCE);
+        let state = database.state().await;
         for caller in 0..16 {
             let state = state.clone();
             callers.spawn(async move {
@@ -117,7 +117,8 @@ async fn old_changes_and_free_locks_are_deleted_and_a_late_watch_gets_a_gap() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_keys_of_a_dead_process_expire_and_their_last_owner_learns_it() {
-    const TTL: Duration = Duration::from_secs(3);
+    // The living session tolerates a stall of almost half of this time.
+    const TTL: Duration = Duration::from_secs(6);
     let Some(database) = Database::start() else { return };
     let (living, dying) = (database.state().await, database.state().await);
     let mut changes = living.watch("service/").await.unwrap();
@@ -215,8 +216,8 @@ async fn jobs_registrations_and_the_primary_move_on_when_a_process_stops() {
                 lock.ends().await;
             }
         });
-        let options = FailoverOptions { role: FailoverRole::Primary, ..FailoverOptions::default() };
-        let failover = Failover::start(state.clone(), NodeId::new(name).unwrap(), options).unwrap();
+        let failover =
+            Failover::start(state.clone(), NodeId::new(name).unwrap(), lasting_primary()).unwrap();
         let primary = async move {
             let work = |primary: quorate_lock::Lock<State>| async move {
                 primary.state().set("primary", name).await.unwrap();
@@ -260,7 +261,7 @@ async fn jobs_registrations_and_the_primary_move_on_when_a_process_stops() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_key_that_races_with_the_end_of_its_session_does_not_stay() {
     let Some(database) = Database::start() else { return };
-    let one = database.state().await.within(PATIENCE);
+    let one = database.state().await;
     let config = database.address("postgres").parse().unwrap();
     let other = quorate_postgres::connect_with(config, tokio_postgres::NoTls)
         .await

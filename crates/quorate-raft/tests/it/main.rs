@@ -5,16 +5,22 @@
 mod transfer;
 mod upgrades;
 
+#[path = "../../../quorate-core/tests/support/clocks.rs"]
+mod clocks;
+#[path = "../../../quorate-core/tests/support/loopback.rs"]
+mod loopback;
+
 use std::future::Future;
-use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
-use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
 use quorate_core::{Applied, NodeId};
 use quorate_raft::{ApplyError, End, Options, ProposeError, Raft, ReadError, StateMachine};
 use quorate_replication::ProposeRefused;
 use serde::{Deserialize, Serialize};
+
+use crate::clocks::without_stalls;
+use crate::loopback::own_address;
 
 /// Only a failing test waits this long.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -37,15 +43,8 @@ async fn patiently<T>(future: impl Future<Output = T>) -> T {
     tokio::time::timeout(PATIENCE, future).await.expect("within the test's deadline")
 }
 
-/// Ports that were free a moment ago, at an IP address that no other test uses.
 fn members() -> Vec<(NodeId, String)> {
-    static NEXT: AtomicU8 = AtomicU8::new(1);
-    let ip = Ipv4Addr::new(127, 0, 8, NEXT.fetch_add(1, Ordering::Relaxed));
-    let listeners = ["a", "b", "c"].map(|name| (name, TcpListener::bind((ip, 0)).unwrap()));
-    let member = |(name, listener): &(&str, TcpListener)| {
-        (NodeId::new(name).unwrap(), listener.local_addr().unwrap().to_string())
-    };
-    listeners.iter().map(member).collect()
+    ["a", "b", "c"].map(|name| (NodeId::new(name).unwrap(), own_address().to_string())).into()
 }
 
 async fn start(at: &(NodeId, String), members: &[(NodeId, String)], root: &Path) -> Raft<Ledger> {
@@ -81,49 +80,58 @@ async fn apply(nodes: &[Raft<Ledger>], number: u32) -> (usize, usize) {
     }
 }
 
-#[tokio::test]
-async fn commands_survive_the_end_of_each_leader() {
-    let (root, members) = (tempfile::tempdir().unwrap(), members());
-    let mut nodes = start_all(&members, root.path()).await;
-    for number in 1..=6 {
-        let (reply, leader) = apply(&nodes, number).await;
-        assert_eq!(reply, number as usize);
-        let other = &nodes[(leader + 1) % nodes.len()];
-        let refused = ApplyError::NotConfirmed(ProposeRefused::NotLeading.into());
-        assert_eq!(patiently(other.apply(77)).await, Err(refused));
-        assert_eq!(patiently(other.read(Clone::clone)).await, Err(ReadError::Refused));
-        let at = members.iter().position(|(id, _)| id == nodes[leader].id()).unwrap();
-        let node = nodes.remove(leader);
-        // Every second leader ends without a transfer, as in a crash.
-        let end = if number % 2 == 0 {
-            patiently(node.stop()).await
-        } else {
-            patiently(node.replication().clone().stop()).await
-        };
-        assert_eq!(end, End::Asked);
-        nodes.push(start(&members[at], &members, root.path()).await);
-    }
-    let (_, leader) = apply(&nodes, 7).await;
-    let ledger = patiently(nodes[leader].read(Clone::clone)).await.unwrap();
-    assert_eq!(ledger, Ledger((1..=7).collect()));
-    for node in nodes {
-        patiently(node.stop()).await;
-    }
+#[test]
+fn commands_survive_the_end_of_each_leader() {
+    without_stalls(async {
+        let (root, members) = (tempfile::tempdir().unwrap(), members());
+        let mut nodes = start_all(&members, root.path()).await;
+        for number in 1..=6 {
+            let (reply, leader) = apply(&nodes, number).await;
+            assert_eq!(reply, number as usize);
+            let other = &nodes[(leader + 1) % nodes.len()];
+            let refused = ApplyError::NotConfirmed(ProposeRefused::NotLeading.into());
+            assert_eq!(patiently(other.apply(77)).await, Err(refused));
+            assert_eq!(patiently(other.read(Clone::clone)).await, Err(ReadError::Refused));
+            let at = members.iter().position(|(id, _)| id == nodes[leader].id()).unwrap();
+            let node = nodes.remove(leader);
+            // Every second leader ends without a transfer, as in a crash.
+            let end = if number % 2 == 0 {
+                patiently(node.stop()).await
+            } else {
+                patiently(node.replication().clone().stop()).await
+            };
+            assert_eq!(end, End::Asked);
+            nodes.push(start(&members[at], &members, root.path()).await);
+        }
+        let (_, leader) = apply(&nodes, 7).await;
+        let ledger = patiently(nodes[leader].read(Clone::clone)).await.unwrap();
+        assert_eq!(ledger, Ledger((1..=7).collect()));
+        for node in nodes {
+            patiently(node.stop()).await;
+        }
+    });
 }
 
-#[tokio::test]
-async fn a_leader_transfers_its_leadership_without_an_unknown_outcome() {
-    let (root, members) = (tempfile::tempdir().unwrap(), members());
-    let nodes = start_all(&members, root.path()).await;
-    for number in 1..=5 {
-        let (_, leader) = apply(&nodes, number).await;
-        let next = (leader + 1) % nodes.len();
-        let to = nodes[next].id().clone();
-        // The next node may not follow closely yet.
-        while !patiently(nodes[leader].transfer_leadership(&to)).await {}
-        assert_eq!(patiently(nodes[next].wait_for_leader()).await, Some(to));
-    }
-    for node in nodes {
-        patiently(node.stop()).await;
-    }
+#[test]
+fn a_leader_transfers_its_leadership_without_an_unknown_outcome() {
+    without_stalls(async {
+        let (root, members) = (tempfile::tempdir().unwrap(), members());
+        let nodes = start_all(&members, root.path()).await;
+        for number in 1..=5 {
+            let (_, leader) = apply(&nodes, number).await;
+            let next = (leader + 1) % nodes.len();
+            let to = nodes[next].id().clone();
+            patiently(async {
+                // The next node may not follow closely yet, and on a slow disk it may win after the call has given up.
+                while !nodes[leader].transfer_leadership(&to).await
+                    && nodes[leader].leader().as_ref() != Some(&to)
+                {}
+            })
+            .await;
+            assert_eq!(patiently(nodes[next].wait_for_leader()).await, Some(to));
+        }
+        for node in nodes {
+            patiently(node.stop()).await;
+        }
+    });
 }

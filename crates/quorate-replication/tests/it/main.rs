@@ -24,3 +24,10 @@ mod snapshot_resume;
 mod state_digests;
 mod trio;
 mod witness;
+
+#[cfg(feature = "tokio")]
+#[path = "../../../quorate-core/tests/support/clocks.rs"]
+mod clocks;
+#[cfg(feature = "tokio")]
+#[path = "../../../quorate-core/tests/support/loopback.rs"]
+mod loopback;

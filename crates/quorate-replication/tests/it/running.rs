@@ -2,9 +2,7 @@
 //! generous deadline.
 
 use std::future::Future;
-use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
-use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -17,7 +15,9 @@ use quorate_replication::{
     Replicated, Running, StartError,
 };
 
+use crate::clocks::without_stalls;
 use crate::ledger::{Ledger, encode};
+use crate::loopback::own_address;
 
 /// The deadline of every call. Only a failing test waits this long.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -32,15 +32,8 @@ fn id(name: &str) -> NodeId {
 
 type Node = Running<Ledger>;
 
-/// The addresses of a test's nodes: ports that were free a moment ago, at an IP address that no
-/// other test uses.
 fn addresses(names: &[&str]) -> Vec<(NodeId, String)> {
-    static NEXT: AtomicU8 = AtomicU8::new(1);
-    let ip = Ipv4Addr::new(127, 0, 1, NEXT.fetch_add(1, Ordering::Relaxed));
-    let listeners: Vec<TcpListener> =
-        names.iter().map(|_| TcpListener::bind((ip, 0)).unwrap()).collect();
-    let address = |listener: &TcpListener| listener.local_addr().unwrap().to_string();
-    names.iter().zip(&listeners).map(|(name, listener)| (id(name), address(listener))).collect()
+    names.iter().map(|name| (id(name), own_address().to_string())).collect()
 }
 
 fn options(at: &(NodeId, String), members: &[(NodeId, String)], folder: &Path) -> Options {
@@ -75,137 +68,143 @@ async fn stop(nodes: Vec<Node>) {
     }
 }
 
-#[tokio::test]
-async fn writes_under_a_fixed_master_remain_under_named_masters() {
-    let folder = tempfile::tempdir().unwrap();
-    let members = addresses(&["a", "b", "c"]);
-    let nodes = start(&members, folder.path(), || Box::new(FixedMaster::new(id("a")))).await;
-    for node in &nodes {
-        assert!(patiently(node.wait_for_leader(&id("a"))).await);
-    }
-    add(&nodes[0], 1).await.unwrap();
-    assert_eq!(add(&nodes[1], 2).await, Err(ProposeRefused::NotLeading.into()));
-    assert_eq!(commands(&nodes[2]).await, Err(ReadError::Refused));
-    stop(nodes).await;
+#[test]
+fn writes_under_a_fixed_master_remain_under_named_masters() {
+    without_stalls(async {
+        let folder = tempfile::tempdir().unwrap();
+        let members = addresses(&["a", "b", "c"]);
+        let nodes = start(&members, folder.path(), || Box::new(FixedMaster::new(id("a")))).await;
+        for node in &nodes {
+            assert!(patiently(node.wait_for_leader(&id("a"))).await);
+        }
+        add(&nodes[0], 1).await.unwrap();
+        assert_eq!(add(&nodes[1], 2).await, Err(ProposeRefused::NotLeading.into()));
+        assert_eq!(commands(&nodes[2]).await, Err(ReadError::Refused));
+        stop(nodes).await;
 
-    let master = NamedMaster::new();
-    let nodes = start(&members, folder.path(), || Box::new(master.clone())).await;
-    for (epoch, owner) in [(1, 0), (2, 1), (3, 2), (4, 0)] {
-        master.name(MasterNomination::new(epoch, members[owner].0.clone()));
-        assert!(patiently(nodes[owner].wait_for_leader(&members[owner].0)).await);
-        add(&nodes[owner], 10 + epoch).await.unwrap();
-    }
-    assert_eq!(commands(&nodes[0]).await, Ok(vec![1, 11, 12, 13, 14]));
-    stop(nodes).await;
+        let master = NamedMaster::new();
+        let nodes = start(&members, folder.path(), || Box::new(master.clone())).await;
+        for (epoch, owner) in [(1, 0), (2, 1), (3, 2), (4, 0)] {
+            master.name(MasterNomination::new(epoch, members[owner].0.clone()));
+            assert!(patiently(nodes[owner].wait_for_leader(&members[owner].0)).await);
+            add(&nodes[owner], 10 + epoch).await.unwrap();
+        }
+        assert_eq!(commands(&nodes[0]).await, Ok(vec![1, 11, 12, 13, 14]));
+        stop(nodes).await;
+    });
 }
 
-#[tokio::test]
-async fn each_write_reaches_its_consistency_level() {
-    use ConsistencyLevel::{Eventual, Quorum, Strong};
-    let folder = tempfile::tempdir().unwrap();
-    let members = addresses(&["a", "b", "c"]);
-    let source = || -> Box<dyn MasterSource> { Box::new(FixedMaster::new(id("a"))) };
-    let mut nodes = start(&members, folder.path(), source).await;
-    let leader = nodes[0].clone();
-    assert!(patiently(leader.wait_for_leader(&id("a"))).await);
-    let write = |command, level| leader.write(encode(&[command]), level, PATIENCE);
-    let strong = patiently(async {
-        loop {
-            match write(1, Strong).await {
-                // The nodes may not be connected yet.
-                Err(ProposeError::Unavailable { .. }) => {
-                    tokio::time::sleep(Duration::from_millis(10)).await;
+#[test]
+fn each_write_reaches_its_consistency_level() {
+    without_stalls(async {
+        use ConsistencyLevel::{Eventual, Quorum, Strong};
+        let folder = tempfile::tempdir().unwrap();
+        let members = addresses(&["a", "b", "c"]);
+        let source = || -> Box<dyn MasterSource> { Box::new(FixedMaster::new(id("a"))) };
+        let mut nodes = start(&members, folder.path(), source).await;
+        let leader = nodes[0].clone();
+        assert!(patiently(leader.wait_for_leader(&id("a"))).await);
+        let write = |command, level| leader.write(encode(&[command]), level, PATIENCE);
+        let strong = patiently(async {
+            loop {
+                match write(1, Strong).await {
+                    // The nodes may not be connected yet.
+                    Err(ProposeError::Unavailable { .. }) => {
+                        tokio::time::sleep(Duration::from_millis(10)).await;
+                    }
+                    told => return told,
                 }
-                told => return told,
             }
-        }
-    });
-    let strong = strong.await.unwrap();
-    assert_eq!((strong.status.reached, strong.status.acked.len()), (Some(Strong), 3));
-    assert!(strong.answer.is_some());
-    let refused = nodes[1].write(encode(&[2]), Strong, PATIENCE).await;
-    assert_eq!(refused, Err(ProposeRefused::NotLeading.into()));
+        });
+        let strong = strong.await.unwrap();
+        assert_eq!((strong.status.reached, strong.status.acked.len()), (Some(Strong), 3));
+        assert!(strong.answer.is_some());
+        let refused = nodes[1].write(encode(&[2]), Strong, PATIENCE).await;
+        assert_eq!(refused, Err(ProposeRefused::NotLeading.into()));
 
-    stop(vec![nodes.remove(2)]).await;
-    let missing = patiently(async {
-        loop {
-            let soon = Duration::from_millis(20);
-            let told = leader.write(encode(&[3]), Strong, soon).await;
-            if let Err(ProposeError::Unavailable { missing }) = told {
-                return missing;
+        stop(vec![nodes.remove(2)]).await;
+        let missing = patiently(async {
+            loop {
+                let soon = Duration::from_millis(20);
+                let told = leader.write(encode(&[3]), Strong, soon).await;
+                if let Err(ProposeError::Unavailable { missing }) = told {
+                    return missing;
+                }
             }
+        });
+        assert_eq!(missing.await, [id("c")]);
+        let eventual = write(4, Eventual).await.unwrap();
+        assert!(eventual.answer.is_none() && eventual.status.acked.contains(&id("a")));
+        let quorum = write(5, Quorum).await.unwrap();
+        assert_eq!(quorum.status.acked, [id("a"), id("b")]);
+        let at = quorum.status.log_id;
+        match leader.await_level(at, Strong, Duration::from_millis(20)).await {
+            Err(ProposeError::Indeterminate { wanted: Strong, status }) => {
+                assert_eq!((status.reached, status.missing), (Some(Quorum), vec![id("c")]));
+            }
+            other => panic!("{other:?}"),
         }
-    });
-    assert_eq!(missing.await, [id("c")]);
-    let eventual = write(4, Eventual).await.unwrap();
-    assert!(eventual.answer.is_none() && eventual.status.acked.contains(&id("a")));
-    let quorum = write(5, Quorum).await.unwrap();
-    assert_eq!(quorum.status.acked, [id("a"), id("b")]);
-    let at = quorum.status.log_id;
-    match leader.await_level(at, Strong, Duration::from_millis(20)).await {
-        Err(ProposeError::Indeterminate { wanted: Strong, status }) => {
-            assert_eq!((status.reached, status.missing), (Some(Quorum), vec![id("c")]));
-        }
-        other => panic!("{other:?}"),
-    }
-    let lag = |replicas: Vec<Replica>| replicas.last().unwrap().durable.lag.entries;
-    assert!(lag(leader.replicas(PATIENCE).await.unwrap()) >= 2);
-    assert_eq!(nodes[1].replicas(PATIENCE).await, Err(ReadError::Refused));
+        let lag = |replicas: Vec<Replica>| replicas.last().unwrap().durable.lag.entries;
+        assert!(lag(leader.replicas(PATIENCE).await.unwrap()) >= 2);
+        assert_eq!(nodes[1].replicas(PATIENCE).await, Err(ReadError::Refused));
 
-    let back = Replicated::start(
-        options(&members[2], &members, folder.path()),
-        Ledger::default(),
-        source(),
-    );
-    nodes.push(patiently(back).await.unwrap());
-    let status = leader.await_level(at, Strong, PATIENCE).await.unwrap();
-    assert_eq!((status.reached, status.missing), (Some(Strong), vec![]));
-    patiently(async { while lag(leader.replicas(PATIENCE).await.unwrap()) > 0 {} }).await;
-    drop(leader);
-    stop(nodes).await;
+        let back = Replicated::start(
+            options(&members[2], &members, folder.path()),
+            Ledger::default(),
+            source(),
+        );
+        nodes.push(patiently(back).await.unwrap());
+        let status = leader.await_level(at, Strong, PATIENCE).await.unwrap();
+        assert_eq!((status.reached, status.missing), (Some(Strong), vec![]));
+        patiently(async { while lag(leader.replicas(PATIENCE).await.unwrap()) > 0 {} }).await;
+        drop(leader);
+        stop(nodes).await;
+    });
 }
 
-#[tokio::test]
-async fn a_dead_master_is_replaced_and_returns_as_a_new_member() {
-    let folder = tempfile::tempdir().unwrap();
-    let members = addresses(&["a", "b", "c"]);
-    let master = NamedMaster::new();
-    master.name(MasterNomination::new(1, id("a")));
-    let mut nodes = start(&members, folder.path(), || Box::new(master.clone())).await;
-    assert!(patiently(nodes[0].wait_for_leader(&id("a"))).await);
-    add(&nodes[0], 1).await.unwrap();
-    stop(vec![nodes.remove(0)]).await;
-    master.name(MasterNomination::new(2, id("b")));
-    assert!(patiently(nodes[0].wait_for_leader(&id("b"))).await);
-    add(&nodes[0], 2).await.unwrap();
+#[test]
+fn a_dead_master_is_replaced_and_returns_as_a_new_member() {
+    without_stalls(async {
+        let folder = tempfile::tempdir().unwrap();
+        let members = addresses(&["a", "b", "c"]);
+        let master = NamedMaster::new();
+        master.name(MasterNomination::new(1, id("a")));
+        let mut nodes = start(&members, folder.path(), || Box::new(master.clone())).await;
+        assert!(patiently(nodes[0].wait_for_leader(&id("a"))).await);
+        add(&nodes[0], 1).await.unwrap();
+        stop(vec![nodes.remove(0)]).await;
+        master.name(MasterNomination::new(2, id("b")));
+        assert!(patiently(nodes[0].wait_for_leader(&id("b"))).await);
+        add(&nodes[0], 2).await.unwrap();
 
-    std::fs::remove_dir_all(folder.path().join("a")).unwrap();
-    let remove = Change::Remove { id: id("a"), may_return: true };
-    patiently(nodes[0].change(remove, PATIENCE)).await.unwrap();
-    let empty = options(&members[0], &[], folder.path()).join(members.clone());
-    let fresh =
-        patiently(Replicated::start(empty, Ledger::default(), master.clone())).await.unwrap();
-    let member = Member {
-        kind: MemberKind::Learner,
-        priority: Member::PRIORITY_DEFAULT,
-        address: members[0].1.clone(),
-        disk: fresh.disk(),
-    };
-    let joins = Change::Add { id: id("a"), member };
-    patiently(nodes[0].change(joins, PATIENCE)).await.unwrap();
-    patiently(async {
-        // Refused until it has caught up.
-        let promote = || Change::Promote { ids: [id("a")].into() };
-        while nodes[0].change(promote(), PATIENCE).await.is_err() {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    })
-    .await;
-    master.name(MasterNomination::new(3, id("a")));
-    assert!(patiently(fresh.wait_for_leader(&id("a"))).await);
-    assert_eq!(commands(&fresh).await, Ok(vec![1, 2]));
-    nodes.push(fresh);
-    stop(nodes).await;
+        std::fs::remove_dir_all(folder.path().join("a")).unwrap();
+        let remove = Change::Remove { id: id("a"), may_return: true };
+        patiently(nodes[0].change(remove, PATIENCE)).await.unwrap();
+        let empty = options(&members[0], &[], folder.path()).join(members.clone());
+        let fresh =
+            patiently(Replicated::start(empty, Ledger::default(), master.clone())).await.unwrap();
+        let member = Member {
+            kind: MemberKind::Learner,
+            priority: Member::PRIORITY_DEFAULT,
+            address: members[0].1.clone(),
+            disk: fresh.disk(),
+        };
+        let joins = Change::Add { id: id("a"), member };
+        patiently(nodes[0].change(joins, PATIENCE)).await.unwrap();
+        patiently(async {
+            // Refused until it has caught up.
+            let promote = || Change::Promote { ids: [id("a")].into() };
+            while nodes[0].change(promote(), PATIENCE).await.is_err() {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        })
+        .await;
+        master.name(MasterNomination::new(3, id("a")));
+        assert!(patiently(fresh.wait_for_leader(&id("a"))).await);
+        assert_eq!(commands(&fresh).await, Ok(vec![1, 2]));
+        nodes.push(fresh);
+        stop(nodes).await;
+    });
 }
 
 #[tokio::test]

@@ -9,7 +9,7 @@ use quorate_wire::{FrameKind, Hello, Versions, encode_datagram_raw, encode_frame
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket};
 
-use crate::net::{Node, config, id, joined, patiently};
+use crate::net::{Node, id, joined, patiently};
 use crate::transport::datagram;
 
 pub(crate) fn frame<T: serde::Serialize>(kind: FrameKind, body: &T) -> Vec<u8> {
@@ -129,10 +129,7 @@ async fn t4_connections_above_the_limit_are_refused() {
 
 #[tokio::test]
 async fn t4_silent_connections_do_not_keep_peers_out() {
-    let mut narrow = config("b");
-    narrow.limits.connections_max = 4;
-    narrow.limits.handshake_max = Duration::from_secs(600);
-    let b = Node::start(narrow).await;
+    let b = Node::limited("b", |limits| limits.connections_max = 4).await;
     let mut silent = Vec::new();
     for _ in 0..200 {
         silent.push(TcpStream::connect(b.transport.local_addr()).await.unwrap());

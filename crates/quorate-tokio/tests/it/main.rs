@@ -13,3 +13,8 @@ mod resolver;
 mod storage;
 mod tls;
 mod transport;
+
+#[path = "../../../quorate-core/tests/support/clocks.rs"]
+mod clocks;
+#[path = "../../../quorate-core/tests/support/loopback.rs"]
+mod loopback;

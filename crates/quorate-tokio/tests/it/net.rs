@@ -11,8 +11,13 @@ use quorate_tokio::{
 };
 use tokio::sync::mpsc;
 
+use crate::loopback::own_address;
+
 /// The time limit of each wait. Only a failing test reaches it.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+
+/// The timeouts of a transport. They outlast every wait of a test, so none of them can make it pass or fail.
+const TIMEOUT: Duration = Duration::from_secs(600);
 
 pub(crate) fn id(name: &str) -> NodeId {
     NodeId::new(name).unwrap()
@@ -20,7 +25,7 @@ pub(crate) fn id(name: &str) -> NodeId {
 
 pub(crate) fn config(name: &str) -> TransportConfig {
     TransportConfig {
-        bind: SocketAddr::from(([127, 0, 0, 1], 0)),
+        bind: own_address(),
         advertise: String::new(),
         me: id(name),
         boot: BootEpoch(1),
@@ -33,7 +38,14 @@ pub(crate) fn config(name: &str) -> TransportConfig {
         datagrams: true,
         messages: true,
         clients: None,
-        limits: TransportLimits::default(),
+        // A test that wants to see one of these timeouts shortens it.
+        limits: TransportLimits {
+            handshake_max: TIMEOUT,
+            dial_max: TIMEOUT,
+            write_max: TIMEOUT,
+            stream_dial_max: TIMEOUT,
+            ..TransportLimits::default()
+        },
         seed: 1,
     }
 }
@@ -51,8 +63,7 @@ impl Node {
         Self { name, transport, events }
     }
 
-    /// Binds an address that was just released. Tasks of the previous owner, or rarely a connection
-    /// of another test, may still use it for a moment.
+    /// Binds an address that was just released. Tasks of the previous owner may still use it for a moment.
     pub(crate) async fn back_at(bind: SocketAddr, config: TransportConfig) -> Self {
         patiently(async {
             loop {

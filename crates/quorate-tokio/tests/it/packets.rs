@@ -10,6 +10,7 @@ use quorate_wire::{FrameHeader, FrameKind};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpSocket, TcpStream, UdpSocket};
 
+use crate::clocks::without_stalls;
 use crate::hostile::rejected;
 use crate::net::{Node, config, joined, patiently};
 
@@ -114,21 +115,23 @@ async fn a_refused_stream_is_reported_for_each_attempt() {
     assert_eq!(a.transport.stats().stream_packets_dropped, 2);
 }
 
-#[tokio::test]
-async fn an_idle_stream_closes_and_the_next_packet_opens_another() {
-    let mut hasty = config("a");
-    hasty.limits.stream_idle = Duration::from_millis(20);
-    let (a, mut b) = (Node::start(hasty).await, Node::named("b").await);
-    let at = b.transport.local_addr();
-    a.transport.send_over_stream(at, b"one");
-    let first = streamed(&mut b).await.0;
-    a.until_stats(|stats| stats.streams == 0).await;
-    b.until_stats(|stats| stats.streams == 0).await;
-    a.transport.send_over_stream(at, b"two");
-    let (second, bytes) = streamed(&mut b).await;
-    assert_eq!(bytes, "two");
-    assert_ne!(first, second);
-    assert!(b.transport.stats().rejected_frames.is_empty());
+#[test]
+fn an_idle_stream_closes_and_the_next_packet_opens_another() {
+    without_stalls(async {
+        let mut hasty = config("a");
+        hasty.limits.stream_idle = Duration::from_millis(20);
+        let (a, mut b) = (Node::start(hasty).await, Node::named("b").await);
+        let at = b.transport.local_addr();
+        a.transport.send_over_stream(at, b"one");
+        let first = streamed(&mut b).await.0;
+        a.until_stats(|stats| stats.streams == 0).await;
+        b.until_stats(|stats| stats.streams == 0).await;
+        a.transport.send_over_stream(at, b"two");
+        let (second, bytes) = streamed(&mut b).await;
+        assert_eq!(bytes, "two");
+        assert_ne!(first, second);
+        assert!(b.transport.stats().rejected_frames.is_empty());
+    });
 }
 
 #[tokio::test]
@@ -188,54 +191,56 @@ async fn t4_a_stream_that_does_not_read_is_closed() {
     assert!(b.transport.stats().stream_packets_dropped > 0);
 }
 
-#[tokio::test]
-async fn t3_invalid_bytes_on_a_stream_end_only_that_stream() {
-    let mut hasty = config("b");
-    hasty.limits.handshake_max = Duration::from_millis(50);
-    hasty.limits.stream_idle = Duration::from_millis(20);
-    let ring = Keyring::new(&key(1));
-    hasty.keyring = Some(ring.clone());
-    let mut b = Node::start(hasty).await;
-    let at = b.transport.local_addr();
-    let seal = |content: &[u8]| ring.seal(b"quorate packet of test", content).unwrap();
-    let sealed = |content: &[u8]| frame(FrameKind::Sealed, &seal(content));
-    let mut forged = seal(b"x");
-    *forged.last_mut().unwrap() ^= 1;
-    let flipped = frame(FrameKind::Sealed, &forged);
-    let mut message = Vec::new();
-    quorate_wire::encode_frame(FrameKind::Message, ClusterId(7), &7_u64, &mut message).unwrap();
-    // At the start of a connection, and after a valid packet.
-    for opening in [Vec::new(), sealed(b"good")] {
-        for (garbage, why) in [
-            (b"GET / HTTP/1.1\r\n\r\n".to_vec(), "bad_magic"),
-            (plain(b"forged"), "plain"),
-            (flipped.clone(), "forged"),
-            (message.clone(), "unexpected"),
-        ] {
-            let before = rejected(&b, why);
-            let mut stream = TcpStream::connect(at).await.unwrap();
-            stream.write_all(&[&opening[..], &garbage].concat()).await.unwrap();
-            hung_up(stream).await;
-            b.until_stats(|stats| stats.rejected_frames.get(why) > Some(&before)).await;
+#[test]
+fn t3_invalid_bytes_on_a_stream_end_only_that_stream() {
+    without_stalls(async {
+        let mut hasty = config("b");
+        hasty.limits.handshake_max = Duration::from_millis(50);
+        hasty.limits.stream_idle = Duration::from_millis(20);
+        let ring = Keyring::new(&key(1));
+        hasty.keyring = Some(ring.clone());
+        let mut b = Node::start(hasty).await;
+        let at = b.transport.local_addr();
+        let seal = |content: &[u8]| ring.seal(b"quorate packet of test", content).unwrap();
+        let sealed = |content: &[u8]| frame(FrameKind::Sealed, &seal(content));
+        let mut forged = seal(b"x");
+        *forged.last_mut().unwrap() ^= 1;
+        let flipped = frame(FrameKind::Sealed, &forged);
+        let mut message = Vec::new();
+        quorate_wire::encode_frame(FrameKind::Message, ClusterId(7), &7_u64, &mut message).unwrap();
+        // At the start of a connection, and after a valid packet.
+        for opening in [Vec::new(), sealed(b"good")] {
+            for (garbage, why) in [
+                (b"GET / HTTP/1.1\r\n\r\n".to_vec(), "bad_magic"),
+                (plain(b"forged"), "plain"),
+                (flipped.clone(), "forged"),
+                (message.clone(), "unexpected"),
+            ] {
+                let before = rejected(&b, why);
+                let mut stream = TcpStream::connect(at).await.unwrap();
+                stream.write_all(&[&opening[..], &garbage].concat()).await.unwrap();
+                hung_up(stream).await;
+                b.until_stats(|stats| stats.rejected_frames.get(why) > Some(&before)).await;
+            }
         }
-    }
-    // An incomplete packet ends like a stalled handshake, or like an idle stream.
-    let whole = sealed(b"half");
-    let mut stalled = TcpStream::connect(at).await.unwrap();
-    stalled.write_all(&whole[..10]).await.unwrap();
-    hung_up(stalled).await;
-    b.until_stats(|stats| stats.rejected_frames.contains_key("handshake_timeout")).await;
-    let mut slow = TcpStream::connect(at).await.unwrap();
-    slow.write_all(&whole).await.unwrap();
-    slow.write_all(&whole[..10]).await.unwrap();
-    hung_up(slow).await;
-    let a = keyed("a", &ring).await;
-    a.transport.send_over_stream(at, b"still there?");
-    b.until(|event| match event {
-        TransportEvent::StreamPacket { bytes, .. } => (bytes == "still there?").then_some(()),
-        _ => None,
-    })
-    .await;
+        // An incomplete packet ends like a stalled handshake, or like an idle stream.
+        let whole = sealed(b"half");
+        let mut stalled = TcpStream::connect(at).await.unwrap();
+        stalled.write_all(&whole[..10]).await.unwrap();
+        hung_up(stalled).await;
+        b.until_stats(|stats| stats.rejected_frames.contains_key("handshake_timeout")).await;
+        let mut slow = TcpStream::connect(at).await.unwrap();
+        slow.write_all(&whole).await.unwrap();
+        slow.write_all(&whole[..10]).await.unwrap();
+        hung_up(slow).await;
+        let a = keyed("a", &ring).await;
+        a.transport.send_over_stream(at, b"still there?");
+        b.until(|event| match event {
+            TransportEvent::StreamPacket { bytes, .. } => (bytes == "still there?").then_some(()),
+            _ => None,
+        })
+        .await;
+    });
 }
 
 #[tokio::test]

@@ -7,7 +7,7 @@ use quorate_wire::{ClientHello, ClientToken, FrameKind, Versions};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use crate::hostile::{frame, hello, rejected};
+use crate::hostile::{frame, hello};
 use crate::net::{Node, config, patiently};
 
 #[tokio::test]
@@ -47,9 +47,7 @@ async fn t13_without_a_certificate_only_a_token_opens_the_port() {
         stream.flush().await.unwrap();
         // The connection ends.
         let _ = patiently(stream.read_to_end(&mut Vec::new())).await;
-        while rejected(&b, why) < times {
-            tokio::task::yield_now().await;
-        }
+        b.until_stats(|stats| stats.rejected_frames.get(why) >= Some(&times)).await;
     }
     a.reaches(&mut b).await;
 }

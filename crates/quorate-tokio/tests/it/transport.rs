@@ -11,6 +11,8 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
+use crate::clocks::without_stalls;
+use crate::loopback::own_address;
 use crate::net::{Node, PATIENCE, config, id, joined, patiently};
 
 #[tokio::test]
@@ -103,14 +105,16 @@ async fn a_peer_that_restarts_in_place_is_dialled_until_it_is_back() {
 }
 
 /// Each node learns that the other is alive before its own attempt to connect has finished.
-#[tokio::test]
-async fn distant_nodes_that_dial_each_other_at_once_connect() {
-    let (mut a, mut b) = (Node::named("a").await, Node::named("b").await);
-    let (from_b, from_a) = (far_from(a.address()).await, far_from(b.address()).await);
-    a.transport.set_peer(b.name.clone(), from_a);
-    b.transport.set_peer(a.name.clone(), from_b);
-    let (a_name, b_name) = (a.name.clone(), b.name.clone());
-    tokio::join!(a.connected(&b_name), b.connected(&a_name));
+#[test]
+fn distant_nodes_that_dial_each_other_at_once_connect() {
+    without_stalls(async {
+        let (mut a, mut b) = (Node::named("a").await, Node::named("b").await);
+        let (from_b, from_a) = (far_from(a.address()).await, far_from(b.address()).await);
+        a.transport.set_peer(b.name.clone(), from_a);
+        b.transport.set_peer(a.name.clone(), from_b);
+        let (a_name, b_name) = (a.name.clone(), b.name.clone());
+        tokio::join!(a.connected(&b_name), b.connected(&a_name));
+    });
 }
 
 /// A proxy to `target` that delays each message by 250 ms.
@@ -139,18 +143,20 @@ async fn carry(mut from: OwnedReadHalf, mut to: OwnedWriteHalf) {
     }
 }
 
-#[tokio::test]
-async fn t6_a_node_with_another_cluster_name_is_refused() {
-    let mut home = Node::named("a").await;
-    let foreign = TransportConfig { cluster_name: "other".to_owned(), ..config("b") };
-    let mut stranger = Node::start(foreign).await;
-    stranger.transport.set_peer(home.name.clone(), home.address());
-    let refusal = refused(&mut stranger).await;
-    let expected = Refusal::ForeignName { ours: "test".to_owned(), theirs: "other".to_owned() };
-    assert_eq!(refusal, expected);
-    assert_eq!(home.rejected().await, "foreign_name");
-    assert_eq!(home.transport.stats().rejected_frames["foreign_name"], 1);
-    assert_eq!(stranger.transport.stats().outbound, 0);
+#[test]
+fn t6_a_node_with_another_cluster_name_is_refused() {
+    without_stalls(async {
+        let mut home = Node::named("a").await;
+        let foreign = TransportConfig { cluster_name: "other".to_owned(), ..config("b") };
+        let mut stranger = Node::start(foreign).await;
+        stranger.transport.set_peer(home.name.clone(), home.address());
+        let refusal = refused(&mut stranger).await;
+        let expected = Refusal::ForeignName { ours: "test".to_owned(), theirs: "other".to_owned() };
+        assert_eq!(refusal, expected);
+        assert_eq!(home.rejected().await, "foreign_name");
+        assert_eq!(home.transport.stats().rejected_frames["foreign_name"], 1);
+        assert_eq!(stranger.transport.stats().outbound, 0);
+    });
 }
 
 #[tokio::test]
@@ -205,7 +211,6 @@ async fn a_different_node_at_the_address_of_a_peer_is_rejected() {
 async fn t4_the_queue_of_a_peer_that_does_not_read_is_bounded() {
     let mut small = config("a");
     small.limits.lane_bytes_max = [100_000; Lane::ALL.len()];
-    small.limits.write_max = PATIENCE;
     // The receiving node takes no events, so its sockets are not read.
     let mut narrow = config("b");
     narrow.limits.events_max = 1;
@@ -297,19 +302,10 @@ async fn a_port_in_use_is_reported_with_the_fix() {
     assert!(text.contains(&bind.port().to_string()) && text.contains("another port"), "{text}");
 
     // The same error if only the UDP port is in use.
-    let mut taken = Vec::new();
-    let protocol = loop {
-        let udp = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
-        let bind = udp.local_addr().unwrap();
-        taken.push(udp);
-        let error = Transport::bind(TransportConfig { bind, ..config("b") }).await.unwrap_err();
-        let BindError::PortInUse { protocol, .. } = error else { panic!("{error}") };
-        // Rarely a connection of another test uses the port for TCP.
-        if protocol == "UDP" || taken.len() == 100 {
-            break protocol;
-        }
-    };
-    assert_eq!(protocol, "UDP");
+    let bind = own_address();
+    let _taken = std::net::UdpSocket::bind(bind).unwrap();
+    let error = Transport::bind(TransportConfig { bind, ..config("b") }).await.unwrap_err();
+    assert!(matches!(error, BindError::PortInUse { protocol: "UDP", .. }), "{error}");
 
     let bind = SocketAddr::from(([192, 0, 2, 1], 0));
     let error = Transport::bind(TransportConfig { bind, ..config("b") }).await.unwrap_err();

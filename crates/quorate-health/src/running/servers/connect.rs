@@ -47,7 +47,10 @@ mod tests {
         let full = socket.listen(0).unwrap();
         let silent = full.local_addr().unwrap();
         let _first = TcpStream::connect(silent).await.unwrap();
-        let closed = TcpListener::bind(here).await.unwrap().local_addr().unwrap();
+        // This port refuses connections, and no other test can take it while it is bound.
+        let not_listening = TcpSocket::new_v4().unwrap();
+        not_listening.bind(here).unwrap();
+        let closed = not_listening.local_addr().unwrap();
         let server = TcpListener::bind(here).await.unwrap();
         let open = server.local_addr().unwrap();
         for addresses in [vec![open], vec![closed, open], vec![silent, closed, open]] {
