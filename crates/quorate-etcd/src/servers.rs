@@ -65,8 +65,8 @@ impl Servers {
     /// Makes a call that may take effect more than once, and repeats it every [`REPEAT_AFTER`] while it is pending.
     /// The first response counts. The caller must set a timeout.
     ///
-    /// Followers forward requests to their leader. If that one hangs, the requests are lost, and etcd reports it only
-    /// after 7 s, long after it has elected a new leader. Earlier attempts stay open, because etcd may just be slow.
+    /// Followers forward requests to their leader. If that one hangs, the requests are lost, and stay pending long
+    /// after etcd has elected a new leader. Earlier attempts stay open, because etcd may just be slow.
     ///
     /// # Errors
     ///

@@ -117,6 +117,22 @@ async fn etcd_is_a_lock_service() {
     assert_eq!(quorate_lock::check_lock_service_pair(&locks, &other, "suite").await, Ok(()));
 }
 
+/// The suite compares its own clock with that of etcd, so it must run in real time.
+#[tokio::test]
+async fn etcd_is_a_lock_service_while_one_of_three_servers_hangs() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let Some((servers, locks)) = start(directory.path(), 3).await else { return };
+    // One of them is the leader.
+    for (number, server) in servers.iter().enumerate() {
+        server.signal("STOP");
+        // Calls during the election are the subject of the next test.
+        answers(&locks).await;
+        assert_eq!(check_lock_service(&locks, &format!("suite{number}")).await, Ok(()));
+        server.signal("CONT");
+        answers(&locks).await;
+    }
+}
+
 /// Measures how long the cluster takes from now on to serve a read. Each read is a new call, so the result doesn't
 /// depend on whether a pending call is repeated.
 async fn outage(servers: &[Server]) -> Duration {
@@ -175,7 +191,6 @@ fn every_call_is_answered_while_one_of_three_servers_hangs() {
                 answered.is_ok() || outage > Duration::from_secs(4),
                 "{answered:?} after {outage:?}"
             );
-            assert_eq!(check_lock_service(&locks, &format!("suite{number}")).await, Ok(()));
             server.signal("CONT");
             answers(&locks).await;
         }

@@ -41,6 +41,8 @@ pub(crate) fn in_simulated_time<T>(test: impl Future<Output = T>) -> T {
 
 /// Runs `test` on clocks that follow the real time, but stand still while the process is stalled. Use it for code with
 /// real sockets or child processes, whose timeouts would otherwise expire during a stall.
+///
+/// The clocks fall behind with each stall, so the test must not compare a duration with that of another process.
 pub(crate) fn without_stalls<T>(test: impl Future<Output = T>) -> T {
     const TICK: Duration = Duration::from_millis(2);
     /// A longer gap between two ticks is a stall, of which only this much counts.
