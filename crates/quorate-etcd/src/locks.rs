@@ -18,8 +18,8 @@ use crate::servers::Servers;
 /// All calls go to one server. If it does not respond within 100 ms, they go to the next one. A pending call is
 /// sent again every 500 ms, so if etcd's leader hangs, the call succeeds soon after the election of the next one.
 ///
-/// The final write of `try_lock` and `compare_and_swap` is not idempotent, so it is sent only once. If a server begins to
-/// hang at that very step, the call ends after 5 s with an unknown outcome.
+/// The final write of `try_lock` and `compare_and_swap` is not idempotent, so it is sent only once. If a server begins
+/// to hang at that very step, the call ends after 5 s with an unknown outcome.
 #[derive(Debug, Clone)]
 pub struct EtcdLocks {
     servers: Servers,
