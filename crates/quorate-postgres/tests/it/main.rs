@@ -9,3 +9,6 @@ mod proxy;
 mod released;
 mod state;
 mod tls;
+
+#[path = "../../../quorate-core/tests/support/clocks.rs"]
+mod clocks;
