@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::select_ok;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
+use tokio::time::{Instant, sleep_until};
 
 use crate::api::{CallError, Connection};
 
@@ -63,10 +64,11 @@ impl Servers {
     }
 
     /// Makes a call that may take effect more than once, and repeats it every [`REPEAT_AFTER`] while it is pending.
-    /// The first response counts. The caller must set a timeout.
+    /// The first success counts. The caller must set a timeout.
     ///
     /// Followers forward requests to their leader. If that one hangs, the requests are lost, and stay pending long
-    /// after etcd has elected a new leader. Earlier attempts stay open, because etcd may just be slow.
+    /// after etcd has elected a new leader. Earlier attempts stay open, because etcd may just be slow. For the same
+    /// reason, only the failure of the original attempt ends the call: a busy etcd may refuse the repeats.
     ///
     /// # Errors
     ///
@@ -75,11 +77,32 @@ impl Servers {
     where
         F: Future<Output = Result<T, E>>,
     {
+        tokio::select! {
+            biased;
+            answer = self.ask_in_turn(&call) => answer,
+            answer = self.repeat(&call) => Ok(answer),
+        }
+    }
+
+    /// Begins another attempt after each [`REPEAT_AFTER`], until one of them succeeds.
+    async fn repeat<T, E, F>(&self, call: &impl Fn(Connection) -> F) -> T
+    where
+        F: Future<Output = Result<T, E>>,
+    {
         let mut attempts = FuturesUnordered::new();
+        let mut next = Instant::now() + REPEAT_AFTER;
         loop {
-            attempts.push(self.ask_in_turn(&call));
-            if let Ok(Some(answer)) = tokio::time::timeout(REPEAT_AFTER, attempts.next()).await {
-                return answer;
+            tokio::select! {
+                biased;
+                Some(answer) = attempts.next() => {
+                    if let Ok(answer) = answer {
+                        return answer;
+                    }
+                }
+                () = sleep_until(next) => {
+                    attempts.push(self.ask_in_turn(call));
+                    next = Instant::now() + REPEAT_AFTER;
+                }
             }
         }
     }
@@ -115,8 +138,8 @@ impl Servers {
 /// role if its lock is extended within 400 ms.
 const NEXT_AFTER: Duration = Duration::from_millis(100);
 
-/// How long a call may be pending before it is sent again: half of etcd's default election timeout. An overloaded etcd
-/// thus gets each call at most ten times per server within the timeout of 5 s.
+/// How long a call may be pending before it is sent again: half of etcd's default election timeout. A call thus makes
+/// at most ten attempts within its timeout of 5 s.
 const REPEAT_AFTER: Duration = Duration::from_millis(500);
 
 #[cfg(test)]
@@ -124,7 +147,7 @@ mod tests {
     use std::future::pending;
 
     use quorate_failover::FailoverPolicy;
-    use tokio::time::{Instant, sleep, timeout, timeout_at};
+    use tokio::time::{sleep, timeout, timeout_at};
     use tonic::codegen::http::uri::PathAndQuery;
 
     use super::*;
@@ -188,6 +211,20 @@ mod tests {
         });
         assert_eq!(timeout(Duration::from_secs(5), answer).await, Ok(Ok(0)));
         assert_eq!(asked.load(Ordering::Relaxed), 30, "ten times to each server");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_response_counts_although_the_repeats_are_refused() {
+        let servers = three_servers();
+        let asked = AtomicUsize::new(0);
+        let answer = servers.ask(async |_| {
+            if asked.fetch_add(1, Ordering::Relaxed) > 0 {
+                return Err("too many requests");
+            }
+            sleep(Duration::from_millis(1_200)).await;
+            Ok("the slow response")
+        });
+        assert_eq!(answer.await, Ok("the slow response"));
     }
 
     #[tokio::test(start_paused = true)]
