@@ -20,12 +20,19 @@ jobs:
     runs-on: ubuntu-latest
     steps:
       - uses: actions/checkout@v4
+        with:
+          # The upgrade test builds the previous release.
+          fetch-depth: 0
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile default
-      - name: Install servers for the tests, which skip those that are missing
+      - name: Install linters and servers
         run: |
           sudo apt-get update
           sudo apt-get install -y --no-install-recommends etcd-server pgbouncer postgresql prometheus redis-server
+          pipx install mypy==2.5.0 ruff==0.17.8
+      - run: cargo xtask lint
       - run: cargo xtask test
+      # The tests don't run as root here and lack some servers, so this lists skipped tests. `.ci/run` allows none.
+      - run: cargo xtask extended
 
   packages:
     runs-on: ubuntu-latest

@@ -6,7 +6,7 @@ use clap::Args;
 use hdrhistogram::Histogram;
 use quorate_bench_report::say;
 use quorate_core::Rng;
-use quorate_tests::{OrderService, now, watch};
+use quorate_tests::{OrderService, now, wait_until};
 
 use crate::load::histogram;
 use crate::machine_limits::MachineLimits;
@@ -55,7 +55,7 @@ impl Bench {
             let primary = service.wait_ready()?;
             let orders = service.order(self.clients);
             // A random pause, so that the fault hits all phases of the lease.
-            watch(rng.duration(PAUSE, 2 * PAUSE), || {});
+            wait_until(rng.duration(PAUSE, 2 * PAUSE), || None::<()>);
             let held = if is_kill {
                 service.process(primary).kill();
                 None

@@ -67,7 +67,7 @@ pub(crate) struct Load {
 impl System {
     /// Three `quorated` processes with the default timing. `binary` replaces the current build.
     pub(crate) fn quorate(name: &str, binary: Option<PathBuf>) -> Result<Self, String> {
-        Self::start(name, ClusterOptions { binary, ..ClusterOptions::default() })
+        Self::start(name, ClusterOptions { binary, preset: None, ..ClusterOptions::default() })
     }
 
     /// Three `quorated` processes with the given `durability`.
@@ -77,12 +77,12 @@ impl System {
             Durability::Fsync => "quorate",
             Durability::Memory => "quorate, in memory",
         };
-        Self::start(name, ClusterOptions { flags, ..ClusterOptions::default() })
+        Self::start(name, ClusterOptions { flags, preset: None, ..ClusterOptions::default() })
     }
 
     /// Three `quorated` processes with the timing `preset`.
     pub(crate) fn quorate_timed(preset: &str) -> Result<Self, String> {
-        let options = ClusterOptions { preset: preset.to_owned(), ..ClusterOptions::default() };
+        let options = ClusterOptions::default().with_preset(preset);
         Self::start(&format!("quorate, {preset}"), options)
     }
 

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use ureq::Agent;
 use ureq::http::Response;
 
-use crate::{PATIENCE, wait_until};
+use crate::{PATIENCE, Unavailable, wait_until};
 
 /// The outcome of a call.
 #[derive(Debug, Clone, PartialEq)]
@@ -66,14 +66,11 @@ impl Client {
     /// A client of the API at `address` (`host:port`).
     #[must_use]
     pub fn new(address: &str) -> Self {
-        let config = Agent::config_builder()
-            .http_status_as_error(false)
-            .timeout_connect(Some(Duration::from_secs(2)))
-            .build();
+        let config = Agent::config_builder().http_status_as_error(false).build();
         Self {
             agent: config.new_agent(),
             base: format!("http://{address}"),
-            deadline: Duration::from_secs(5),
+            deadline: Duration::from_secs(15),
             headers: Vec::new(),
         }
     }
@@ -105,16 +102,62 @@ impl Client {
         }
         let body = body.map_or_else(Vec::new, |body| body.to_string().into_bytes());
         let request = request.body(body).ok()?;
-        // The server answers within the deadline. The margin is for the network.
+        // The server answers within the deadline. The margin is for a pause of the machine.
         let configured = self
             .agent
             .configure_request(request)
-            .timeout_global(Some(self.deadline + Duration::from_secs(2)))
+            .timeout_global(Some(self.deadline + Duration::from_secs(5)))
             .build();
         let mut response: Response<ureq::Body> = self.agent.run(configured).ok()?;
         let status = response.status().as_u16();
         let text = response.body_mut().read_to_string().ok()?;
         Some((status, serde_json::from_str(&text).unwrap_or(Value::String(text))))
+    }
+
+    /// Like [`call`](Self::call), but returns only a final response.
+    ///
+    /// # Errors
+    ///
+    /// If there is no response, no leader, or the outcome is unknown.
+    pub fn try_call(
+        &self,
+        method: &str,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<(u16, Value), Unavailable> {
+        let Some((status, response)) = self.call(method, path, body) else {
+            return Err(Unavailable(format!("no response to {method} {path}")));
+        };
+        Unavailable::check(&response)?;
+        Ok((status, response))
+    }
+
+    /// Repeats an idempotent request while the cluster is [`Unavailable`], and returns the first final
+    /// response.
+    ///
+    /// # Panics
+    ///
+    /// If there is none within a minute.
+    #[track_caller]
+    pub fn call_with_retry(&self, method: &str, path: &str, body: Option<&Value>) -> (u16, Value) {
+        let call = || self.try_call(method, path, body);
+        match wait_until(PATIENCE, || call().ok()).map_or_else(call, Ok) {
+            Ok(response) => response,
+            Err(error) => panic!("{method} {path}: {error}"),
+        }
+    }
+
+    /// Checks that this node is the leader. Call it before judging a response that is right only
+    /// under this leader.
+    ///
+    /// # Errors
+    ///
+    /// If the node does not lead.
+    pub fn still_leads(&self) -> Result<(), Unavailable> {
+        if self.probe("/leader") {
+            return Ok(());
+        }
+        Err(Unavailable(format!("{} is no longer the leader", self.base)))
     }
 
     /// Repeats a request that can succeed only once, until it is known to have taken effect. After
@@ -181,26 +224,34 @@ impl Client {
         Self::outcome(answer, |body| body["mod_revision"].as_u64(), true)
     }
 
-    /// Writes a key, repeating failed attempts, and returns the new revision. For tests in which
-    /// the write must succeed: on a busy machine a leader may lose its leadership during a write.
+    /// Writes a key, repeating the write while the cluster is [`Unavailable`]. Returns the new
+    /// revision.
     ///
     /// # Panics
     ///
-    /// If no attempt succeeds within a minute.
+    /// If the write is refused, or does not succeed within a minute.
+    #[track_caller]
     pub fn put_with_retry(&self, key: &str, value: &str) -> u64 {
-        let written = wait_until(PATIENCE, || self.put(key, value).ok());
-        written.unwrap_or_else(|| panic!("no write succeeds: {:?}", self.put(key, value)))
+        let body = json!({ "value": value });
+        let (_, response) = self.call_with_retry("PUT", &path(key), Some(&body));
+        let Some(revision) = response["mod_revision"].as_u64() else { panic!("{response}") };
+        revision
     }
 
-    /// Reads a key, repeating failed attempts; `None` if it is absent.
+    /// Reads a key, repeating the read while the cluster is [`Unavailable`]; `None` if it is absent.
     ///
     /// # Panics
     ///
-    /// If no attempt succeeds within a minute.
+    /// If the read is refused, or does not succeed within a minute.
     #[must_use]
+    #[track_caller]
     pub fn get_with_retry(&self, key: &str) -> Option<Item> {
-        let found = wait_until(PATIENCE, || self.get(key).ok());
-        found.unwrap_or_else(|| panic!("no read succeeds: {:?}", self.get(key)))
+        let (_, response) = self.call_with_retry("GET", &path(key), None);
+        if response["code"] == "key_not_found" {
+            return None;
+        }
+        let Ok(item) = Item::deserialize(&response) else { panic!("{response}") };
+        Some(item)
     }
 
     /// Deletes a key, and returns whether it existed.

@@ -1,4 +1,4 @@
-//! The clock of the harness: waits for conditions, and watches for a period.
+//! The clock of the harness, and waits for conditions.
 
 use std::time::{Duration, Instant};
 
@@ -14,29 +14,21 @@ pub const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Polls `condition` until it returns a value; `None` after `deadline`.
 ///
-/// The pause of 5 ms is short compared with the start of a process, and long compared with a check.
+/// The pause between two checks grows from 5 to 100 ms, so that long waits leave the CPU to other tests.
 #[expect(clippy::disallowed_methods, reason = "a pause between two checks, not a fixed wait")]
 pub fn wait_until<T>(deadline: Duration, mut condition: impl FnMut() -> Option<T>) -> Option<T> {
-    let end = now() + deadline;
+    let begun = now();
     loop {
         if let Some(found) = condition() {
             return Some(found);
         }
-        if now() >= end {
+        let waited = now() - begun;
+        if waited >= deadline {
             return None;
         }
-        std::thread::sleep(Duration::from_millis(5));
+        std::thread::sleep((waited / 10).clamp(PAUSE_MIN, PAUSE_MAX));
     }
 }
 
-/// Calls `look` a few times per second during `period`, to check that something does not happen. On
-/// a busy machine there are fewer checks, but no false failures.
-pub fn watch(period: Duration, mut look: impl FnMut()) {
-    let end = now() + period;
-    while now() < end {
-        look();
-        wait_until(POLL_EVERY, || None::<()>);
-    }
-}
-
-const POLL_EVERY: Duration = Duration::from_millis(200);
+const PAUSE_MIN: Duration = Duration::from_millis(5);
+const PAUSE_MAX: Duration = Duration::from_millis(100);

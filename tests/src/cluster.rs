@@ -14,9 +14,10 @@ use crate::{Client, Daemon, Network, PATIENCE, binary, free_port, wait_until};
 pub struct ClusterOptions {
     /// The number of nodes.
     pub nodes: usize,
-    /// The timing preset.
-    pub preset: String,
-    /// The text of a configuration file for all nodes, in place of `preset` and `--min-nodes`.
+    /// The timing preset. It is `wan` by default, so that a pause of a second changes neither the
+    /// leader nor the primary. With `None`, `file` or the default of `quorated` applies.
+    pub preset: Option<String>,
+    /// The text of a configuration file for all nodes, in place of `--min-nodes`.
     pub file: Option<String>,
     /// The cluster's name.
     pub name: String,
@@ -24,6 +25,8 @@ pub struct ClusterOptions {
     pub flags: Vec<String>,
     /// Environment variables for every node.
     pub variables: Vec<(String, String)>,
+    /// A command that prepares the process and then executes its arguments, such as `setpriv`.
+    pub launcher: Vec<String>,
     /// A `ulimit` for each node; see [`Daemon::start`].
     pub limit: Option<String>,
     /// The `quorated` to run; by default that of [`binary`].
@@ -36,11 +39,12 @@ impl Default for ClusterOptions {
     fn default() -> Self {
         Self {
             nodes: 3,
-            preset: "lan".into(),
+            preset: Some("wan".into()),
             file: None,
             name: "test".into(),
             flags: Vec::new(),
             variables: Vec::new(),
+            launcher: Vec::new(),
             limit: None,
             binary: None,
             network: None,
@@ -49,17 +53,17 @@ impl Default for ClusterOptions {
 }
 
 impl ClusterOptions {
-    /// Three nodes with the long timeouts of the preset `wan`, so that a pause of a second does not
-    /// change the leader. For tests that compare answers with the leader.
-    #[must_use]
-    pub fn with_long_timeouts() -> Self {
-        Self { preset: "wan".into(), ..Self::default() }
-    }
-
     /// The default options, with this number of nodes.
     #[must_use]
     pub fn of(nodes: usize) -> Self {
         Self { nodes, ..Self::default() }
+    }
+
+    /// The same options with another timing preset. Short timeouts suit only tests that expect
+    /// elections at any moment.
+    #[must_use]
+    pub fn with_preset(self, preset: &str) -> Self {
+        Self { preset: Some(preset.to_owned()), ..self }
     }
 
     /// The same options with these additional flags for every node.
@@ -187,14 +191,15 @@ impl Cluster {
             ("--api-bind", &slot.api),
         ];
         let file = self.options.file.as_ref().map(|_| self.config_file().display().to_string());
-        let choices = match &file {
-            Some(file) => vec![("--config", file.as_str())],
-            None => vec![("--min-nodes", min_nodes.as_str()), ("--preset", &self.options.preset)],
+        let size = match &file {
+            Some(file) => ("--config", file.as_str()),
+            None => ("--min-nodes", min_nodes.as_str()),
         };
+        let preset = self.options.preset.as_deref().map(|preset| ("--preset", preset));
         // Without seeds, a single node creates a cluster at once.
         let seeds = (self.slots.len() > 1 && !self.seeds.is_empty())
             .then_some(("--seeds", self.seeds.as_str()));
-        let pairs = pairs.into_iter().chain(choices).chain(seeds);
+        let pairs = pairs.into_iter().chain([size]).chain(preset).chain(seeds);
         let pairs = pairs.flat_map(|(name, value)| [name.into(), value.into()]);
         pairs.chain(self.options.flags.iter().cloned()).collect()
     }
@@ -226,17 +231,25 @@ impl Cluster {
                 None => all.extend_from_slice(pair),
             }
         }
-        let log = self.log_file(node);
-        let mut program = self.options.binary.clone().unwrap_or_else(binary);
-        if !self.options.variables.is_empty() {
-            let program = std::mem::replace(&mut program, "env".into()).display().to_string();
-            let variables =
-                self.options.variables.iter().map(|(name, value)| format!("{name}={value}"));
-            all = variables.chain([program]).chain(all).collect();
-        }
+        let command = [self.command(), all].concat();
+        let program = Path::new(&command[0]);
         let limit = self.options.limit.as_deref();
-        self.slots[node].daemon = Some(Daemon::start(&program, &all, &log, limit)?);
+        let daemon = Daemon::start(program, &command[1..], &self.log_file(node), limit)?;
+        self.slots[node].daemon = Some(daemon);
         Ok(())
+    }
+
+    /// The command that starts a node, without its flags.
+    fn command(&self) -> Vec<String> {
+        let mut command = self.options.launcher.clone();
+        if !self.options.variables.is_empty() {
+            let variables = self.options.variables.iter();
+            command.push("env".to_owned());
+            command.extend(variables.map(|(name, value)| format!("{name}={value}")));
+        }
+        let program = self.options.binary.clone().unwrap_or_else(binary);
+        command.push(program.display().to_string());
+        command
     }
 
     fn config_file(&self) -> PathBuf {

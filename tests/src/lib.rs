@@ -2,8 +2,9 @@
 //! client that distinguishes failed from unknown outcomes, a load generator with a linearizability
 //! check, and a network with loss, delay and partitions.
 //!
-//! No test sleeps for a fixed time. Each wait polls its condition until a generous deadline, so a
-//! slow machine makes a test slower, but never fails it.
+//! A slow or stalling machine must make a test slower, but never fail it. So no test sleeps for a
+//! fixed time: each wait polls its condition until a generous deadline. Clusters have long election
+//! timeouts, and a test retries only requests that were [`Unavailable`], never a wrong answer.
 
 mod browser;
 mod certificates;
@@ -23,12 +24,14 @@ mod server;
 mod skip;
 mod small_disk;
 mod stable_leader;
+mod stop_flag;
+mod unavailable;
 mod witness;
 
 pub use browser::Browser;
 pub use certificates::{Authority, Certificates};
 pub use client::{Client, Item, Outcome};
-pub use clock::{PATIENCE, now, wait_until, watch};
+pub use clock::{PATIENCE, now, wait_until};
 pub use cluster::{Cluster, ClusterOptions};
 pub use load::{Load, LoadReport};
 pub use namespace::Namespace;
@@ -44,4 +47,6 @@ pub use server::{Server, pgbouncer, postgres, start_postgres, start_postgres_wit
 pub use skip::{SKIPPED, skip};
 pub use small_disk::SmallDisk;
 pub use stable_leader::with_stable_leader;
+pub use stop_flag::SetOnDrop;
+pub use unavailable::Unavailable;
 pub use witness::Witness;

@@ -56,6 +56,7 @@ pub struct LoadReport {
 const KEYS: u64 = 5;
 /// The prefix of the keys of the ledger.
 const LEDGER: &str = "ledger.";
+
 impl Load {
     /// Starts `clients` threads. After a call without success a thread continues with the next
     /// node, as a client with a list of addresses does.
@@ -102,12 +103,12 @@ impl Load {
     ///
     /// If the thread of a client panicked, or if `reader` gets no answer within a minute.
     #[must_use]
-    pub fn finish(self, reader: &Client) -> LoadReport {
+    pub fn finish(mut self, reader: &Client) -> LoadReport {
         self.shared.stop.store(true, Ordering::Relaxed);
-        for thread in self.threads {
+        for thread in self.threads.drain(..) {
             thread.join().expect("a client's thread does not panic");
         }
-        let shared = self.shared;
+        let shared = &self.shared;
         for key in 0..KEYS {
             shared.read(u64::MAX, &format!("k{key}"), reader);
         }
@@ -124,6 +125,13 @@ impl Load {
             missing,
             verdict,
         }
+    }
+}
+
+/// A test that fails must not leave its clients running beside the other tests.
+impl Drop for Load {
+    fn drop(&mut self) {
+        self.shared.stop.store(true, Ordering::Relaxed);
     }
 }
 

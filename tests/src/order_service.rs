@@ -41,7 +41,7 @@ impl OrderService {
     /// Those of the operating system; `TimedOut` with the logs, if no process becomes primary.
     pub fn start(program: PathBuf, timing: &str) -> io::Result<Self> {
         let flags = ["--enable", "failover", "--min-nodes", "2"].map(str::to_owned);
-        let options = ClusterOptions { preset: timing.to_owned(), ..ClusterOptions::default() };
+        let options = ClusterOptions::default().with_preset(timing);
         let mut cluster = Cluster::prepare(options)?;
         cluster.start_node_with(WITNESS, &[&flags[..], &["--witness".to_owned()]].concat())?;
         let addresses = [(); 2].map(|()| format!("127.0.0.1:{}", free_port()));
@@ -150,6 +150,7 @@ impl OrderService {
 struct Log {
     is_over: AtomicBool,
     orders: AtomicUsize,
+    dropped: AtomicUsize,
     /// The orders that were taken since the last call of [`Orders::longest_wait`].
     taken: Mutex<Vec<Taken>>,
     errors: Mutex<Vec<String>>,
@@ -162,8 +163,8 @@ struct Taken {
     sent: Instant,
 }
 
-/// Clients that order until the end. They ask the other process if one says `not here`, refuses the
-/// connection or gives no answer in time. An order may be repeated.
+/// Clients that order until the end. They ask the other process if one says `not here`, refuses or closes the
+/// connection, or gives no answer in time. An order may be repeated.
 #[derive(Debug)]
 pub struct Orders {
     threads: Vec<JoinHandle<()>>,
@@ -198,6 +199,13 @@ impl Orders {
         next.ok_or_else(|| io::Error::new(io::ErrorKind::TimedOut, "no order is taken any more"))
     }
 
+    /// How many connections were closed without an answer. The system accepts connections until a
+    /// process exits, so each exit can cost each client one.
+    #[must_use]
+    pub fn dropped(&self) -> usize {
+        self.log.dropped.load(Ordering::Relaxed)
+    }
+
     /// Ends the clients. Returns the number of orders that were taken, and the errors.
     ///
     /// # Panics
@@ -224,6 +232,10 @@ fn order(addresses: &[String; 2], log: &Log) {
                 Ok(answer) if answer == "taken" => return Some(Ok(Taken { at: now(), sent })),
                 Ok(answer) if answer == "not here" => (1 - asked, None),
                 Err(error) if is_away(&error) => (1 - asked, None),
+                Err(error) if is_dropped(&error) => {
+                    log.dropped.fetch_add(1, Ordering::Relaxed);
+                    (1 - asked, None)
+                }
                 Ok(answer) => (asked, Some(Err(answer))),
                 Err(error) => (asked, Some(Err(error.to_string()))),
             };
@@ -246,11 +258,19 @@ fn is_away(error: &io::Error) -> bool {
     matches!(error.kind(), ConnectionRefused | TimedOut | WouldBlock)
 }
 
+/// Whether the connection was closed without an answer.
+fn is_dropped(error: &io::Error) -> bool {
+    use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
+    matches!(error.kind(), BrokenPipe | ConnectionReset | UnexpectedEof)
+}
+
 fn ask(address: &str, number: usize) -> io::Result<String> {
     let mut stream = TcpStream::connect(address)?;
     stream.set_read_timeout(Some(ANSWER_MAX))?;
     writeln!(stream, "{number}")?;
     let mut answer = String::new();
-    BufReader::new(stream).read_line(&mut answer)?;
+    if BufReader::new(stream).read_line(&mut answer)? == 0 {
+        return Err(io::ErrorKind::UnexpectedEof.into());
+    }
     Ok(answer.trim().to_owned())
 }

@@ -32,7 +32,7 @@ pub fn binary() -> PathBuf {
         .take(2)
         .map(|directory| directory.join("quorated"))
         .find(|path| path.is_file())
-        .expect("no quorated beside this binary: run `cargo build --bin quorated` first")
+        .expect("no quorated beside this binary: run `cargo xtask test`, or `cargo build` first")
 }
 
 impl Daemon {

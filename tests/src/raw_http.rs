@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use crate::Unavailable;
+
 /// A connection to the HTTP API of a node.
 #[derive(Debug)]
 pub struct RawHttp {
@@ -34,6 +36,16 @@ impl Reply {
     #[must_use]
     pub fn json(&self) -> Value {
         serde_json::from_slice(&self.body).unwrap_or_default()
+    }
+
+    /// The same response, if it is final.
+    ///
+    /// # Errors
+    ///
+    /// If there is no leader, or the outcome is unknown.
+    pub fn settled(self) -> Result<Self, Unavailable> {
+        Unavailable::check(&self.json())?;
+        Ok(self)
     }
 
     /// Status, code and outcome, if the response is a complete problem document (RFC 9457).
@@ -143,11 +155,6 @@ impl RawHttp {
     ) -> io::Result<Reply> {
         self.ask(method, target, head, body)?;
         self.receive()
-    }
-
-    /// Whether the server closes the connection without sending anything.
-    pub fn is_closed(&mut self) -> bool {
-        matches!(self.stream.read(&mut [0]), Ok(0))
     }
 
     /// Receives a line, without its line break.

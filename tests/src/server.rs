@@ -1,6 +1,7 @@
 //! A server of another project, on a free port of 127.0.0.1 and with a temporary directory.
 
 use std::fs::{self, File};
+use std::io;
 use std::os::unix::fs::{MetadataExt as _, chown};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
@@ -22,6 +23,8 @@ pub struct Server {
     /// Its port on 127.0.0.1.
     pub port: u16,
     processes: Vec<Child>,
+    /// For each process, a shell that kills its group if this test program dies.
+    guards: Vec<Child>,
 }
 
 impl Server {
@@ -43,7 +46,8 @@ impl Server {
         if is_root {
             chown(directory.path(), Some(NOBODY), Some(NOBODY)).expect("root may change the owner");
         }
-        Some(Self { directory, is_root, port: free_port(), processes: Vec::new() })
+        let port = free_port();
+        Some(Self { directory, is_root, port, processes: Vec::new(), guards: Vec::new() })
     }
 
     /// A file in the directory of the server.
@@ -91,7 +95,9 @@ impl Server {
         let mut command = self.command(line);
         // A group of its own, so that signals reach all processes of the server.
         command.envs(environment.iter().map(|(name, value)| (name, value))).process_group(0);
-        self.processes.push(command.spawn().expect("the server starts"));
+        let process = command.spawn().expect("the server starts");
+        self.guards.push(guard(process.id()).expect("sh runs"));
+        self.processes.push(process);
     }
 
     /// Sends a signal by its name for `kill` to all processes of the server.
@@ -115,7 +121,9 @@ impl Server {
     /// If the system does not permit it.
     pub fn kill(&mut self) {
         self.signal("KILL");
-        for mut process in self.processes.drain(..) {
+        for mut process in self.guards.drain(..).chain(self.processes.drain(..)) {
+            // An error means that the process has exited already.
+            let _ = process.kill();
             let _ = process.wait();
         }
         // Some servers have children in other groups, which end when they notice the loss.
@@ -135,6 +143,16 @@ impl Drop for Server {
     fn drop(&mut self) {
         self.kill();
     }
+}
+
+/// Starts a shell that kills the process group `group` when its standard input closes.
+///
+/// Ctrl-C does not reach a server, which has a group of its own, and a killed test runs no destructor.
+/// But the system closes the pipe in both cases.
+fn guard(group: u32) -> io::Result<Child> {
+    let mut shell = Command::new("sh");
+    shell.args(["-c", "read _; kill -s KILL -- -$0", &group.to_string()]).process_group(0);
+    shell.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()
 }
 
 /// Counts the processes that run in `directory`.
@@ -197,4 +215,24 @@ pub fn pgbouncer(port: u16) -> Option<Server> {
         wait_until(PATIENCE, || std::net::TcpStream::connect(("127.0.0.1", server.port)).ok());
     assert!(listens.is_some(), "{}", server.log());
     Some(server)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_server_dies_with_its_children_when_the_test_program_does() {
+        let mut server = Server::of(Path::new("/bin/sh")).unwrap();
+        fs::write(server.path("serve"), "sleep 1000 & sleep 1000 & wait").unwrap();
+        server.start("/bin/sh DIR/serve", &[]);
+        let directory = server.directory.path();
+        let runs =
+            |count| wait_until(PATIENCE, || (processes_in(directory) == count).then_some(()));
+        assert!(runs(3).is_some(), "{}", server.log());
+
+        // The system does this when the program dies.
+        drop(server.guards[0].stdin.take());
+        assert!(runs(0).is_some());
+    }
 }

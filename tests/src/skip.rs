@@ -4,7 +4,7 @@ use std::env;
 use std::fs::File;
 use std::io::{self, Write as _};
 
-/// Reports that `test` was skipped, and why. `cargo xtask test` counts these reports.
+/// Reports that `test` was skipped, and why. `cargo xtask` lists these reports, and CI fails on them.
 pub fn skip(test: &str, why: &str) {
     let line = format!("SKIPPED {test}: {why}\n");
     // Written directly, because the test runner hides the `eprintln!` output of successful tests.

@@ -1,46 +1,52 @@
 //! Runs test scenarios that need one leader for their whole duration.
 
-use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::time::Duration;
 
-use crate::{Cluster, ClusterOptions, PATIENCE, wait_until};
+use crate::{Cluster, ClusterOptions, PATIENCE, Unavailable, wait_until};
+
+/// How often a scenario runs at most.
+const TRIES: usize = 4;
+
+/// Five times the longest election timeout of the preset `wan`.
+const ELECTION_MAX: Duration = Duration::from_secs(15);
 
 /// Starts a cluster, and runs `scenario` with it and its leader.
 ///
-/// A pause of the machine may cause an election, and then a correct cluster can fail the scenario.
-/// So if the scenario fails and the term has changed, it runs again with a new cluster, up to four
-/// times. The scenario must not change the leader itself. Do that afterwards, with the returned
-/// cluster.
+/// A long pause of the machine can cause an election, during which a correct cluster leaves requests
+/// unanswered. If the scenario returns [`Unavailable`] and the term has changed, it therefore runs
+/// again with a new cluster. A panic is a wrong answer, and is never retried.
+///
+/// The scenario must not change the leader itself. Do that afterwards, with the returned cluster.
 ///
 /// # Panics
 ///
-/// As `scenario` does, or if the cluster has no leader within a minute.
+/// If `scenario` panics, or if the cluster is unavailable without an election or in every try.
 pub fn with_stable_leader(
     options: &ClusterOptions,
-    scenario: impl Fn(&mut Cluster, usize),
+    scenario: impl Fn(&mut Cluster, usize) -> Result<(), Unavailable>,
 ) -> Cluster {
-    for tries_left in (0..TRIES).rev() {
+    for _ in 0..TRIES {
         let mut cluster = Cluster::start(options.clone()).expect("processes start");
-        let first = cluster.wait_ready(PATIENCE).and_then(|_| current_leader(&cluster));
-        let (leader, term) = first.unwrap_or_else(|| panic!("{}", cluster.logs()));
-        let result = catch_unwind(AssertUnwindSafe(|| scenario(&mut cluster, leader)));
-        let Err(panic) = result else { return cluster };
-        let has_moved = current_leader(&cluster).is_some_and(|(_, now)| now != term);
-        if tries_left == 0 || !has_moved {
-            resume_unwind(panic);
-        }
-        eprintln!("the leader changed during the test, so the test runs again");
+        cluster.ready();
+        let (leader, term) = current_leader(&cluster);
+        let Err(error) = scenario(&mut cluster, leader) else { return cluster };
+        // The election may still be under way.
+        let elected =
+            wait_until(ELECTION_MAX, || (current_leader(&cluster).1 > term).then_some(()));
+        assert!(elected.is_some(), "unavailable without an election: {error}\n{}", cluster.logs());
+        eprintln!("an election interrupted the test, so it runs again: {error}");
     }
-    unreachable!("the last try returns or panics");
+    panic!("an election interrupted each of {TRIES} tries");
 }
 
 /// The node that claims leadership in the highest term, and that term.
-fn current_leader(cluster: &Cluster) -> Option<(usize, u64)> {
-    let claims = |node: usize| {
+fn current_leader(cluster: &Cluster) -> (usize, u64) {
+    let claim = |node: usize| {
         let (_, info) = cluster.client(node).call("GET", "/v1/cluster", None)?;
         let leads = info["meta"]["leader"] == cluster.id(node);
-        info["meta"]["term"].as_u64().filter(|_| leads).map(|term| (node, term))
+        let term = info["meta"]["term"].as_u64()?;
+        leads.then_some((node, term))
     };
-    wait_until(PATIENCE, || cluster.running().into_iter().filter_map(claims).max_by_key(|it| it.1))
+    let newest = || cluster.running().into_iter().filter_map(claim).max_by_key(|(_, term)| *term);
+    wait_until(PATIENCE, newest).unwrap_or_else(|| panic!("no leader\n{}", cluster.logs()))
 }
-
-const TRIES: usize = 4;

@@ -62,6 +62,7 @@ fn start(node: usize, ports: &[u16; 3], directory: &Path) -> Daemon {
         format!("CLUSTER_PORT={}", ports[node]),
         format!("CLUSTER_SEED_NODES={seeds}"),
         format!("CLUSTER_DATA_DIR={}", own.display()),
+        "QUORATE__ELECTION__TIMING=wan".to_owned(),
         program.display().to_string(),
         SELL.to_owned(),
     ];

@@ -7,6 +7,8 @@ use quorate_tests::{OrderService, SERVE_ORDERS, say};
 #[path = "../../examples/examples/rolling_update.rs"]
 mod service;
 
+const CLIENTS: usize = 4;
+
 fn main() {
     if std::env::args().any(|argument| argument == SERVE_ORDERS) {
         service::main().expect("the service stops in order");
@@ -19,7 +21,7 @@ fn clients_see_no_error_while_both_machines_are_updated() {
     let program = std::env::current_exe().expect("this program has a path");
     // Long timeouts, so that a slow machine does not move the role.
     let mut service = OrderService::start(program, "wan").expect("the service starts");
-    let orders = service.order(4);
+    let orders = service.order(CLIENTS);
     let first = service.wait_ready().expect("there is a primary");
 
     update(&mut service, 1 - first);
@@ -27,6 +29,7 @@ fn clients_see_no_error_while_both_machines_are_updated() {
     update(&mut service, first);
     assert_eq!(service.switch_over().expect("the role returns"), first);
 
+    assert!(orders.dropped() <= 2 * CLIENTS, "{} in two exits", orders.dropped());
     let longest = orders.longest_wait();
     let (taken, errors) = orders.finish();
     say(&format!("{taken} orders taken; the longest wait was {longest:?}"));

@@ -1,26 +1,25 @@
 //! `cargo xtask campaign`: checks that take too long for every change.
 
 use std::fs;
-use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::path::Path;
+use std::process::ExitCode;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use crate::USAGE;
 use crate::bench::{BENCHES, MADSIM};
-use crate::cargo::{
-    Build, PROJECT, cargo_command, is_installed, libraries, root, say, succeeds, target,
-};
-use crate::suite::{self, Run};
-use crate::test::{cargo, now, print_summary};
+use crate::cargo::{Build, cargo_command, is_installed, libraries, root, say, succeeds, target};
+use crate::extended::end_to_end;
+use crate::releases::{PREVIOUS, RELEASED};
+use crate::suite::{Finished, Run, Suite, build_tests, skip};
 
 const HELP: &str = "\
-The checks that take too long for `cargo xtask test`. PART runs only one of them.
+The checks that take too long for CI. PART runs only one of them.
 
 Usage: cargo xtask campaign [PART]
 
   api          Compares the public API with that of the last release
   older        Upgrades a cluster from each earlier release under load, node by node
-  seeds        Simulates 8,000 seeds and 800 long ones, half of them new at each call
+  seeds        Simulates 8,000 seeds and 800 long ones, half of them new at each call, and runs the
+               property tests with a new seed
   hashes       Compares the runs of two builds, with and without debug assertions
   bugs         Finds each seeded bug by simulation, without debug assertions
   exhaust      Model checks small clusters within large bounds
@@ -30,6 +29,7 @@ Usage: cargo xtask campaign [PART]
   platforms    Checks the oldest supported Rust, macOS and Windows, and runs the demo under wine
   deny         Checks the licenses, sources and advisories of all dependencies with cargo-deny
   workflow     Checks the GitHub workflow with actionlint
+  release      Runs the end-to-end tests against an optimised `quorated`
   demo         Builds and runs the demo with its own profile, as users do
   python       Installs the Python package as a wheel, and runs its long tests and its benchmark
   benches      Lints and tests the benchmarks";
@@ -48,42 +48,42 @@ const PARTS: &[Part] = &[
     ("exhaust", || vec![tools("small worlds", &Build::CHECKED, &["sim", "exhaust"])]),
     ("members", || vec![tools("memberships", &Build::CHECKED, &["sim", "--members", "1000"])]),
     ("scenarios", || {
-        let all = cargo("scenarios", &["test", "--test=it"], PROJECT).filtered(&["scenarios::"]);
+        let all = Run::cargo("scenarios", &["test", "--test=it"], Build::CHECKED.packages());
+        let all = all.filtered(&["scenarios::"]);
         let deployment = ["sim", "--scenario=deployment", "--seeds=0..10000"];
         vec![all.with("SEEDS", "20"), tools("deployments", &Build::CHECKED, &deployment)]
     }),
-    ("outside", || vec![own("outside")]),
+    ("outside", || vec![Run::xtask("outside", &["outside"])]),
     ("platforms", crate::platforms::runs),
     ("deny", deny),
     ("workflow", workflow),
-    ("demo", || vec![own("demo")]),
-    ("python", || vec![own("python").filtered(&["--wheel"])]),
+    ("release", release),
+    ("demo", || vec![Run::xtask("demo", &["demo"])]),
+    ("python", || vec![Run::xtask("python", &["python", "--wheel"])]),
     ("benches", benches),
 ];
 
-/// The earlier releases with their data formats, the newest last. Their data and messages must remain readable.
-const RELEASED: [(&str, &str); 3] = [("5ac82e6", "2"), ("29345a6", "3"), ("fda78c76", "4")];
+/// The longest programs here take more than an hour.
+const DEADLINE: Duration = Duration::from_secs(6 * 60 * 60);
 
 pub(crate) fn run(options: &[String]) -> ExitCode {
     let wanted = options.first().map_or("", String::as_str);
     let parts: Vec<&Part> =
         PARTS.iter().filter(|(name, _)| wanted.is_empty() || *name == wanted).collect();
     if parts.is_empty() {
-        say(HELP);
-        let asked = wanted == "--help" || wanted == "-h";
-        return if asked { ExitCode::SUCCESS } else { ExitCode::from(USAGE) };
+        return crate::print_help(options, HELP);
     }
-    let begun = now();
-    suite::forget_skipped();
-    let mut finished = Vec::new();
+    let mut suite = Suite::begin();
     for (name, runs) in parts {
         say(&format!("{name}:"));
         if *name == "hashes" {
-            finished.push(suite::Finished { name: "hashes".to_owned(), good: hashes(), passed: 1 });
+            suite.add(Finished { name: "hashes".to_owned(), good: hashes(), passed: 1 });
         }
-        finished.extend(runs().into_iter().map(Run::run));
+        for run in runs() {
+            suite.run(run.within(DEADLINE));
+        }
     }
-    print_summary(begun, &finished)
+    suite.end()
 }
 
 /// A fixed number of seeds, so that a slow machine proves as much as a fast one. The first half is always
@@ -102,7 +102,16 @@ fn seeds() -> Vec<Run> {
         ("long seeds", 0, 400, &["--long"]),
         ("new long seeds", start, 400, &["--long"]),
     ];
-    parts.map(simulated).into()
+    let mut runs = Vec::from(parts.map(simulated));
+    let mut tests = build_tests(Build::CHECKED.cargo("build", None)).expect("the tests compile");
+    tests.retain(uses_proptest);
+    runs.extend(tests.into_iter().map(|test| test.with("PROPTEST_RNG_SEED", &start.to_string())));
+    runs
+}
+
+fn uses_proptest(test: &Run) -> bool {
+    let manifest = fs::read_to_string(test.folder().join("Cargo.toml"));
+    manifest.is_ok_and(|text| text.contains("proptest"))
 }
 
 fn tools(name: &str, build: &Build, arguments: &[&str]) -> Run {
@@ -127,53 +136,31 @@ fn hashes() -> bool {
 }
 
 fn older() -> Vec<Run> {
-    // The test starts the `quorated` beside its own program. If the build fails, it is missing and the test fails.
-    Build::CHECKED.build(&["--quiet", "--bin", "quorated", "--test", "it"]);
-    RELEASED.map(upgrade_from).into()
+    let tests = end_to_end().expect("the tests compile");
+    RELEASED.iter().filter_map(|release| release.upgrade_test(&tests)).collect()
 }
 
-/// Builds `quorated` of an earlier release from the repository's history, and tests an upgrade from
-/// it.
-fn upgrade_from((release, format): (&str, &str)) -> Run {
-    let folder = target().join("older");
-    // If a step fails, the program is missing and the test fails.
-    let quorated = folder.join(format!("quorated-{release}"));
-    let _ = fs::remove_file(&quorated);
-    let mut build = cargo_command();
-    build
-        .args(["build", "--quiet", "--release", "--package=quorate-node"])
-        .env("CARGO_TARGET_DIR", &folder);
-    if check_out(release).is_some_and(|source| succeeds(build.current_dir(source))) {
-        let _ = fs::copy(folder.join("release/quorated"), &quorated);
-    }
-    let name = format!("an upgrade from {release} under load");
-    let test = cargo(&name, &["test", "--test=it"], PROJECT).filtered(&["older::"]);
-    test.with("QUORATE_OLDER", &quorated.to_string_lossy()).with("QUORATE_OLDER_FORMAT", format)
-}
-
-/// Checks `release` out below `target`, and returns the directory.
-fn check_out(release: &str) -> Option<PathBuf> {
-    let source = target().join("older/source");
-    // The directory is missing at the first call.
-    let _ = fs::remove_dir_all(&source);
-    let (mut clone, mut checkout) = (Command::new("git"), Command::new("git"));
-    clone.args(["clone", "--quiet", "--no-checkout"]).arg(root()).arg(&source);
-    checkout.arg("-C").arg(&source).args(["checkout", "--quiet", release]);
-    (succeeds(&mut clone) && succeeds(&mut checkout)).then_some(source)
+fn release() -> Vec<Run> {
+    let build = Run::cargo("build", &["build", "--release"], &["--package=quorate-node"]);
+    let quorated = target().join("release/quorated");
+    let tests = end_to_end().expect("the tests compile").filtered(&["--skip=external::"]);
+    vec![build, tests.with("QUORATED", &quorated.to_string_lossy())]
 }
 
 fn api() -> Vec<Run> {
-    let [.., (release, _)] = RELEASED;
-    let [earlier, current] = [(release, check_out(release)), ("current", Some(root().to_owned()))]
-        .map(|(name, source)| {
-            // If a step fails, the directory is missing and the comparison fails.
-            let json = target().join("api").join(name);
-            let _ = fs::remove_dir_all(&json);
-            if source.is_some_and(|source| document(&source)) {
-                let _ = fs::rename(target().join("api/doc"), &json);
-            }
-            json.to_string_lossy().into_owned()
-        });
+    let release = PREVIOUS.commit;
+    let [earlier, current] =
+        [(release, PREVIOUS.check_out()), ("current", Some(root().to_owned()))].map(
+            |(name, source)| {
+                // If a step fails, the directory is missing and the comparison fails.
+                let json = target().join("api").join(name);
+                let _ = fs::remove_dir_all(&json);
+                if source.is_some_and(|source| document(&source)) {
+                    let _ = fs::rename(target().join("api/doc"), &json);
+                }
+                json.to_string_lossy().into_owned()
+            },
+        );
     vec![tools(&format!("the API of {release}"), &Build::CHECKED, &["api", &earlier, &current])]
 }
 
@@ -189,11 +176,15 @@ fn document(source: &Path) -> bool {
 
 fn deny() -> Vec<Run> {
     if !is_installed("cargo-deny") {
-        suite::skip("cargo deny", "install it with `cargo install --locked cargo-deny`");
+        skip("cargo deny", "install it with `cargo install --locked cargo-deny`");
         return Vec::new();
     }
     let deny = |name: &str, checks: &[&str]| {
-        cargo(name, &[&["deny", "--workspace", "--all-features", "check"], checks].concat(), &[])
+        Run::cargo(
+            name,
+            &[&["deny", "--workspace", "--all-features", "check"], checks].concat(),
+            &[],
+        )
     };
     let mut runs = vec![deny("licenses, bans and sources", &["licenses", "bans", "sources"])];
     // The weekly run of the workflow exists for this check, so it must not be skipped there.
@@ -201,22 +192,17 @@ fn deny() -> Vec<Run> {
     if is_required || succeeds(cargo_command().args(["deny", "fetch", "db"])) {
         runs.push(deny("advisories", &["advisories"]));
     } else {
-        suite::skip("advisories", "the advisory database cannot be fetched");
+        skip("advisories", "the advisory database cannot be fetched");
     }
     runs
 }
 
 fn workflow() -> Vec<Run> {
     if !is_installed("actionlint") {
-        suite::skip("the workflow", "actionlint is not installed");
+        skip("the workflow", "actionlint is not installed");
         return Vec::new();
     }
     vec![Run::new("the workflow", "actionlint".into(), &[".github/workflows/ci.yml"], root())]
-}
-
-/// Runs a task of this program.
-fn own(task: &str) -> Run {
-    Run::new(task, std::env::current_exe().unwrap_or_default(), &[task], root())
 }
 
 fn benches() -> Vec<Run> {
@@ -231,7 +217,7 @@ fn benches() -> Vec<Run> {
         let option = format!("--package={package}");
         let lint = ["clippy", "--all-targets", "--", "-D", "warnings"];
         [("lints", &lint[..]), ("tests", &["test"])].map(|(what, call)| {
-            let run = cargo(&format!("{what} of {package}"), call, &[BENCHES, &option]);
+            let run = Run::cargo(&format!("{what} of {package}"), call, &[BENCHES, &option]);
             environment.iter().fold(run, |run, (name, value)| run.with(name, value))
         })
     };
@@ -242,6 +228,10 @@ fn benches() -> Vec<Run> {
     ];
     let mut runs: Vec<Run> = packages.iter().flat_map(|package| both(package, &shared)).collect();
     runs.extend(both("quorate-bench-sim", &madsim));
-    runs.push(cargo("format of the benchmarks", &["fmt", "--all", "--", "--check"], &[BENCHES]));
+    runs.push(Run::cargo(
+        "format of the benchmarks",
+        &["fmt", "--all", "--", "--check"],
+        &[BENCHES],
+    ));
     runs
 }

@@ -5,13 +5,31 @@ use std::io::{ErrorKind, Write as _, stdout};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
 
-/// All packages except the examples, which `outside` checks. Every call uses the same list. Otherwise cargo would
-/// choose other features for shared dependencies and build them again.
-pub(crate) const PROJECT: &[&str] = &[
+/// The packages that need no other project's server or interpreter. Every call uses the same list. Otherwise
+/// cargo would choose other features for shared dependencies and build them again.
+const CORE: &[&str] = &[
     "--workspace",
+    "--exclude=quorate-etcd",
     "--exclude=quorate-examples",
+    "--exclude=quorate-kubernetes",
+    "--exclude=quorate-postgres",
+    "--exclude=quorate-python",
     "--exclude=simulator-examples",
-    "--features=quorate-node/stores,quorate-sim/axum",
+    "--features=quorate-sim/axum",
+];
+
+/// The other packages, apart from the examples, and the features that need large dependencies.
+const EXTERNAL: &[&str] = &[
+    "--profile=external",
+    "--package=quorate-etcd",
+    "--package=quorate-kubernetes",
+    "--package=quorate-membership",
+    "--package=quorate-node",
+    "--package=quorate-postgres",
+    "--package=quorate-python",
+    "--package=quorate-tests",
+    "--package=quorate-tokio",
+    "--features=quorate-membership/srv,quorate-node/srv,quorate-node/stores,quorate-tests/external",
 ];
 
 /// A build of the project with its own directory below `target`.
@@ -19,17 +37,23 @@ pub(crate) const PROJECT: &[&str] = &[
 pub(crate) struct Build {
     /// The directory below `target`. Its last part is the profile.
     folder: &'static str,
+    packages: &'static [&'static str],
     environment: &'static [(&'static str, &'static str)],
 }
 
 impl Build {
     /// With overflow checks and debug assertions.
-    pub(crate) const CHECKED: Self = Self { folder: "debug", environment: &[] };
+    pub(crate) const CHECKED: Self = Self { folder: "debug", packages: CORE, environment: &[] };
+
+    /// For the tests with other projects' servers, and for Python. It has no simulator, so it is not optimised.
+    pub(crate) const EXTERNAL: Self =
+        Self { folder: "external", packages: EXTERNAL, environment: &[] };
 
     /// Without overflow checks and debug assertions, as in a release. Seeded bugs must violate an
     /// invariant here.
     pub(crate) const UNCHECKED: Self = Self {
         folder: "unchecked/debug",
+        packages: CORE,
         environment: &[
             ("CARGO_PROFILE_DEV_DEBUG_ASSERTIONS", "false"),
             ("CARGO_PROFILE_DEV_OVERFLOW_CHECKS", "false"),
@@ -59,16 +83,21 @@ impl Build {
         output.status.success().then(|| String::from_utf8_lossy(&output.stdout).into_owned())
     }
 
+    /// The options of cargo that select the packages and features of this build.
+    pub(crate) const fn packages(&self) -> &'static [&'static str] {
+        self.packages
+    }
+
     /// The path of the built `program`.
     pub(crate) fn program(&self, program: &str) -> PathBuf {
         target().join(self.folder).join(program)
     }
 
-    /// A call of cargo in this build, for one package (`--package=NAME`) or the whole project. A single package
+    /// A call of cargo in this build, for one package (`--package=NAME`) or all of them. A single package
     /// gets all its features, because no other package is there to enable them.
     pub(crate) fn cargo(&self, command: &str, package: Option<&str>) -> Command {
         let mut cargo = cargo_command();
-        let packages = package.as_ref().map_or(PROJECT, std::slice::from_ref);
+        let packages = package.as_ref().map_or(self.packages, std::slice::from_ref);
         cargo.arg(command).args(packages).envs(self.environment.iter().copied());
         cargo.args(package.map(|_| "--all-features"));
         if let Some((folder, _)) = self.folder.split_once('/') {
@@ -120,6 +149,19 @@ pub(crate) fn cargo_command() -> Command {
     let mut command = Command::new(cargo_program());
     remove_own_package(&mut command).current_dir(root()).envs(WITHOUT_PYTHON);
     command
+}
+
+/// A call of cargo that builds `quorated` and `quoratectl` with the features and the profile of a release, in
+/// `folder`. It leaves out only the optimisation, which would take three quarters of the time.
+pub(crate) fn build_programs_unoptimised(folder: &Path) -> Command {
+    let mut cargo = cargo_command();
+    cargo
+        .args(["build", "--quiet", "--release", "--package=quorate-node"])
+        .env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "0")
+        .env("CARGO_PROFILE_RELEASE_LTO", "off")
+        .env("CARGO_PROFILE_RELEASE_DEBUG", "false")
+        .env("CARGO_TARGET_DIR", folder);
+    cargo
 }
 
 /// Builds the Python package for the stable ABI, so that no interpreter is needed.

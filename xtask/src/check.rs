@@ -5,10 +5,10 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::time::SystemTime;
 
-use crate::USAGE;
-use crate::cargo::say;
-use crate::suite::{self, Run};
-use crate::test::{format, lints, needs_real_time, now, print_summary, rules, simulation};
+use crate::cargo::Build;
+use crate::lint::{clippy, format};
+use crate::suite::{Run, Suite, build_tests};
+use crate::test::{rules, simulation};
 
 const HELP: &str = "\
 Runs the quick checks: format, rules, lints, and the fast tests of what changed.
@@ -16,7 +16,8 @@ Runs the quick checks: format, rules, lints, and the fast tests of what changed.
 Usage: cargo xtask check
 
 A test runs if it has not passed since its code, a dependency or its data changed. Tests of running nodes and
-real servers, long simulations and the examples in the documentation are left to `cargo xtask test`.";
+real servers, long simulations and the examples in the documentation are left to `cargo xtask test` and
+`cargo xtask extended`.";
 
 const SEEDS: &str = "0..200";
 
@@ -30,44 +31,38 @@ const FAST_PARTS: &[(&str, &[&str])] = &[
 const INTERFACE: &str = "tests/interface";
 
 pub(crate) fn run(options: &[String]) -> ExitCode {
-    if let Some(option) = options.first() {
-        say(HELP);
-        return if option == "--help" || option == "-h" {
-            ExitCode::SUCCESS
-        } else {
-            ExitCode::from(USAGE)
-        };
+    if !options.is_empty() {
+        return crate::print_help(options, HELP);
     }
-    let begun = now();
-    suite::forget_skipped();
-    let (mut finished, mut tests) = (vec![format().run(), lints().run()], Vec::new());
-    if finished.iter().any(|check| !check.good) {
-        return print_summary(begun, &finished);
+    let mut suite = Suite::begin();
+    suite.run(format());
+    suite.run(clippy());
+    if suite.has_failed() {
+        return suite.end();
     }
-    if !suite::build(None, |test| tests.extend(fast_part(test))) {
+    let Some(tests) = build_tests(Build::CHECKED.cargo("build", None)) else {
         return ExitCode::FAILURE;
-    }
-    finished.push(rules().run());
+    };
+    suite.run(rules());
+    let mut tests: Vec<Run> = tests.into_iter().filter_map(fast_part).collect();
     tests.sort_by_key(|test| !test.is_unit_test());
     for test in tests.into_iter().chain([simulation(SEEDS)]) {
         let stamp = test.log().with_extension("passed");
         if test.name == INTERFACE
             || has_changed(&stamp, &[test.program(), &test.folder().join("tests")])
         {
-            let test = test.run();
             // Without its stamp, a test only runs again.
-            let _ = if test.good { fs::write(stamp, "") } else { fs::remove_file(stamp) };
-            finished.push(test);
+            let _ = if suite.run(test) { fs::write(stamp, "") } else { fs::remove_file(stamp) };
         }
     }
-    print_summary(begun, &finished)
+    suite.end()
 }
 
 fn fast_part(test: Run) -> Option<Run> {
     if let Some((_, arguments)) = FAST_PARTS.iter().find(|(name, _)| *name == test.name) {
         return Some(test.filtered(arguments));
     }
-    (test.is_unit_test() || test.name == INTERFACE || !needs_real_time(&test)).then_some(test)
+    (test.is_unit_test() || test.name == INTERFACE || !test.mostly_waits()).then_some(test)
 }
 
 /// Whether `stamp` is missing, or older than something in `inputs`.

@@ -14,7 +14,7 @@ pub(crate) fn run(options: &[String]) -> ExitCode {
     if !program.is_file() {
         say("Building the demo: about a minute the first time.");
     }
-    let begun = crate::test::now();
+    let begun = crate::suite::now();
     let mut build = vec!["build", "--profile=demo", WITHOUT_TLS, "--package=xtask-demo"];
     if !options.iter().any(|option| option == "--keep") {
         build.push("--no-default-features"); // the dashboard
@@ -22,7 +22,7 @@ pub(crate) fn run(options: &[String]) -> ExitCode {
     if !cargo(&build) {
         return ExitCode::FAILURE;
     }
-    let took = crate::test::now() - begun;
+    let took = crate::suite::now() - begun;
     if took > Duration::from_secs(5) {
         say(&format!("Built in {} s.", took.as_secs()));
     }

@@ -5,10 +5,14 @@ mod campaign;
 mod cargo;
 mod check;
 mod demo;
+mod extended;
+mod lint;
 mod outside;
 mod platforms;
 mod python;
+mod releases;
 mod rustc;
+mod split;
 mod suite;
 mod test;
 
@@ -23,9 +27,11 @@ Usage: cargo xtask <TASK> [OPTIONS]
 
   demo       Starts a real cluster of three nodes and kills its leader under load
   check      Runs format, lints and the fast tests of what changed
-  test       Runs all checks that a change must pass
+  test       Tests the core, in the simulator and with real processes; needs only Rust
+  lint       Runs the formatter and the linters, and compiles the example programs
+  extended   Tests with other servers, Python, a browser, an earlier release and more seeds
   campaign   Runs longer checks; CONTRIBUTING.md says when they are needed
-  python     Tests, lints and type-checks the Python package
+  python     Tests the Python package
   sim        Tests the node in simulated clusters with faults
   lin        Checks whether a recorded history (NDJSON) is linearizable
   outside    Checks packages, documentation and examples outside of this workspace
@@ -50,6 +56,8 @@ fn main() -> ExitCode {
         "demo" => demo::run(options),
         "check" => check::run(options),
         "test" => test::run(options),
+        "lint" => lint::run(options),
+        "extended" => extended::run(options),
         "campaign" => campaign::run(options),
         "python" => python::run(options),
         "sim" | "lin" | "tidy" => Build::CHECKED.run("xtask-tools", &arguments),
@@ -66,4 +74,24 @@ fn main() -> ExitCode {
             ExitCode::from(USAGE)
         }
     }
+}
+
+/// The text of the option `--only`, which is empty if there are no options.
+///
+/// # Errors
+///
+/// For other options, prints `help` and returns the exit code.
+fn only<'a>(options: &'a [String], help: &str) -> Result<&'a str, ExitCode> {
+    match options {
+        [] => Ok(""),
+        [option, text] if option == "--only" => Ok(text),
+        _ => Err(print_help(options, help)),
+    }
+}
+
+/// Prints `help`, and returns success only if `options` asked for it.
+fn print_help(options: &[String], help: &str) -> ExitCode {
+    say(help);
+    let is_asked = options.iter().any(|option| option == "--help" || option == "-h");
+    if is_asked { ExitCode::SUCCESS } else { ExitCode::from(USAGE) }
 }

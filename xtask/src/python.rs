@@ -5,12 +5,11 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 use std::{fs, io};
 
-use crate::USAGE;
 use crate::cargo::{Build, WITHOUT_PYTHON, cargo, root, say, succeeds, target};
 use crate::suite::skip;
 
 const HELP: &str = "\
-Tests the Python package, and checks it with ruff and mypy if they are installed. It needs neither pip nor a network.
+Tests the Python package. It needs neither pip nor a network.
 
 Usage: cargo xtask python [--built | --wheel]
 
@@ -21,21 +20,19 @@ Usage: cargo xtask python [--built | --wheel]
 const PACKAGE: &str = "crates/quorate-python";
 
 pub(crate) fn run(options: &[String]) -> ExitCode {
-    let options: Vec<&str> = options.iter().map(String::as_str).collect();
-    if !matches!(options[..], [] | ["--built" | "--wheel"]) {
-        say(HELP);
-        let asked = matches!(options[..], ["--help" | "-h"]);
-        return if asked { ExitCode::SUCCESS } else { ExitCode::from(USAGE) };
+    let words: Vec<&str> = options.iter().map(String::as_str).collect();
+    if !matches!(words[..], [] | ["--built" | "--wheel"]) {
+        return crate::print_help(options, HELP);
     }
     let is_recent = ["-c", "import sys; sys.exit(sys.version_info < (3, 11))"];
     if !cfg!(unix) || !works("python3", &is_recent) {
         skip("the Python package", "it needs Unix, and `python3` in version 3.11 or later");
         return ExitCode::SUCCESS;
     }
-    let good = match options[..] {
+    let good = match words[..] {
         ["--wheel"] => wheels(),
         ["--built"] => in_place(),
-        _ => Build::CHECKED.build(&["--lib", "--bins"]) && in_place(),
+        _ => Build::EXTERNAL.build(&["--lib", "--bins"]) && in_place(),
     };
     ExitCode::from(u8::from(!good))
 }
@@ -47,14 +44,7 @@ fn in_place() -> bool {
         say(&format!("cannot copy the package to {}: {error}", folder.display()));
         return false;
     }
-    let cache = format!("--cache-dir={}", target().join("python/mypy").display());
-    let (source, benchmark) = (format!("{PACKAGE}/python/quorate"), "benches/python");
-    let checks = [
-        tool("ruff", &["check", "--no-cache", "."]),
-        tool("mypy", &["--strict", &cache, &source, "examples/python", benchmark]),
-        tests(Command::new("python3").env("PYTHONPATH", folder)),
-    ];
-    checks.iter().all(|good| *good)
+    tests(Command::new("python3").env("PYTHONPATH", folder))
 }
 
 fn assemble(folder: &Path) -> io::Result<()> {
@@ -67,16 +57,8 @@ fn assemble(folder: &Path) -> io::Result<()> {
             fs::copy(entry.path(), folder.join(entry.file_name()))?;
         }
     }
-    let library = Build::CHECKED.program(&format!("{DLL_PREFIX}quorate_python.{DLL_EXTENSION}"));
+    let library = Build::EXTERNAL.program(&format!("{DLL_PREFIX}quorate_python.{DLL_EXTENSION}"));
     fs::copy(library, folder.join("_native.so")).map(drop)
-}
-
-fn tool(name: &str, arguments: &[&str]) -> bool {
-    if !works(name, &["--version"]) {
-        skip(name, &format!("it is not installed: `pip install {name}`"));
-        return true;
-    }
-    succeeds(Command::new(name).args(arguments).current_dir(root()))
 }
 
 fn tests(python: &mut Command) -> bool {

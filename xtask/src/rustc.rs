@@ -16,11 +16,13 @@ const WRAPPING: &str = "XTASK_WRAPS_RUSTC";
 const OPTIMISED: &[&str] =
     &["quorate-election", "quorate-lin", "quorate-replication", "quorate-sim-models"];
 
-/// Makes `cargo` use the wrapper, unless the user has one already. Cargo does not rebuild anything for a wrapper.
-pub(crate) fn wrap(cargo: &mut Command) -> &mut Command {
-    match (env::var_os("RUSTC_WRAPPER"), env::current_exe()) {
-        (None, Ok(own)) => cargo.env("RUSTC_WRAPPER", own).env(WRAPPING, "1"),
-        _ => cargo,
+/// Makes `cargo` use the wrapper, unless it has one already. Cargo does not rebuild anything for a wrapper.
+pub(crate) fn wrap(cargo: &mut Command) {
+    const WRAPPER: &str = "RUSTC_WRAPPER";
+    let has_wrapper =
+        env::var_os(WRAPPER).is_some() || cargo.get_envs().any(|(name, _)| name == WRAPPER);
+    if !has_wrapper && let Ok(own) = env::current_exe() {
+        cargo.env(WRAPPER, own).env(WRAPPING, "1");
     }
 }
 

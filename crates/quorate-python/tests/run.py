@@ -3,18 +3,36 @@
 import re
 import subprocess
 import sys
+import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+# Shorter than the deadline of `cargo xtask`, which would kill this program without a name.
+DEADLINE_SECONDS = 900
+
 
 def run(module: Path) -> tuple[int, bool]:
-    command = [sys.executable, "-B", "-W", "error::RuntimeWarning", "-m", "unittest", module.stem]
-    ran = subprocess.run(
-        command, cwd=module.parent, capture_output=True, text=True, timeout=1200, check=False
-    )
-    print(f"{module.name}\n{ran.stdout}{ran.stderr}", flush=True)
-    count = re.search(r"^Ran (\d+) test", ran.stderr, re.MULTILINE)
-    return int(count[1]) if count else 0, ran.returncode == 0
+    python = [sys.executable, "-B", "-W", "error::RuntimeWarning"]
+    # With `--verbose`, the name of each test is printed before it runs.
+    command = [*python, "-m", "unittest", "--verbose", module.stem]
+    with tempfile.TemporaryFile("w+") as log:
+        try:
+            ran = subprocess.run(
+                command,
+                cwd=module.parent,
+                stdout=log,
+                stderr=log,
+                timeout=DEADLINE_SECONDS,
+                check=False,
+            )
+            is_good, end = ran.returncode == 0, ""
+        except subprocess.TimeoutExpired:
+            is_good, end = False, f"\nkilled after {DEADLINE_SECONDS} s in the last test above"
+        log.seek(0)
+        output = log.read()
+    print(f"{module.name}\n{output}{end}", flush=True)
+    count = re.search(r"^Ran (\d+) test", output, re.MULTILINE)
+    return int(count[1]) if count else 0, is_good
 
 
 if __name__ == "__main__":

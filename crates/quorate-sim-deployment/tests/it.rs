@@ -2,11 +2,12 @@
 
 use quorate_core::choose_mutant;
 use quorate_sim_deployment::{MUTANTS, run};
+use quorate_testnet::seeds;
 
 #[test]
 fn ephemeral_clusters_survive_their_orchestrator() {
     // Seed 250 replaces 200 pods.
-    for seed in (0..100).chain([250]) {
+    for seed in seeds(100).chain([250]) {
         let run = run(seed);
         assert!(run.violation.is_none() && run.calls > 20, "seed {seed}:\n{run}");
     }

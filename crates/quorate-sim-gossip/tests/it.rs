@@ -6,6 +6,7 @@ use quorate_sim_gossip::{
     Belief, CheckedInvariants, Figures, Gossiper, InvariantViolation, Links, Member, Members,
     MembershipSim, Scenario, Size, Stall,
 };
+use quorate_testnet::seeds;
 
 const fn secs(secs: u64) -> Duration {
     Duration::from_secs(secs)
@@ -24,8 +25,8 @@ fn kept(scenario: Scenario, seed: u64, nodes: u32) -> Figures {
 
 #[test]
 fn m6_all_nodes_detect_a_crash() {
-    for (nodes, seeds) in [(2, 4), (3, 8), (32, 6), (150, 3)] {
-        for seed in 0..seeds {
+    for (nodes, count) in [(2, 4), (3, 8), (32, 6), (150, 3)] {
+        for seed in seeds(count) {
             let figures = kept(Scenario::Crash, seed, nodes);
             let suspected = figures.unreachable.last();
             assert!(suspected.is_some_and(|last| *last <= secs(3)), "{nodes} nodes, seed {seed}");
@@ -35,14 +36,14 @@ fn m6_all_nodes_detect_a_crash() {
 
 #[test]
 fn m6_all_nodes_detect_simultaneous_crashes() {
-    for seed in 0..3 {
+    for seed in seeds(3) {
         kept(Scenario::MassCrash, seed, 100);
     }
 }
 
 #[test]
 fn m7_no_live_node_is_declared_dead_at_ten_percent_loss() {
-    for seed in 0..3 {
+    for seed in seeds(3) {
         kept(Scenario::Loss(10, secs(60)), seed, 60);
     }
 }
@@ -56,7 +57,7 @@ fn m7_stalling_nodes_cause_few_false_deaths() {
 
 #[test]
 fn m7_an_isolated_node_declares_no_other_dead() {
-    for seed in 0..4 {
+    for seed in seeds(4) {
         kept(Scenario::CutOff(secs(60)), seed, 40);
     }
 }
@@ -70,7 +71,7 @@ fn m8_views_converge_after_a_partition() {
 
 #[test]
 fn m8_all_nodes_learn_of_joins_moves_and_leaves() {
-    for seed in 0..5 {
+    for seed in seeds(5) {
         for scenario in [Scenario::Join, Scenario::Move, Scenario::Leave] {
             kept(scenario, seed, 100);
         }
@@ -79,28 +80,28 @@ fn m8_all_nodes_learn_of_joins_moves_and_leaves() {
 
 #[test]
 fn m8_a_cold_start_from_one_seed_node_converges() {
-    for seed in 0..2 {
+    for seed in seeds(2) {
         kept(Scenario::ColdBoot, seed, 120);
     }
 }
 
 #[test]
 fn m9_separate_groups_merge_through_a_common_seed_node() {
-    for seed in 0..3 {
+    for seed in seeds(3) {
         kept(Scenario::Islands, seed, 60);
     }
 }
 
 #[test]
 fn m1_to_m5_hold_under_churn_and_views_recover() {
-    for seed in 0..8 {
+    for seed in seeds(8) {
         kept(Scenario::Storm(secs(60)), seed, 32);
     }
 }
 
 #[test]
 fn m4_clusters_with_different_names_never_mix() {
-    for seed in 0..3 {
+    for seed in seeds(3) {
         kept(Scenario::TwoClusters, seed, 40);
     }
 }

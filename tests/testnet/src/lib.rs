@@ -10,6 +10,7 @@
 #![allow(clippy::missing_panics_doc, reason = "a panic is how a test fails")]
 
 mod net;
+mod seeds;
 mod world;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -19,6 +20,7 @@ use quorate_core::Machine;
 use quorate_core::NodeId;
 
 pub use net::{Links, Net};
+pub use seeds::seeds;
 pub use world::World;
 
 /// The name of the node with this index: `n0`, `n1` and so on.

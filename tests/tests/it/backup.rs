@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 
-use quorate_tests::{Client, PATIENCE, binary, wait_until};
+use quorate_tests::{Client, PATIENCE, SetOnDrop, binary, wait_until};
 use serde_json::json;
 
 use crate::common::{ctl, three_nodes};
@@ -26,6 +26,7 @@ fn a_backup_under_load_restores_a_state_that_existed() {
     let (confirmed, is_over) = (AtomicU64::new(0), AtomicBool::new(false));
     let writer = cluster.client(leader);
     let before = thread::scope(|scope| {
+        let _stop = SetOnDrop(&is_over);
         scope.spawn(|| {
             for number in 1.. {
                 if is_over.load(Ordering::Relaxed) {
@@ -41,7 +42,6 @@ fn a_backup_under_load_restores_a_state_that_existed() {
         let before = confirmed.load(Ordering::SeqCst);
         // A follower makes the backup, too.
         let (code, text) = ctl(&["backup", &file, "--api", cluster.api_address((leader + 1) % 3)]);
-        is_over.store(true, Ordering::Relaxed);
         assert!(is_writing && code == 0, "{text}\n{}", cluster.logs());
         before
     });

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorate_client::{Client, Expected, Op, Reply, WriteError};
-use quorate_tests::{Cluster, PATIENCE, wait_until};
+use quorate_tests::{Cluster, PATIENCE, SetOnDrop, wait_until};
 
 use crate::common::{exit_of, sigterm, three_nodes};
 
@@ -22,6 +22,19 @@ async fn client_of(cluster: &Cluster, nodes: impl IntoIterator<Item = usize>) ->
         .connect(addresses)
         .await
         .expect("the cluster accepts the client")
+}
+
+/// A client that knows `nodes`, and is connected to `wanted`.
+async fn client_at(cluster: &Cluster, wanted: usize, nodes: &[usize]) -> Client {
+    let connect = async {
+        loop {
+            let client = client_of(cluster, nodes.iter().copied()).await;
+            if client.node().is_some_and(|node| node.as_str() == cluster.id(wanted)) {
+                return client;
+            }
+        }
+    };
+    tokio::time::timeout(PATIENCE, connect).await.expect("a client chooses the node")
 }
 
 /// The outcomes of writes. Each write has its own key.
@@ -96,6 +109,7 @@ async fn keys(client: &Client) -> BTreeSet<String> {
 async fn no_write_is_lost_or_misreported_when_the_leader_is_killed() {
     let (mut cluster, leader) = three_nodes(&[]);
     let ledger = Arc::new(Ledger::default());
+    let stop = SetOnDrop(&ledger.stop);
     let mut writers = Vec::new();
     for _ in 0..4 {
         let client = client(&cluster).await;
@@ -107,7 +121,7 @@ async fn no_write_is_lost_or_misreported_when_the_leader_is_killed() {
     cluster.kill(leader);
     let before = ledger.ok();
     until(before + 500).unwrap_or_else(|| panic!("no load after the kill\n{}", cluster.logs()));
-    ledger.stop.store(true, Ordering::Relaxed);
+    drop(stop);
     for writer in writers {
         writer.await.expect("no panic");
     }
@@ -123,13 +137,8 @@ async fn no_write_is_lost_or_misreported_when_the_leader_is_killed() {
 #[tokio::test]
 async fn a_client_leaves_a_leader_that_hangs() {
     let (mut cluster, leader) = three_nodes(&[]);
-    let client = loop {
-        let client = client(&cluster).await;
-        let is_written = client.set("k", "before").await.is_ok();
-        if is_written && client.node().is_some_and(|node| node.as_str() == cluster.id(leader)) {
-            break client;
-        }
-    };
+    let client = client_at(&cluster, leader, &[0, 1, 2]).await;
+    client.clone().within(PATIENCE).set("k", "before").await.expect("written");
     cluster.daemon(leader).expect("the process runs").signal("STOP").expect("it is there");
     let patience = tokio::time::timeout(PATIENCE, async {
         // The outcome of the first write is unknown, because it went to the hanging node.
@@ -154,12 +163,7 @@ async fn a_client_keeps_its_place_in_the_queue_of_a_lock_when_its_node_stops() {
     let (stopping, other) = ((leader + 1) % 3, (leader + 2) % 3);
     let lock = |client: Client| async move { client.within(PATIENCE).lock("l", PATIENCE).await };
     let held = lock(client_of(&cluster, [leader]).await).await.expect("it is free");
-    let moving = loop {
-        let client = client_of(&cluster, [stopping, other]).await;
-        if client.node().is_some_and(|node| node.as_str() == cluster.id(stopping)) {
-            break client;
-        }
-    };
+    let moving = client_at(&cluster, stopping, &[stopping, other]).await;
     let mut first = tokio::spawn(lock(moving));
     until("/v1/locks/l", "waiters", 1);
     let mut second = tokio::spawn(lock(client_of(&cluster, [other]).await));

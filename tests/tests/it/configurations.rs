@@ -23,9 +23,13 @@ fn file(heading: &str) -> String {
     block("Ready-made configurations") + &block(heading)
 }
 
+/// The file of a section as it is, with its own timing.
+fn options(heading: &str, nodes: usize) -> ClusterOptions {
+    ClusterOptions { file: Some(file(heading)), preset: None, ..ClusterOptions::of(nodes) }
+}
+
 fn start(heading: &str, nodes: usize) -> Cluster {
-    let options = ClusterOptions { nodes, file: Some(file(heading)), ..ClusterOptions::default() };
-    Cluster::start(options).expect("processes start")
+    Cluster::start(options(heading, nodes)).expect("processes start")
 }
 
 fn wait<T>(cluster: &Cluster, what: &str, condition: impl FnMut() -> Option<T>) -> T {
@@ -201,9 +205,7 @@ fn distributed_survives_two_of_five_nodes() {
 
 #[test]
 fn two_regions_take_writes_while_they_are_cut_apart() {
-    let file = Some(file("Two regions"));
-    let options = ClusterOptions { nodes: 2, file, network: Some(3), ..ClusterOptions::default() };
-    let mut cluster = prepared(options);
+    let mut cluster = prepared(ClusterOptions { network: Some(3), ..options("Two regions", 2) });
     // By name, although the nodes advertise addresses.
     let seeds = [1, 0].map(|it| cluster.cluster_address(it).replace("127.0.0.1", "localhost"));
     for (node, seed) in seeds.into_iter().enumerate() {

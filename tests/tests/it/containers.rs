@@ -3,13 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::Write as _;
-use std::os::unix::fs::PermissionsExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 use quorate_health::descendants;
 use quorate_tests::{
-    Client, Cluster, ClusterOptions, Daemon, PATIENCE, binary, free_port, skip, wait_until,
+    Client, ClusterOptions, Daemon, PATIENCE, binary, free_port, skip, wait_until,
 };
 use serde_json::Value;
 
@@ -90,7 +89,7 @@ fn the_nodes_of_the_compose_file_find_each_other() {
 }
 
 /// The arguments and the variables of the pods in a manifest. Each secret is replaced by a valid value.
-fn pods(manifest: &str) -> (Vec<String>, BTreeMap<String, String>) {
+pub(crate) fn pods(manifest: &str) -> (Vec<String>, BTreeMap<String, String>) {
     let documents: Vec<Value> = serde_saphyr::from_multiple(&deploy(manifest)).expect("it is YAML");
     let [service, clients, set, _] = &documents[..] else { panic!("{documents:?}") };
     assert_eq!(service["spec"]["publishNotReadyAddresses"], true);
@@ -174,72 +173,17 @@ fn the_pod_for_offline_commands_has_the_volume_of_a_node() {
     assert_eq!(pod["volumes"][0]["persistentVolumeClaim"]["claimName"], *claim);
 }
 
-/// Certificates by the commands of the documentation, mounted as Kubernetes mounts a secret, and the variables of
-/// the manifest: the nodes form a cluster, and its probes and `quoratectl` reach them.
-#[test]
-fn the_manifest_with_tls_works_with_the_certificates_of_the_documentation() {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/operations/deploy.md");
-    let page = fs::read_to_string(page).expect("the page");
-    let (_, section) = page.split_once("### Make certificates").expect("the section");
-    let (_, commands) = section.split_once("```sh\n").expect("commands");
-    let (commands, _) = commands.split_once("```").expect("their end");
-    let directory = tempfile::tempdir().expect("a directory");
-    let at = directory.path();
-    let made = Command::new("sh").args(["-euc", commands]).current_dir(at).output();
-    let made = made.expect("sh runs");
-    if made.status.code() == Some(127) {
-        return skip("the_manifest_with_tls_works", "openssl is not installed");
-    }
-    assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
-    for (file, mounted) in [("ca.pem", "ca.crt"), ("node.pem", "tls.crt"), ("node.key", "tls.key")]
-    {
-        fs::rename(at.join(file), at.join(mounted)).expect("the commands made it");
-        let mode = fs::Permissions::from_mode(0o440);
-        fs::set_permissions(at.join(mounted), mode).expect("it is our file");
-    }
-    let (_, variables) = pods("kubernetes-tls.yaml");
-    let mounted = |value: String| value.replace("/tls/", &format!("{}/", at.display()));
-    let mut variables: BTreeMap<String, String> =
-        variables.into_iter().map(|(name, value)| (name, mounted(value))).collect();
-    let options = ClusterOptions {
-        variables: variables.clone().into_iter().collect(),
-        ..ClusterOptions::default()
-    };
-    let cluster = Cluster::start(options).expect("processes start");
-    let mut quoratectl = |node: usize, arguments: &[&str]| {
-        let api = cluster.api_address(node).replace("127.0.0.1", "localhost");
-        variables.insert("QUORATE_API".to_owned(), api);
-        let mut command = Command::new(binary().with_file_name("quoratectl"));
-        let output =
-            command.args(arguments).envs(&variables).output().expect("quoratectl is built");
-        (output.status.success(), format!("{output:?}"))
-    };
-    for node in 0..3 {
-        cluster.until(|| quoratectl(node, &["probe", "readyz"]).0.then_some(()));
-    }
-    assert!(quoratectl(0, &["kv", "put", "greeting", "hello"]).0);
-    wait_until(PATIENCE, || quoratectl(2, &["status"]).0.then_some(()))
-        .unwrap_or_else(|| panic!("{}", quoratectl(2, &["status"]).1));
-    let (_, read) = quoratectl(1, &["kv", "get", "greeting"]);
-    assert!(read.contains("hello"), "{read}");
-}
-
-/// A `quorated` with host names of its own: those in the file `hosts`, and no name server.
-fn with_own_names(directory: &Path) -> PathBuf {
-    let (hosts, sources) = (directory.join("hosts"), directory.join("nsswitch.conf"));
+/// A launcher that gives a node host names of its own: those in the file `hosts`, and no name server.
+fn with_own_names(directory: &Path) -> Vec<String> {
+    let hosts = directory.join("hosts").display().to_string();
+    let sources = directory.join("nsswitch.conf").display().to_string();
     fs::write(&hosts, "127.0.0.1 localhost\n").expect("the directory is writable");
     fs::write(&sources, "hosts: files\n").expect("the directory is writable");
     let mounts = "mount --bind $1 /etc/hosts && mount --bind $2 /etc/nsswitch.conf && shift 2 && \
                   exec \"$@\"";
-    let (hosts, sources, quorated) = (hosts.display(), sources.display(), binary());
-    let script = format!(
-        "#!/bin/sh\nexec unshare --mount --map-root-user sh -c '{mounts}' sh {hosts} {sources} {} \"$@\"\n",
-        quorated.display()
-    );
-    let program = directory.join("quorated");
-    fs::write(&program, script).expect("the directory is writable");
-    fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).expect("it is our file");
-    program
+    let unshare = ["unshare", "--mount", "--map-root-user"];
+    let shell = ["sh", "-c", mounts, "sh", &hosts, &sources];
+    unshare.into_iter().chain(shell).map(str::to_owned).collect()
 }
 
 /// The name of a pod resolves only after its process has started, and the pods start in any order.
@@ -248,13 +192,13 @@ fn pods_whose_names_appear_late_form_one_cluster() {
     let orders = [[0, 1, 2], [2, 0, 1], [1, 2, 0]];
     for order in orders {
         let directory = tempfile::tempdir().expect("a directory");
-        let program = with_own_names(directory.path());
-        let output = Command::new(&program).arg("--version").output().expect("sh runs");
+        let launcher = with_own_names(directory.path());
+        let output = Command::new("env").args(&launcher).arg("true").output().expect("env runs");
         if !output.status.success() {
             let why = String::from_utf8_lossy(&output.stderr);
             return skip("pods_whose_names_appear_late_form_one_cluster", why.trim());
         }
-        let options = ClusterOptions { binary: Some(program), ..ClusterOptions::default() };
+        let options = ClusterOptions { launcher, ..ClusterOptions::default() };
         let mut cluster = prepared(options);
         let pod = |node: usize| {
             let (_, port) = cluster.cluster_address(node).rsplit_once(':').expect("a port");

@@ -6,13 +6,13 @@ use std::process::{Command, Output};
 use std::time::Duration;
 
 use quorate::{Config, ConfigBuilder, Node, Probe, StopReason};
-use quorate_tests::{Browser, Client, PATIENCE, binary, free_port, skip, wait_until};
+use quorate_tests::{Client, PATIENCE, binary, free_port, wait_until};
 
-fn address() -> SocketAddr {
+pub(crate) fn address() -> SocketAddr {
     ([127, 0, 0, 1], free_port()).into()
 }
 
-fn config(directory: &tempfile::TempDir) -> ConfigBuilder {
+pub(crate) fn config(directory: &tempfile::TempDir) -> ConfigBuilder {
     Config::builder().node_id("n1").data_dir(directory.path()).bind(address()).enable_state()
 }
 
@@ -39,23 +39,13 @@ fn check_operation(api: &str) {
     assert!(file.metadata().is_ok_and(|file| file.len() > 0));
 }
 
-/// Whether the dashboard at `url` shows the node.
-fn check_dashboard(url: &str) {
-    let Some(program) = Browser::find() else {
-        return skip("the dashboard of an embedded node", "no Chromium or Chrome is installed");
-    };
-    let mut browser = Browser::open(&program, url).expect("the browser starts");
-    browser.wait_for("n1 is the leader").expect("the page shows the node");
-}
-
 #[tokio::test(flavor = "multi_thread")]
-async fn a_started_node_has_status_metrics_backup_and_dashboard() {
+async fn a_started_node_has_status_metrics_and_backup() {
     let directory = tempfile::tempdir().expect("a directory");
     let api = address();
     let config = config(&directory).api_bind(api).build().expect("valid");
     let node = quorate_api::start(Node::builder(config)).await.expect("it starts");
     check_operation(&api.to_string());
-    check_dashboard(&format!("http://{api}"));
     node.shutdown().await;
 }
 
@@ -68,6 +58,8 @@ async fn a_web_server_has_the_same_below_a_path() {
     assert!(error.to_string().contains("api.token"), "{error}");
     node.shutdown().await;
 
+    // A child that another test is forking may still hold the lock of the first directory.
+    let directory = tempfile::tempdir().expect("a directory");
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let path = format!("{}/shop/cluster", listener.local_addr().expect("it is bound"));
     let config = config(&directory).flag("api.insecure", "true").flag("api.advertise", &path);
@@ -78,9 +70,6 @@ async fn a_web_server_has_the_same_below_a_path() {
     let serving = axum::serve(listener, app).with_graceful_shutdown(delay.stopping());
     let serving = tokio::spawn(serving.into_future());
     check_operation(&path);
-    for slash in ["", "/"] {
-        check_dashboard(&format!("http://{path}{slash}"));
-    }
 
     node.stop();
     serving.await.expect("it does not panic").expect("it ends");

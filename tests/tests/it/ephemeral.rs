@@ -12,6 +12,8 @@ use tempfile::TempDir;
 struct Deployment {
     directory: TempDir,
     seeds: Vec<String>,
+    /// How long a pod that stops waits for a replacement.
+    leave_timeout: &'static str,
 }
 
 struct Pod {
@@ -22,7 +24,8 @@ struct Pod {
 
 impl Deployment {
     fn new() -> Self {
-        Self { directory: tempfile::tempdir().expect("a directory"), seeds: Vec::new() }
+        let directory = tempfile::tempdir().expect("a directory");
+        Self { directory, seeds: Vec::new(), leave_timeout: "1m" }
     }
 
     fn start(&mut self) -> Pod {
@@ -33,7 +36,9 @@ impl Deployment {
         let (api, directory) = (format!("127.0.0.1:{}", free_port()), self.directory.path());
         self.seeds.push(format!("127.0.0.1:{port}"));
         let flags = format!(
-            "--ephemeral --leave-timeout 4s --stabilisation 1s --bind 127.0.0.1:{port} --api-bind {api} --seeds {}",
+            "--ephemeral --preset wan --leave-timeout {} --stabilisation 1s --bind 127.0.0.1:{port} \
+             --api-bind {api} --seeds {}",
+            self.leave_timeout,
             self.seeds.join(",")
         );
         let program = [format!("TMPDIR={}", directory.display()), binary().display().to_string()];
@@ -137,6 +142,8 @@ fn data_survives_a_rollout_and_tokens_survive_the_loss_of_all_data() {
     old[0].client.put_with_retry("kept", "yes");
     let (code, refusal) = old[1].quoratectl(&["init"]);
     assert!(code == Some(1) && refusal.contains("a cluster already exists"), "{refusal}");
+    // These pods will stop without a replacement.
+    deployment.leave_timeout = "4s";
     let new = old.map(|old| {
         let new = deployment.start();
         new.until("it is ready", || new.client.probe("/readyz"));

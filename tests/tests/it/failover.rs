@@ -5,9 +5,8 @@ use serde_json::{Value, json};
 
 use crate::common::transfer;
 
-fn start(preset: &str) -> Cluster {
-    let flags = vec!["--enable".to_owned(), "failover".to_owned()];
-    let options = ClusterOptions { preset: preset.into(), flags, ..ClusterOptions::default() };
+fn start() -> Cluster {
+    let options = ClusterOptions::default().with_flags(&["--enable", "failover"]);
     Cluster::start(options).expect("processes start")
 }
 
@@ -28,7 +27,7 @@ fn wait_primary(cluster: &Cluster, old: Option<usize>, is_whole: bool) -> usize 
 
 #[test]
 fn a_killed_or_stopped_primary_is_replaced() {
-    let mut cluster = start("lan");
+    let mut cluster = start();
     let killed = wait_primary(&cluster, None, true);
     cluster.kill(killed);
     wait_primary(&cluster, Some(killed), false);
@@ -44,8 +43,7 @@ fn a_killed_or_stopped_primary_is_replaced() {
 
 #[test]
 fn a_change_of_the_leader_alone_moves_nothing() {
-    // Long timeouts, so that a slow machine does not move the role either.
-    let mut cluster = start("wan");
+    let mut cluster = start();
     let primary = wait_primary(&cluster, None, true);
     let epoch = || status(&cluster, primary).map(|status| status["epoch"].clone());
     let before = epoch();

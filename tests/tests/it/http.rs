@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use quorate_tests::{
-    Cluster, ClusterOptions, PATIENCE, RawHttp, Reply, now, wait_until, with_stable_leader,
+    Cluster, ClusterOptions, PATIENCE, RawHttp, Reply, SetOnDrop, now, wait_until,
+    with_stable_leader,
 };
 use serde_json::{Value, json};
 
@@ -389,43 +390,54 @@ fn every_key_has_a_path() {
 
 #[test]
 fn any_node_serves_session_and_bounded_reads() {
-    with_stable_leader(&ClusterOptions::with_long_timeouts(), |cluster, leader| {
+    with_stable_leader(&ClusterOptions::default(), |cluster, leader| {
         let mut wires: Vec<RawHttp> =
             (0..cluster.len()).map(|node| wire_to(cluster, node)).collect();
         for turn in 0..20 {
             let body = json!({ "value": turn.to_string() }).to_string();
-            let put =
-                wires[leader].call("PUT", "/v1/kv/k", "", body.as_bytes()).expect("an answer");
+            let put = wires[leader]
+                .call("PUT", "/v1/kv/k", "", body.as_bytes())
+                .expect("an answer")
+                .settled()?;
             let seen = &put.json()["meta"]["revision"];
             for (node, wire) in wires.iter_mut().enumerate() {
                 let bounded = |missing: u64| format!("bounded&max_age_ms=0&max_entries={missing}");
                 let found =
                     wire.call("GET", &format!("/v1/kv/k?consistency={}", bounded(9)), "", b"");
-                assert_eq!(found.expect("an answer").json()["meta"]["node"], cluster.id(node));
+                assert_eq!(
+                    found.expect("an answer").settled()?.json()["meta"]["node"],
+                    cluster.id(node)
+                );
                 for level in [format!("session&session={seen}"), bounded(0)] {
                     let target = format!("/v1/kv/k?consistency={level}");
-                    let found = wire.call("GET", &target, "", b"").expect("an answer").json();
+                    let found =
+                        wire.call("GET", &target, "", b"").expect("an answer").settled()?.json();
                     assert_eq!(found["value"], turn.to_string(), "node {node}, {level}: {found}");
                     assert_eq!(found["meta"]["node"], cluster.id(node), "the node answers itself");
                 }
             }
         }
+        Ok(())
     });
 }
 
 #[test]
 fn reads_report_their_revision_also_for_absent_keys() {
-    with_stable_leader(&ClusterOptions::with_long_timeouts(), |cluster, leader| {
+    with_stable_leader(&ClusterOptions::default(), |cluster, leader| {
         // A follower learns of a commit later than the leader, so its own status may be older than
         // the answer.
         let [mut leader, mut follower] =
             [leader, (leader + 1) % 3].map(|node| wire_to(cluster, node));
         let raw = "accept: application/octet-stream\r\n";
         for (method, status) in [("PUT", 200), ("DELETE", 404)].repeat(20) {
-            let done = leader.call(method, "/v1/kv/k", "", br#"{"value":"v"}"#).expect("an answer");
+            let done = leader
+                .call(method, "/v1/kv/k", "", br#"{"value":"v"}"#)
+                .expect("an answer")
+                .settled()?;
             let revision = done.json()["meta"]["revision"].as_u64().expect("a revision");
             for head in ["", raw] {
-                let read = follower.call("GET", "/v1/kv/k", head, b"").expect("an answer");
+                let read =
+                    follower.call("GET", "/v1/kv/k", head, b"").expect("an answer").settled()?;
                 assert_eq!(read.status, status);
                 let reported =
                     read.header("quorate-revision").and_then(|text| text.parse::<u64>().ok());
@@ -434,6 +446,7 @@ fn reads_report_their_revision_also_for_absent_keys() {
                 assert!(read.body == b"v" || meta >= reported, "{meta:?} after {revision}");
             }
         }
+        Ok(())
     });
 }
 
@@ -442,6 +455,7 @@ fn an_answer_has_all_changes_up_to_its_revision() {
     let cluster = single_node();
     let is_over = AtomicBool::new(false);
     std::thread::scope(|scope| {
+        let stop = SetOnDrop(&is_over);
         let write = |key: String| {
             let (mut wire, mut revisions) = (wire(&cluster), Vec::new());
             while !is_over.load(Relaxed) {
@@ -460,7 +474,7 @@ fn an_answer_has_all_changes_up_to_its_revision() {
             wire.call("GET", &format!("{target}{level}"), "", b"").expect("an answer")
         });
         let reads: Vec<Reply> = reads.collect();
-        is_over.store(true, Relaxed);
+        drop(stop);
         let written: BTreeMap<String, Vec<u64>> =
             writers.into_iter().map(|writer| writer.join().expect("no panic")).collect();
         for read in reads {
@@ -483,18 +497,24 @@ fn an_answer_has_all_changes_up_to_its_revision() {
 
 #[test]
 fn a_client_that_forbids_forwarding_is_redirected_to_the_leader() {
-    with_stable_leader(&ClusterOptions::with_long_timeouts(), |cluster, leader| {
+    with_stable_leader(&ClusterOptions::default(), |cluster, leader| {
         let mut follower = wire_to(cluster, (leader + 1) % 3);
+        let leading = cluster.client(leader);
         let never = "quorate-forward: never\r\n";
         let there = cluster.api_address(leader);
         // Gossip may deliver the API address of the leader some time after its node id.
         cluster.until(|| {
             let info = follower.call("GET", "/v1/cluster", "", b"").ok()?.json();
-            (info["meta"]["leader_api"] == there).then_some(())
+            info["meta"]["leader_api"].is_string().then_some(())
         });
+        let call = |wire: &mut RawHttp, method: &str, target: &str, head: &str, body: &str| {
+            let reply = wire.call(method, target, head, body.as_bytes()).expect("an answer");
+            leading.still_leads()?;
+            reply.settled()
+        };
         for (method, body) in [("GET", ""), ("PUT", r#"{"value":"v"}"#), ("DELETE", "")] {
             let target = "/v1/kv/a%2Fb?key_encoding=utf8";
-            let reply = follower.call(method, target, never, body.as_bytes()).expect("an answer");
+            let reply = call(&mut follower, method, target, never, body)?;
             assert_eq!(reply.problem(), failed(421, "not_here"), "{method}");
             assert_eq!(reply.json()["leader_api"], there, "{method}");
             // The redirect keeps path and query.
@@ -502,19 +522,19 @@ fn a_client_that_forbids_forwarding_is_redirected_to_the_leader() {
             assert_eq!(reply.header("location"), Some(location.as_str()), "{method}");
         }
         let behind_proxy = format!("{never}x-forwarded-proto: https\r\n");
-        let reply = follower.call("GET", "/v1/kv/k", &behind_proxy, b"").expect("an answer");
+        let reply = call(&mut follower, "GET", "/v1/kv/k", &behind_proxy, "")?;
         assert_eq!(reply.header("location"), Some(format!("https://{there}/v1/kv/k").as_str()));
         // Only the leader can serve dirty reads.
-        let dirty =
-            follower.call("GET", "/v1/kv/k?consistency=dirty", never, b"").expect("an answer");
+        let dirty = call(&mut follower, "GET", "/v1/kv/k?consistency=dirty", never, "")?;
         assert_eq!(dirty.problem(), failed(421, "not_here"));
         let mut wire = wire_to(cluster, leader);
-        let reply = wire.call("PUT", "/v1/kv/k", never, br#"{"value":"v"}"#).expect("an answer");
+        let reply = call(&mut wire, "PUT", "/v1/kv/k", never, r#"{"value":"v"}"#)?;
         assert_eq!(reply.status, 200, "the leader serves it");
         // A local read needs no leader.
         let read = "/v1/kv/none?consistency=local";
-        let reply = follower.call("GET", read, never, b"").expect("an answer");
+        let reply = call(&mut follower, "GET", read, never, "")?;
         assert_eq!(reply.problem(), failed(404, "key_not_found"));
+        Ok(())
     });
 }
 
@@ -607,24 +627,18 @@ fn the_dashboard_is_one_page_that_loads_nothing_from_elsewhere() {
 fn changes_of_keys_are_streamed_and_can_be_resumed_at_another_node() {
     let (cluster, node) = three_nodes(&[]);
     let client = cluster.client(node);
-    let set = |key: &str, value: &str| {
-        let body = json!({ "value": value });
-        let (status, _) =
-            client.call("PUT", &format!("/v1/kv/{key}"), Some(&body)).expect("an answer");
-        assert_eq!(status, 200);
-    };
     let connect = |node| wire_to(&cluster, node);
     let is = |event: &Value, key: &str| event["type"] == "set" && event["key"] == key;
     let watched = events(&mut connect(node), "/v1/watch", |event| {
         // The stream has begun, so it shows these writes.
         if event["type"] == "watching" {
-            set("config%2Fa", "1");
-            set("other", "1");
+            client.put_with_retry("config/a", "1");
+            client.put_with_retry("other", "1");
         }
         is(event, "config/a")
     });
     let path = format!("/v1/watch?prefix=config/&after={}", watched.last().expect("an id"));
-    set("config%2Fb", "2");
+    client.put_with_retry("config/b", "2");
     let later = events(&mut connect((node + 1) % 3), &path, |event| {
         assert!(!is(event, "other") && !is(event, "config/a"), "{event}");
         is(event, "config/b") && event["value"] == "2"
@@ -641,7 +655,7 @@ fn a_watch_at_a_node_that_is_cut_off_ends_so_that_the_client_asks_another_one() 
     cluster.kill((node + 1) % 3);
     cluster.kill((node + 2) % 3);
     // The last chunk of the stream is empty.
-    while wire.line().expect("the stream ends") != "0" {}
+    cluster.until(|| (wire.line().expect("the stream ends") == "0").then_some(()));
 }
 
 #[test]
@@ -674,31 +688,29 @@ fn events_are_streamed_and_can_be_resumed_after_any_event() {
 
 #[test]
 fn can_stop_needs_a_remaining_quorum_and_read_only_needs_data() {
-    with_stable_leader(&ClusterOptions::with_long_timeouts(), |cluster, leader| {
-        let (dead, asked) = ((leader + 1) % 3, cluster.client((leader + 2) % 3));
-        let ids = [leader, dead].map(|node| cluster.id(node).to_owned());
-        let wait = |node: &str, wanted: &dyn Fn(&Value) -> bool| {
-            let response = wait_until(PATIENCE, || {
-                let (_, response) = asked.call("GET", &format!("/v1/can-stop/{node}"), None)?;
-                wanted(&response).then_some(())
-            });
-            assert!(response.is_some(), "{node}: {:?}", asked.call("GET", "/v1/can-stop/n1", None));
-        };
-        let may =
-            |response: &Value| response["can_stop"] == true && response["because"] == json!([]);
-        wait(&ids[0], &may);
-        assert_eq!(asked.call("GET", "/v1/can-stop/n9", None).expect("an answer").0, 404);
-        for query in ["", "?max_lag=1MiB"] {
-            let path = format!("/read-only{query}");
-            wait_until(PATIENCE, || asked.probe(&path).then_some(())).expect("it has the data");
-        }
-        assert_eq!(asked.call("GET", "/read-only?max_lag=much", None).expect("an answer").0, 400);
-        cluster.kill(dead);
-        wait(&ids[0], &|response| {
-            let because = response["because"][0].as_str().unwrap_or_default();
-            response["can_stop"] == false && because.contains(&ids[1])
+    let (mut cluster, leader) = three_nodes(&[]);
+    let (dead, asked) = ((leader + 1) % 3, cluster.client((leader + 2) % 3));
+    let ids = [leader, dead].map(|node| cluster.id(node).to_owned());
+    let wait = |node: &str, wanted: &dyn Fn(&Value) -> bool| {
+        let response = wait_until(PATIENCE, || {
+            let (_, response) = asked.call("GET", &format!("/v1/can-stop/{node}"), None)?;
+            wanted(&response).then_some(())
         });
-        // A dead node can always stop.
-        wait(&ids[1], &may);
+        assert!(response.is_some(), "{node}: {:?}", asked.call("GET", "/v1/can-stop/n1", None));
+    };
+    let may = |response: &Value| response["can_stop"] == true && response["because"] == json!([]);
+    wait(&ids[0], &may);
+    assert_eq!(asked.call("GET", "/v1/can-stop/n9", None).expect("an answer").0, 404);
+    for query in ["", "?max_lag=1MiB"] {
+        let path = format!("/read-only{query}");
+        wait_until(PATIENCE, || asked.probe(&path).then_some(())).expect("it has the data");
+    }
+    assert_eq!(asked.call("GET", "/read-only?max_lag=much", None).expect("an answer").0, 400);
+    cluster.kill(dead);
+    wait(&ids[0], &|response| {
+        let because = response["because"][0].as_str().unwrap_or_default();
+        response["can_stop"] == false && because.contains(&ids[1])
     });
+    // A dead node can always stop.
+    wait(&ids[1], &may);
 }

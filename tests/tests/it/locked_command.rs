@@ -5,12 +5,11 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::Duration;
 
 use quorate_health::descendants;
-use quorate_tests::{Cluster, Daemon, PATIENCE, Witness, binary, skip, wait_until, watch};
+use quorate_tests::{Cluster, Daemon, PATIENCE, Witness, binary, skip, wait_until};
 
-use crate::common::{single_node, three_nodes};
+use crate::common::{ctl, single_node, three_nodes};
 
 /// A cluster of one node, and the address of its API.
 fn one_node() -> (Cluster, String) {
@@ -60,17 +59,25 @@ fn a_locked_command_outlives_its_node_and_is_stopped_with_its_lock_held() {
         file("end")
     );
     let api = cluster.api_address(asked).to_owned();
-    let arguments = ["--api", &api, "lock", "x", "--ttl", "3", "--", "sh", "-c", &script];
+    let arguments = ["--api", &api, "lock", "x", "--ttl", "18", "--", "sh", "-c", &script];
     let mut locked = start(&arguments, &directory.path().join("log"));
     let there = |name: &str| wait_until(PATIENCE, || Path::new(&file(name)).exists().then_some(()));
     assert!(there("runs").is_some(), "{}", locked.log());
 
     cluster.kill(asked);
     let client = cluster.client(other);
-    let is_held =
-        || client.call("GET", "/v1/locks/x", None).is_some_and(|(status, _)| status == 200);
-    // Longer than the TTL of the lock.
-    watch(Duration::from_secs(5), || assert!(locked.is_running(), "{}", locked.log()));
+    let lock = || client.call_with_retry("GET", "/v1/locks/x", None);
+    let is_held = || lock().0 == 200;
+    // The first extension may have been under way already. The second one came through another node.
+    for _ in 0..2 {
+        let mut remaining = u64::MAX;
+        cluster.until(|| {
+            assert!(locked.is_running(), "{}", locked.log());
+            let before = remaining;
+            remaining = lock().1["expires_in_ms"].as_u64().expect("the lock is held");
+            (remaining > before.saturating_add(1_000)).then_some(())
+        });
+    }
     assert!(!Path::new(&file("told")).exists() && is_held(), "{}", locked.log());
 
     locked.signal("TERM").expect("it runs");
@@ -87,6 +94,7 @@ fn a_locked_command_ends_with_everything_that_it_started() {
     let (mut cluster, api) = one_node();
     // Some programs make a process group or a session of their own.
     let deaf = "trap '' TERM; timeout 1000 sleep 1000 & setsid sleep 1000 & wait";
+    let mut killed = Vec::new();
     for (script, event, code) in [
         ("sleep 1000 & setsid sleep 1000 & exit 7", "the end of the command", Some(7)),
         ("timeout 1000 sleep 1000; exit 7", "TERM", Some(128 + 15)),
@@ -103,9 +111,11 @@ fn a_locked_command_ends_with_everything_that_it_started() {
         (deaf, "the loss of the lock", Some(1)),
     ] {
         let witness = Witness::new().expect("a pipe");
+        let expires = script == deaf;
         let script = format!("exec 3> {}; {script}", witness.path().display());
-        // After the SIGKILL the lock must expire.
-        let lock = ["--api", &api, "lock", "x", "--ttl", "3", "--wait", "60"];
+        // The others must release their lock, or the next one could not start.
+        let (name, ttl) = if expires { (event, "10") } else { ("x", "600") };
+        let lock = ["--api", &api, "lock", name, "--ttl", ttl];
         let arguments = [&lock[..], &["--", "sh", "-c", &script]].concat();
         let mut locked = start(&arguments, &witness.path().with_file_name("log"));
         assert!(witness.has_started(PATIENCE), "{event}: {}", locked.log());
@@ -127,7 +137,10 @@ fn a_locked_command_ends_with_everything_that_it_started() {
                 send("STOP", &matched);
                 send("KILL", &matched);
             }
-            "the loss of the lock" => cluster.kill(0),
+            "the loss of the lock" => {
+                assert_locks_expire(&api, &killed);
+                cluster.kill(0);
+            }
             _ => {}
         }
         assert!(witness.have_all_ended(PATIENCE), "{event}: {}", locked.log());
@@ -135,6 +148,14 @@ fn a_locked_command_ends_with_everything_that_it_started() {
         let _ = locked.signal("CONT");
         let status = locked.wait_exit(PATIENCE).expect("it ends");
         assert_eq!(status.code(), code, "{event}: {}", locked.log());
+        killed.extend(expires.then_some(name));
+    }
+}
+
+fn assert_locks_expire(api: &str, names: &[&str]) {
+    for name in names {
+        let (code, said) = ctl(&["--api", api, "lock", name, "--wait", "60", "--", "true"]);
+        assert_eq!(code, 0, "{name}: {said}");
     }
 }
 
@@ -143,11 +164,13 @@ fn a_locked_command_ends_with_everything_that_it_started() {
 fn a_signal_to_all_processes_reaches_a_command_once() {
     let (_cluster, api) = one_node();
     let directory = tempfile::tempdir().expect("a directory");
-    // It ends by itself, after a second signal would have arrived.
+    // After the file `$0` appears, it runs long enough for a second signal to arrive.
     let script = "trap 'echo told' TERM; echo ready; n=0
+        while ! test -e $0; do sleep 0.02 & wait; done
         while test $n -lt 50; do sleep 0.02 & wait; n=$((n+1)); done; exit 7";
     for command in [&["sh", "-c", script][..], &["setsid", "sh", "-c", script]] {
-        let arguments = [&["--api", &api, "lock", "x", "--"], command].concat();
+        let sent = directory.path().join(command[0]).with_extension("sent").display().to_string();
+        let arguments = [&["--api", &api, "lock", "x", "--"], command, &[&sent]].concat();
         let mut locked = start(&arguments, &directory.path().join(command[0]));
         let is_ready = || locked.log().contains("ready").then_some(());
         assert!(wait_until(PATIENCE, is_ready).is_some(), "{}", locked.log());
@@ -156,6 +179,7 @@ fn a_signal_to_all_processes_reaches_a_command_once() {
         let is_told = || locked.log().contains("told").then_some(());
         assert!(wait_until(PATIENCE, is_told).is_some(), "{}", locked.log());
         send("TERM", &[locked.pid(), supervisor]);
+        fs::write(&sent, "").expect("a file");
         let ended = locked.wait_exit(PATIENCE).and_then(|status| status.code());
         assert_eq!((ended, locked.log().matches("told").count()), (Some(7), 1), "{}", locked.log());
     }
@@ -223,7 +247,7 @@ fn a_command_that_lost_its_lock_has_failed_even_if_nobody_reads_messages() {
     let (reader, writer) = std::io::pipe().expect("a pipe");
     drop(reader);
     let mut quoratectl = Command::new(binary().with_file_name("quoratectl"));
-    quoratectl.args(["--api", &api, "lock", "x", "--ttl", "3", "--", "sh", "-c", &script]);
+    quoratectl.args(["--api", &api, "lock", "x", "--ttl", "30", "--", "sh", "-c", &script]);
     let mut locked = quoratectl.stderr(writer).spawn().expect("it starts");
     assert!(wait_until(PATIENCE, || runs.exists().then_some(())).is_some());
     cluster.kill(0);
@@ -249,7 +273,10 @@ fn a_command_of_another_user_is_named_if_it_cannot_be_stopped() {
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         command
     };
-    let quoratectl = binary().with_file_name("quoratectl").display().to_string();
+    // The build directory may be closed to other users.
+    let quoratectl = directory.path().join("quoratectl").display().to_string();
+    let built = binary().with_file_name("quoratectl");
+    assert!(Command::new("cp").arg(built).arg(&quoratectl).status().is_ok_and(|it| it.success()));
     let works = |arguments: &[&str]| {
         let ended = as_nobody(arguments).spawn().and_then(|it| it.wait_with_output());
         ended.is_ok_and(|it| it.status.success())

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use quorate_tests::{Client, Cluster, ClusterOptions, PATIENCE, wait_until};
+use quorate_tests::{Client, Cluster, ClusterOptions, PATIENCE, SetOnDrop, wait_until};
 use serde_json::{Value, json};
 
 use crate::common::{sigterm, three_nodes};
@@ -69,6 +69,7 @@ fn a_job_counts_under_its_lock_through_kills_of_all_nodes() {
         })
         .collect();
     let jobs: Vec<Job> = thread::scope(|scope| {
+        let stop_jobs = SetOnDrop(&stop);
         let run = |mut job: Job| {
             while !stop.load(Ordering::Relaxed) {
                 job.step();
@@ -89,7 +90,7 @@ fn a_job_counts_under_its_lock_through_kills_of_all_nodes() {
             cluster.kill(node);
             cluster.start_node(node).expect("the node restarts");
         }
-        stop.store(true, Ordering::Relaxed);
+        drop(stop_jobs);
         running.into_iter().map(|job| job.join().expect("the job did not panic")).collect()
     });
     let leader = cluster.ready();
@@ -117,8 +118,8 @@ fn an_owner_that_asks_again_gets_its_lock_for_the_time_that_it_asks_for() {
     let hour = 60 * 60 * 1_000;
     let acquire = |node: usize, hours: u64| {
         let body = json!({"owner": "job-7", "ttl_ms": hours * hour});
-        let answer = cluster.client(node % 3).call("POST", "/v1/locks/again/acquire", Some(&body));
-        let (_, answer) = answer?;
+        let client = cluster.client(node % 3);
+        let (_, answer) = client.call_with_retry("POST", "/v1/locks/again/acquire", Some(&body));
         Some((answer["lock_id"].as_u64()?, answer["expires_in_ms"].as_u64()?))
     };
     let has_format_4 = || {
@@ -139,14 +140,14 @@ fn an_owner_that_asks_again_gets_its_lock_for_the_time_that_it_asks_for() {
 #[test]
 fn a_stopping_node_tells_the_callers_that_wait_for_a_lock() {
     let (mut cluster, _) = three_nodes(&[]);
-    let acquire = |client: &Client| {
-        let body = json!({"ttl_ms": 60 * 60 * 1_000, "timeout_ms": 60_000});
+    let acquire = |client: &Client, owner: &str| {
+        let body = json!({"owner": owner, "ttl_ms": 60 * 60 * 1_000, "timeout_ms": 60_000});
         client.call("POST", "/v1/locks/l/acquire", Some(&body))
     };
     let other = cluster.client(0);
-    cluster.until(|| acquire(&other).filter(|(status, _)| *status == 200));
+    cluster.until(|| acquire(&other, "holder").filter(|(status, _)| *status == 200));
     let waiting = cluster.client(1).within(PATIENCE * 2);
-    let waiter = thread::spawn(move || acquire(&waiting));
+    let waiter = thread::spawn(move || acquire(&waiting, "waiter"));
     let until_waiting = |count: u64| {
         let waiters = || other.call("GET", "/v1/locks/l", None)?.1["waiters"].as_u64();
         wait_until(PATIENCE, || waiters().filter(|waiters| *waiters == count)).is_some()
@@ -164,11 +165,10 @@ fn a_stopping_node_tells_the_callers_that_wait_for_a_lock() {
 fn a_rolled_back_write_under_a_lost_lock_stays_listed() {
     let options = ClusterOptions { network: Some(2), ..ClusterOptions::default() };
     let mut cluster = Cluster::start(options).expect("processes start");
-    let ttl_ms = 60 * 60 * 1_000;
+    let request = json!({"owner": "writer", "ttl_ms": 60 * 60 * 1_000});
     let lock = cluster.until(|| {
         let client = cluster.client(cluster.wait_ready(PATIENCE)?);
-        client.call("POST", "/v1/locks/l/acquire", Some(&json!({"ttl_ms": ttl_ms})))?.1["lock_id"]
-            .as_u64()
+        client.call("POST", "/v1/locks/l/acquire", Some(&request))?.1["lock_id"].as_u64()
     });
     let write = json!({
         "conditions": [{"lock": "l", "fencing_token": lock}],

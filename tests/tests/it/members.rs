@@ -79,7 +79,7 @@ fn new_nodes_become_voters_and_a_learner_replaces_a_dead_voter() {
 /// A caller at a witness gets a lock, although the witness has no state of its own.
 fn a_witness_waits_at_the_leader(cluster: &Cluster, witness: usize) {
     let acquire = |node: usize, wait_ms: u64| {
-        let body = json!({"ttl_ms": 600_000, "timeout_ms": wait_ms});
+        let body = json!({"owner": cluster.id(node), "ttl_ms": 600_000, "timeout_ms": wait_ms});
         let client = cluster.client(node).within(PATIENCE);
         client.call("POST", "/v1/locks/w/acquire", Some(&body))
     };
@@ -89,7 +89,7 @@ fn a_witness_waits_at_the_leader(cluster: &Cluster, witness: usize) {
         let client = cluster.client(1);
         cluster
             .until(|| (client.call("GET", "/v1/locks/w", None)?.1["waiters"] == 1).then_some(()));
-        client.call("POST", "/v1/locks/w/release", Some(&json!({"lock_id": held})));
+        client.call_with_retry("POST", "/v1/locks/w/release", Some(&json!({"lock_id": held})));
         let (status, answer) = waits.join().expect("no panic").expect("the witness answers");
         assert!(status == 200 && answer["lock_id"].as_u64() > Some(held), "{answer}");
     });
@@ -145,7 +145,7 @@ fn two_data_nodes_and_a_witness_survive_a_kill_of_either_data_node() {
 
 #[test]
 fn an_operator_can_add_promote_and_remove_members() {
-    let options = ClusterOptions::with_long_timeouts().with_flags(&["--autopilot", "false"]);
+    let options = ClusterOptions::default().with_flags(&["--autopilot", "false"]);
     let cluster = with_stable_leader(&options, |cluster, leader| {
         // A leader accepts membership changes after its first commit.
         cluster.client(leader).put_with_retry("k", "kept");
@@ -156,31 +156,30 @@ fn an_operator_can_add_promote_and_remove_members() {
             |kind: &str| json!({ "node_id": "n4", "address": address, "port": port, "kind": kind });
         // Every node forwards the request.
         let client = cluster.client((leader + 1) % 3).within(Duration::from_secs(20));
-        let call = |method: &str, target: &str, body: &serde_json::Value| {
-            client.call(method, target, Some(body)).expect("an answer")
+        let post =
+            |target: &str, body: &serde_json::Value| client.try_call("POST", target, Some(body));
+        // Repeats a change while `guard` refuses it.
+        let post_when = |guard: &str, target: &str, body: &serde_json::Value| {
+            cluster.until(|| match post(target, body) {
+                Ok((_, problem)) if problem["guard"] == guard => None,
+                response => Some(response),
+            })
         };
         // The new node is not a member yet.
         let kind = wait_until(PATIENCE, || Some(member(&client, "n4")?["kind"].clone()));
         assert_eq!(kind, Some(serde_json::Value::Null), "{}", cluster.logs());
-        let (status, problem) = call("POST", "/v1/members", &body("voter"));
+        let (status, problem) = post("/v1/members", &body("voter"))?;
         assert_eq!((status, problem["code"].as_str()), (400, Some("bad_request")), "{problem}");
         assert!(problem["detail"].as_str().is_some_and(|it| it.contains("learner")), "{problem}");
-        let (status, problem) = call("POST", "/v1/members/n4/promote", &json!({}));
+        let (status, problem) = post("/v1/members/n4/promote", &json!({}))?;
         assert_eq!((status, problem["code"].as_str()), (404, Some("key_not_found")), "{problem}");
-        let added = cluster.until(|| {
-            let (status, answer) = call("POST", "/v1/members", &body("learner"));
-            // Until the new node is connected, its disk is unknown.
-            assert!(status == 200 || answer["guard"] == "connected", "{answer}");
-            (status == 200).then_some(answer)
-        });
+        // Until the new node is connected, its disk is unknown.
+        let (_, added) = post_when("connected", "/v1/members", &body("learner"))?;
         assert_eq!(added["members"].as_array().map(Vec::len), Some(4), "{added}");
-        cluster.until(|| {
-            let (status, problem) = call("POST", "/v1/members/n4/promote", &json!({}));
-            // The promotion is refused until the learner has caught up.
-            assert!(status == 200 || problem["guard"] == "caught_up", "{problem}");
-            (status == 200).then_some(())
-        });
+        let (status, promoted) = post_when("caught_up", "/v1/members/n4/promote", &json!({}))?;
+        assert_eq!(status, 200, "{promoted}");
         wait_for(cluster, node, &[("n4", "voter")]);
+        Ok(())
     });
     // The leader can remove itself.
     let leader = cluster.ready();

@@ -3,7 +3,7 @@
 use std::thread;
 use std::time::Duration;
 
-use quorate_tests::{Client, Cluster, ClusterOptions, now};
+use quorate_tests::{Client, Cluster, ClusterOptions};
 use serde_json::{Value, json};
 
 const WRITERS: usize = 8;
@@ -77,14 +77,12 @@ fn five_masters_are_equal_soon_after_a_partition() {
     });
     assert_eq!(visits(&east), Some(WRITES as u64));
     cluster.network().heal();
-    let healed = now();
     let all = before + 2 * WRITES as u64;
     for node in 0..5 {
         let client = cluster.client(node);
         let is_equal = || (visits(&client)? == all).then_some(());
         cluster.until(is_equal);
     }
-    println!("{all} writes: equal {:?} after healing", now() - healed);
 }
 
 #[test]
@@ -92,8 +90,7 @@ fn registers_and_sets_are_written_and_read_by_http() {
     let cluster = five_masters();
     let (first, last) = (cluster.client(0), cluster.client(4));
     let post = |path: &str, body: Value| {
-        let answer = first.call("POST", &format!("/v1/merged/{path}"), Some(&body));
-        answer.expect("an answer")
+        first.call_with_retry("POST", &format!("/v1/merged/{path}"), Some(&body))
     };
     for (path, body) in [
         ("register/cart", json!({ "value": "2 apples", "consistency": "strong" })),

@@ -1,18 +1,14 @@
 //! The alerting rules and the Grafana dashboard in `deploy/` fit the metrics of real nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::io::ErrorKind;
-use std::process::Command;
 
-use quorate_tests::{Authority, Certificates, Cluster, ClusterOptions, PATIENCE, skip, wait_until};
-use serde_json::{Value, json};
+use quorate_tests::{Authority, Certificates, Cluster, ClusterOptions, PATIENCE, wait_until};
+use serde_json::Value;
 
 use crate::common::ready_cluster;
 
-const RULES: &str = include_str!("../../../deploy/prometheus-alerts.yaml");
+pub(crate) const RULES: &str = include_str!("../../../deploy/prometheus-alerts.yaml");
 const DASHBOARD: &str = include_str!("../../../deploy/grafana-dashboard.json");
-const SCENARIOS: &str = include_str!("alert_scenarios.yaml");
 const TOKEN: &str = "token-of-the-clients";
 
 /// The words in the queries that are neither metrics nor functions.
@@ -45,32 +41,6 @@ fn queries_name_only_metrics_and_labels_that_nodes_export() {
     assert!(problems.is_empty(), "\n{}", problems.join("\n"));
 }
 
-#[test]
-fn promtool_accepts_all_queries_and_the_alerts_fire_when_they_should() {
-    // promtool checks queries only as part of a rule.
-    let rule = |(n, query): (usize, &Query)| json!({ "record": format!("query_{n}"), "expr": query.expr.replace("$__rate_interval", "1m") });
-    let rules: Vec<Value> = panels().iter().enumerate().map(rule).collect();
-    let dashboard = json!({ "groups": [{ "name": "dashboard", "rules": rules }] }).to_string();
-    let directory = tempfile::tempdir().unwrap();
-    let files = [
-        ("check", "alerts", RULES),
-        ("check", "dashboard", &dashboard),
-        ("test", "scenarios", SCENARIOS),
-    ];
-    for (command, name, text) in files {
-        let file = directory.path().join(name);
-        fs::write(&file, text).unwrap();
-        let output = match Command::new("promtool").args([command, "rules"]).arg(file).output() {
-            Err(error) if error.kind() == ErrorKind::NotFound => {
-                return skip("the syntax of alerts and dashboard", "promtool is not installed");
-            }
-            output => output.unwrap(),
-        };
-        let report = [output.stdout, output.stderr].concat();
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&report));
-    }
-}
-
 fn list(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().into_iter().flatten()
 }
@@ -83,7 +53,7 @@ fn alerts() -> Vec<Query> {
     some(rules.map(query))
 }
 
-fn panels() -> Vec<Query> {
+pub(crate) fn panels() -> Vec<Query> {
     let file: Value = serde_json::from_str(DASHBOARD).expect("it is JSON");
     // A collapsed row contains its panels.
     let panels = list(&file["panels"]).flat_map(|panel| list(&panel["panels"]).chain([panel]));
@@ -163,8 +133,8 @@ impl Exported {
 }
 
 /// The names in a Prometheus query.
-struct Query {
-    expr: String,
+pub(crate) struct Query {
+    pub(crate) expr: String,
     /// Each metric, with the text between its braces.
     selectors: Vec<(String, String)>,
     /// The labels by which it groups or joins, and those in its legend or message.

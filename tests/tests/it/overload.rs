@@ -31,11 +31,14 @@ fn with_small_limits() -> (Cluster, tempfile::TempDir) {
     (one_node_with(options), directory)
 }
 
-/// Up to `count` idle connections, fewer if the kernel accepts no more.
-fn silent(address: &str, count: usize) -> Vec<TcpStream> {
+/// Idle connections: more than the node has files, and up to 200 if the kernel accepts them.
+fn silent(address: &str) -> Vec<TcpStream> {
     let address = address.parse().expect("an address");
-    let connect = || TcpStream::connect_timeout(&address, Duration::from_secs(1)).ok();
-    std::iter::from_fn(connect).take(count).collect()
+    let connect = |timeout| TcpStream::connect_timeout(&address, timeout);
+    let mut storm: Vec<TcpStream> =
+        (0..=128).map(|_| connect(PATIENCE).expect("the kernel accepts it")).collect();
+    storm.extend((storm.len()..200).map_while(|_| connect(Duration::from_secs(1)).ok()));
+    storm
 }
 
 /// Writes enough data for several new journal segments.
@@ -52,8 +55,7 @@ fn too_many_api_connections_leave_files_for_the_journal() {
     let (mut cluster, _directory) = with_small_limits();
     let mut wire = RawHttp::connect(cluster.api_address(0)).expect("the node listens");
     assert_eq!(wire.call("GET", "/livez", "", b"").expect("an answer").status, 200);
-    let storm = silent(cluster.api_address(0), 200);
-    assert!(storm.len() > 128, "{}", storm.len());
+    let storm = silent(cluster.api_address(0));
     change_segments(&mut wire);
     assert!(cluster.daemon(0).expect("the node was started").is_running(), "{}", cluster.logs());
     drop(storm);
@@ -66,8 +68,7 @@ fn too_many_cluster_connections_leave_files_for_the_journal() {
     let (mut cluster, _directory) = with_small_limits();
     let mut wire = RawHttp::connect(cluster.api_address(0)).expect("the node listens");
     assert_eq!(wire.call("GET", "/livez", "", b"").expect("an answer").status, 200);
-    let storm = silent(cluster.cluster_address(0), 200);
-    assert!(storm.len() > 128, "{}", storm.len());
+    let _storm = silent(cluster.cluster_address(0));
     change_segments(&mut wire);
     assert!(cluster.daemon(0).expect("the node was started").is_running(), "{}", cluster.logs());
 }

@@ -1,16 +1,16 @@
 //! Clusters of real processes: failover, configuration errors, wrong clusters, damaged data.
 
 use std::fs;
-use std::io::Write as _;
+use std::io::{ErrorKind, Write as _};
 use std::net::{TcpListener, TcpStream, UdpSocket};
 use std::os::unix::net::UnixDatagram;
 use std::time::Duration;
 
 use quorate_tests::{
     Client, Cluster, ClusterOptions, DatagramFaults, Load, Outcome, PATIENCE, free_port, now,
-    run_to_end, skip, wait_until, with_stable_leader,
+    run_to_end, wait_until, with_stable_leader,
 };
-use quorate_tokio::StopSignals;
+use quorate_tokio::Resolver;
 
 use crate::common::{exit_of, finish, member, prepared, ready_cluster, single_node, three_nodes};
 
@@ -244,12 +244,11 @@ fn wrong_configuration_is_refused_with_the_fix() {
         assert_refused(flags, variables, 64, "or leave the option out");
     }
 
-    assert_refused(
-        &["--data-dir", "none", "--seeds", "_quorate._tcp.example"],
-        &[],
-        64,
-        "feature `srv`, or write host:port",
-    );
+    // With the feature, the node would ask the machine's name server.
+    if !Resolver::knows_srv() {
+        let flags = ["--data-dir", "none", "--seeds", "_quorate._tcp.example"];
+        assert_refused(&flags, &[], 64, "feature `srv`, or write host:port");
+    }
     assert_refused(&["--bind", "0.0.0.0:7946"], &[], 64, "--insecure-cluster");
     assert_refused(&["--bind", "0.0.0.0:7946", "--insecure-cluster"], &[], 64, "--advertise");
 }
@@ -395,9 +394,9 @@ fn a_damaged_journal_without_replicas_is_refused_and_not_changed() {
 
 #[test]
 fn the_http_api_answers_as_documented() {
-    with_stable_leader(&ClusterOptions::with_long_timeouts(), |cluster, leader| {
+    with_stable_leader(&ClusterOptions::default(), |cluster, leader| {
         let client = cluster.client(leader);
-        let get = |path: &str| client.call("GET", path, None).expect("an answer");
+        let get = |path: &str| client.call_with_retry("GET", path, None);
         for n in 0..3 {
             client.put_with_retry(&format!("p/{n}"), "v");
         }
@@ -409,10 +408,11 @@ fn the_http_api_answers_as_documented() {
         let (status, absent) = get("/v1/kv/none");
         assert_eq!((status, absent["code"].as_str()), (404, Some("key_not_found")));
         assert_eq!(absent["outcome"], "failed");
+        client.still_leads()?;
         assert_eq!(absent["meta"]["leader"], cluster.id(leader));
         // Binary values are base64 in requests and answers.
         let body = serde_json::json!({ "value": "/w==", "encoding": "base64" });
-        let (_, written) = client.call("PUT", "/v1/kv/binary", Some(&body)).expect("an answer");
+        let (_, written) = client.try_call("PUT", "/v1/kv/binary", Some(&body))?;
         assert_eq!((&written["version"], written["reached"].as_str()), (&1.into(), Some("quorum")));
         assert!(written["copies"].as_u64() >= Some(2), "{written}");
         let (_, item) = get("/v1/kv/binary");
@@ -441,23 +441,29 @@ fn the_http_api_answers_as_documented() {
         assert_eq!((response["state"].as_str(), &response["reached"]), (Some("lost"), &().into()));
         assert_eq!(get("/v1/writes/x").0, 400);
         let body = serde_json::json!({ "value": "s", "consistency": "eventual" });
-        let (status, written) = client.call("PUT", "/v1/kv/e", Some(&body)).expect("an answer");
+        let (status, written) = client.try_call("PUT", "/v1/kv/e", Some(&body))?;
         // The disk of the leader is enough, but the two followers may be faster.
         let is_confirmed = matches!(written["reached"].as_str(), Some("eventual" | "quorum"));
         assert!(status == 200 && is_confirmed && written["acked"][0].is_string(), "{written}");
         let bad = serde_json::json!({ "value": "?", "encoding": "base64" });
-        assert_eq!(client.call("PUT", "/v1/kv/binary", Some(&bad)).expect("an answer").0, 400);
+        assert_eq!(client.try_call("PUT", "/v1/kv/binary", Some(&bad))?.0, 400);
         // `null` stands for an absent key, as expected and as new value.
-        assert_eq!(client.compare_and_swap("once", None, Some("x")).ok(), Some(true));
-        assert_eq!(client.compare_and_swap("once", None, Some("y")).ok(), Some(false));
-        assert_eq!(client.compare_and_swap("once", Some("x"), None).ok(), Some(true));
+        for (expected, value, swapped) in
+            [(None, Some("x"), true), (None, Some("y"), false), (Some("x"), None, true)]
+        {
+            let body = serde_json::json!({ "expected": expected, "value": value });
+            let (_, response) = client.try_call("POST", "/v1/kv/once/cas", Some(&body))?;
+            assert_eq!(response["swapped"], swapped, "{body}: {response}");
+        }
         assert_eq!(client.get_with_retry("once"), None);
         // Every node forwards requests, unless the client forbids it.
         let other = cluster.client((leader + 1) % 3);
-        assert_eq!(other.get("p/0").ok().flatten().map(|item| item.value).as_deref(), Some("v"));
-        let strict = other.with_header("quorate-forward", "never");
-        assert_eq!(strict.put("p/0", "w").code(), Some("not_here"));
-        assert_eq!(client.get("p/0").ok().flatten().map(|item| item.version), Some(1));
+        let before = other.get_with_retry("p/0").expect("the key exists");
+        assert_eq!(before.value, "v");
+        let refused = other.with_header("quorate-forward", "never").put("p/0", "w");
+        client.still_leads()?;
+        assert_eq!(refused.code(), Some("not_here"));
+        assert_eq!(client.get_with_retry("p/0"), Some(before));
         // Cluster state, members and metrics.
         let info = cluster.until(|| {
             let (_, info) = get("/v1/cluster");
@@ -473,6 +479,9 @@ fn the_http_api_answers_as_documented() {
         });
         assert!(states.is_some(), "{}", get("/v1/members").1);
         let (_, metrics) = get("/metrics");
+        let follower_claims_to_lead = cluster.client((leader + 1) % 3).probe("/leader");
+        client.still_leads()?;
+        assert!(!follower_claims_to_lead);
         let metrics = metrics.as_str().expect("text");
         assert!(metrics.contains("\nquorate_is_leader 1\n"), "{metrics}");
         let itself = format!("\nquorate_node_info{{node=\"{}\",", cluster.id(leader));
@@ -485,19 +494,16 @@ fn the_http_api_answers_as_documented() {
             names.sort_unstable();
             assert!(names.windows(2).all(|pair| pair[0] != pair[1]), "{series}");
         }
-        assert!(client.probe("/leader") && !cluster.client((leader + 1) % 3).probe("/leader"));
+        Ok(())
     });
 }
 
 #[test]
 fn a_node_stops_in_order_after_sigterm_and_after_its_terminal_is_closed() {
-    let (mut cluster, leader) = three_nodes(&[]);
-    // A program that was started with `nohup` keeps running without its terminal.
-    let is_kept = StopSignals::ignores_hangup();
-    if is_kept {
-        skip("stops_after_its_terminal_is_closed", "these tests run under `nohup`");
-    }
-    for signal in if is_kept { &["TERM"][..] } else { &["TERM", "HUP"] } {
+    // The tests may run under `nohup`, and then a node would inherit that it ignores the signal.
+    let launcher = ["env", "--default-signal=HUP"].map(str::to_owned).into();
+    let (mut cluster, leader) = ready_cluster(ClusterOptions { launcher, ..Default::default() });
+    for signal in ["TERM", "HUP"] {
         stops_in_order(&mut cluster, leader, signal);
     }
 }
@@ -550,8 +556,11 @@ fn systemd_hears_whether_a_node_is_ready_alive_and_stopping() {
         let mut bytes = [0; 4_096];
         let mut heard = Vec::new();
         loop {
-            let length =
-                systemd.recv(&mut bytes).unwrap_or_else(|_| panic!("no {wanted}: {heard:?}"));
+            let length = match systemd.recv(&mut bytes) {
+                // A pause of this process interrupts a wait that has a timeout.
+                Err(error) if error.kind() == ErrorKind::Interrupted => continue,
+                received => received.unwrap_or_else(|_| panic!("no {wanted}: {heard:?}")),
+            };
             let text = String::from_utf8_lossy(&bytes[..length]).into_owned();
             heard.extend(text.lines().map(str::to_owned));
             if heard.iter().any(|line| line == wanted) {

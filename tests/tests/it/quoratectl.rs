@@ -118,28 +118,39 @@ impl Fault {
     }
 }
 
-/// In each fault, and at each node that answers: `status` says `DOWN` exactly while writes fail there, it names
-/// each node that this one does not reach, or at which writes fail, and those that do not reach each other, and
-/// its words, exit code and JSON agree.
 #[test]
-fn status_tells_the_truth_in_each_fault() {
-    let options = ClusterOptions { network: Some(1), ..ClusterOptions::default() };
-    let mut cluster = Cluster::start(options).expect("processes start");
-    let faults = [
-        Fault::Killed(1),
-        Fault::Killed(0),
-        Fault::Stopped(1),
-        Fault::Stopped(0),
-        Fault::Hang(&[1]),
-        Fault::Hang(&[0]),
-        Fault::Hang(&[1, 2]),
+fn status_tells_the_truth_when_a_node_is_gone() {
+    check_status_in(&[Fault::Killed(1), Fault::Killed(0), Fault::Stopped(1), Fault::Stopped(0)]);
+}
+
+#[test]
+fn status_tells_the_truth_when_nodes_hang() {
+    check_status_in(&[Fault::Hang(&[1]), Fault::Hang(&[0]), Fault::Hang(&[1, 2])]);
+}
+
+#[test]
+fn status_tells_the_truth_when_nodes_are_isolated() {
+    check_status_in(&[
         Fault::Apart(&[&[0], &[1, 2]]),
         Fault::Apart(&[&[1], &[0, 2]]),
-        Fault::Apart(&[&[0], &[1]]),
-        Fault::Apart(&[&[1], &[2]]),
         Fault::Apart(&[&[0], &[1], &[2]]),
-    ];
-    for fault in faults {
+    ]);
+}
+
+#[test]
+fn status_tells_the_truth_when_one_link_is_down() {
+    check_status_in(&[Fault::Apart(&[&[0], &[1]]), Fault::Apart(&[&[1], &[2]])]);
+}
+
+/// Checks `status` in each fault, at each node that answers.
+///
+/// It must say `DOWN` exactly while writes fail there. It must name each node that this one does not
+/// reach, or at which writes fail, and those that do not reach each other. Its words, exit code and
+/// JSON must agree.
+fn check_status_in(faults: &[Fault]) {
+    let options = ClusterOptions { network: Some(1), ..ClusterOptions::default() };
+    let mut cluster = Cluster::start(options).expect("processes start");
+    for &fault in faults {
         for node in 0..3 {
             wait_until(PATIENCE, || (judged(&cluster, node).0 == "OK").then_some(()))
                 .unwrap_or_else(|| panic!("before {fault:?}: {}", judged(&cluster, node).1));

@@ -80,7 +80,7 @@ fn every_node_tells_which_certificates_expire_soon() {
     let authority = Authority::create();
     let hour = Duration::from_secs(3_600);
     let now = std::time::UNIX_EPOCH.elapsed().expect("the clock is right");
-    let files = authority.issue_for(directory.path(), now - hour, now + hour / 60);
+    let files = authority.issue_for(directory.path(), now - 60 * hour, now + hour);
     let flags = configure(directory.path(), &files);
     let options = ClusterOptions { flags, ..ClusterOptions::default() };
     let (cluster, _) = ready_cluster(options);

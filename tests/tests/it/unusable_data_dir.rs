@@ -1,11 +1,10 @@
 //! A node that cannot use its data directory names the path, harms nothing, and starts once the cause is gone.
 
 use std::fs;
-use std::os::unix::fs::{PermissionsExt as _, chown};
-use std::path::PathBuf;
+use std::os::unix::fs::chown;
 use std::process::Command;
 
-use quorate_tests::{ClusterOptions, PATIENCE, SmallDisk, binary, skip};
+use quorate_tests::{ClusterOptions, PATIENCE, SmallDisk, skip};
 
 use crate::common::prepared;
 
@@ -49,18 +48,8 @@ impl Trouble {
 /// A user other than the one of this test.
 const NOBODY: u32 = 65_534;
 
-/// A program that runs `quorated` without the right of root to use the files of others.
-fn without_privileges(directory: &std::path::Path) -> PathBuf {
-    let path = directory.join("quorated");
-    let program = binary();
-    let text = format!(
-        "#!/bin/sh\nexec setpriv --bounding-set=-all --inh-caps=-all {} \"$@\"\n",
-        program.display()
-    );
-    fs::write(&path, text).expect("a file");
-    fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).expect("it is ours");
-    path
-}
+/// Runs `quorated` without the right of root to use the files of others.
+const WITHOUT_PRIVILEGES: [&str; 3] = ["setpriv", "--bounding-set=-all", "--inh-caps=-all"];
 
 #[test]
 fn a_node_names_the_path_that_it_cannot_use_and_starts_later() {
@@ -86,8 +75,8 @@ fn a_node_names_the_path_that_it_cannot_use_and_starts_later() {
         }
         let data = base.join("data");
 
-        let mut cluster = prepared(ClusterOptions::of(1));
-        cluster.install(Some(without_privileges(directory.path())));
+        let launcher = WITHOUT_PRIVILEGES.map(str::to_owned).into();
+        let mut cluster = prepared(ClusterOptions { launcher, ..ClusterOptions::of(1) });
         let flags = ["--data-dir".to_owned(), data.display().to_string()];
         let is_new =
             matches!(trouble, Trouble::Full | Trouble::NotMounted | Trouble::FileInItsPlace);

@@ -158,10 +158,8 @@ pub(crate) fn run_with_stuck_program(seed: u64) {
     assert_eq!(world.acting(), Some(1), "P5: the primary");
 }
 
-/// Runs `seeds`, or as many as the environment variable `SEEDS` says.
-fn check(seeds: Range<u64>, run: fn(u64)) {
-    let count = std::env::var("SEEDS").ok().and_then(|seeds| seeds.parse().ok());
-    for seed in count.map_or(seeds, |count| 0..count) {
+fn check(all: Range<u64>, run: fn(u64)) {
+    for seed in quorate_testnet::seeds(all.end - all.start).map(|offset| all.start + offset) {
         assert_eq!(catch_violation(|| run(seed)), Ok(()), "seed {seed}");
     }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use quorate_core::{ClusterId, Rng};
 use quorate_membership::{Config, Event, Input, State, Tags};
+use quorate_testnet::seeds;
 
 use crate::net::{LinkQuality, Net, address_of, id};
 
@@ -97,7 +98,7 @@ fn fault(net: &mut Net, rng: &mut Rng, count: usize) {
 /// All invariants share the same runs. Each test checks for violations of its own invariant.
 fn assert_never_broken(invariant: &str) {
     static RUNS: OnceLock<Vec<Result<EventCounts, String>>> = OnceLock::new();
-    let runs = RUNS.get_or_init(|| (0..SEEDS).map(random_faults).collect());
+    let runs = RUNS.get_or_init(|| seeds(SEEDS).map(random_faults).collect());
     let broken: Vec<_> = runs.iter().filter_map(|run| run.as_ref().err()).collect();
     let of_this = |what: &&&String| what.contains(&format!(" {invariant}: "));
     assert_eq!(broken.iter().find(of_this), None);
@@ -303,7 +304,7 @@ fn known_after(net: &mut Net, wanted: impl Fn(State) -> bool) -> Duration {
 
 #[test]
 fn m7_no_false_death_with_ten_percent_loss_and_short_pauses() {
-    for seed in 0..12 {
+    for seed in seeds(12) {
         let count = [2, 3, 5, 10, 20, 30][seed as usize % 6];
         let mut net = Net::joined(seed, LinkQuality::LOSSY, Config::lan(), count);
         net.no_false_deaths = true;
@@ -340,7 +341,7 @@ pub(crate) fn isolated_node(seed: u64) -> Result<(), String> {
 
 #[test]
 fn m7_an_isolated_node_declares_no_deaths() {
-    for seed in 0..20 {
+    for seed in seeds(20) {
         isolated_node(seed).unwrap();
     }
 }
@@ -348,7 +349,7 @@ fn m7_an_isolated_node_declares_no_deaths() {
 #[test]
 fn m8_views_converge_after_a_partition() {
     assert_never_broken("M8");
-    for seed in 0..20 {
+    for seed in seeds(20) {
         let count = [3, 4, 10, 20][seed as usize % 4];
         let mut net = Net::joined(seed, LinkQuality::GOOD, Config::lan(), count);
         net.split(|index| (index % 2) as u32);
@@ -404,7 +405,7 @@ pub(crate) fn without_seeds(seed: u64) -> Result<(), String> {
 
 #[test]
 fn m9_partitions_without_a_seed_merge() {
-    for seed in 0..25 {
+    for seed in seeds(25) {
         without_seeds(seed).unwrap();
     }
 }
@@ -435,7 +436,7 @@ pub(crate) fn leave_under_loss(seed: u64) -> Result<(), String> {
 
 #[test]
 fn all_members_know_a_leave_before_the_process_ends() {
-    for seed in 0..20 {
+    for seed in seeds(20) {
         leave_under_loss(seed).unwrap();
     }
 }

@@ -3,6 +3,7 @@
 use std::panic::catch_unwind;
 
 use quorate_core::{Rng, choose_mutant, mutant_reached};
+use quorate_testnet::seeds;
 
 use crate::cluster::{Cluster, Faults};
 
@@ -27,7 +28,7 @@ const fn old_copies(rng: &mut Rng) -> Faults {
 #[test]
 fn g2_a_master_has_what_it_claims_to_have_although_messages_are_lost() {
     let faults = Faults { cut: 10_000, drop: 20_000, ..Faults::default() };
-    for seed in 0..100 {
+    for seed in seeds(100) {
         println!("seed {seed}");
         run(seed, |_| faults);
     }
@@ -36,20 +37,24 @@ fn g2_a_master_has_what_it_claims_to_have_although_messages_are_lost() {
 #[test]
 fn g3_all_masters_are_equal_after_the_last_fault() {
     let (mut confirmed, mut conflicts) = (0, 0);
-    for seed in 0..300 {
+    let runs = seeds(300).count();
+    for seed in seeds(300) {
         println!("seed {seed}");
         let cluster = run(seed, Faults::mixed);
         confirmed += cluster.confirmed.len();
         conflicts += cluster.conflicts.len();
     }
     println!("{confirmed} confirmed writes, {conflicts} conflicts");
-    assert!(confirmed > 20_000 && conflicts > 1_000, "the runs do too little");
+    assert!(
+        confirmed * 300 > runs * 20_000 && conflicts * 300 > runs * 1_000,
+        "the runs do too little"
+    );
 }
 
 #[test]
 fn g4_a_confirmed_write_survives_crashes_and_lost_disks() {
     let faults = Faults { cut: 5_000, crash: 8_000, wipe: 6_000, ..Faults::default() };
-    for seed in 0..100 {
+    for seed in seeds(100) {
         println!("seed {seed}");
         run(seed, |_| faults);
     }
@@ -59,7 +64,7 @@ fn g4_a_confirmed_write_survives_crashes_and_lost_disks() {
 fn g4_a_damaged_journal_loses_no_readable_write() {
     let faults =
         Faults { cut: 10_000, crash: 2_000, drop: 5_000, damage: 4_000, ..Faults::default() };
-    for seed in 0..100 {
+    for seed in seeds(100) {
         println!("seed {seed}");
         run(seed, |_| faults);
     }
@@ -78,7 +83,7 @@ fn g6_a_forgotten_deletion_holds_against_old_copies_of_disks() {
 
 #[test]
 fn g3_masters_of_two_releases_are_equal_after_the_last_fault() {
-    for seed in 0..100 {
+    for seed in seeds(100) {
         println!("seed {seed}");
         let mut cluster = Cluster::new(seed, 4, old_copies(&mut Rng::stream(seed, "faults")));
         cluster.nodes[..2].iter_mut().for_each(|node| node.is_released = true);

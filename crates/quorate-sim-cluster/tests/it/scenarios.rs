@@ -1,13 +1,14 @@
-//! Runs each named scenario with several seeds; `SEEDS` sets their number.
+//! Runs each named scenario with several seeds.
 
 use quorate_sim_cluster::{KvOperation, Outcome, Profile, Scenario, scenarios};
 use quorate_sim_engine::{FaultKind, Plan};
+use quorate_testnet::seeds;
 
 fn shows_what_it_must(name: &str) {
     let scenario = Scenario::named(name).expect("it is listed");
     // One run of these takes seconds; `cargo xtask campaign scenarios` gives them 20 seeds, too.
-    let seeds = if ["leader-crash", "geo"].contains(&name) { 4 } else { 20 };
-    for seed in 0..std::env::var("SEEDS").map_or(seeds, |seeds| seeds.parse().expect("a number")) {
+    let count = if ["leader-crash", "geo"].contains(&name) { 4 } else { 20 };
+    for seed in seeds(count) {
         if let Err(error) = scenario.try_out(seed, scenario.nodes) {
             panic!("{name}, seed {seed}: {error}");
         }

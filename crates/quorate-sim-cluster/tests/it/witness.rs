@@ -18,7 +18,7 @@ fn writes_continue_without_either_data_node() {
     profile.swarm.nodes = (3, 3);
     profile.witnesses = 1_000_000;
     let mut led = [0, 0];
-    for seed in 0..24 {
+    for seed in quorate_testnet::seeds(24) {
         let mut plan = profile.plan(seed);
         let mut rng = Rng::stream(seed, "who goes");
         plan.calm_at = 80 * SECOND;

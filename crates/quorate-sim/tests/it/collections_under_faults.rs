@@ -1,6 +1,7 @@
-//! Updates, mirrors and registrations under random faults, over both links. `SEEDS` sets the number of runs.
+//! Updates, mirrors and registrations under random faults, over both links.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::time::Duration;
 
 use quorate::{Config, ErrorKind};
@@ -8,6 +9,7 @@ use quorate_core::{choose_mutant, chosen_mutant, entropy};
 use quorate_dist_state::running::{Link, State};
 use quorate_sim::service::Me;
 use quorate_sim::{Hunt, service};
+use quorate_testnet::seeds;
 use tokio::time::{Instant, sleep};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -91,7 +93,7 @@ async fn work(me: &Me<Reports>, state: State<impl Link>) -> anyhow::Result<()> {
     }
 }
 
-fn hunt(is_remote: bool, seeds: u64) -> Hunt<()> {
+fn hunt(is_remote: bool, seeds: Range<u64>) -> Hunt<()> {
     let process = move |me: Me<Reports>| async move {
         let node = me.node(Config::builder().enable_state().build()?).await?;
         match is_remote {
@@ -115,14 +117,11 @@ fn hunt(is_remote: bool, seeds: u64) -> Hunt<()> {
             [(0, 1), (0, 2), (1, 2)].into_iter().any(|(a, b)| knows(a, b) && knows(b, a))
         })
         .minimise_runs(if chosen_mutant().is_some() { 0 } else { 1_000 })
-        .seeds(0..seeds)
+        .seeds(seeds)
 }
 
 fn check(is_remote: bool) {
-    let held = hunt(
-        is_remote,
-        std::env::var("SEEDS").map_or(40, |seeds| seeds.parse().expect("a number")),
-    );
+    let held = hunt(is_remote, seeds(40));
     println!("{held}");
     assert!(held.found.is_none(), "{held}");
 }
@@ -130,8 +129,12 @@ fn check(is_remote: bool) {
 #[test]
 fn the_promises_hold_in_a_node() {
     check(false);
+}
+
+#[test]
+fn a_retry_without_a_session_is_found() {
     choose_mutant(Some("retry-without-session"));
-    let found = hunt(false, 1_000).found.expect("the seeded bug is found");
+    let found = hunt(false, 0..1_000).found.expect("the seeded bug is found");
     assert_eq!(found.small.violation.invariant, "no update is applied twice");
 }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 use quorate::{Config, Node};
 use quorate_sim::service::Me;
 use quorate_sim::{Hunt, service};
+use quorate_testnet::seeds;
 use tokio::time::sleep;
 
 #[path = "../../../../examples/examples/nightly_job.rs"]
@@ -39,7 +40,9 @@ where
             run(node).await
         }
     };
-    service(3, bool::default, process).finally("it works", |is_written| *is_written).seeds(0..40)
+    service(3, bool::default, process)
+        .finally("it works", |is_written| *is_written)
+        .seeds(seeds(40))
 }
 
 #[test]
@@ -89,6 +92,6 @@ fn no_taken_order_is_lost() {
     let hunt = service(3, Orders::default, process)
         .always("no taken order is lost", |orders| orders.lost == 0)
         .finally("orders are taken", |orders| orders.taken > 0)
-        .seeds(0..40);
+        .seeds(seeds(40));
     assert!(hunt.found.is_none(), "{hunt}");
 }

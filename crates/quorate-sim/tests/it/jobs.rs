@@ -7,6 +7,7 @@ use quorate::jobs::{Missed, Run};
 use quorate::{Config, LockService, State};
 use quorate_sim::service::{Me, Outside, Simulation};
 use quorate_sim::{Plan, service};
+use quorate_testnet::seeds;
 use tokio::time::sleep;
 
 use crate::scene::{
@@ -156,10 +157,6 @@ fn payrolls() -> Simulation<Months> {
     })
     .always("no finished step is repeated", |months| months.repeated == 0)
     .finally("the job runs", |months| months.paid.len() > 2)
-}
-
-fn seeds(default: u64) -> std::ops::Range<u64> {
-    0..std::env::var("SEEDS").map_or(default, |seeds| seeds.parse().expect("a number"))
 }
 
 #[test]

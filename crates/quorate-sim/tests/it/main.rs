@@ -2,6 +2,10 @@
 #![cfg(feature = "service")]
 #![allow(clippy::print_stdout, reason = "the examples print, and a failed test shows its runs")]
 
+// The example `shop` imports `quorate_kubernetes::KubernetesLocks`; see the module `shop`.
+#[cfg(feature = "axum")]
+extern crate self as quorate_kubernetes;
+
 mod cancellation;
 mod collections;
 mod collections_under_faults;
@@ -34,6 +38,8 @@ use std::time::Duration;
 
 use quorate_sim::service::Outside;
 use quorate_sim::{FaultKind, Found, Plan, service};
+#[cfg(feature = "axum")]
+use shop::KubernetesLocks;
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, timeout};
 

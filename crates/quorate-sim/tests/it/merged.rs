@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 use std::cell::Cell;
+use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -15,6 +16,7 @@ use quorate_multi_master::{
 };
 use quorate_sim::machine::{self, Actions, Ask, MachineEvent, MachineWorld, Start};
 use quorate_sim::{Hunt, Seat, Swarm, hunt};
+use quorate_testnet::seeds;
 
 const SECOND: u64 = 1_000_000_000;
 const HOUR: u64 = 3_600_000_000;
@@ -166,21 +168,21 @@ fn world() -> MachineWorld<Journaled> {
         })
 }
 
-fn seeds(count: u64) -> Hunt<Ask> {
+fn simulate(seeds: Range<u64>) -> Hunt<Ask> {
     let swarm = Swarm { calm_at: (5 * SECOND, 20 * SECOND), ..Swarm::default() };
-    hunt(machine::plans(&swarm, 0..count), |_| world())
+    hunt(machine::plans(&swarm, seeds), |_| world())
 }
 
 #[test]
 fn masters_converge_under_the_faults_of_the_engine() {
-    let hunt = seeds(200);
+    let hunt = simulate(seeds(200));
     assert!(hunt.found.is_none(), "{hunt}");
 }
 
 #[test]
 fn a_seeded_bug_is_found() {
     choose_mutant(Some("merged-gap-raises-seen"));
-    let found = seeds(200).found;
+    let found = simulate(0..200).found;
     choose_mutant(None);
     assert!(found.is_some(), "the engine does not find the seeded bug");
 }

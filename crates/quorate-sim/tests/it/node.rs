@@ -5,6 +5,7 @@ use std::time::Duration;
 use quorate::{Applied, Config, StateMachine};
 use quorate_sim::service;
 use quorate_sim::service::{Me, Simulation};
+use quorate_testnet::seeds;
 use serde::{Deserialize, Serialize};
 
 #[path = "../../../../examples/simulator/examples/address_given_twice.rs"]
@@ -16,34 +17,55 @@ mod late_payment;
 #[path = "../../../../examples/simulator/examples/stale_controller.rs"]
 mod stale_controller;
 
-/// The bug is found, and the fix holds.
-fn check<S: std::fmt::Debug + 'static>(simulation: impl Fn(bool) -> Simulation<S>) {
+fn assert_bug_is_found<S: std::fmt::Debug + 'static>(simulation: impl Fn(bool) -> Simulation<S>) {
     let found = simulation(false).minimise_runs(10).seeds(0..1_000);
     assert!(found.found.is_some(), "{found}");
     println!("{found}");
-    let seeds = std::env::var("SEEDS").map_or(25, |seeds| seeds.parse().expect("a number"));
-    let held = simulation(true).seeds(0..seeds);
+}
+
+fn assert_fix_holds<S: std::fmt::Debug + 'static>(simulation: impl Fn(bool) -> Simulation<S>) {
+    let held = simulation(true).seeds(seeds(25));
     assert!(held.found.is_none(), "{held}");
 }
 
 #[test]
 fn an_address_that_was_given_twice_is_found() {
-    check(address_given_twice::simulation);
+    assert_bug_is_found(address_given_twice::simulation);
+}
+
+#[test]
+fn the_fix_of_address_given_twice_holds() {
+    assert_fix_holds(address_given_twice::simulation);
 }
 
 #[test]
 fn a_job_that_ran_twice_is_found() {
-    check(job_run_twice::simulation);
+    assert_bug_is_found(job_run_twice::simulation);
+}
+
+#[test]
+fn the_fix_of_job_run_twice_holds() {
+    assert_fix_holds(job_run_twice::simulation);
 }
 
 #[test]
 fn a_payment_after_the_end_of_its_lock_is_found() {
-    check(late_payment::simulation);
+    assert_bug_is_found(late_payment::simulation);
+}
+
+#[test]
+fn the_fix_of_late_payment_holds() {
+    assert_fix_holds(late_payment::simulation);
 }
 
 #[test]
 fn a_controller_that_goes_on_is_found() {
-    check(stale_controller::simulation);
+    assert_bug_is_found(stale_controller::simulation);
+}
+
+#[test]
+fn the_fix_of_stale_controller_holds() {
+    assert_fix_holds(stale_controller::simulation);
 }
 
 async fn write(me: Me<u32>) -> anyhow::Result<()> {
@@ -60,7 +82,7 @@ fn nodes_form_a_cluster_and_write() {
     let hunt = || {
         service(3, u32::default, write)
             .finally("a majority has written", |written| *written >= 2)
-            .seeds(0..40)
+            .seeds(seeds(40))
     };
     let first = hunt();
     assert!(first.found.is_none(), "{first}");
@@ -98,6 +120,6 @@ fn a_state_machine_of_the_service_sells_each_item_once() {
     let hunt = service(3, u32::default, sell)
         .always("no more is sold than there was", |sold| *sold <= 50)
         .finally("much is sold", |sold| *sold > 30)
-        .seeds(0..40);
+        .seeds(seeds(40));
     assert!(hunt.found.is_none(), "{hunt}");
 }

@@ -2,6 +2,7 @@
 //! promise there is a seeded bug that breaks it.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use quorate::{Config, Revision, Watched};
@@ -9,6 +10,7 @@ use quorate_core::choose_mutant;
 use quorate_dist_state::running::{Link, State};
 use quorate_sim::service::{Me, Outside, Simulation};
 use quorate_sim::{Hunt, service};
+use quorate_testnet::seeds;
 use tokio::time::sleep;
 
 use crate::scene::{correct_wall_clock, drift_max, wall_clock};
@@ -52,7 +54,7 @@ struct Attempt {
 }
 
 impl Runs {
-    fn add(&mut self, attempt: Attempt) {
+    const fn add(&mut self, attempt: Attempt) {
         let Some(previous) = self.latest.replace(attempt) else {
             self.has_new_run = true;
             return;
@@ -169,14 +171,17 @@ where
         .minimise_runs(minimise_runs())
 }
 
-fn one_holder<R>(run: impl Fn(Me<Work>) -> R + Send + 'static, seeds: u64) -> Hunt<()>
+fn one_holder<R>(run: impl Fn(Me<Work>) -> R + Send + 'static, seeds: Range<u64>) -> Hunt<()>
 where
     R: Future<Output = anyhow::Result<()>> + Send + 'static,
 {
-    holders(run).seeds(0..seeds)
+    holders(run).seeds(seeds)
 }
 
-fn once_in_each_period<R>(run: impl Fn(Me<Work>) -> R + Send + 'static, seeds: u64) -> Hunt<()>
+fn once_in_each_period<R>(
+    run: impl Fn(Me<Work>) -> R + Send + 'static,
+    seeds: Range<u64>,
+) -> Hunt<()>
 where
     R: Future<Output = anyhow::Result<()>> + Send + 'static,
 {
@@ -185,7 +190,7 @@ where
         .always("only a new holder repeats a run", |work| !work.runs.is_repeated)
         .after_faults(|work| work.runs.has_new_run = false)
         .finally("a new run begins", |work| work.runs.has_new_run)
-        .seeds(0..seeds)
+        .seeds(seeds)
 }
 
 /// What the watches of all processes have reported, and what they should have.
@@ -310,7 +315,7 @@ async fn watch(me: &Me<Watches>, state: State<impl Link>) -> anyhow::Result<()> 
     Ok(())
 }
 
-fn watches(is_remote: bool, seeds: u64) -> Hunt<()> {
+fn watches(is_remote: bool, seeds: Range<u64>) -> Hunt<()> {
     let process = move |me: Me<Watches>| async move {
         let node = me.node(Config::builder().enable_state().build()?).await?;
         match is_remote {
@@ -325,7 +330,7 @@ fn watches(is_remote: bool, seeds: u64) -> Hunt<()> {
         .after_faults(Watches::end_faults)
         .finally("the watches catch up", Watches::have_caught_up)
         .minimise_runs(minimise_runs())
-        .seeds(0..seeds)
+        .seeds(seeds)
 }
 
 /// A seeded bug only has to be found. A real one is worth a small plan.
@@ -334,14 +339,13 @@ fn minimise_runs() -> u64 {
 }
 
 /// The promise holds, and the seeded bugs break it.
-fn check(hunt: impl Fn(u64) -> Hunt<()>, bugs: &[&str]) {
-    let seeds = std::env::var("SEEDS").map_or(40, |seeds| seeds.parse().expect("a number"));
-    let held = hunt(seeds);
+fn check(hunt: impl Fn(Range<u64>) -> Hunt<()>, bugs: &[&str]) {
+    let held = hunt(seeds(40));
     println!("{held}");
     assert!(held.found.is_none(), "{held}");
     for bug in bugs {
         choose_mutant(Some(bug));
-        let found = hunt(1_000);
+        let found = hunt(0..1_000);
         choose_mutant(None);
         println!("{bug}: {found}");
         assert!(found.found.is_some(), "{bug} is not found");

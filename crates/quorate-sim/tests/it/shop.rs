@@ -1,4 +1,4 @@
-//! The example `shop` with its real router. HTTP clients buy under faults. `SEEDS` sets the number of runs.
+//! The example `shop` with its real router. HTTP clients buy under faults.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,12 +13,23 @@ use quorate_core::Rng;
 use quorate_lin::{Budget, History, Model, Pending, check};
 use quorate_sim::service::Me;
 use quorate_sim::{Hunt, service};
+use quorate_testnet::seeds;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
 #[path = "../../../../examples/examples/shop.rs"]
 #[allow(dead_code, reason = "the simulation replaces `main`")]
 mod example;
+
+/// Lets the example's `main` compile, which is the only user of Kubernetes and never runs here. The real
+/// client would add 70 crates to the build of these tests.
+pub(crate) struct KubernetesLocks;
+
+impl KubernetesLocks {
+    pub(crate) async fn connect() -> anyhow::Result<quorate::State> {
+        anyhow::bail!("the simulation has no Kubernetes")
+    }
+}
 
 const STOCK: u64 = 40;
 const PORT: u16 = 8080;
@@ -155,10 +166,7 @@ fn hunt(
 
 #[test]
 fn the_shop_oversells_nothing() {
-    let number =
-        |name, default| std::env::var(name).map_or(default, |it| it.parse().expect("a number"));
-    let first = number("FIRST_SEED", 0);
-    let hunt = hunt(example::routes, first..first + number("SEEDS", 20), 100);
+    let hunt = hunt(example::routes, seeds(20), 100);
     println!("{hunt}");
     assert!(hunt.found.is_none());
 }

@@ -2,7 +2,9 @@
 
 use quorate::{Applied, StateMachine};
 use quorate_sim::cluster::upgrade;
+use quorate_testnet::seeds;
 use serde::{Deserialize, Serialize};
+use std::ops::Range;
 
 #[derive(Clone, Serialize, Deserialize)]
 struct Old {
@@ -63,26 +65,24 @@ impl<const CHANGE: u8> StateMachine for New<CHANGE> {
 }
 
 /// The violation that a seed finds.
-fn violation<const CHANGE: u8>(seeds: u64) -> Option<String> {
+fn violation<const CHANGE: u8>(seeds: Range<u64>) -> Option<String> {
     let old = |amount| Pay { amount };
     let new = |amount| PayAndTip { amount, tip: amount % 2 };
-    let hunt =
-        upgrade::<Old, New<CHANGE>>(Old { sum: 0 }, old, new).minimise_runs(0).seeds(0..seeds);
+    let hunt = upgrade::<Old, New<CHANGE>>(Old { sum: 0 }, old, new).minimise_runs(0).seeds(seeds);
     hunt.found.map(|found| format!("seed {}: {}", found.whole.seed, found.small.violation))
 }
 
 #[test]
 fn a_gated_rule_and_a_harmless_field_pass() {
-    let seeds = std::env::var("SEEDS").map_or(12, |seeds| seeds.parse().unwrap());
-    assert_eq!(violation::<GATED_RULE>(seeds), None);
+    assert_eq!(violation::<GATED_RULE>(seeds(12)), None);
 }
 
 #[test]
 fn an_ungated_rule_a_changed_reply_and_a_field_that_blocks_the_rollback_are_reported() {
     for (found, expected) in [
-        (violation::<UNGATED_RULE>(3), "the builds reach different states"),
-        (violation::<OTHER_REPLY>(3), "the builds give different replies"),
-        (violation::<USED_FIELD>(3), "which this program would drop"),
+        (violation::<UNGATED_RULE>(0..3), "the builds reach different states"),
+        (violation::<OTHER_REPLY>(0..3), "the builds give different replies"),
+        (violation::<USED_FIELD>(0..3), "which this program would drop"),
     ] {
         assert!(found.as_ref().is_some_and(|found| found.contains(expected)), "{found:?}");
     }

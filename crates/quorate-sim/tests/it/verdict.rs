@@ -211,7 +211,7 @@ fn untrue(look: &Look, truth: Truth) -> Option<String> {
 }
 
 fn check(nodes: u8, is_wanted: impl Fn(FaultKind) -> bool) {
-    let seeds = std::env::var("SEEDS").map_or(1, |seeds| seeds.parse().expect("a number"));
+    let seeds = std::env::var("SEEDS").ok().and_then(|count| count.parse().ok()).unwrap_or(1);
     let mut wrong = Vec::new();
     let rows = [of_one(&[0]), of_one(&[1]), of_several(nodes)].concat();
     for (faults, truth) in rows.into_iter().filter(|(faults, _)| is_wanted(faults[0].kind())) {

@@ -2,5 +2,6 @@
 mod golden;
 mod hostile;
 mod invariants;
+mod random_bytes;
 mod samples;
 mod scenarios;

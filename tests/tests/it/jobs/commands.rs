@@ -27,8 +27,10 @@ pub(super) fn scenes() -> Scenes {
             attempts.next().await;
             scene.jobs().pause(scene.name).await.unwrap();
             // A holder that dies before it has added the job to the index leaves that to the next one.
-            while !scene.jobs().list().await.unwrap().iter().any(|job| job.name == scene.name) {}
+            scene.until_listed().await;
             scene.offers.shutdown().await;
+            // Another run may have begun before the pause, and its guard would keep the lock.
+            drop(attempts);
             let mut attempts = scene.offer(scene.cron(EACH_SECOND), succeed);
             let paused = scene.until(|job| job.state == JobState::Paused && job.node.is_some() && !job.ignores_commands).await;
             scene.jobs().run_now(scene.name).await.unwrap();
@@ -80,7 +82,7 @@ pub(super) fn scenes() -> Scenes {
             let (stop, stopped) = oneshot::channel::<()>();
             let mut attempts = scene.offer(scene.cron(EACH_SECOND).finish_within(Duration::ZERO).until(stopped), hang);
             attempts.next().await;
-            while !scene.jobs().list().await.unwrap().iter().any(|job| job.name == scene.name) {}
+            scene.until_listed().await;
             assert!(matches!(scene.jobs().forget(scene.name).await, Err(JobError::Offered(_))));
             drop(stop);
             assert_eq!(scene.offers.join_next().await.unwrap().unwrap(), Ok(()));

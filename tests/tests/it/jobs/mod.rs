@@ -1,10 +1,11 @@
-//! The same scenes of jobs over a node, a client, etcd and PostgreSQL, and their commands over HTTP.
+//! Scenes of jobs over a node and a client, and their commands over HTTP. `external::jobs` plays the same
+//! scenes over etcd and PostgreSQL.
 
 #![allow(clippy::unwrap_used, reason = "a scene that cannot go on fails")]
 
 mod commands;
 mod failures;
-mod operators;
+pub(crate) mod operators;
 mod past;
 mod steps;
 
@@ -14,7 +15,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use quorate::{Config, LockService, Node, Unanswered};
 use quorate_core::{BoxFuture, millis, since_1970};
 use quorate_lock::{Job, JobStatus, Jobs, Run, RunError, Scheduled};
-use quorate_tests::{PATIENCE, etcd, free_port, postgres, start_postgres};
+use quorate_tests::{PATIENCE, free_port};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -31,8 +32,10 @@ use scenes;
 
 const EACH_SECOND: &str = "* * * * * *";
 /// A schedule whose runs are only those that a scene plants or asks for.
-const FAR_AWAY: &str = "0 0 0 1 1 * 2999";
+pub(crate) const FAR_AWAY: &str = "0 0 0 1 1 * 2999";
 const HOUR: u64 = 3_600_000;
+/// Thirty scenes poll one store at once.
+const POLL: Duration = Duration::from_millis(200);
 
 /// One job, and the processes that offer it.
 struct Scene {
@@ -42,8 +45,9 @@ struct Scene {
 }
 
 impl Scene {
+    /// Its lock never expires during a scene, however slow the store is.
     fn job(&self) -> Job<Store> {
-        Job::new(self.store.clone(), self.name).on("here")
+        Job::new(self.store.clone(), self.name).on("here").takeover(Duration::from_secs(600))
     }
 
     fn cron(&self, expression: &str) -> Scheduled<Store> {
@@ -81,8 +85,15 @@ impl Scene {
         loop {
             match self.jobs().get(self.name).await {
                 Ok(status) if condition(&status) => return status,
-                _ => sleep(Duration::from_millis(50)).await,
+                _ => sleep(POLL).await,
             }
+        }
+    }
+
+    /// Waits until the holder has added the job to the index.
+    async fn until_listed(&self) {
+        while !self.jobs().list().await.unwrap().iter().any(|job| job.name == self.name) {
+            sleep(POLL).await;
         }
     }
 
@@ -121,10 +132,10 @@ fn ms(time: SystemTime) -> u64 {
     millis(time.duration_since(UNIX_EPOCH).unwrap())
 }
 
-async fn play(store: impl LockService + 'static) {
+pub(crate) async fn play(store: impl LockService + 'static) {
     let store: Store = Arc::new(store);
     while store.holder("ready").await.is_err() {
-        sleep(Duration::from_millis(50)).await;
+        sleep(POLL).await;
     }
     let all = [past::scenes(), steps::scenes(), commands::scenes(), failures::scenes()];
     let start = |(name, scene): (_, fn(_) -> _)| {
@@ -160,31 +171,4 @@ async fn over_a_client() {
             .within(PATIENCE),
     )
     .await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn over_postgres() {
-    let Some(mut server) = postgres() else { return };
-    start_postgres(&mut server);
-    let url = format!("postgresql://postgres@127.0.0.1:{}/postgres", server.port);
-    play(quorate_postgres::PostgresLocks::connect_lazy(&url, tokio_postgres::NoTls).unwrap()).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn over_etcd() {
-    let Some(server) = etcd() else { return };
-    let store =
-        quorate_etcd::EtcdLocks::connect([format!("http://127.0.0.1:{}", server.port)]).unwrap();
-    play(store.clone()).await;
-
-    let refusal = |result: Result<(), Unanswered>| match result {
-        Err(Unanswered::Refused(why)) => why,
-        other => panic!("{other:?}"),
-    };
-    let clash = Job::new(store.clone(), "an outage/runs").run(|_| async {}).await;
-    assert!(refusal(clash).contains("holds a record"));
-    for size in [2 << 20, 5 << 20] {
-        let large = store.compare_and_swap("large", 0, vec![0; size]).await;
-        assert!(refusal(large.map(drop)).contains("large"));
-    }
 }

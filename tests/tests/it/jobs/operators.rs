@@ -1,11 +1,11 @@
-//! `quoratectl jobs`, the HTTP routes and the dashboard, for the job of a client.
+//! `quoratectl jobs` and the HTTP routes, for the job of a client.
 
-use quorate_tests::{Browser, Cluster, ClusterOptions, skip};
+use quorate_tests::{Cluster, ClusterOptions};
 
 use crate::embedded::quoratectl;
 
 /// A name with everything that a path, a terminal or a page could misread.
-const NAME: &str = "shop/<b>50% off?#";
+pub(crate) const NAME: &str = "shop/<b>50% off?#";
 
 #[test]
 fn an_operator_controls_the_job_of_a_client() {
@@ -39,16 +39,6 @@ fn an_operator_controls_the_job_of_a_client() {
     shows(&["cancel", NAME], 1, "no run to cancel");
     assert_eq!(jobs(&["run", NAME]).0, Some(0));
     shows(&["show", NAME], 1, "failed: the <i>bank</i> is closed");
-    match Browser::find() {
-        None => skip("the jobs in a browser", "no Chromium or Chrome is installed"),
-        Some(program) => {
-            let mut browser =
-                Browser::open(&program, &format!("http://{}/", cluster.api_address(0))).unwrap();
-            [NAME, "the <i>bank</i> is closed", "a client"]
-                .iter()
-                .for_each(|text| browser.wait_for(text).unwrap());
-        }
-    }
     let path = "/v1/jobs/shop%2F%3Cb%3E50%25%20off%3F%23/pause";
     assert_eq!(cluster.client(0).call("POST", path, None).unwrap().0, 202);
     shows(&[], 0, "paused");

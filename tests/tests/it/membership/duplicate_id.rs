@@ -1,6 +1,6 @@
 //! Two processes with one node id: a copied data directory, and a node restored on another machine.
 
-use quorate_tests::{Client, ClusterOptions, now, wait_until};
+use quorate_tests::{Client, ClusterOptions, wait_until};
 
 use super::PATIENCE;
 use crate::common::{copy, exit_of, member, prepared, ready_cluster};
@@ -25,9 +25,7 @@ fn is_there(among: &[Client], id: &str, address: &str, boot: u64) -> Option<()> 
 
 #[test]
 fn a_copied_data_directory_starts_only_after_its_original_has_stopped() {
-    // Long timeouts: a node that is silent for a few pings counts as gone, and then the copy may
-    // start.
-    let (mut cluster, leader) = ready_cluster(ClusterOptions::with_long_timeouts());
+    let (mut cluster, leader) = ready_cluster(ClusterOptions::default());
     let node = (leader + 1) % 3;
     let id = cluster.id(node).to_owned();
     let original = cluster.client(node);
@@ -37,7 +35,7 @@ fn a_copied_data_directory_starts_only_after_its_original_has_stopped() {
     let here = cluster.cluster_address(node).to_owned();
     cluster.until(|| is_there(&others, &id, &here, first));
 
-    let mut duplicate = prepared(ClusterOptions::with_long_timeouts());
+    let mut duplicate = prepared(ClusterOptions::default());
     let (from, to) = (cluster.data_dir(node), duplicate.data_dir(node));
     let copied = wait_until(PATIENCE, || copy(from, to).ok());
     assert!(copied.is_some(), "no copy is complete");
@@ -63,14 +61,12 @@ fn a_copied_data_directory_starts_only_after_its_original_has_stopped() {
     duplicate.start_node_with(node, &flags).expect("the process starts");
     let copied = duplicate.client(node);
     let second = wait_until(PATIENCE, || boot(&copied)).expect("the process starts");
-    let up = now();
     assert!(second > first + 1, "the copy has a higher boot number");
     let there = duplicate.cluster_address(node).to_owned();
     // The copy lacks entries that it had acknowledged, which its peers remember. So the node
     // restarts and joins as after the loss of its disk.
     let seen = wait_until(PATIENCE, || is_there(&others, &id, &there, boot(&copied)?));
     assert!(seen.is_some(), "{}\n{}", cluster.logs(), duplicate.log(node));
-    println!("accepted {:?} after its start", now() - up);
     duplicate.until(|| copied.put("k", "w").ok());
 
     // Now the original is the duplicate.

@@ -1,19 +1,15 @@
 //! Gossip membership of real processes over an unreliable network: loss, partitions, moved nodes.
 //!
-//! These tests print detection times, but do not check them. The simulator does that, with an exact
-//! clock. All tests are in one binary, so that they run beside the longest one, which takes a
-//! minute.
+//! The simulator checks detection times and long periods of loss, with an exact clock.
 
 mod duplicate_id;
 mod keyring;
 mod network;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::collections::BTreeMap;
 
 use quorate_tests::{
-    Client, Cluster, ClusterOptions, DatagramFaults, PATIENCE, free_port, now, skip, wait_until,
-    watch,
+    Client, Cluster, ClusterOptions, DatagramFaults, PATIENCE, free_port, wait_until,
 };
 use serde_json::Value;
 
@@ -40,17 +36,9 @@ fn view(client: &Client) -> Option<BTreeMap<String, Value>> {
 
 /// Whether all `nodes` see each other as alive.
 fn sees_all(cluster: &Cluster, nodes: &[usize]) -> Option<()> {
-    each_sees_each(cluster, nodes, is_well)
-}
-
-fn each_sees_each(
-    cluster: &Cluster,
-    nodes: &[usize],
-    is_well: impl Fn(&Value) -> bool,
-) -> Option<()> {
     let all = nodes.iter().all(|node| {
         let view = view(&cluster.client(*node)).unwrap_or_default();
-        let alive = |id: &str| view.get(id).is_some_and(&is_well);
+        let alive = |id: &str| view.get(id).is_some_and(is_well);
         nodes.iter().all(|other| alive(cluster.id(*other)))
     });
     all.then_some(())
@@ -94,44 +82,6 @@ fn sum(cluster: &Cluster, metric: &str, label: &str) -> f64 {
     cluster.running().into_iter().map(count).sum()
 }
 
-/// A node reports a pause within a second after it resumes.
-const STALL_REPORT_MAX: Duration = Duration::from_secs(2);
-
-#[test]
-fn no_node_is_declared_dead_in_a_minute_of_loss_and_jitter() {
-    let cluster = seven_nodes(1);
-    let before = cluster.network().traffic();
-    cluster.network().set_faults(DatagramFaults::bad(30, Duration::from_millis(200)));
-    let (mut looks, mut suspects, mut dead) = (0_u64, 0_u64, BTreeSet::new());
-    watch(Duration::from_secs(60), || {
-        for node in 0..NODES {
-            // A paused node does not answer.
-            let Some(seen) = view(&cluster.client(node)) else { continue };
-            looks += 1;
-            for (id, member) in seen {
-                suspects += u64::from(member["gossip"]["state"] == "suspect");
-                if member["gossip"]["state"] == "dead" || member["state"] == "UNREACHABLE" {
-                    dead.insert(format!("{id} at {}", cluster.id(node)));
-                }
-            }
-        }
-    });
-    let traffic = cluster.network().traffic();
-    println!("{looks} looks, {suspects} suspicions seen, {traffic:?}");
-    let is_well = || dead.is_empty() && deaths(&cluster) < 1.0;
-    // A paused node reports its pause a moment later.
-    if wait_until(STALL_REPORT_MAX, || (stalls(&cluster) > 0.0).then_some(())).is_some() {
-        return skip("no_node_is_declared_dead_in_a_minute_of_loss_and_jitter", "a process paused");
-    }
-    let (lost, carried) = (traffic.lost - before.lost, traffic.carried - before.carried);
-    let share = lost * 100 / (lost + carried);
-    assert!(
-        (20..40).contains(&share) && lost > 1_000,
-        "the network lost too few packets: {traffic:?}"
-    );
-    assert!(is_well(), "{dead:?}\n{}", views(&cluster));
-}
-
 #[test]
 fn a_healed_partition_becomes_one_cluster_again() {
     let cluster = seven_nodes(2);
@@ -149,21 +99,10 @@ fn a_healed_partition_becomes_one_cluster_again() {
         };
         (0..NODES).all(parted).then_some(())
     };
-    let cut = now();
     until(&cluster, apart);
-    println!("apart after {:?}", now() - cut);
-    // The longer a partition lasts, the less often nodes try to reconnect.
-    watch(Duration::from_secs(20), || {});
     cluster.network().heal();
-    let healed = now();
     let all: Vec<usize> = (0..NODES).collect();
-    let gossip = |member: &Value| member["gossip"]["state"] == "alive";
-    until(&cluster, || each_sees_each(&cluster, &all, gossip));
-    let by_gossip = now() - healed;
-    // The TCP connections are back, too.
     until(&cluster, || sees_all(&cluster, &all));
-    let took = now() - healed;
-    println!("healed within {took:?}, gossip within {by_gossip:?}");
 }
 
 #[test]
@@ -177,11 +116,9 @@ fn a_node_that_restarts_at_another_port_is_found() {
             cluster.network().close(old.parse().expect("an address"));
         }
         cluster.start_node(node).expect("the process starts");
-        let started = now();
         let there = cluster.cluster_address(node).to_owned();
         let client = cluster.client(node);
         wait_until(PATIENCE, || client.probe("/livez").then_some(())).expect("the process starts");
-        let up = now();
         let found = |other: usize| {
             let view = view(&cluster.client(other)).unwrap_or_default();
             let port = there.rsplit_once(':').map(|(_, port)| port.to_owned());
@@ -190,8 +127,6 @@ fn a_node_that_restarts_at_another_port_is_found() {
         };
         let all = || (0..NODES).filter(|other| *other != node).all(found).then_some(());
         until(&cluster, all);
-        let took = now() - up;
-        println!("up after {:?}, found by all after {took:?}", up - started);
     }
 }
 

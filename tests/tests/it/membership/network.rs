@@ -39,7 +39,7 @@ fn node(network: &Network, name: &str) -> Node {
 impl Node {
     fn receive(&self) -> Option<(Vec<u8>, SocketAddr)> {
         let mut buffer = [0; 2_000];
-        let (length, from) = self.udp.recv_from(&mut buffer).ok()?;
+        let (length, from) = uninterrupted(|| self.udp.recv_from(&mut buffer)).ok()?;
         Some((buffer[..length].to_vec(), from))
     }
 
@@ -49,6 +49,16 @@ impl Node {
         let received = self.receive();
         self.udp.set_read_timeout(Some(PATIENCE)).expect("a socket takes a timeout");
         received
+    }
+}
+
+/// Repeats a read if a pause of this process interrupts it, as Linux does for sockets with a timeout.
+fn uninterrupted<T>(mut read: impl FnMut() -> std::io::Result<T>) -> std::io::Result<T> {
+    loop {
+        match read() {
+            Err(error) if error.kind() == ErrorKind::Interrupted => {}
+            result => return result,
+        }
     }
 }
 
@@ -94,7 +104,7 @@ fn stream(name: &str, to: &Node) -> (TcpStream, TcpStream) {
 fn read_within(stream: &mut TcpStream, patience: Duration) -> std::io::Result<Vec<u8>> {
     stream.set_read_timeout(Some(patience))?;
     let mut buffer = [0; 100];
-    let length = stream.read(&mut buffer)?;
+    let length = uninterrupted(|| stream.read(&mut buffer))?;
     Ok(buffer[..length].to_vec())
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::{LazyLock, Mutex};
 
-use quorate_tests::{Cluster, PATIENCE, RawHttp, Reply, wait_until};
+use quorate_tests::{Cluster, PATIENCE, RawHttp, Reply, Unavailable, wait_until};
 use serde_json::Value;
 
 use super::schema::{elements, fields, resolve, validate};
@@ -107,6 +107,15 @@ impl Checked<'_> {
     /// Repeats a request until it returns 200.
     pub(super) fn ok(&self, request: &str) -> Value {
         self.expect(200, request)
+    }
+
+    /// Repeats a change while the node refuses it. After an unknown outcome it cannot be repeated.
+    pub(super) fn change(&self, request: &str) -> Result<(), Unavailable> {
+        let may_have_effect = |reply: &Reply| reply.json()["outcome"] != "failed";
+        let response = self.until(request, may_have_effect);
+        Unavailable::check(&response)?;
+        assert!(response["outcome"].is_null(), "{request}: {response}");
+        Ok(())
     }
 
     /// Repeats a request until it returns `status`.

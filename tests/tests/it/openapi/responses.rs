@@ -201,12 +201,13 @@ fn member_changes(coverage: &Coverage) {
         let new = cluster.add_node().expect("free ports");
         cluster.start_node(new).expect("it starts");
         let (api, old) = (coverage.client(cluster, leader), cluster.id((leader + 1) % 3));
-        api.ok(r#"POST /v1/members {"node_id":"n4"}"#);
-        api.ok(r#"POST /v1/members/n4/priority {"priority":50}"#);
-        api.ok("POST /v1/members/n4/promote");
-        api.ok(r#"POST /v1/members/n4/kind {"kind":"learner"}"#);
-        api.ok(&format!(r#"POST /v1/members/{old}/replace {{"with":"n4"}}"#));
-        api.ok("DELETE /v1/members/n4");
+        api.change(r#"POST /v1/members {"node_id":"n4"}"#)?;
+        api.change(r#"POST /v1/members/n4/priority {"priority":50}"#)?;
+        api.change("POST /v1/members/n4/promote")?;
+        api.change(r#"POST /v1/members/n4/kind {"kind":"learner"}"#)?;
+        api.change(&format!(r#"POST /v1/members/{old}/replace {{"with":"n4"}}"#))?;
+        api.change("DELETE /v1/members/n4")?;
+        Ok(())
     });
 }
 

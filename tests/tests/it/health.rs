@@ -2,11 +2,10 @@
 
 use std::fs;
 
-use quorate_tests::{
-    Cluster, ClusterOptions, PATIENCE, Witness, postgres, start_postgres, wait_until,
-};
+use quorate_tests::{Cluster, ClusterOptions, PATIENCE, Witness, wait_until};
 
 use crate::common::prepared;
+
 #[test]
 fn a_leader_without_its_database_transfers_its_leadership() {
     let mut cluster = prepared(ClusterOptions::default());
@@ -52,28 +51,6 @@ fn a_leader_without_its_database_transfers_its_leadership() {
 
     fs::write(database(leader), "").expect("it is written");
     until("it is ready again", &|| client.probe("/readyz"));
-}
-
-#[test]
-fn a_primary_whose_postgres_has_stopped_hands_over() {
-    let Some(mut database) = postgres() else { return };
-    start_postgres(&mut database);
-    let flags = vec!["--enable".to_owned(), "failover".to_owned()];
-    let options = ClusterOptions { flags, ..ClusterOptions::default() };
-    let mut cluster = prepared(options);
-    let check = format!("db=postgres://127.0.0.1:{}?critical=true&every=100ms", database.port);
-    let own = ["--role", "primary", "--check", &check].map(str::to_owned);
-    cluster.start_node_with(0, &own).expect("it starts");
-    (1..3).for_each(|node| cluster.start_node(node).expect("it starts"));
-    let until = |node: usize| {
-        let reached = wait_until(PATIENCE, || cluster.client(node).probe("/primary").then_some(()));
-        assert!(reached.is_some(), "{node} is not primary\n{}", cluster.logs());
-    };
-    until(0);
-    database.kill();
-    let next = wait_until(PATIENCE, || (1..3).find(|node| cluster.client(*node).probe("/primary")));
-    assert!(next.is_some(), "nobody took over\n{}", cluster.logs());
-    assert!(!cluster.client(0).probe("/primary"));
 }
 
 #[test]

@@ -20,7 +20,8 @@ fn pair(server: &Server, uses: &str) -> Option<Cluster> {
         return None;
     }
     let url = format!("postgresql://postgres@127.0.0.1:{}/postgres", server.port);
-    let options = ClusterOptions::of(2).with_flags(&["--store-url", &url, "--store-for", uses]);
+    let flags = ["--store-url", &url, "--store-for", uses];
+    let options = ClusterOptions::of(2).with_preset("lan").with_flags(&flags);
     Some(Cluster::prepare(options).expect("a directory").without_seeds())
 }
 

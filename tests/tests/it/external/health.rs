@@ -1,4 +1,4 @@
-//! One test for each server.
+//! The checks of quorate-health against real servers, which are paused, killed and started again.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
@@ -7,9 +7,12 @@ use std::path::Path;
 
 use HealthStatus::{Degraded, Healthy};
 use quorate_health::{Check, HealthStatus};
-use quorate_tests::{PATIENCE, Server, free_port, postgres, start_postgres, wait_until};
+use quorate_tests::{
+    ClusterOptions, PATIENCE, Server, free_port, postgres, start_postgres, wait_until,
+};
 
-use super::server::Watch;
+use super::watch::Watch;
+use crate::common::prepared;
 
 #[test]
 fn postgres_is_checked() {
@@ -95,7 +98,10 @@ fn rabbitmq_is_checked() {
         ("RABBITMQ_ENABLED_PLUGINS_FILE", format!("{directory}plugins")),
         (
             "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS",
-            "-start_epmd false -kernel inet_dist_use_interface {127,0,0,1}".to_owned(),
+            // Erlang's schedulers would spin while they wait, which is very slow on a busy machine.
+            "+S 1 +sbwt none +sbwtdcpu none +sbwtdio none \
+             -start_epmd false -kernel inet_dist_use_interface {127,0,0,1}"
+                .to_owned(),
         ),
     ];
     let start = |server: &mut Server| {
@@ -129,4 +135,27 @@ fn nats_is_checked() {
     };
     let _client = wait_until(PATIENCE, enter).expect("the check is not always there");
     assert!(watch.until(Degraded, &server).contains("maximum connections"));
+}
+
+#[test]
+fn a_primary_whose_postgres_has_stopped_hands_over() {
+    let Some(mut database) = postgres() else { return };
+    start_postgres(&mut database);
+    let flags = vec!["--enable".to_owned(), "failover".to_owned()];
+    let options = ClusterOptions { flags, ..ClusterOptions::default() };
+    let mut cluster = prepared(options);
+    let check =
+        format!("db=postgres://127.0.0.1:{}?critical=true&every=100ms&timeout=60s", database.port);
+    let own = ["--role", "primary", "--check", &check].map(str::to_owned);
+    cluster.start_node_with(0, &own).expect("it starts");
+    (1..3).for_each(|node| cluster.start_node(node).expect("it starts"));
+    let until = |node: usize| {
+        let reached = wait_until(PATIENCE, || cluster.client(node).probe("/primary").then_some(()));
+        assert!(reached.is_some(), "{node} is not primary\n{}", cluster.logs());
+    };
+    until(0);
+    database.kill();
+    let next = wait_until(PATIENCE, || (1..3).find(|node| cluster.client(*node).probe("/primary")));
+    assert!(next.is_some(), "nobody took over\n{}", cluster.logs());
+    assert!(!cluster.client(0).probe("/primary"));
 }

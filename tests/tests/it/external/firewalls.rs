@@ -101,7 +101,8 @@ impl Machines {
 
     fn start(&self, n: usize, directory: &Path) -> Daemon {
         let flags = format!(
-            "--node-id n{n} --bind 10.0.0.{n}:7946 --insecure-cluster --seeds 10.0.0.1,10.0.0.2,10.0.0.3 --data-dir"
+            "--node-id n{n} --bind 10.0.0.{n}:7946 --insecure-cluster --preset wan \
+             --seeds 10.0.0.1,10.0.0.2,10.0.0.3 --data-dir"
         );
         let mut arguments = self.on(n, &binary(), &flags);
         arguments.push(directory.join(format!("n{n}")).display().to_string());

@@ -1,6 +1,7 @@
-//! The fuzz test of the frame decoder. `cargo test` runs it for a limited number of inputs,
-//! `cargo bolero test any_bytes_are_decoded_or_refused` without a limit.
+//! The frame decoder survives arbitrary input.
 
+use proptest::collection::vec;
+use proptest::prelude::*;
 use quorate_core::{ClusterId, Record};
 use quorate_wire::{
     FrameDecoder, FrameHeader, FrameKind, Hello, Refusal, Rejections, Welcome, decode_datagram,
@@ -8,12 +9,14 @@ use quorate_wire::{
 
 const HOME: ClusterId = ClusterId(7);
 
-#[test]
-fn any_bytes_are_decoded_or_refused() {
-    bolero::check!().with_iterations(10_000).with_max_len(512).for_each(|input: &[u8]| {
-        raw(input);
-        framed(input);
-    });
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(10_000))]
+
+    #[test]
+    fn any_bytes_are_decoded_or_refused(input in vec(any::<u8>(), 0..=512)) {
+        raw(&input);
+        framed(&input);
+    }
 }
 
 /// Decodes the input as a datagram and as a stream.

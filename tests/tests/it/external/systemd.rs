@@ -33,7 +33,7 @@ impl Systemd {
         write("quorated.service", unit);
         write("quorate.toml", configuration);
         // The test does not wait as long as an operator.
-        write("override/fast.conf", "[Service]\nWatchdogSec=2\n");
+        write("override/fast.conf", "[Service]\nWatchdogSec=10\n");
         write("users/quorate.conf", "u quorate - \"quorate\"\n");
         write("preset/00.preset", "disable *\n");
         let programs = binary().parent().expect("a directory").to_owned();

@@ -30,7 +30,8 @@ impl Watch {
     /// As [`until`](Self::until), with `text` in the detail.
     pub(crate) fn until_told(&self, status: HealthStatus, text: &str, server: &Server) -> String {
         let component = || self.health.components().pop_first().map(|(_, component)| component);
-        let reached = wait_until(PATIENCE, || {
+        // RabbitMQ can take more than a minute to start.
+        let reached = wait_until(5 * PATIENCE, || {
             component().filter(|it| it.status == status && it.detail.contains(text))
         });
         let log = server.log();
@@ -41,12 +42,11 @@ impl Watch {
     pub(crate) fn see_all_faults(&self, server: &mut Server, start: impl Fn(&mut Server)) {
         self.until(HealthStatus::Healthy, server);
         server.signal("STOP");
-        assert_eq!(self.until(HealthStatus::Unhealthy, server), "no response within 2s");
+        self.until_told(HealthStatus::Unhealthy, "no response within 2s", server);
         server.signal("CONT");
         self.until(HealthStatus::Healthy, server);
         server.kill();
-        let detail = self.until(HealthStatus::Unhealthy, server);
-        assert!(detail.contains("refused") || detail.contains("reset"), "{detail}");
+        self.until_told(HealthStatus::Unhealthy, "refused", server);
         start(server);
         self.until(HealthStatus::Healthy, server);
     }

@@ -1,6 +1,31 @@
-//! The dashboard in a real browser, while the leader is killed and an operator moves the primary.
+//! The dashboard in a real browser.
 
+use std::path::{Path, PathBuf};
+
+use quorate::Node;
 use quorate_tests::{Browser, Cluster, ClusterOptions, skip};
+
+use crate::common::single_node;
+use crate::embedded::{address, config};
+use crate::jobs::FAR_AWAY;
+use crate::jobs::operators::NAME;
+
+/// The path of the browser. Skips the test and returns `None` if there is none.
+fn chromium() -> Option<PathBuf> {
+    let program = Browser::find();
+    if program.is_none() {
+        skip(std::thread::current().name().unwrap_or_default(), "Chromium is not installed");
+    }
+    program
+}
+
+/// Opens `url`, and waits until the page has shown each text.
+fn assert_shows(program: &Path, url: &str, texts: &[&str]) {
+    let mut browser = Browser::open(program, url).expect("the browser starts");
+    for text in texts {
+        browser.wait_for(text).expect("the page shows the text");
+    }
+}
 
 /// Chooses an action, confirms it with `word`, and sends it with `token`.
 fn order(browser: &mut Browser, action: &str, word: &str, token: &str) {
@@ -22,9 +47,7 @@ fn order(browser: &mut Browser, action: &str, word: &str, token: &str) {
 
 #[test]
 fn an_open_page_shows_a_killed_leader_and_moves_the_primary() {
-    let Some(program) = Browser::find() else {
-        return skip("the dashboard in a browser", "no Chromium or Chrome is installed");
-    };
+    let Some(program) = chromium() else { return };
     let directory = tempfile::tempdir().expect("a directory");
     let file = directory.path().join("quorate.toml");
     std::fs::write(&file, "[api]\ntoken = 'a-secret-of-the-test'\n").expect("a file");
@@ -69,4 +92,46 @@ fn an_open_page_shows_a_killed_leader_and_moves_the_primary() {
         browser.wait_for(&format!("{action}: done.")).expect("the role moves");
         assert!(cluster.client(node).probe("/primary"), "{}", cluster.logs());
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_embedded_node_serves_the_page_on_its_own_port() {
+    let Some(program) = chromium() else { return };
+    let directory = tempfile::tempdir().expect("a directory");
+    let api = address();
+    let config = config(&directory).api_bind(api).build().expect("valid");
+    let node = quorate_api::start(Node::builder(config)).await.expect("it starts");
+    assert_shows(&program, &format!("http://{api}"), &["n1 is the leader"]);
+    node.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_web_server_serves_the_page_below_a_path() {
+    let Some(program) = chromium() else { return };
+    let directory = tempfile::tempdir().expect("a directory");
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    let path = format!("{}/shop/cluster", listener.local_addr().expect("it is bound"));
+    let config = config(&directory).flag("api.insecure", "true").flag("api.advertise", &path);
+    let node = Node::builder(config.build().expect("valid")).start().await.expect("it starts");
+    let api = quorate_api::router(&node).expect("it is allowed");
+    let app = axum::Router::new().nest_service("/shop/cluster", api);
+    tokio::spawn(axum::serve(listener, app).into_future());
+    for slash in ["", "/"] {
+        assert_shows(&program, &format!("http://{path}{slash}"), &["n1 is the leader"]);
+    }
+    node.shutdown().await;
+}
+
+#[test]
+fn the_name_and_the_error_of_a_job_stay_text() {
+    const ERROR: &str = "the <i>bank</i> is closed";
+    let Some(program) = chromium() else { return };
+    let cluster = single_node();
+    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    let client = quorate_client::Client::builder().cluster_name("test");
+    let client = runtime.block_on(client.connect([cluster.cluster_address(0)])).expect("a client");
+    runtime.spawn(client.job(NAME).cron(FAR_AWAY, "UTC").run(|_| async { Err(ERROR.into()) }));
+    cluster.until(|| runtime.block_on(client.jobs().run_now(NAME)).ok());
+    let url = format!("http://{}/", cluster.api_address(0));
+    assert_shows(&program, &url, &[NAME, ERROR, "a client"]);
 }

@@ -1,0 +1,26 @@
+//! Runs both programs once. Because this test exists, `cargo test --workspace` builds them, and the
+//! end-to-end tests in `tests/` find them.
+
+use std::io::{Write as _, stderr};
+use std::process::Command;
+
+#[test]
+fn both_programs_print_their_version() {
+    for program in [env!("CARGO_BIN_EXE_quorated"), env!("CARGO_BIN_EXE_quoratectl")] {
+        let output = Command::new(program).arg("--version").output().unwrap();
+        let text = String::from_utf8_lossy(&output.stdout);
+        assert!(output.status.success() && text.contains(env!("CARGO_PKG_VERSION")), "{output:?}");
+    }
+    recommend_xtask();
+}
+
+/// Plain `cargo test` covers only the workspace's default members, and would not say so.
+fn recommend_xtask() {
+    let note = "\nNOTE: Without `--workspace`, `cargo test` leaves out the simulator and the end-to-end tests.\n      \
+                Run `cargo xtask test` instead.\n\n";
+    let is_run_by_xtask = std::env::var_os("QUORATE_SKIPPED").is_some();
+    if !is_run_by_xtask {
+        // Written directly, because the test runner hides the `eprintln!` output of successful tests.
+        let _ = stderr().write_all(note.as_bytes());
+    }
+}

@@ -1,0 +1,14 @@
+//! Tests that need more than Rust and a basic Linux system: servers of other projects, a browser,
+//! systemd, or an earlier release. `cargo xtask extended` runs them.
+
+mod certificates;
+mod dashboard;
+mod firewalls;
+mod health;
+mod jobs;
+mod older;
+mod promtool;
+mod store_options;
+mod stores;
+mod systemd;
+mod watch;
