@@ -17,7 +17,7 @@ Usage: cargo xtask extended [--only PART]
   external   PostgreSQL, etcd, Kubernetes and other servers, DNS SRV, the browser and Python
   shipped    End-to-end tests against a `quorated` without the simulator's features
   upgrade    An upgrade under load from the previous release
-  rest       The other random seeds, the slowest simulations, and the examples in the documentation";
+  rest       The other random seeds, the slowest tests, and the examples in the documentation";
 
 /// Builds what a part needs, and returns its checks; `None` if a build fails.
 type Part = fn() -> Option<Vec<Run>>;
@@ -98,7 +98,7 @@ fn upgrade() -> Option<Vec<Run>> {
 fn rest() -> Option<Vec<Run>> {
     let build = Build::CHECKED;
     let mut checks = second_parts(&build_tests(build.cargo("build", None))?);
-    checks.push(simulation("200..1000").named("simulation, second part"));
+    checks.push(simulation("240..1000").named("simulation, second part"));
     checks.push(Run::cargo("examples in the documentation", DOC_TESTS, build.packages()));
     Some(checks)
 }

@@ -1,87 +1,130 @@
-//! How the slow simulations are split between `cargo xtask test` and `cargo xtask extended`.
+//! How the slow tests are split between `cargo xtask test` and `cargo xtask extended`.
 //!
-//! `extended` runs each of these programs a second time, with the seeds that `quorate_testnet::seeds` held
-//! back. Both lists only save time: a test that no filter matches runs in both commands.
+//! A filter in either table can only move a test or save time. If it matches nothing, the test runs in `test`.
 
 use crate::suite::Run;
 
-/// A test program that runs in both commands.
-#[derive(Debug)]
-struct Split {
-    program: &'static str,
-    /// Slow tests whose promise a faster test checks, too, or that test the test kit. They must not use `seeds`.
-    only_in_extended: &'static [&'static str],
-    /// Slow tests that don't use `seeds`, so that a second run would add nothing.
-    only_in_test: &'static [&'static str],
-}
+/// A test program, and filters for the names of some of its tests.
+type Tests = (&'static str, &'static [&'static str]);
 
-const SPLITS: &[Split] = &[
-    Split {
-        program: "quorate-sim/it",
-        only_in_extended: &[
+/// Matches every test of a program.
+const ALL: &str = "";
+
+/// The tests that only `extended` runs: slow ones whose promise a faster test checks too, and those that test the test
+/// kit. Regression plans and seeded bugs never belong here.
+const DEFERRED: &[Tests] = &[
+    (
+        "quorate-sim/it",
+        &[
             "a_loop_that_never_waits",
-            "lost_responses_in_a_client",
+            "cancellation::every_call",
+            "examples::",
+            "failover::a_leader_that_stops_receiving",
+            "false_passes::",
+            "faults::a_service_that_trusts_memory",
+            "faults::multi_master_data",
+            "faults::power_failures",
+            "faults::tasks_that_wait",
+            "link_suite::",
+            "merged::masters_converge",
             "node::a_payment_after",
             "node::an_address",
+            "node::the_fix_of_address",
+            "promises::a_remote",
+            "promises::one_client",
+            "promises::one_remote",
             "replicas::",
+            "the_promises_hold_in_a_client",
+            "upgrade::",
             "verdict::five_nodes",
             "verdict::three_nodes",
         ],
-        only_in_test: &[
+    ),
+    (
+        "quorate-sim-cluster/it",
+        &[
+            "an_older_release_starts",
+            "damage::",
+            "every_kind_of_fault",
+            "inject_all_faults_of_their_kind",
+            "rollback_check::",
+            "with_other_numbers_of_nodes",
+        ],
+    ),
+    ("tests/it", &["a_node_with_a_full_disk_stops", "five_masters_are_equal"]),
+    ("quorate/it", &["u6_an_interrupted_abort", "u8_no_node_starts_on_half_a_restore"]),
+    ("quorate-dist-state/it", &["among_many_locks"]),
+    ("quorate-lin/it", &[ALL]),
+    ("quorate-membership/it", &["a_slow_link_causes", "hostile_packets"]),
+    ("quorate-replication/it", &["a_gigabyte_survives"]),
+    ("quorate-sim-engine/it", &[ALL]),
+    ("quorate-sim-models/it", &["by_counting", "lost_message_in_two_terms", "three_terms"]),
+    ("quorate-sim-models/unit tests of quorate_sim_models", &[ALL]),
+    ("quorate-storage/it", &["again_and_again", "j12_the_next_owner_finds"]),
+    ("tools/unit tests of xtask-tools", &[ALL]),
+];
+
+/// The programs that `extended` runs again, with the seeds that `quorate_testnet::seeds` held back. The filters name
+/// slow tests that don't use `seeds`, for which that would add nothing.
+const SEEDED: &[Tests] = &[
+    (
+        "quorate-sim/it",
+        &[
+            "a_loop_that_never_waits",
+            "cancellation::",
             "collections::",
             "expiry::",
             "locks::",
-            "lost_responses_in_a_node",
+            "node::a_payment_after",
+            "node::an_address",
+            "replicas::",
             "runner::",
+            "verdict::five_nodes",
+            "verdict::three_nodes",
         ],
-    },
-    Split {
-        program: "quorate-sim-cluster/it",
-        only_in_extended: &[
+    ),
+    (
+        "quorate-sim-cluster/it",
+        &[
             "an_older_release_starts",
             "damage::",
-            "inject_all_faults_of_their_kind",
-            "with_other_numbers_of_nodes",
-        ],
-        only_in_test: &[
             "during_a_rolling_upgrade",
             "every_kind_of_fault",
+            "inject_all_faults_of_their_kind",
             "plans::",
             "rollback_check::",
+            "with_other_numbers_of_nodes",
         ],
-    },
-    Split {
-        program: "quorate-sim-models/it",
-        only_in_extended: &["by_counting", "lost_message_in_two_terms", "three_terms"],
-        only_in_test: &["finds_seeded_bugs", "two_terms_of"],
-    },
-    Split { program: "quorate-sim-deployment/it", only_in_extended: &[], only_in_test: &[BUGS] },
-    Split { program: "quorate-sim-gossip/it", only_in_extended: &[], only_in_test: &[] },
-    Split { program: "quorate-failover/it", only_in_extended: &[], only_in_test: &[BUGS] },
-    Split {
-        program: "quorate-membership/it",
-        only_in_extended: &[],
-        only_in_test: &[BUGS, "hostile::", "running::"],
-    },
-    Split {
-        program: "quorate-multi-master/it",
-        only_in_extended: &[],
-        only_in_test: &[BUGS, "running::"],
-    },
-    Split {
-        program: "quorate-replication/it",
-        only_in_extended: &["a_gigabyte_survives"],
-        only_in_test: &[BUGS, "invariants::", "named_master::", "running::"],
-    },
+    ),
+    (
+        "quorate-sim-models/it",
+        &[
+            "by_counting",
+            "finds_seeded_bugs",
+            "lost_message_in_two_terms",
+            "three_terms",
+            "two_terms_of",
+        ],
+    ),
+    ("quorate-sim-deployment/it", &[BUGS]),
+    ("quorate-sim-gossip/it", &[]),
+    ("quorate-failover/it", &[BUGS]),
+    ("quorate-membership/it", &[BUGS, "hostile::", "running::"]),
+    ("quorate-multi-master/it", &[BUGS, "running::"]),
+    (
+        "quorate-replication/it",
+        &[BUGS, "a_gigabyte_survives", "invariants::", "named_master::", "running::"],
+    ),
 ];
 
 const BUGS: &str = "seeded_bug_is_found";
 
-/// The part of `test` that `cargo xtask test` runs.
-pub(crate) fn first_part(test: Run) -> Run {
-    match split_of(&test) {
-        Some(split) => without(test, split.only_in_extended),
-        None => test,
+/// The part of `test` that `cargo xtask test` runs; `None` if all of it is deferred.
+pub(crate) fn first_part(test: Run) -> Option<Run> {
+    match DEFERRED.iter().find(|(program, _)| *program == test.name) {
+        Some((_, [ALL])) => None,
+        Some((_, filters)) => Some(without(test, filters)),
+        None => Some(test),
     }
 }
 
@@ -89,13 +132,16 @@ pub(crate) fn first_part(test: Run) -> Run {
 ///
 /// # Panics
 ///
-/// If a program of the table is missing, because its other seeds would never run.
+/// If a program of the tables is missing, because its other tests would never run.
 pub(crate) fn second_parts(tests: &[Run]) -> Vec<Run> {
-    let second_part = |split: &Split| {
-        let test = find(tests, split.program).named(&format!("{}, second part", split.program));
-        without(test, split.only_in_test).with("SEEDS", "rest")
-    };
-    SPLITS.iter().map(second_part).collect()
+    let other_seeds = SEEDED.iter().map(|(program, unseeded)| {
+        let test = find(tests, program).named(&format!("{program}, other seeds"));
+        without(test, unseeded).with("SEEDS", "rest")
+    });
+    let deferred = DEFERRED.iter().map(|(program, filters)| {
+        find(tests, program).named(&format!("{program}, deferred tests")).filtered(filters)
+    });
+    other_seeds.chain(deferred).collect()
 }
 
 /// # Panics
@@ -104,10 +150,6 @@ pub(crate) fn second_parts(tests: &[Run]) -> Vec<Run> {
 pub(crate) fn find(tests: &[Run], name: &str) -> Run {
     let test = tests.iter().find(|test| test.name == name);
     test.unwrap_or_else(|| panic!("there is no test program `{name}`")).clone()
-}
-
-fn split_of(test: &Run) -> Option<&'static Split> {
-    SPLITS.iter().find(|split| split.program == test.name)
 }
 
 fn without(test: Run, filters: &[&str]) -> Run {

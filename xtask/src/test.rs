@@ -21,9 +21,9 @@ The output of each check is in target/test-logs. The output of failed checks is 
 /// These begin first, so that none of them runs alone at the end.
 const LONGEST: &[&str] = &["tests/it", "quorate-sim/it", "quorate-sim-cluster/it"];
 
-/// The seeds for `cargo xtask sim`. The tests of `quorate-sim-cluster` run the seeds before these and check
-/// their coverage, and `cargo xtask extended` runs later ones.
-const SEEDS: &str = "192..200";
+/// The seeds for `cargo xtask sim`. `cargo xtask extended` runs later ones, and in the tests of
+/// `quorate-sim-cluster` the earlier ones, whose coverage is checked.
+const SEEDS: &str = "192..240";
 
 pub(crate) fn run(options: &[String]) -> ExitCode {
     let only = match crate::only(options, HELP) {
@@ -47,7 +47,7 @@ pub(crate) fn run(options: &[String]) -> ExitCode {
 fn checks_of_project() -> Option<Vec<Run>> {
     let build = Build::CHECKED;
     let tests = build_tests(build.cargo("build", None))?;
-    let mut checks: Vec<Run> = tests.into_iter().map(first_part).collect();
+    let mut checks: Vec<Run> = tests.into_iter().filter_map(first_part).collect();
     checks.extend([
         Run::new("demo", build.program("xtask-demo"), &[], root()),
         rules(),
