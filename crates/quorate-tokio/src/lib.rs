@@ -136,3 +136,5 @@ pub use transport::{
     PACKET_BYTES_MAX, SendError, Transport, TransportConfig, TransportEvent, TransportLimits,
     TransportStats, decode_packet, encode_packet,
 };
+#[doc(hidden)]
+pub use transport::{Joinable, QueryError, QueryResponse};

@@ -35,8 +35,28 @@ pub struct Hello {
     pub advertised: String,
     /// Whether the sender is a client, not a node.
     pub client: bool,
-    /// Additions of later versions. This version sends nothing here and ignores it.
+    /// Additions to the first version, such as the node that the sender [wants](Self::wanting). A
+    /// node ignores what it doesn't know.
     pub more: Bytes,
+}
+
+/// Precedes the ID of the wanted node in [`Hello::more`].
+const WANTED: &[u8] = b"for ";
+
+impl Hello {
+    /// Names the node that the sender wants to reach. Addresses are reused, so any other node
+    /// refuses this hello with [`Refusal::WrongNode`].
+    #[must_use]
+    pub fn wanting(self, node: &NodeId) -> Self {
+        Self { more: [WANTED, node.as_str().as_bytes()].concat().into(), ..self }
+    }
+
+    /// The node that the sender wants to reach. Older releases name none.
+    #[must_use]
+    pub fn wanted(&self) -> Option<NodeId> {
+        let name = self.more.strip_prefix(WANTED)?;
+        NodeId::new(str::from_utf8(name).ok()?).ok()
+    }
 }
 
 /// The answer that accepts a connection. The encoding never changes.
@@ -54,7 +74,8 @@ pub struct Welcome {
     pub instance: u64,
     /// Its cluster; [`ClusterId::NONE`] before it has joined one.
     pub cluster: ClusterId,
-    /// Additions of later versions. This version sends nothing here and ignores it.
+    /// Additions to the first version, such as the response to a query. A node ignores what it
+    /// doesn't know.
     pub more: Bytes,
 }
 
@@ -131,13 +152,22 @@ pub enum Refusal {
     #[error(
         "the refused node has leases of {theirs}, the other node {ours}: set the same \
          election.lease, election.drift and timing preset on all nodes; to change them, stop all \
-         nodes and then start them"
+         nodes and then start them. Ephemeral nodes lose their data that way, so take a backup \
+         first, and restore it with `quoratectl init --from`"
     )]
     ForeignLease {
         /// The lease timing of the refusing node.
         ours: LeaseTiming,
         /// The lease timing of the refused node.
         theirs: LeaseTiming,
+    },
+    /// The hello [wants](Hello::wanting) another node than the one that has this address now.
+    #[error("the node at this address is `{ours}`, not `{theirs}`")]
+    WrongNode {
+        /// The refusing node.
+        ours: NodeId,
+        /// The node that the refused one wants to reach.
+        theirs: NodeId,
     },
 }
 
@@ -154,6 +184,7 @@ pub fn negotiate(ours: &Hello, theirs: &Hello) -> Result<Welcome, Refusal> {
         .versions
         .common(theirs.versions)
         .ok_or(Refusal::NoCommonVersion { ours: ours.versions, theirs: theirs.versions })?;
+    is_wanted(ours, theirs)?;
     if ours.cluster_name != theirs.cluster_name {
         let (ours, theirs) = (shorten(&ours.cluster_name), shorten(&theirs.cluster_name));
         return Err(Refusal::ForeignName { ours, theirs });
@@ -190,6 +221,17 @@ pub fn confirm(ours: &Hello, welcome: &Welcome) -> Result<u8, Refusal> {
         different_node(ours, &welcome.node, welcome.instance)?;
     }
     Ok(welcome.version)
+}
+
+fn is_wanted(ours: &Hello, theirs: &Hello) -> Result<(), Refusal> {
+    // A sender with our own ID gets a more specific refusal.
+    let has_our_id = ours.node == theirs.node;
+    match theirs.wanted() {
+        Some(wanted) if wanted != ours.node && !has_our_id => {
+            Err(Refusal::WrongNode { ours: ours.node.clone(), theirs: wanted })
+        }
+        _ => Ok(()),
+    }
 }
 
 fn same_cluster(ours: ClusterId, theirs: ClusterId) -> Result<(), Refusal> {

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use quorate_core::{Clock as _, ClusterId, DiskId, NodeId};
+use bytes::Bytes;
+use quorate_core::{Clock as _, ClusterId, DiskId, NodeId, mutant};
 use quorate_tls::Stream;
 use quorate_wire::{Hello, Refusal, Welcome, negotiate};
 use tokio::io::{AsyncWriteExt as _, WriteHalf};
@@ -15,8 +16,8 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::timeout;
 
 use super::clients::{self, ClientStream};
-use super::duplicate_id::is_identity_query;
 use super::framing::{self, End, FrameReader, Handshake, Opening};
+use super::query::is_query;
 use super::registry::{NameTaken, RegistrationId};
 use super::stats::{Live, count};
 use super::streams::InboundStream;
@@ -104,9 +105,15 @@ async fn serve(
     let end = match outcome {
         Ok(Ok(Accepted::InboundPeer(peer))) => {
             is_established.store(true, Ordering::Relaxed);
-            shared.notify_peer_alive(&peer.registration.node);
             read_messages(&shared, peer).await
         }
+        Ok(Ok(Accepted::UnconfirmedPeer(peer))) => match peer.confirm(&shared).await {
+            Ok(peer) => {
+                is_established.store(true, Ordering::Relaxed);
+                read_messages(&shared, peer).await
+            }
+            Err(end) => end,
+        },
         Ok(Ok(Accepted::Client(client))) => {
             is_established.store(true, Ordering::Relaxed);
             // An error means that the node has stopped; the connection closes, too.
@@ -129,6 +136,8 @@ async fn serve(
 enum Accepted<'a> {
     /// A node that sends messages.
     InboundPeer(InboundPeer<'a>),
+    /// A node that may have dialled this address for another node.
+    UnconfirmedPeer(Box<UnconfirmedPeer>),
     /// A client that was accepted.
     Client(Box<ClientStream>),
     /// A node that sends packets.
@@ -139,9 +148,32 @@ enum Accepted<'a> {
 struct InboundPeer<'a> {
     registration: Registration<'a>,
     reader: FrameReader,
+    /// A message that was already read.
+    first: Option<Bytes>,
     replaced: oneshot::Receiver<()>,
     /// Nothing more is written. Dropping it would look like a closed connection to the peer.
     _write: WriteHalf<Stream>,
+}
+
+/// A second connection of a peer that doesn't say which node it wants, because it runs an older
+/// release. It may be meant for a node that had our address before, so it must not replace the
+/// first connection yet.
+struct UnconfirmedPeer {
+    hello: Hello,
+    reader: FrameReader,
+    write: WriteHalf<Stream>,
+}
+
+impl UnconfirmedPeer {
+    /// Registers the connection once the peer uses it or keeps it open. A peer that wanted another
+    /// node closes it as soon as it has read our welcome.
+    async fn confirm(self, shared: &Shared) -> Result<InboundPeer<'_>, End> {
+        let Self { hello, mut reader, write } = self;
+        let first = timeout(shared.limits.handshake_max, reader.next_message(shared)).await;
+        let first = first.ok().transpose()?;
+        let (registration, replaced) = register(shared, &hello).map_err(|_| End::Closed)?;
+        Ok(InboundPeer { registration, reader, first, replaced, _write: write })
+    }
 }
 
 /// The entry of a connection in the registry. Dropping it removes the entry.
@@ -186,16 +218,22 @@ async fn handshake(
     };
     let answer = if is_peer { admit(shared, &hello).await } else { Err(no_certificate()) };
     match answer {
-        Ok(HelloAnswer::Identity(welcome)) => {
-            let frame = Handshake::Welcome(&welcome).frame(shared.cluster()).ok_or(End::Closed)?;
-            send(&mut write, &frame).await.map_err(gone)?;
-            Err(End::Closed)
-        }
-        Ok(HelloAnswer::Welcome(welcome, registration, replaced)) => {
+        Ok((welcome, admission)) => {
             let frame = Handshake::Welcome(&welcome).frame(shared.cluster()).ok_or(End::Closed)?;
             send(&mut write, &frame).await.map_err(gone)?;
             reader.open(welcome.version);
-            Ok(Accepted::InboundPeer(InboundPeer { registration, reader, replaced, _write: write }))
+            match admission {
+                Admission::Query => Err(End::Closed),
+                Admission::Unconfirmed => {
+                    let peer = UnconfirmedPeer { hello, reader, write };
+                    Ok(Accepted::UnconfirmedPeer(Box::new(peer)))
+                }
+                Admission::Registered(registration, replaced) => {
+                    let peer =
+                        InboundPeer { registration, reader, first: None, replaced, _write: write };
+                    Ok(Accepted::InboundPeer(peer))
+                }
+            }
         }
         Err(refusal) => {
             if let Some(frame) = Handshake::Refusal(&refusal).frame(shared.cluster())
@@ -231,29 +269,48 @@ fn no_certificate() -> Refusal {
     Refusal::Other { text: text.to_owned() }
 }
 
-/// The answer to a valid hello.
-enum HelloAnswer<'a> {
-    /// Our identity, for a query that needs nothing else.
-    Identity(Welcome),
-    /// A welcome, with an entry in the registry.
-    Welcome(Welcome, Registration<'a>, oneshot::Receiver<()>),
+/// What follows the welcome.
+enum Admission<'a> {
+    /// Nothing, because the hello was a query.
+    Query,
+    /// See [`UnconfirmedPeer`].
+    Unconfirmed,
+    /// Messages, until the receiver reports that another connection has replaced this one.
+    Registered(Registration<'a>, oneshot::Receiver<()>),
 }
 
 /// Decides whether the node that sent `hello` is accepted.
-async fn admit<'a>(shared: &'a Shared, hello: &Hello) -> Result<HelloAnswer<'a>, Refusal> {
+async fn admit<'a>(shared: &'a Shared, hello: &Hello) -> Result<(Welcome, Admission<'a>), Refusal> {
     if !shared.messages {
         let text = "this port accepts only gossip packets".to_owned();
         return Err(Refusal::Other { text });
     }
     let welcome = negotiate(&framing::hello(shared), hello)?;
-    if is_identity_query(hello) {
-        return Ok(HelloAnswer::Identity(welcome));
+    if is_query(hello) {
+        return Ok((Welcome { more: shared.reporter.report(), ..welcome }, Admission::Query));
     }
     if hello.client {
         let text = "this handshake is for nodes: use the client protocol".to_owned();
         return Err(Refusal::Other { text });
     }
+    if !shared.joinable().allows(hello.cluster) {
+        let text = format!("its registry doesn't name the cluster {}", hello.cluster);
+        return Err(Refusal::Other { text });
+    }
     shared.check_duplicate(hello).await?;
+    let is_unconfirmed = hello.wanted().is_none() && shared.inbound.lock().has_process_of(hello);
+    if is_unconfirmed && !mutant!("address-taken-for-identity") {
+        return Ok((welcome, Admission::Unconfirmed));
+    }
+    let (registration, replaced) = register(shared, hello)?;
+    Ok((welcome, Admission::Registered(registration, replaced)))
+}
+
+/// Enters the connection in the registry, where it replaces an earlier one of the same node.
+fn register<'a>(
+    shared: &'a Shared,
+    hello: &Hello,
+) -> Result<(Registration<'a>, oneshot::Receiver<()>), Refusal> {
     // The limit does not apply to peers that we dial. They are few, and unknown nodes must not keep
     // them out.
     let dialled = shared.peers.lock().contains_key(&hello.node);
@@ -274,15 +331,20 @@ async fn admit<'a>(shared: &'a Shared, hello: &Hello) -> Result<HelloAnswer<'a>,
         }
     })?;
     let registration = Registration { shared, node: hello.node.clone(), disk: hello.disk, ticket };
-    Ok(HelloAnswer::Welcome(welcome, registration, replaced))
+    Ok((registration, replaced))
 }
 
 /// Reads messages until the connection ends.
 async fn read_messages(shared: &Shared, peer: InboundPeer<'_>) -> End {
-    let InboundPeer { registration, mut reader, replaced, _write } = peer;
+    let InboundPeer { registration, mut reader, mut first, replaced, _write } = peer;
+    shared.notify_peer_alive(&registration.node);
     let messages = async {
         loop {
-            let bytes = match reader.next_message(shared).await {
+            let next = match first.take() {
+                Some(bytes) => Ok(bytes),
+                None => reader.next_message(shared).await,
+            };
+            let bytes = match next {
                 Ok(bytes) => bytes,
                 Err(end) => return end,
             };

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use quorate_core::{BootEpoch, Clock, DiskId, Lane, NodeId, Rng};
+use quorate_core::{BootEpoch, Clock, DiskId, Lane, NodeId, Rng, mutant};
 use quorate_tls::Stream;
 use quorate_wire::{Refusal, Welcome, confirm};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 use super::backoff::Backoff;
 use super::duplicate_id::ProcessIdentity;
-use super::framing::{self, End, FrameReader, Handshake};
+use super::framing::{self, End, FrameReader, Handshake, WRONG_NODE};
 use super::lanes::Lanes;
 use super::stats::{Live, count};
 use super::tls::send;
@@ -50,8 +50,21 @@ enum Failed {
     NobodyListens,
     /// The node at this address refused us in the handshake.
     Refused(SocketAddr, Refusal),
+    /// A node of an older release has the peer's address now, and has welcomed us.
+    OlderNode,
     /// Another reason: no route, no answer, or an invalid handshake.
     Other,
+}
+
+/// What earlier attempts to connect have found.
+#[derive(Default)]
+struct Found {
+    /// Where the peer was reached last.
+    reached: Option<SocketAddr>,
+    /// Where another node, of an older release, has welcomed us. Such a node ignores whom a hello
+    /// wants, and drops our real connection to it for the new one. We therefore query this address
+    /// before we dial it again.
+    older_node: Option<SocketAddr>,
 }
 
 /// The last state that was reported to the node, so that only changes are reported.
@@ -75,13 +88,13 @@ impl Dialer {
         let limits = &self.shared.limits;
         let mut backoff = Backoff::new(self.rng.clone(), limits.backoff_min, limits.backoff_max);
         let mut reported = Reported::Nothing;
-        let mut reached = None;
+        let mut found = Found::default();
         let mut patience = ATTEMPT_LEAST;
         loop {
             let Target::Dial(address) = targets.borrow_and_update().clone() else { return Ok(()) };
             let attempt = tokio::select! {
                 biased;
-                attempt = self.connect(&address, &mut reached) => attempt,
+                attempt = self.connect(&address, &mut found) => attempt,
                 Ok(()) = targets.changed() => continue,
                 // The peer is known to be alive, so a new attempt is faster than waiting for the
                 // kernel to send a lost packet again.
@@ -118,7 +131,7 @@ impl Dialer {
                     Reported::Lost { refused: false }
                 }
                 Err(Failed::NobodyListens) => Reported::Lost { refused: true },
-                Err(Failed::Other) => Reported::Lost { refused: false },
+                Err(Failed::Other | Failed::OlderNode) => Reported::Lost { refused: false },
                 Err(Failed::Refused(at, refusal)) => {
                     backoff.exhaust();
                     Reported::Refused(at, refusal)
@@ -176,14 +189,11 @@ impl Dialer {
     }
 
     /// Dials every address of `address` until a handshake succeeds, first the one that was
-    /// `reached` last. If the name cannot be resolved, dials only that one. So connected nodes keep
+    /// reached last. If the name cannot be resolved, dials only that one. So connected nodes keep
     /// working without a name server.
-    async fn connect(
-        &self,
-        address: &str,
-        reached: &mut Option<SocketAddr>,
-    ) -> Result<Connection, Failed> {
+    async fn connect(&self, address: &str, found: &mut Found) -> Result<Connection, Failed> {
         let limits = &self.shared.limits;
+        let Found { reached, older_node } = found;
         // A later answer is used for the next attempt.
         let patience = if reached.is_some() { limits.dial_max / 8 } else { limits.dial_max };
         let resolved = timeout(patience, self.shared.resolver.resolve(address)).await;
@@ -197,6 +207,9 @@ impl Dialer {
         let mut tried = 0;
         for candidate in candidates {
             tried += 1;
+            if *older_node == Some(candidate) && self.is_another_node_at(candidate).await {
+                continue;
+            }
             let stream = match timeout(limits.dial_max, TcpStream::connect(candidate)).await {
                 Ok(Ok(stream)) => stream,
                 Ok(Err(e)) => {
@@ -208,9 +221,11 @@ impl Dialer {
             match timeout(limits.handshake_max, self.handshake(stream, candidate)).await {
                 Ok(Ok(connection)) => {
                     *reached = Some(candidate);
+                    *older_node = None;
                     return Ok(connection);
                 }
                 Ok(Err(refused @ Failed::Refused(..))) => return Err(refused),
+                Ok(Err(Failed::OlderNode)) => *older_node = Some(candidate),
                 Ok(Err(_)) => {}
                 Err(_) => self.shared.reject(candidate, "handshake_timeout"),
             }
@@ -221,25 +236,38 @@ impl Dialer {
         Err(if is_gone { Failed::NobodyListens } else { Failed::Other })
     }
 
+    async fn is_another_node_at(&self, address: SocketAddr) -> bool {
+        let response = self.shared.query(address).await;
+        matches!(response, Ok(Some(response)) if response.node != self.peer)
+            && !mutant!("address-taken-for-identity")
+    }
+
     async fn handshake(&self, stream: TcpStream, at: SocketAddr) -> Result<Connection, Failed> {
         let broken = |_| Failed::Other;
         socket::tune_outbound(&stream, self.shared.limits.write_max).map_err(broken)?;
         let stream = self.shared.secure_dialled(stream, at).await.ok_or(Failed::Other)?;
         let (read, mut write) = tokio::io::split(stream);
-        let ours = framing::hello(&self.shared);
+        let mut ours = framing::hello(&self.shared);
+        if !mutant!("address-taken-for-identity") {
+            ours = ours.wanting(&self.peer);
+        }
         let frame = Handshake::Hello(&ours).frame(ours.cluster).ok_or(Failed::Other)?;
         send(&mut write, &frame).await.map_err(broken)?;
         let mut reader = FrameReader::new(read);
         let why = match reader.next_answer(&self.shared).await {
+            // Another node uses this address now. Gossip will report the new address of the peer.
+            Ok(Err(Refusal::WrongNode { .. })) => WRONG_NODE,
+            Ok(Ok(welcome)) if welcome.node != self.peer => {
+                self.shared.reject(at, WRONG_NODE);
+                return Err(Failed::OlderNode);
+            }
+            Ok(Ok(welcome)) if !self.shared.joinable().allows(welcome.cluster) => "foreign_cluster",
             Ok(Ok(welcome)) => match confirm(&ours, &welcome) {
-                Ok(version) if welcome.node == self.peer => {
+                Ok(version) => {
                     let read = reader.into_inner();
                     let Welcome { boot, disk, instance, .. } = welcome;
                     return Ok(Connection { read, write, version, boot, disk, instance });
                 }
-                // Another node uses this address now. Gossip will report the new address of the
-                // peer.
-                Ok(_) => "wrong_node",
                 Err(refusal) => framing::reason(&refusal),
             },
             Ok(Err(refusal)) => return Err(Failed::Refused(at, refusal)),

@@ -2,18 +2,14 @@
 //! answers.
 
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
 use std::time::Duration;
 
-use bytes::Bytes;
 use parking_lot::Mutex;
 use quorate_core::{BootEpoch, NodeId};
 use quorate_wire::{Hello, Refusal, Welcome};
 use tokio::time::timeout;
 
 use super::Shared;
-use super::framing::{self, FrameReader, Handshake};
-use super::tls::send;
 use crate::net::TcpStream;
 
 /// A process that uses a node id, as known from its handshake.
@@ -96,8 +92,7 @@ impl Shared {
             let Ok(Ok(stream)) = timeout(CONNECT_MAX, TcpStream::connect(candidate)).await else {
                 continue;
             };
-            let answer =
-                timeout(ANSWER_MAX, self.ask_identity(stream, candidate)).await.ok().flatten();
+            let answer = self.send_query(stream, candidate).await.and_then(Result::ok);
             let same = |answer: &Welcome| {
                 answer.node == *node
                     && answer.boot == process.boot
@@ -109,33 +104,7 @@ impl Shared {
         }
         false
     }
-
-    /// Asks the process at the other end for its identity.
-    async fn ask_identity(&self, stream: TcpStream, at: SocketAddr) -> Option<Welcome> {
-        let stream = self.secure_dialled(stream, at).await?;
-        let hello = Hello {
-            client: true,
-            more: Bytes::from_static(IDENTITY_QUERY),
-            ..framing::hello(self)
-        };
-        let frame = Handshake::Hello(&hello).frame(hello.cluster)?;
-        let (read, mut write) = tokio::io::split(stream);
-        send(&mut write, &frame).await.ok()?;
-        FrameReader::new(read).next_answer(self).await.ok()?.ok()
-    }
 }
-
-/// Whether a hello only asks for our identity. Such a connection is not registered.
-pub(crate) fn is_identity_query(hello: &Hello) -> bool {
-    hello.client && hello.more == IDENTITY_QUERY
-}
-
-/// The marker of an identity query, in the field `more` of a hello.
-const IDENTITY_QUERY: &[u8] = b"who";
 
 /// The time limit for a connection: three round trips of any network, including lost packets.
 const CONNECT_MAX: Duration = Duration::from_millis(500);
-
-/// The time limit for the answer. It is longer, because a process that accepts connections exists
-/// and may be busy.
-const ANSWER_MAX: Duration = Duration::from_secs(2);

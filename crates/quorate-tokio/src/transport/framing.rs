@@ -207,9 +207,11 @@ pub(crate) const fn reason(refusal: &Refusal) -> &'static str {
         Refusal::NoCommonVersion { .. } => "no_common_version",
         Refusal::Overloaded { .. } => "overloaded",
         Refusal::ForeignLease { .. } => "foreign_lease",
+        Refusal::WrongNode { .. } => WRONG_NODE,
         _ => "refused",
     }
 }
 
+pub(crate) const WRONG_NODE: &str = "wrong_node";
 pub(crate) const UNEXPECTED: &str = "unexpected";
 pub(crate) const BAD_BODY: &str = "bad_body";

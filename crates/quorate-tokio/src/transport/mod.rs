@@ -23,8 +23,10 @@ mod dial;
 mod duplicate_id;
 mod event;
 mod framing;
+mod joinable;
 mod lanes;
 mod packets;
+mod query;
 mod registry;
 mod socket;
 mod stats;
@@ -34,7 +36,9 @@ mod tls;
 pub use clients::{ClientAccess, ClientGone, ClientMemory, ClientStream};
 pub use config::{TransportConfig, TransportLimits};
 pub use event::{MemoryPermit, TransportEvent};
+pub use joinable::Joinable;
 pub use packets::{decode_packet, encode_packet};
+pub use query::{QueryError, QueryResponse};
 pub use socket::BindError;
 pub use stats::TransportStats;
 
@@ -43,6 +47,7 @@ use dial::Target;
 use duplicate_id::{DuplicateChecks, ProcessIdentity};
 use lanes::Lanes;
 use packets::Packets;
+use query::Reporter;
 use registry::Registry;
 use stats::{Counters, count};
 use streams::Streams;
@@ -349,6 +354,8 @@ pub(crate) struct Shared {
     instance: u64,
     seed: u64,
     cluster: Mutex<ClusterId>,
+    joinable: Mutex<Joinable>,
+    reporter: Reporter,
     events: mpsc::Sender<TransportEvent>,
     /// The free memory for received messages, in bytes.
     room: Arc<Semaphore>,
@@ -411,6 +418,8 @@ impl Shared {
             instance: Rng::stream(config.seed, "instance").next_u64(),
             seed: config.seed,
             cluster: Mutex::new(config.cluster),
+            joinable: Mutex::new(Joinable::Any),
+            reporter: Reporter::default(),
             events,
             room: Arc::new(Semaphore::new(room)),
             counters: Counters::default(),

@@ -37,7 +37,7 @@ pub(crate) fn hello(name: &str) -> Hello {
 /// Connects to `node` and performs the handshake as `name`.
 async fn enter(node: &Node, name: &str) -> TcpStream {
     let mut stream = TcpStream::connect(node.transport.local_addr()).await.unwrap();
-    stream.write_all(&frame(FrameKind::Hello, &hello(name))).await.unwrap();
+    stream.write_all(&frame(FrameKind::Hello, &hello(name).wanting(&node.name))).await.unwrap();
     let mut head = [0; 24];
     stream.read_exact(&mut head).await.unwrap();
     assert_eq!(head[5], FrameKind::Welcome as u8);

@@ -10,6 +10,7 @@ mod hostile;
 mod net;
 mod packets;
 mod resolver;
+mod reused_address;
 mod storage;
 mod tls;
 mod transport;

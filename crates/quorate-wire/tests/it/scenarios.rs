@@ -223,7 +223,8 @@ fn a_refusal_names_the_fix() {
         text(Refusal::ForeignLease { ours: hello("a").lease, theirs: LeaseTiming::NONE }),
         "the refused node has leases of none, \
          the other node 120ms with a drift of 10000 millionths: set the same election.lease, election.drift and timing preset on all nodes; \
-         to change them, stop all nodes and then start them"
+         to change them, stop all nodes and then start them. Ephemeral nodes lose their data that way, \
+         so take a backup first, and restore it with `quoratectl init --from`"
     );
 }
 

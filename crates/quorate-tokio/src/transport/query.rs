@@ -1,0 +1,150 @@
+//! Queries: short connections that only ask which node has an address, and what it reports.
+//!
+//! The queried node doesn't register such a connection, so a query disturbs nothing. Older releases
+//! respond too, but without a report.
+
+use std::net::SocketAddr;
+use std::sync::OnceLock;
+use std::time::Duration;
+use std::{fmt, io};
+
+use bytes::Bytes;
+use quorate_core::{ClusterId, NodeId};
+use quorate_wire::{Hello, Refusal, Welcome};
+use tokio::time::timeout;
+
+use super::framing::{self, FrameReader, Handshake};
+use super::tls::send;
+use super::{Shared, Transport};
+use crate::net::TcpStream;
+
+/// The response of a node with our cluster name.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct QueryResponse {
+    /// The node.
+    pub node: NodeId,
+    /// Its cluster, which may differ from ours; [`ClusterId::NONE`] before it has joined one.
+    pub cluster: ClusterId,
+    /// See [`Transport::report_with`]. It is empty while the node starts, and in older releases.
+    pub report: Bytes,
+}
+
+/// Why a query could not tell what runs at an address.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum QueryError {
+    /// The cause is on this machine, such as too many open files.
+    #[error("cannot connect: {0}")]
+    Connect(io::Error),
+    /// A node runs there, but doesn't say which one.
+    #[error(transparent)]
+    Refused(Refusal),
+}
+
+impl Transport {
+    /// Asks which node has `address`. Returns `None` if no node with our cluster name responds.
+    ///
+    /// # Errors
+    ///
+    /// [`QueryError`].
+    ///
+    /// # Cancel safety
+    ///
+    /// Safe.
+    #[doc(hidden)]
+    pub async fn query(&self, address: SocketAddr) -> Result<Option<QueryResponse>, QueryError> {
+        self.shared.query(address).await
+    }
+
+    /// Sets what this node adds to its response to a query: at most 1 KiB. Only the first call counts.
+    #[doc(hidden)]
+    pub fn report_with(&self, report: impl Fn() -> Bytes + Send + Sync + 'static) {
+        self.shared.reporter.0.get_or_init(|| Box::new(report));
+    }
+}
+
+impl Shared {
+    pub(crate) async fn query(
+        &self,
+        address: SocketAddr,
+    ) -> Result<Option<QueryResponse>, QueryError> {
+        let stream = match timeout(self.limits.dial_max, TcpStream::connect(address)).await {
+            Ok(Ok(stream)) => stream,
+            Ok(Err(error)) if !is_absence(&error) => return Err(QueryError::Connect(error)),
+            Ok(Err(_)) | Err(_) => return Ok(None),
+        };
+        match self.send_query(stream, address).await {
+            Some(Ok(Welcome { node, cluster, more, .. })) => {
+                Ok(Some(QueryResponse { node, cluster, report: more }))
+            }
+            None | Some(Err(Refusal::ForeignName { .. })) => Ok(None),
+            Some(Err(refusal)) => Err(QueryError::Refused(refusal)),
+        }
+    }
+
+    /// Sends a query over `stream`. Returns `None` if there is no valid response in time.
+    pub(crate) async fn send_query(
+        &self,
+        stream: TcpStream,
+        at: SocketAddr,
+    ) -> Option<Result<Welcome, Refusal>> {
+        let hello = Hello {
+            // Otherwise the nodes of another cluster would refuse.
+            cluster: ClusterId::NONE,
+            client: true,
+            more: Bytes::from_static(QUERY),
+            ..framing::hello(self)
+        };
+        let frame = Handshake::Hello(&hello).frame(hello.cluster)?;
+        let exchange = async {
+            let (read, mut write) = tokio::io::split(self.secure_dialled(stream, at).await?);
+            send(&mut write, &frame).await.ok()?;
+            FrameReader::new(read).next_answer(self).await.ok()
+        };
+        timeout(RESPONSE_MAX, exchange).await.ok()?
+    }
+}
+
+/// Whether the error of a connection shows that no process can be reached at its address.
+fn is_absence(error: &io::Error) -> bool {
+    use io::ErrorKind;
+    matches!(
+        error.kind(),
+        ErrorKind::ConnectionRefused
+            | ErrorKind::ConnectionReset
+            | ErrorKind::TimedOut
+            | ErrorKind::HostUnreachable
+            | ErrorKind::NetworkUnreachable
+            | ErrorKind::AddrNotAvailable
+            // A firewall on this machine rejects the address.
+            | ErrorKind::PermissionDenied
+    )
+}
+
+pub(crate) fn is_query(hello: &Hello) -> bool {
+    hello.client && hello.more == QUERY
+}
+
+/// Makes the report of this node.
+#[derive(Default)]
+pub(crate) struct Reporter(OnceLock<Box<dyn Fn() -> Bytes + Send + Sync>>);
+
+impl Reporter {
+    pub(crate) fn report(&self) -> Bytes {
+        self.0.get().map_or_else(Bytes::new, |report| report())
+    }
+}
+
+impl fmt::Debug for Reporter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Reporter").finish_non_exhaustive()
+    }
+}
+
+/// Marks a query, in the field `more` of a hello.
+const QUERY: &[u8] = b"who";
+
+/// The time limit for the response. It is generous, because a process that accepts connections
+/// exists and may be busy.
+const RESPONSE_MAX: Duration = Duration::from_secs(2);
