@@ -42,8 +42,9 @@
 //! The API server doesn't expire Leases. A process takes over a lock once it has seen the Lease unchanged for a whole TTL
 //! on its own clock, so wall clocks don't matter. A process that has just started therefore always waits for one TTL.
 //!
-//! Fencing tokens come from a counter in the Lease `quorate.tokens`. **Don't delete these objects while pods are running,
-//! and never delete the counter**, or a lock could have two holders and tokens would start again at 1.
+//! Fencing tokens come from a counter in the Lease `quorate.tokens`. They never fall below the Unix time in microseconds,
+//! so they keep rising in a new namespace or Kubernetes cluster, unless the clocks are set back. **Don't delete these
+//! objects while pods are running**, or a lock could have two holders.
 //!
 //! # Out of scope
 //!

@@ -166,7 +166,9 @@ impl Shared {
         let _alone = self.counting.lock().await;
         loop {
             let mut counter: Lease = self.api.get(COUNTER).await?.unwrap_or_else(|| blank(COUNTER));
-            let token = number(&counter, TOKEN) + 1;
+            // The clock keeps the tokens rising if the counter is lost with its namespace or cluster.
+            let now = u64::try_from(quorate_core::since_1970().as_micros()).unwrap_or(0);
+            let token = now.max(number(&counter, TOKEN) + 1);
             set_number(&mut counter, TOKEN, token);
             if self.api.put(&counter).await?.is_some() {
                 return Ok(FencingToken(token));

@@ -77,6 +77,13 @@ async fn the_suite_passes_with_the_shipped_permissions_and_errors_name_their_cau
     assert_eq!(kubernetes_call(&server, "DELETE", lease, ""), Some(200));
     assert_eq!(repeat(PATIENCE, || other.extend("left", second)).await, Ok(false));
 
+    // As in a new namespace.
+    let counter = "/apis/coordination.k8s.io/v1/namespaces/default/leases/quorate.tokens";
+    assert_eq!(kubernetes_call(&server, "DELETE", counter, ""), Some(200));
+    assert!(
+        repeat(PATIENCE, || other.try_lock("left", "b", PATIENCE)).await.unwrap() > Some(second)
+    );
+
     server.kill();
     assert!(matches!(one.extend("left", first).await, Err(Unanswered::Unknown(_))));
 }
