@@ -24,6 +24,8 @@ pub(crate) struct Shared {
     pub(crate) address: String,
     /// The free memory for request bodies, in KiB.
     pub(crate) bodies: Arc<Semaphore>,
+    /// Admits one uploaded backup at a time.
+    pub(crate) uploads: Semaphore,
 }
 
 impl Deref for App {
@@ -45,7 +47,8 @@ impl App {
         let history = Arc::new(History::default());
         tokio::spawn(history.clone().record(node.clone()));
         let bodies = Arc::new(Semaphore::new(BODIES_MAX >> 10));
-        Self(Arc::new(Shared { node, metrics, events, history, address, bodies }))
+        let uploads = Semaphore::new(1);
+        Self(Arc::new(Shared { node, metrics, events, history, address, bodies, uploads }))
     }
 }
 

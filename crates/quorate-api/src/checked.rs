@@ -6,7 +6,7 @@ use axum::Router;
 use axum::body::HttpBody;
 use axum::extract::{DefaultBodyLimit, Request};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
-use axum::response::Response;
+use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
 use hyper::service::Service as _;
 use hyper_util::service::TowerToHyperService;
@@ -14,8 +14,9 @@ use tokio::sync::SemaphorePermit;
 
 use crate::app::App;
 use crate::meta::Meta;
+use crate::problem::Problem;
 use crate::routes::routes;
-use crate::{access, body, request_head};
+use crate::{access, body, request_head, upload};
 
 /// The API of a started node.
 #[derive(Clone)]
@@ -89,7 +90,12 @@ where
         }
         return Err(refused);
     }
-    let (mut request, room) = body::read(app, request).await?;
+    let (mut request, room) = if upload::is_backup(&request) {
+        let (request, room) = upload::read(app, request).await.map_err(Problem::into_response)?;
+        (request, Some(room))
+    } else {
+        body::read(app, request).await?
+    };
     // The body has passed the limits of this API.
     DefaultBodyLimit::disable().apply(&mut request);
     request_head::refuse(app, &request).map_or(Ok((request, room)), Err)

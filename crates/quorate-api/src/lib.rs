@@ -103,6 +103,7 @@ mod server;
 mod sessions;
 mod starting;
 mod txn;
+mod upload;
 mod watch;
 mod write_timeout;
 mod writes;

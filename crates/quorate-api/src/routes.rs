@@ -43,6 +43,7 @@ pub(crate) fn routes(app: App) -> Router {
         .route("/v1/members/{id}/priority", post(member_changes::set_priority))
         .route("/v1/members/{id}/kind", post(member_changes::set_kind))
         .route("/v1/init", post(ephemeral::init))
+        .route("/v1/restore", post(ephemeral::restore))
         .route("/v1/recover", post(ephemeral::recover))
         .route("/v1/backup", get(backup::download))
         .route("/v1/can-stop/{node}", get(can_stop::can_stop))
@@ -115,12 +116,5 @@ async fn wrong_method(State(app): State<App>, request: Request) -> Problem {
 }
 
 /// Routes that are specified but not implemented yet. They are answered with 501 instead of 404.
-const PLANNED_ROUTES: &[&str] = &[
-    "/v1/leases",
-    "/v1/members",
-    "/v1/writes",
-    "/v1/replication",
-    "/v1/crdt",
-    "/v1/restore",
-    "/v1/config",
-];
+const PLANNED_ROUTES: &[&str] =
+    &["/v1/leases", "/v1/members", "/v1/writes", "/v1/replication", "/v1/crdt", "/v1/config"];

@@ -1,6 +1,7 @@
 //! Serves the API at the address of the option section `api`, from before the start of the node until its end.
 
-use std::net::SocketAddr;
+use std::io;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use quorate::{Config, Node, NodeBuilder};
@@ -66,7 +67,7 @@ impl Server {
         };
         let address = config.api_bind();
         let wrong = |source| StartError::Bind { address, source };
-        let listener = TcpListener::bind(address).await.map_err(wrong)?;
+        let listener = listen(address).await.map_err(wrong)?;
         quorate_core::descriptors::note(&listener);
         let address = listener.local_addr().map_err(wrong)?;
         let (started, is_started) = watch::channel(None);
@@ -159,6 +160,18 @@ impl Server {
         }
         drop(delay);
     }
+}
+
+/// Binds `address`. As `[::]` stands for all addresses, it also works on a machine without IPv6.
+async fn listen(address: SocketAddr) -> io::Result<TcpListener> {
+    let bound = TcpListener::bind(address).await;
+    let lacks_ipv6 = |error: &io::Error| {
+        !matches!(error.kind(), io::ErrorKind::AddrInUse | io::ErrorKind::PermissionDenied)
+    };
+    if address.ip() == Ipv6Addr::UNSPECIFIED && bound.as_ref().is_err_and(lacks_ipv6) {
+        return TcpListener::bind((Ipv4Addr::UNSPECIFIED, address.port())).await;
+    }
+    bound
 }
 
 /// How long open requests may take after the node was asked to stop, if nothing else is set.

@@ -61,6 +61,14 @@ impl Config {
             .then(|| if is_set { replace_after } else { stabilisation.max(Duration::from_secs(5)) })
     }
 
+    /// How many empty ephemeral nodes must see each other before their peer discovery lets them create a cluster.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn ephemeral_min_nodes(&self) -> u32 {
+        // A node with seeds may be the first one of a rollout that adds the discovery.
+        self.cluster.min_nodes.unwrap_or(if self.cluster.seeds.is_empty() { 1 } else { 3 })
+    }
+
     /// The data directory of an ephemeral node that has no other.
     #[doc(hidden)]
     #[must_use]

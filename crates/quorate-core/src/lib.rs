@@ -124,7 +124,7 @@ pub use master_source::{FixedMaster, MasterNomination, MasterSource, NamedMaster
 #[cfg(feature = "mutants")]
 pub use mutants::{choose_mutant, chosen_mutant, mutant_active, mutant_reached};
 pub use panic_message::panic_message;
-pub use peer_source::{DnsPeers, PeerSource};
+pub use peer_source::{ClusterRecord, DnsPeers, PeerSource};
 pub use persist_barrier::{PersistBarrier, Token};
 pub use progress::{Lag, PeerState, Position, Replica};
 pub use quorum::{VoteResult, committed_index, majority, vote_result};

@@ -1,6 +1,6 @@
 //! Discovery: where a node learns the addresses of the other nodes.
 
-use crate::{Asked, DiskId, NodeId};
+use crate::{Asked, ClusterId, DiskId, NodeId};
 
 /// A source of node addresses, such as DNS or a registry in a database.
 ///
@@ -14,11 +14,37 @@ pub trait PeerSource: Send + Sync {
 
     /// Whether the node with this disk may bootstrap a new cluster. The default is `false`.
     ///
-    /// Return `true` for at most one disk, ever, and keep returning it for that disk. If two disks get `true`, and two
-    /// groups of `min_nodes` nodes never hear of each other, each group creates a cluster.
+    /// Return `true` for at most one disk, ever, and keep returning it for that disk until a cluster is
+    /// [recorded](Self::record_cluster). If two disks get `true`, and two groups of `min_nodes` nodes never hear of each
+    /// other, each group creates a cluster.
     fn may_create(&self, _disk: DiskId) -> Asked<'_, bool> {
         Box::pin(async { Ok(false) })
     }
+
+    /// The cluster that the nodes of this source belong to. A new node joins no other, even if one with the same name
+    /// contacts it at a reused address. The default is [`ClusterRecord::NotKept`].
+    fn recorded_cluster(&self) -> Asked<'_, ClusterRecord> {
+        Box::pin(async { Ok(ClusterRecord::NotKept) })
+    }
+
+    /// Records `cluster` if the record is still `expected`, atomically, and returns whether it did. From then on,
+    /// [`may_create`](Self::may_create) must return `false`.
+    fn record_cluster(&self, _expected: ClusterRecord, _cluster: ClusterId) -> Asked<'_, bool> {
+        Box::pin(async { Ok(false) })
+    }
+}
+
+/// What a [`PeerSource`] knows about the cluster of its nodes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ClusterRecord {
+    /// The source cannot keep a record, so a new node joins any cluster with its name.
+    NotKept,
+    /// No cluster was created, and no disk has the right to create one.
+    Vacant,
+    /// [`may_create`](PeerSource::may_create) has chosen a disk, so a cluster may exist. Its ID isn't recorded yet.
+    Claimed,
+    /// The nodes belong to this cluster.
+    Cluster(ClusterId),
 }
 
 impl<T: PeerSource + ?Sized> PeerSource for Box<T> {
@@ -28,6 +54,14 @@ impl<T: PeerSource + ?Sized> PeerSource for Box<T> {
 
     fn may_create(&self, disk: DiskId) -> Asked<'_, bool> {
         (**self).may_create(disk)
+    }
+
+    fn recorded_cluster(&self) -> Asked<'_, ClusterRecord> {
+        (**self).recorded_cluster()
+    }
+
+    fn record_cluster(&self, expected: ClusterRecord, cluster: ClusterId) -> Asked<'_, bool> {
+        (**self).record_cluster(expected, cluster)
     }
 }
 

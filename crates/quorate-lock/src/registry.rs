@@ -1,16 +1,20 @@
 //! [`Registry`]: node discovery through a lock service.
 
-use quorate_core::{Asked, DiskId, LockService, NodeId, PeerSource, Unanswered};
+use quorate_core::{
+    Asked, ClusterId, ClusterRecord, DiskId, LockService, NodeId, PeerSource, Unanswered,
+};
 
 /// Lets nodes find each other through any [`LockService`], such as PostgreSQL or etcd, instead of a seed list.
 ///
-/// It keeps two records. One lists the last address of each node. The other permanently names the disk of the first node
-/// that asked, which is the only one that may bootstrap the cluster. Nodes that start with empty disks while the cluster
-/// is down therefore wait, instead of creating a second one. To start over on purpose, choose a new name.
+/// It keeps two records. One lists the last address of each node. The other names the cluster, and new nodes join no
+/// other. Nodes that start with empty disks while the cluster is down therefore wait, instead of creating a second one.
+/// To start over on purpose, choose a new name.
 #[derive(Debug, Clone)]
 pub struct Registry<S> {
     store: S,
     addresses: String,
+    /// The key of the cluster's ID. Until that is known, it may hold the disk that has the right to create the cluster.
+    /// Older releases store only that disk, and take any other value for the disk of another node.
     creator: String,
 }
 
@@ -19,6 +23,16 @@ impl<S: LockService> Registry<S> {
     pub fn new(store: S, name: impl AsRef<str>) -> Self {
         let key = |record| format!("\0quorate/peers/{}/{record}", name.as_ref());
         Self { store, addresses: key("addresses"), creator: key("creator") }
+    }
+
+    /// The record of the cluster, and its version.
+    async fn read_record(&self) -> Result<(ClusterRecord, u64), Unanswered> {
+        let Some((value, version)) = self.store.get(&self.creator).await? else {
+            return Ok((ClusterRecord::Vacant, 0));
+        };
+        let value = String::from_utf8_lossy(&value);
+        let id = value.strip_prefix(CLUSTER).and_then(|id| u128::from_str_radix(id, 16).ok());
+        Ok((id.map_or(ClusterRecord::Claimed, |id| ClusterRecord::Cluster(ClusterId(id))), version))
     }
 }
 
@@ -48,7 +62,25 @@ impl<S: LockService> PeerSource for Registry<S> {
             Ok(self.store.get(&self.creator).await?.ok_or_else(lost)?.0 == own)
         })
     }
+
+    fn recorded_cluster(&self) -> Asked<'_, ClusterRecord> {
+        Box::pin(async move { Ok(self.read_record().await?.0) })
+    }
+
+    fn record_cluster(&self, expected: ClusterRecord, cluster: ClusterId) -> Asked<'_, bool> {
+        Box::pin(async move {
+            let (record, version) = self.read_record().await?;
+            if record != expected {
+                return Ok(false);
+            }
+            let value = format!("{CLUSTER}{cluster}").into_bytes();
+            self.store.compare_and_swap(&self.creator, version, value).await
+        })
+    }
 }
+
+/// Precedes the ID of the cluster in its record.
+const CLUSTER: &str = "cluster ";
 
 /// The record keeps this many other nodes, the most recently registered first. A cluster has at most half as many.
 const NODES_MAX: usize = 128;

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use quorate_core::{DiskId, MasterSource, NodeId, PeerSource, Unanswered};
+use quorate_core::{
+    ClusterId, ClusterRecord, DiskId, MasterSource, NodeId, PeerSource, Unanswered,
+};
 use tokio::time::{sleep, timeout};
 
 /// Checks a [`PeerSource`] at which nodes register, through two independent connections to a registry that is still
@@ -28,10 +30,36 @@ pub async fn check_peer_source(
             return Err(format!("`may_create` is no longer {expected} for disk {disk}"));
         }
     }
+    check_cluster_record(sources).await?;
     // The second round moves both nodes.
     for addresses in [["127.0.0.1:1", "127.0.0.1:2"], ["127.0.0.1:3", "127.0.0.1:4"]] {
         let found = timeout(PATIENCE, find_each_other(sources, addresses)).await;
         found.map_err(|_| format!("the nodes at {addresses:?} do not find each other"))??;
+    }
+    Ok(())
+}
+
+async fn check_cluster_record(sources: [&dyn PeerSource; 2]) -> Result<(), String> {
+    let read = |source: usize| respond("recorded_cluster", sources[source].recorded_cluster());
+    let before = read(0).await?;
+    if before == ClusterRecord::NotKept {
+        return Ok(());
+    }
+    let clusters = [ClusterId(1), ClusterId(u128::MAX)];
+    let record = |source: usize| {
+        respond("record_cluster", sources[source].record_cluster(before, clusters[source]))
+    };
+    let winner = match tokio::try_join!(record(0), record(1))? {
+        (true, false) => 0,
+        (false, true) => 1,
+        _ => return Err("of two calls of `record_cluster`, exactly one must succeed".to_owned()),
+    };
+    let loser = 1 - winner;
+    if record(loser).await? {
+        return Err("`record_cluster` replaces a record that it did not expect".to_owned());
+    }
+    if read(loser).await? != ClusterRecord::Cluster(clusters[winner]) {
+        return Err("`recorded_cluster` does not return the recorded cluster".to_owned());
     }
     Ok(())
 }

@@ -4,16 +4,14 @@
 use std::collections::VecDeque;
 
 use quorate_core::{
-    BootstrapPromise, BootstrapProposal, ClusterId, Configuration, Instant, Lane, LogId,
-    Machine as _, Member, NodeId, Outbox, PersistBarrier, Record, Recovered, Rng, Token, mutant,
-    newest_format,
+    BootstrapPromise, BootstrapProposal, ClusterId, Instant, Lane, Machine as _, NodeId, Outbox,
+    PersistBarrier, Record, Recovered, Rng, Token, newest_format,
 };
-use quorate_dist_state::{Limits, Revision};
 use quorate_election::{
     Bootstrap, BootstrapInput, BootstrapMessage, BootstrapOutput, BootstrapStatus, Discovery,
 };
 
-use crate::applier::Applier;
+use crate::ephemeral::FirstState;
 use crate::peers::{BOOTSTRAP_TAG, Peers};
 use crate::raft::RaftReplica;
 use crate::setup::NodeSetup;
@@ -168,34 +166,18 @@ impl Bootstrapping {
         out.push(Effect::Event(NodeEvent::Founded { cluster: proposal.cluster }));
     }
 
-    /// Creates an empty cluster of this node alone, whose log index and revision start at `index`.
+    /// Creates a cluster of this node alone, unless it has a cluster or a log already.
     pub(crate) fn create_alone(
         &mut self,
         now: Instant,
-        (cluster, index): (ClusterId, u64),
+        FirstState { cluster, snapshot }: FirstState,
         raft: &mut RaftReplica,
         peers: &mut Peers,
         out: &mut Outbox<Effect>,
     ) {
-        let own = peers.membership().own();
-        let me = Member {
-            kind: own.tags.kind,
-            priority: own.tags.priority,
-            address: own.address.clone(),
-            disk: raft.disk(),
-        };
-        let mut empty = Applier::new(Limits::default());
-        let index = if mutant!("tokens-start-over") { 1 } else { index };
-        empty.begin_anew(
-            LogId::new(0, index),
-            Revision(index),
-            Configuration::of_members([(raft.me().clone(), me)].into()),
-        );
-        let Some(snapshot) =
-            empty.image().encode().filter(|it| it.configuration.may_lead(raft.me()))
-        else {
+        if raft.cluster().is_some() || !raft.configuration().is_empty() {
             return;
-        };
+        }
         self.join(now, cluster, raft, peers, out);
         raft.bootstrap_at(now, snapshot);
         out.push(Effect::Event(NodeEvent::Founded { cluster }));

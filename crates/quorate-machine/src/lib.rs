@@ -115,6 +115,7 @@ pub mod internal {
     pub use quorate_raft::internal::*;
 
     pub use crate::applier::Applier;
+    pub use crate::ephemeral::{Creator, FirstState, LEADERLESS_MIN, Report, Response, Survey};
     pub use crate::peers::{BOOTSTRAP_TAG, MAY_CREATE};
     pub use crate::read_view::ReadView;
     pub use crate::rolled_back::command;

@@ -58,8 +58,6 @@ pub(crate) struct Peers {
     view: Arc<BTreeMap<NodeId, PeerStatus>>,
     gossip: GossipStatus,
     changes: MemberChanges,
-    /// The node of another cluster that gossip reported last.
-    foreign: Option<NodeId>,
 }
 
 impl Peers {
@@ -78,7 +76,6 @@ impl Peers {
             view: Arc::default(),
             gossip: GossipStatus::default(),
             changes: MemberChanges::default(),
-            foreign: None,
         }
     }
 
@@ -104,10 +101,6 @@ impl Peers {
     /// Whether `id` has announced that it stops.
     pub(crate) fn has_left(&self, id: &NodeId) -> bool {
         self.membership.member(id).is_some_and(|member| member.state == State::Left)
-    }
-
-    pub(crate) const fn take_foreign(&mut self) -> Option<NodeId> {
-        self.foreign.take()
     }
 
     pub(crate) fn has_live_witness(&self) -> bool {
@@ -151,9 +144,6 @@ impl Peers {
                     match &event {
                         membership::Event::Reachable { id } => {
                             self.revived.insert(id.clone());
-                        }
-                        membership::Event::ForeignCluster { id, .. } => {
-                            self.foreign = Some(id.clone());
                         }
                         // The next start must have a higher boot epoch, too.
                         membership::Event::ClockBehind { boot, .. } => {

@@ -458,7 +458,7 @@ impl RaftReplica {
             Done::Lazy(lazy) => {
                 self.compact(out, |raft| raft.consensus.compact_lazily(lazy.0, lazy.1));
             }
-            Done::Snapshot(..) | Done::Batch(_) => self.state.decoded(state, out),
+            Done::Snapshot(..) | Done::Batch(_) | Done::First(_) => self.state.decoded(state, out),
         }
     }
 

@@ -194,7 +194,7 @@ impl State {
                 }
                 return;
             }
-            Done::Lazy(_) => unreachable!("the log takes it"),
+            Done::Lazy(_) | Done::First(_) => unreachable!("the log takes it"),
         };
         match decoded {
             Ok(newer)

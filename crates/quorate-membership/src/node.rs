@@ -377,7 +377,7 @@ impl Node {
 }
 
 /// The cluster hash for the packet header; zero only for [`ClusterId::NONE`].
-fn cluster_hash_of(cluster: ClusterId) -> u32 {
+pub(crate) fn cluster_hash_of(cluster: ClusterId) -> u32 {
     if cluster == ClusterId::NONE {
         return 0;
     }

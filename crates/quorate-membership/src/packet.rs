@@ -199,6 +199,13 @@ impl Packet {
     /// 1,280 bytes, which every IPv6 link carries without fragmentation.
     pub const BYTES_MAX: usize = 1_180;
 
+    /// Whether the sender belongs to `cluster`; for [`ClusterId::NONE`], whether it has no cluster yet.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_from(&self, cluster: ClusterId) -> bool {
+        self.cluster == crate::node::cluster_hash_of(cluster)
+    }
+
     /// The value of [`name`](Self::name) for this cluster name.
     #[must_use]
     pub fn name_hash(cluster: &str) -> u32 {

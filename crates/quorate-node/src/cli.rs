@@ -24,7 +24,7 @@ pub(crate) struct Cli {
     /// [replication] [arbiter] [store] [storage] [api].
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Print all options with their values and origins, and exit.
+    /// Print all options with their values and origins, check them as a start would, and exit.
     #[arg(long)]
     pub(crate) check_config: bool,
     #[command(flatten)]

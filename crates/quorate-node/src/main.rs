@@ -16,7 +16,7 @@ use std::process::{Command, ExitCode};
 use std::time::Duration;
 
 use clap::Parser as _;
-use quorate::{ConfigOption, Node, StopReason};
+use quorate::{ConfigOption, Node, NodeBuilder, StopReason};
 use quorate_api::Server;
 use quorate_tokio::StopSignals;
 use tracing_appender::non_blocking::WorkerGuard;
@@ -103,32 +103,41 @@ fn replaced(path: PathBuf) -> PathBuf {
 /// Runs a node until a signal stops it or it fails.
 fn run(cli: &Cli) -> Result<End, (Exit, String)> {
     let config = cli.config().map_err(|error| (Exit::Usage, chain(&*error)))?;
-    if cli.check_config {
-        let mut out = std::io::stdout().lock();
-        for ConfigOption { name, value, origin, .. } in config.options() {
-            let origin = origin.map_or_else(|| "default".to_owned(), |origin| origin.to_string());
-            // The reader may have closed the pipe, as `head` does.
-            let _ = writeln!(out, "{name:<32}{value:<31} {origin}");
-        }
-        for note in config.notes() {
-            tracing::warn!("{}", flags::named_in(&note));
-        }
-        return config
-            .check_ephemeral_peers()
-            .map(|()| End::Requested)
-            .map_err(|error| (Exit::Usage, chain(&error)));
-    }
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(workers())
         .thread_name("quorated")
         .enable_all()
         .build()
         .map_err(|error| (Exit::Internal, chain(&error)))?;
-    let drain = cli.drain();
-    let ended = runtime.block_on(serve(config, drain));
+    let ended = if cli.check_config {
+        runtime.block_on(check_config(config))
+    } else {
+        runtime.block_on(serve(config, cli.drain()))
+    };
     // Otherwise a client with an open connection could keep the process alive.
     runtime.shutdown_timeout(Duration::from_millis(200));
     ended
+}
+
+/// Prints the options, and runs the checks of a real start that need no file, port or other machine.
+async fn check_config(config: quorate::Config) -> Result<End, (Exit, String)> {
+    for ConfigOption { name, value, origin, .. } in config.options() {
+        let origin = origin.map_or_else(|| "default".to_owned(), |origin| origin.to_string());
+        // The reader may have closed the pipe, as `head` does.
+        let _ = writeln!(std::io::stdout(), "{name:<32}{value:<31} {origin}");
+    }
+    for note in config.notes() {
+        tracing::warn!("{}", flags::named_in(&note));
+    }
+    checked_builder(config).await.map(|_| End::Requested)
+}
+
+async fn checked_builder(config: quorate::Config) -> Result<NodeBuilder, (Exit, String)> {
+    // Nothing in this program blocks the runtime.
+    let node = Node::builder(config).share_runtime();
+    let node = store::plug_in(node).await.map_err(|why| (Exit::Usage, why))?;
+    node.check().map_err(|error| (Exit::Usage, chain(&error)))?;
+    Ok(node)
 }
 
 /// The number of threads for sockets, API and event loop: half of the cores, because the storage
@@ -235,10 +244,7 @@ async fn start(server: Server, mut config: quorate::Config) -> Result<Node, (Exi
         config.storage = arbiter::STORAGE;
         disk = Some(arbiter::open(config.arbiter.clone()).await?);
     }
-    // Nothing in this program blocks the runtime.
-    let mut node = store::plug_in(Node::builder(config).share_runtime())
-        .await
-        .map_err(|why| (Exit::Usage, why))?;
+    let mut node = checked_builder(config).await?;
     if let Some((disk, lease)) = disk {
         node = node.disk(disk).disk_lease(lease);
     }

@@ -53,6 +53,13 @@ impl Backup {
         self.revision
     }
 
+    /// The state.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn snapshot(&self) -> &Snapshot {
+        &self.snapshot
+    }
+
     /// The backup as a file: a head, the encoded state and a checksum.
     ///
     /// # Errors

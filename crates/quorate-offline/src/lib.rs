@@ -34,7 +34,7 @@ pub use backup::{Backup, InvalidBackup, restore, restore_to, restore_with};
 pub use bootstrap::BootstrapAbort;
 pub use error::OfflineError;
 pub use inspection::{Aside, Inspection, inspect};
-pub use recovery::{Recovery, Statement};
+pub use recovery::{Recovery, Statement, is_recovered};
 
 /// Locks the data directory `path`, so that no node can start on it. Does not create it.
 ///

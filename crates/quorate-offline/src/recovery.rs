@@ -25,6 +25,13 @@ const INDEX_STRIDE: u64 = 1 << 40;
 /// successor then starts from the clock, so a recovery must not get ahead of the clock.
 const CLOCK_INDEX_MIN: u64 = 1 << 50;
 
+/// Whether a cluster with this term began with a recovery, or with a restored backup.
+#[doc(hidden)]
+#[must_use]
+pub const fn is_recovered(term: Term) -> bool {
+    term.0 >= TERM_STRIDE
+}
+
 /// A prepared recovery; nothing has changed yet. Locks the data directory.
 pub struct Recovery {
     disk: Box<dyn Disk>,

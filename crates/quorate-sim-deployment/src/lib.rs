@@ -43,8 +43,11 @@ pub const MUTANTS: &[&str] = &[
     "learner-leaves-at-once",
     "leaves-during-joint",
     "only-the-leaver-is-replaced",
+    "recovery-beside-a-leader",
+    "recovery-beside-another-cluster",
     "seeds-create-ephemeral",
     "single-voter-grows-to-two",
+    "suspects-block-recovery",
     "third-seat-dropped",
     "tokens-start-over",
 ];

@@ -53,6 +53,7 @@ pub(crate) struct Process {
     /// The pods that it wants a stream to.
     pub(crate) links: BTreeMap<usize, Link>,
     pub(crate) wake_at: Option<Instant>,
+    pub(crate) leaderless_since: Option<Instant>,
     pub(crate) phase: Phase,
 }
 
@@ -173,6 +174,7 @@ impl Pod {
             unsynced,
             links,
             wake_at: None,
+            leaderless_since: None,
             phase: Phase::Running,
         });
         self.starts += 1;

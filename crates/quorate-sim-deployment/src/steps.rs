@@ -5,7 +5,6 @@ use std::time::Duration;
 use quorate_machine::Remedy;
 
 use crate::Checked;
-use crate::pod::Pod;
 use crate::world::{AtJoint, World};
 
 const fn seconds(count: u64) -> Duration {
@@ -43,6 +42,8 @@ const STEPS: &[Step] = &[
     ("a container restart", restart),
     ("scaling to zero", recreate),
     ("the loss of the majority", lose_majority),
+    ("a lone survivor", lone_survivor),
+    ("a pod stays without a leader beside a running cluster", long_partition),
 ];
 
 /// Plays the steps of `seed`.
@@ -308,6 +309,32 @@ fn recreate(world: &mut World) -> Checked {
     install(world)
 }
 
+fn is_advised(world: &World, pod: usize) -> bool {
+    world.remedy(pod) == Some(Remedy::Recover(world.pods[pod].id.clone()))
+}
+
+/// Two of three pods are lost with their machine, and no replacement starts for a long time.
+fn lone_survivor(world: &mut World) -> Checked {
+    let pods = shuffled(world);
+    pods[1..].iter().for_each(|pod| world.destroy(*pod));
+    if !world.run_until(seconds(40), |world| is_advised(world, pods[0]))? {
+        return Err("the only survivor cannot recover the cluster".to_owned());
+    }
+    world.operate(pods[0]).map(drop)
+}
+
+/// A pod that returns from a long partition has no leader for a moment, but must not recover the cluster.
+fn long_partition(world: &mut World) -> Checked {
+    let pod = shuffled(world)[0];
+    set_partitioned(world, pod, true);
+    wait(world, seconds(35), seconds(40))?;
+    set_partitioned(world, pod, false);
+    match world.remedy(pod) {
+        Some(remedy) => Err(format!("a pod advises {remedy:?} beside a running cluster")),
+        None => Ok(()),
+    }
+}
+
 /// An operator follows the advice of the status.
 fn lose_majority(world: &mut World) -> Checked {
     let count = [3, 5][world.rng.index(2)];
@@ -323,12 +350,6 @@ fn lose_majority(world: &mut World) -> Checked {
         world.pods[*pod].machine().is_some_and(|machine| machine.status().cluster.is_some())
     };
     let old: Vec<usize> = world.replicas().into_iter().filter(has_data).collect();
-    let is_advised = |world: &World, pod: usize| {
-        let Pod { id, .. } = &world.pods[pod];
-        world.pods[pod].machine().is_some_and(|machine| {
-            machine.status().remedy(world.now) == Some(Remedy::Recover(id.clone()))
-        })
-    };
     expect(world, "the advice to recover", |world| old.iter().any(|pod| is_advised(world, *pod)))?;
     let advised: Vec<usize> = old.iter().copied().filter(|pod| is_advised(world, *pod)).collect();
     let [chosen] = advised[..] else {

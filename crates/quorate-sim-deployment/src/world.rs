@@ -7,6 +7,7 @@ use quorate_core::{
     ClusterId, Configuration, Instant, LogView as _, Machine as _, Outbox, Rng, SimulatedMachine,
     Term,
 };
+use quorate_machine::internal::{Creator, FirstState, Report, Response, Survey};
 use quorate_machine::{Effect, NodeEvent, NodeInput, Remedy, RequestId};
 use quorate_offline::Recovery;
 
@@ -179,14 +180,40 @@ impl World {
         self.kill(pod);
     }
 
+    /// The remedy that `pod` finds by querying all pods that it can reach.
+    pub(crate) fn remedy(&self, pod: usize) -> Option<Remedy> {
+        let leaderless_for = |pod: usize| {
+            let since = self.pods[pod].process.as_ref().and_then(|it| it.leaderless_since);
+            since.map_or(Duration::ZERO, |since| self.now.since(since))
+        };
+        let response = |other: &usize| {
+            let status = self.pods[*other].machine()?.status();
+            Some(Response {
+                report: Some(Report::new(&status, leaderless_for(*other))),
+                address: self.pods[*other].address.to_string(),
+                cluster: status.cluster,
+                node: status.node,
+            })
+        };
+        let reached = self.running.iter().filter(|other| self.reaches(pod, **other));
+        let responses = reached.filter_map(response).collect();
+        let status = self.pods[pod].machine()?.status();
+        Survey::new(&status, leaderless_for(pod), responses, self.now).remedy()
+    }
+
     /// An operator asks `pod` for its status, and carries out the remedy if it concerns that pod. Returns the remedy.
     pub(crate) fn operate(&mut self, pod: usize) -> Result<Option<Remedy>, String> {
-        let remedy = self.pods[pod].machine().and_then(|machine| machine.status().remedy(self.now));
+        let remedy = self.remedy(pod);
         let since_1970 = STARTED + self.now.since(Instant::ZERO);
         match &remedy {
             Some(Remedy::Init) => {
                 self.clients.clusters += 1;
-                self.input(pod, NodeInput::create_cluster(since_1970))?;
+                let process = self.pods[pod].process.as_ref().expect("it has responded");
+                let status = process.machine.status();
+                let creator = Creator { status: &status, disk: process.disk, since_1970 };
+                let state =
+                    FirstState::empty(ClusterId(self.rng.next_u64().max(1).into()), creator)?;
+                self.input(pod, state.into())?;
             }
             Some(Remedy::Recover(node)) if Pod::named(node) == pod => {
                 self.input(pod, NodeInput::Stop)?;
@@ -377,6 +404,11 @@ impl World {
         out.drain().try_for_each(|effect| self.perform(pod, effect))?;
         self.out = out;
         let Some(process) = &mut self.pods[pod].process else { return Ok(()) };
+        if process.machine.voter().leader().is_some() {
+            process.leaderless_since = None;
+        } else {
+            process.leaderless_since.get_or_insert(self.now);
+        }
         let deadline = process.machine.deadline().map(|at| at.max(self.now));
         if let Some(at) = deadline.filter(|at| process.wake_at.is_none_or(|before| *at < before)) {
             process.wake_at = Some(at);

@@ -95,6 +95,8 @@
 mod documentation {
     #[doc = include_str!("../../../docs/guides/failover.md")]
     struct Failover;
+    #[doc = include_str!("../../../docs/operations/ephemeral.md")]
+    struct Ephemeral;
     #[cfg(feature = "health")]
     #[doc = include_str!("../../../docs/guides/health.md")]
     struct Health;
@@ -146,8 +148,8 @@ pub mod status;
 #[cfg(feature = "tokio")]
 pub mod parts {
     pub use quorate_core::{
-        Asked, BoxFuture, Disk, DiskFile, DiskId, DnsPeers, FixedMaster, MasterNomination,
-        MasterSource, NamedMaster, PeerSource, Unanswered,
+        Asked, BoxFuture, ClusterRecord, Disk, DiskFile, DiskId, DnsPeers, FixedMaster,
+        MasterNomination, MasterSource, NamedMaster, PeerSource, Unanswered,
     };
     pub use quorate_dist_state::running::{Link, State, check_link};
     #[cfg(feature = "health")]

@@ -301,3 +301,27 @@ fn a_missing_line_is_named() {
     let (succeeded, error) = run(&(without("CLUSTER_INSECURE") + &tls), &["--check-config"]);
     assert!(succeeded, "{error}");
 }
+
+#[test]
+fn check_config_refuses_what_a_start_refuses() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let data = directory.path().join("data").display().to_string();
+    for (flags, cause) in [
+        (&["--data-dir", &data][..], "nothing is enabled"),
+        (&["--enable", "state"], "data"),
+        (&["--ephemeral"], "needs seeds or peer discovery"),
+        (&["--ephemeral", "--store-for", "peers"], "needs a store"),
+        (&["--ephemeral", "--store-for", "peers", "--store-url", "ftp://x"], "must begin with"),
+    ] {
+        for check in [&["--check-config"][..], &[]] {
+            let arguments = [flags, &["--api-bind", "127.0.0.1:0"], check].concat();
+            let output = run_to_end(&arguments, &[]).expect("quorated runs");
+            let log = String::from_utf8_lossy(&output.stderr);
+            let error = log.lines().last().unwrap_or_default();
+            assert!(
+                output.status.code() == Some(64) && error.contains(cause),
+                "{arguments:?}: {log}"
+            );
+        }
+    }
+}

@@ -60,11 +60,8 @@ impl Deployment {
     /// Three voters, after `quoratectl init`.
     fn install(&mut self) -> [Pod; 3] {
         let pods = [(); 3].map(|()| self.start());
-        pods[0].until_advised("quoratectl");
-        assert!(
-            pods[0].advice().contains("init")
-                && !pods.iter().any(|pod| pod.client.probe("/readyz"))
-        );
+        pods[0].until_advised("quoratectl init");
+        assert!(!pods.iter().any(|pod| pod.client.probe("/readyz")));
         assert_eq!(pods[0].quoratectl(&["init"]).0, Some(0));
         for pod in &pods {
             pod.until("three voters", || pod.client.probe("/readyz") && pod.voters() == 3);
@@ -158,6 +155,33 @@ fn data_survives_a_rollout_and_tokens_survive_the_loss_of_all_data() {
     assert!(logs[2].contains("the last copy of the data is stopping"), "{logs:?}");
     let [pod, _others @ ..] = deployment.install();
     assert!(pod.client.get_with_retry("kept").is_none() && pod.token("after") > token);
+}
+
+#[test]
+fn a_backup_is_restored_into_running_pods() {
+    let mut deployment = Deployment::new();
+    let backup = deployment.directory.path().join("backup").display().to_string();
+    let old = deployment.install();
+    // The backup is larger than any other request may be.
+    let value = "v".repeat(900_000);
+    for key in 0..6 {
+        old[0].client.put_with_retry(&key.to_string(), &value);
+    }
+    assert_eq!(old[0].quoratectl(&["backup", &backup]).0, Some(0));
+    let token = old[0].token("after-the-backup");
+    let (code, refusal) = old[1].quoratectl(&["init", "--from", &backup]);
+    assert!(code == Some(1) && refusal.contains("a cluster already exists"), "{refusal}");
+    drop(old);
+
+    let new = [deployment.start(), deployment.start()];
+    new[0].until_advised("init --from");
+    let (code, refusal) = new[0].quoratectl(&["init", "--from", "-"]);
+    assert!(code == Some(3) && refusal.contains("kubectl exec -i"), "{refusal}");
+    let (code, text) = new[0].quoratectl(&["init", "--from", &backup]);
+    assert_eq!(code, Some(0), "{text}");
+    new[1].until("it joins", || new[1].client.probe("/readyz"));
+    assert!(new[1].client.get_with_retry("5").is_some_and(|item| item.value == value));
+    assert!(new[1].token("restored") > token);
 }
 
 #[test]

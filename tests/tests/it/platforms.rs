@@ -29,7 +29,9 @@ fn the_reason_of_an_exit_is_printed_with_each_log_level() {
 #[test]
 fn an_ignored_variable_is_a_warning_with_the_right_name() {
     let variables = [("CLUSTER_JOIN", "true"), ("CLUSTER_DNS_IP", "10.0.0.10")];
-    let output = run_to_end(&["--check-config"], &variables).expect("it exits");
+    let output =
+        run_to_end(&["--check-config", "--data-dir", "data", "--seeds", "127.0.0.1:1"], &variables)
+            .expect("it exits");
     let said = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{said}");
     let warning = said.lines().find(|line| line.contains("WARN")).expect("a warning");

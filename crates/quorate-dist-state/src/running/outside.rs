@@ -201,7 +201,8 @@ fn mismatch(binding: &[u8]) -> Unanswered {
         if binding.starts_with(STORE.as_bytes()) { "another store" } else { "the cluster itself" };
     Unanswered::Refused(format!(
         "this failover group keeps its role in {used}, so this node will not become primary. Give all nodes the same \
-         store. To change the store, stop all nodes and start them with a new `failover.group`"
+         store. To change the store, first restart the nodes one by one with failover off, and then with the new store \
+         and a new `failover.group`"
     ))
 }
 

@@ -80,6 +80,8 @@ pub(crate) enum Done {
     Batch(Box<FinishedBatch>),
     /// The result of [`StateImage::encode_lazily`].
     Lazy(Box<(SnapshotSource, SnapshotHead)>),
+    /// The state of a cluster that the node is to create.
+    First(Box<crate::ephemeral::FirstState>),
 }
 
 impl PartialEq for DecodedState {
@@ -90,6 +92,7 @@ impl PartialEq for DecodedState {
             }
             (Done::Batch(one), Done::Batch(other)) => one.after == other.after,
             (Done::Lazy(one), Done::Lazy(other)) => one.1 == other.1,
+            (Done::First(one), Done::First(other)) => one == other,
             _ => false,
         }
     }

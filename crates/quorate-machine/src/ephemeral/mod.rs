@@ -1,10 +1,13 @@
 //! Ephemeral nodes: every instance has a new name, a new address and an empty disk.
 //!
 //! Such a node announces itself with gossip tags. The leader derives the [voter set](voter_set) from them, and
-//! [`Lifecycle`] takes the node itself from its start to its removal.
+//! [`Lifecycle`] takes the node itself from its start to its removal. A [`Survey`] decides whether it may create a
+//! cluster, or recover one.
 
+mod first_state;
 mod lifecycle;
 mod remedy;
+mod survey;
 pub(crate) mod voter_set;
 
 use std::time::Duration;
@@ -12,8 +15,10 @@ use std::time::Duration;
 use quorate_core::millis;
 use quorate_membership::Tags;
 
+pub use self::first_state::{Creator, FirstState};
 pub(crate) use self::lifecycle::Lifecycle;
 pub use self::remedy::Remedy;
+pub use self::survey::{LEADERLESS_MIN, Report, Response, Survey};
 use crate::NodeInput;
 
 /// The tag of an ephemeral node: after how many milliseconds without contact it may be replaced.
@@ -23,10 +28,6 @@ const EPHEMERAL: &str = "ephemeral";
 const LEAVING: &str = "leaving";
 const DRAINING: &str = "draining";
 const DRAINED: &str = "drained";
-
-/// The tag of a node that has had no leader for a long time: its last log ID, or [`SUPERSEDED`].
-const LAST_LOG: &str = "last_log";
-const SUPERSEDED: &str = "superseded";
 
 /// Not a tag, but the order to create a cluster. [`NodeInput`] is exhaustive, so it cannot get a variant for that.
 const CREATE: &str = "\0create";
@@ -52,7 +53,7 @@ pub(crate) fn is_leaving(tags: &Tags) -> bool {
 
 /// The inputs of an ephemeral node. Other nodes ignore them.
 impl NodeInput {
-    /// Creates an empty cluster with this node as its only member, if that is [the remedy](Remedy::Init). Its log index
+    /// Creates an empty cluster with this node as its only member, unless gossip knows a node with data. Its log index
     /// and revision start at the Unix time `since_1970` in microseconds, above those of all earlier clusters.
     #[must_use]
     pub fn create_cluster(since_1970: Duration) -> Self {

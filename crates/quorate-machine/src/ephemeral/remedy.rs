@@ -3,11 +3,12 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use quorate_core::{ClusterId, Instant, NodeId};
-use quorate_membership::State;
+use quorate_core::{ClusterId, Instant, LogId, NodeId};
+use quorate_membership::{State, Tags};
 
-use super::{LAST_LOG, SUPERSEDED, is_leaving};
-use crate::{NodeStatus, PeerStatus};
+use super::is_leaving;
+use super::survey::LEADERLESS_MIN;
+use crate::{NodeInput, NodeStatus, PeerStatus};
 
 /// The step that gives ephemeral nodes a working cluster. The nodes never take it by themselves, because a network
 /// partition looks just like a loss.
@@ -16,29 +17,59 @@ use crate::{NodeStatus, PeerStatus};
 pub enum Remedy {
     /// No live node has data, so create an empty cluster.
     Init,
-    /// No live node has heard a leader for 30 s. Recover the cluster on this node, which has the newest data.
+    /// No live node has a leader. Recover the cluster on this node, which has the newest data and has had none for 30 s.
     Recover(NodeId),
-    /// The cluster was recovered on another node, so replace this one.
+    /// Another cluster of this name has taken its place, so replace this node.
     Replace,
 }
 
 /// How long a node that has stopped without leaving still counts. It may be restarting after a recovery.
 const RESTART_MAX: Duration = Duration::from_secs(60);
 
+/// The tag of a node that has had no leader for a long time: its last log ID, or [`SUPERSEDED`]. Only older releases and
+/// [`NodeStatus::remedy`] depend on it.
+const LAST_LOG: &str = "last_log";
+const SUPERSEDED: &str = "superseded";
+
+/// The value of the tag [`LAST_LOG`], if it is a log ID.
+pub(super) fn last_log(tags: &Tags) -> Option<LogId> {
+    let (term, index) = tags.extra.get(LAST_LOG)?.split_once('-')?;
+    Some(LogId::new(term.parse().ok()?, index.parse().ok()?))
+}
+
 impl NodeStatus {
-    /// The step that this ephemeral node needs from an operator; `None` if the cluster works, or may still come back.
+    /// The input that updates the tag on which [`remedy`](Self::remedy) depends; `None` if the tag is current.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn remedy_tag(
+        &self,
+        leaderless_for: Duration,
+        remedy: Option<&Remedy>,
+    ) -> Option<NodeInput> {
+        let is_due = self.cluster.is_some() && leaderless_for >= LEADERLESS_MIN;
+        let value = match remedy {
+            Some(Remedy::Replace) => Some(SUPERSEDED.to_owned()),
+            _ => is_due.then(|| self.tip.to_string()),
+        };
+        (self.own_tag(LAST_LOG) != value.as_deref())
+            .then(|| NodeInput::Tag { name: LAST_LOG.to_owned(), value })
+    }
+
+    fn own_tag(&self, name: &str) -> Option<&str> {
+        self.neighbours.get(&self.node)?.tags.extra.get(name).map(String::as_str)
+    }
+
+    /// The step that this ephemeral node needs from an operator, as far as gossip tells; `None` if the cluster works, or
+    /// may still come back. The health summary is more reliable, because it queries the other nodes.
     #[must_use]
     pub fn remedy(&self, now: Instant) -> Option<Remedy> {
-        let last_log = |peer: &PeerStatus| peer.tags.extra.get(LAST_LOG).cloned();
-        if self.neighbours.get(&self.node).and_then(last_log).as_deref() == Some(SUPERSEDED) {
+        if self.own_tag(LAST_LOG) == Some(SUPERSEDED) {
             return Some(Remedy::Replace);
         }
         let mut newest = None;
         for (id, peer) in self.nodes_with_data(now) {
-            let last_log = last_log(peer)?;
-            let (term, index) = last_log.split_once('-')?;
-            let last_log: (u64, u64) = (term.parse().ok()?, index.parse().ok()?);
-            newest = newest.max(Some((!is_leaving(&peer.tags), last_log, Reverse(id))));
+            newest =
+                newest.max(Some((!is_leaving(&peer.tags), last_log(&peer.tags)?, Reverse(id))));
         }
         match newest {
             Some((stays, _, Reverse(id))) => stays.then(|| Remedy::Recover(id.clone())),

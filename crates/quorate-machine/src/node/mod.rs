@@ -13,10 +13,11 @@ use quorate_membership::{self as membership, HealthDigest, Membership, Tags};
 use quorate_raft::Elected;
 use quorate_replication::{self as replication, ConsensusEffect, Leadership as _};
 
+use crate::applier::{DecodedState, Done};
 use crate::autopilot::Autopilot;
 use crate::beginning::publish;
 use crate::bootstrapping::Bootstrapping;
-use crate::ephemeral::Lifecycle;
+use crate::ephemeral::{Creator, FirstState, Lifecycle};
 use crate::expiry::Expiry;
 use crate::leadership_transfer::LeadershipTransfer;
 use crate::members::Members;
@@ -25,7 +26,7 @@ use crate::raft::RaftReplica;
 use crate::requests::Requests;
 use crate::setup::{NodeError, NodeSetup};
 use crate::turn::Turn;
-use crate::{Effect, NamedStateMachine, NodeEvent, NodeInput, PeerMessage, Remedy, is_ephemeral};
+use crate::{Effect, NamedStateMachine, NodeEvent, NodeInput, PeerMessage, is_ephemeral};
 
 /// A node without I/O of its own: all protocols as one [`Machine`]. Drivers and the simulator run
 /// this very type.
@@ -417,11 +418,16 @@ impl NodeMachine {
         out: &mut Outbox<Effect>,
     ) {
         let Some((lifecycle, value)) = self.lifecycle.as_mut().zip(value) else { return };
-        if let Some(cluster) = lifecycle.ordered(now, name, value, &mut self.peers)
-            && self.raft.configuration().is_empty()
-            && self.status().remedy(now) == Some(Remedy::Init)
+        let Some((cluster, since_1970)) = lifecycle.ordered(now, name, value, &mut self.peers)
+        else {
+            return;
+        };
+        let status = self.status();
+        let creator = Creator { status: &status, disk: self.raft.disk(), since_1970 };
+        if status.nodes_with_data(now).next().is_none()
+            && let Ok(state) = FirstState::empty(cluster, creator)
         {
-            self.bootstrapping.create_alone(now, cluster, &mut self.raft, &mut self.peers, out);
+            self.bootstrapping.create_alone(now, state, &mut self.raft, &mut self.peers, out);
         }
     }
 
@@ -457,8 +463,7 @@ impl NodeMachine {
         requests.answer_levels(&mut turn);
         self.check_leadership(now, out);
         if let Some(lifecycle) = &mut self.lifecycle {
-            lifecycle.step(now, &self.raft, &mut self.peers, out);
-            self.settle(now, out);
+            lifecycle.step(now, &self.raft, out);
         }
     }
 }
@@ -486,6 +491,9 @@ impl Machine for NodeMachine {
             NodeInput::Encoded(snapshot) => self.raft.encoded(now, snapshot, out),
             NodeInput::Described(head) => {
                 self.raft.replicate(now, replication::Input::Described(head));
+            }
+            NodeInput::Decoded(DecodedState(Done::First(state))) => {
+                self.bootstrapping.create_alone(now, *state, &mut self.raft, &mut self.peers, out);
             }
             NodeInput::Decoded(state) => {
                 self.raft.decoded(state, out);

@@ -9,6 +9,7 @@ extern crate self as quorate_kubernetes;
 mod cancellation;
 mod collections;
 mod collections_under_faults;
+mod deployments;
 mod direct_reads;
 mod examples;
 mod expiry;

@@ -20,8 +20,9 @@ fn responses_match_their_schemas() {
             scope.spawn(move || scenario(coverage));
         }
     });
-    // A recovery needs 30 s without a leader, so only its refusal is checked.
-    assert_eq!(coverage.missing(), ["POST /v1/recover"], "call each new operation in this file");
+    // A recovery needs 30 s without a leader, and a restore a binary body. Only their refusals are checked here.
+    let unchecked = ["POST /v1/recover", "POST /v1/restore"];
+    assert_eq!(coverage.missing(), unchecked, "call each new operation in this file");
 }
 
 fn text(value: &Value) -> &str {
@@ -160,7 +161,9 @@ fn before_a_cluster(coverage: &Coverage) {
     let api = coverage.client(&cluster, 0);
     api.ok("GET /v1/status");
     read_everything(&api.with("quorate-deadline-ms: 10\r\n"));
+    api.expect(400, "POST /v1/restore");
     api.ok("POST /v1/init");
+    api.expect(409, "POST /v1/restore");
     api.expect(409, "POST /v1/init");
 }
 

@@ -115,6 +115,27 @@ impl Api {
         body: Option<&Value>,
         wait: Duration,
     ) -> Result<Vec<u8>, CommandError> {
+        let body = body.map(Value::to_string).unwrap_or_default();
+        self.send_bytes(method, path, body.as_bytes(), wait)
+    }
+
+    /// Like [`call`](Self::call), for a POST request whose body is a file.
+    pub(crate) fn upload(
+        &self,
+        path: &str,
+        file: &[u8],
+        wait: Duration,
+    ) -> Result<Value, CommandError> {
+        self.send_bytes("POST", path, file, wait).map(|answer| parse(&answer))
+    }
+
+    fn send_bytes(
+        &self,
+        method: &str,
+        path: &str,
+        body: &[u8],
+        wait: Duration,
+    ) -> Result<Vec<u8>, CommandError> {
         let mut answer = self.request(method, path, body, wait, Some(wait))?;
         let body = answer.with_config().limit(ANSWER_MAX).read_to_vec();
         let ended = |error| {
@@ -132,7 +153,7 @@ impl Api {
 
     /// The lines of an answer that does not end.
     pub(crate) fn follow(&self, path: &str) -> Result<impl BufRead + use<>, CommandError> {
-        let answer = self.request("GET", path, None, Duration::from_secs(5), None)?;
+        let answer = self.request("GET", path, &[], Duration::from_secs(5), None)?;
         Ok(BufReader::new(answer.into_reader()))
     }
 
@@ -142,7 +163,7 @@ impl Api {
         &self,
         method: &str,
         path: &str,
-        body: Option<&Value>,
+        body: &[u8],
         wait: Duration,
         whole: Option<Duration>,
     ) -> Result<Body, CommandError> {
@@ -173,7 +194,7 @@ impl Api {
         address: &str,
         method: &str,
         path: &str,
-        body: Option<&Value>,
+        body: &[u8],
         (connect, wait, whole): (Duration, Duration, Option<Duration>),
     ) -> Result<Body, CommandError> {
         let mut request = ureq::http::Request::builder();
@@ -192,7 +213,7 @@ impl Api {
             .uri(format!("{base}{path}"))
             // The rest of the time is for the network.
             .header("quorate-deadline-ms", (wait * 4 / 5).as_millis().to_string())
-            .body(body.map_or_else(Vec::new, |body| body.to_string().into_bytes()))
+            .body(body)
             .map_err(|error| CommandError::Usage(format!("--api {address}: {error}")))?;
         let config = Agent::config_builder()
             .http_status_as_error(false)

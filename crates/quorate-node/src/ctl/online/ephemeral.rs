@@ -1,24 +1,37 @@
 //! `quoratectl init` and `quoratectl recover --live`, for ephemeral nodes.
 
+use std::fs;
+use std::io::{self, Read as _};
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
+use quorate::offline::Backup;
 
 use super::Api;
 use crate::exit::CommandError;
 use crate::output::{print_line, print_wrapped};
 
-/// Creates an empty cluster of ephemeral nodes
+/// Creates a cluster of ephemeral nodes, empty or from a backup
 ///
 /// Run it once, on any one node; the others join by themselves. It is refused if a running node has data.
 /// During a network partition it would create a second cluster, so first check that no other node runs.
+///
+///   kubectl exec -i POD -- quoratectl init --from - <quorate.backup
 #[derive(Debug, Args)]
 #[command(verbatim_doc_comment)]
-pub(crate) struct Init;
+pub(crate) struct Init {
+    /// A file of `quoratectl backup`, or `-` for standard input
+    #[arg(long, value_name = "FILE")]
+    from: Option<PathBuf>,
+}
 
 impl Init {
     pub(crate) fn run(self, api: &Api) -> Result<(), CommandError> {
-        let answer = api.call("POST", "/v1/init", None, WAIT_MAX)?;
+        let answer = match &self.from {
+            Some(file) => api.upload("/v1/restore", &read_backup(file)?, RESTORE_MAX)?,
+            None => api.call("POST", "/v1/init", None, WAIT_MAX)?,
+        };
         if !api.output.print_json(&answer) {
             let [node, cluster] =
                 ["node_id", "cluster_id"].map(|name| answer[name].as_str().unwrap_or_default());
@@ -28,6 +41,22 @@ impl Init {
         }
         Ok(())
     }
+}
+
+fn read_backup(file: &Path) -> Result<Vec<u8>, CommandError> {
+    let refuse = |why: String| CommandError::Refused(format!("{}: {why}", file.display()));
+    let read = if file.as_os_str() == "-" {
+        let mut bytes = Vec::new();
+        io::stdin().read_to_end(&mut bytes).map(|_| bytes)
+    } else {
+        fs::read(file)
+    };
+    let bytes = read.map_err(|error| refuse(error.to_string()))?;
+    if bytes.is_empty() {
+        return Err(refuse("it is empty. To pass a backup to a pod, use `kubectl exec -i`".into()));
+    }
+    Backup::from_bytes(&bytes).map_err(|error| refuse(error.to_string()))?;
+    Ok(bytes)
 }
 
 /// Recovers the cluster on the running node of `api`.
@@ -42,5 +71,8 @@ pub(crate) fn recover_live(api: &Api) -> Result<(), CommandError> {
     Ok(())
 }
 
-/// A node that has just started first looks for an existing cluster.
-const WAIT_MAX: Duration = Duration::from_secs(20);
+/// The node first queries its peer discovery and all other nodes, some of which may be silent.
+const WAIT_MAX: Duration = Duration::from_secs(60);
+
+/// Enough for the largest backup over a slow network.
+const RESTORE_MAX: Duration = Duration::from_secs(600);

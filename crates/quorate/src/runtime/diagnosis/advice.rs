@@ -51,7 +51,7 @@ fn without_cluster(node: &Node, status: &NodeStatus) -> Vec<String> {
     let silent = node.inner.symptoms.silent_seeds().join(", ");
     let silent = (!silent.is_empty()).then(|| format!("these seeds are not responding: {silent}"));
     if node.config().ephemeral.enabled {
-        return ephemeral::without_leader(status, node.now()).into_iter().chain(silent).collect();
+        return ephemeral::without_leader(&node.inner, status).into_iter().chain(silent).collect();
     }
     let why = match &status.bootstrap {
         // Only a node with a `PeerSource` is in these states without seeds.

@@ -167,7 +167,7 @@ impl Situation {
                 .config
                 .ephemeral
                 .enabled
-                .then(|| super::ephemeral::without_leader(&status, now)),
+                .then(|| super::ephemeral::without_leader(inner, &status)),
             limits: node.limits().iter().filter_map(crate::status::LimitUsage::problem).collect(),
             hints: pending_upgrade(node).into_iter().chain(node.cluster().size_advice()).collect(),
         }

@@ -1,17 +1,17 @@
-//! Polls a [`PeerSource`], and passes its addresses to gossip.
+//! Polls a [`PeerSource`]: passes its addresses to gossip, and decides which cluster a node may join or create.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_core::{DiskId, PeerSource};
+use quorate_core::{ClusterId, ClusterRecord, PeerSource, mutant};
 use quorate_machine::internal::{BOOTSTRAP_TAG, MAY_CREATE};
 use quorate_membership::{Input, Tags};
-use quorate_tokio::Resolver;
-use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use quorate_tokio::Joinable;
+use tokio::time::sleep;
 
-use crate::runtime::handles::ephemeral;
+use crate::runtime::handles::creation::{create, first_state, new_cluster_id};
+use crate::runtime::handles::survey::{ask_source, query, refresh_contacts, resolve, survey};
 use crate::runtime::inner::Inner;
 use crate::{Config, NodeInput};
 
@@ -22,32 +22,42 @@ pub(super) fn forbid_bootstrap(config: &Config, tags: &mut Tags) {
     }
 }
 
-/// The discovery of one node.
-pub(super) struct Discovery {
-    pub(super) source: Box<dyn PeerSource>,
-    pub(super) inner: Arc<Inner>,
-    /// Where other nodes reach this one.
-    pub(super) address: String,
-    pub(super) disk: DiskId,
+/// Polls the node's source until the node stops.
+pub(super) async fn run(inner: Arc<Inner>) {
+    let Some(source) = inner.discovery.source() else { return };
+    let status = inner.published.status();
+    let mut poller = Poller {
+        inner: &inner,
+        source,
+        has_asked_to_create: false,
+        is_recovered: quorate_offline::is_recovered(status.term)
+            && status.configuration.members.len() == 1,
+        new_cluster: new_cluster_id(),
+    };
+    tokio::select! {
+        biased;
+        _ = inner.stop.ended().wait() => {}
+        () = poller.poll_forever() => {}
+    }
 }
 
-impl Discovery {
-    /// Polls until the node stops.
-    pub(super) async fn run(self) {
-        tokio::select! {
-            biased;
-            _ = self.inner.stop.ended().wait() => {}
-            () = self.poll_forever() => {}
-        }
-    }
+struct Poller<'a> {
+    inner: &'a Arc<Inner>,
+    source: &'a dyn PeerSource,
+    /// Whether the source has said if this node's disk may create a cluster.
+    has_asked_to_create: bool,
+    /// Whether an operator has just recovered the cluster on this node, and the registry doesn't name it yet.
+    is_recovered: bool,
+    /// The ID of a cluster that this node creates. It stays the same, so that the node recognises a record whose
+    /// write had an unknown outcome.
+    new_cluster: ClusterId,
+}
 
-    async fn poll_forever(&self) {
-        let (mut permission, mut contacts) = (None, Vec::new());
+impl Poller<'_> {
+    async fn poll_forever(&mut self) {
         loop {
-            let polled = timeout(POLL_MAX, self.poll(&mut permission, &mut contacts)).await;
-            let problem =
-                polled.unwrap_or_else(|_| Err(format!("no response within {POLL_MAX:?}")));
-            let problem = problem.err().map(|why| format!("peer discovery is failing: {why}"));
+            let problem = self.poll().await.err();
+            let problem = problem.map(|why| format!("peer discovery is failing: {why}"));
             let has_failed = problem.is_some();
             if self.inner.symptoms.set_outside_problem("peers", problem.clone()) {
                 match problem {
@@ -55,8 +65,6 @@ impl Discovery {
                     None => tracing::info!("peer discovery works again"),
                 }
             }
-            // After a failure, the last addresses are better than none.
-            self.send(NodeInput::Gossip(Input::contacts(contacts.clone()))).await;
             for _ in 0..QUIET_SECONDS {
                 sleep(Duration::from_secs(1)).await;
                 if has_failed || self.inner.published.status().leader.is_none() {
@@ -66,69 +74,159 @@ impl Discovery {
         }
     }
 
-    /// `permission` is `None` until the source has said whether this node may bootstrap, and `true` until that is used.
-    async fn poll(
-        &self,
-        permission: &mut Option<bool>,
-        contacts: &mut Vec<SocketAddr>,
-    ) -> Result<(), String> {
-        // The first node to ask may get the right to bootstrap permanently. A node that cannot use that right
-        // asks only once it has a cluster, which keeps a later empty node from being the first.
-        let has_cluster = self.inner.published.status().cluster.is_some();
-        if permission.is_none() && (has_cluster || self.can_bootstrap()) {
-            *permission =
-                Some(self.source.may_create(self.disk).await.map_err(|error| error.to_string())?);
+    async fn poll(&mut self) -> Result<(), String> {
+        let record = match refresh_contacts(self.inner).await {
+            Ok(()) => ask_source(self.source.recorded_cluster()).await,
+            Err(why) => Err(why),
+        };
+        let cluster = self.inner.published.status().cluster;
+        if cluster.is_none() {
+            self.restrict_joining(record.as_ref().ok().copied()).await;
         }
-        let names = self.source.peers(&self.inner.me, &self.address).await;
-        let resolver = Resolver::new(self.inner.network.transport().local_addr());
-        let mut lookups = JoinSet::new();
-        for name in names.map_err(|error| error.to_string())?.into_iter().take(NAMES_MAX) {
-            let resolver = resolver.clone();
-            lookups.spawn(async move {
-                resolver.resolve(&name).await.map_err(|error| format!("`{name}`: {error}"))
-            });
+        // After a failure, the last addresses are better than none.
+        let contacts = Input::contacts(self.inner.discovery.contacts());
+        self.inner.send(NodeInput::Gossip(contacts)).await;
+        match cluster {
+            Some(cluster) => self.keep_record(record?, cluster).await,
+            None if self.inner.config.ephemeral.enabled => self.create_if_first(record?).await,
+            None => self.allow_bootstrap(record?).await,
         }
-        let found = lookups.join_all().await;
-        // A registry may still list the names of retired nodes, so one good name is enough.
-        if let Some(Err(error)) = found.first().filter(|_| found.iter().all(Result::is_err)) {
-            return Err(error.clone());
+    }
+
+    /// Decides which cluster this empty node may join. `record` is `None` if the source has failed.
+    async fn restrict_joining(&self, record: Option<ClusterRecord>) {
+        let transport = self.inner.network.transport();
+        let joinable = match record {
+            _ if mutant!("joins-any-cluster") => Joinable::Any,
+            Some(ClusterRecord::NotKept) => Joinable::Any,
+            Some(ClusterRecord::Cluster(cluster)) => Joinable::Only(cluster),
+            // An older release records no ID, so its nodes have to tell.
+            Some(ClusterRecord::Claimed) => self.cluster_at(self.inner.discovery.contacts()).await,
+            Some(ClusterRecord::Vacant) => self.cluster_at(Vec::new()).await,
+            None if transport.joinable() == Joinable::Nothing => self.cluster_at(Vec::new()).await,
+            None => return,
+        };
+        transport.set_joinable(joinable);
+    }
+
+    /// The cluster of the nodes at the seeds and at `addresses`, if they agree.
+    async fn cluster_at(&self, mut addresses: Vec<SocketAddr>) -> Joinable {
+        let seeds = self.inner.config.cluster.seeds.iter().cloned();
+        addresses.extend(resolve(self.inner, seeds).await.addresses);
+        let responses = query(self.inner, addresses).await.unwrap_or_default();
+        let mut clusters = responses.iter().filter_map(|response| response.cluster);
+        match clusters.next() {
+            Some(first) if clusters.all(|other| other == first) => Joinable::Only(first),
+            _ => Joinable::Nothing,
         }
-        *contacts = found.into_iter().flatten().flatten().collect();
-        if *permission == Some(true) {
-            self.allow_bootstrap().await;
-            *permission = Some(false);
+    }
+
+    /// Makes sure that the source names the cluster of this node.
+    async fn keep_record(&mut self, record: ClusterRecord, ours: ClusterId) -> Result<(), String> {
+        match record {
+            // This uses up the right to create a cluster, which a later empty node would get otherwise.
+            ClusterRecord::NotKept => self.may_create().await.map(drop),
+            ClusterRecord::Cluster(recorded) if recorded == ours => {
+                self.is_recovered = false;
+                Ok(())
+            }
+            ClusterRecord::Cluster(recorded) if !self.is_recovered => Err(format!(
+                "the registry names the cluster {recorded}, so no new node will join this node's cluster {ours}. \
+                 If this cluster is the right one, give all its nodes a new registry"
+            )),
+            // After a lost race, the next poll sees the winner's record.
+            _ => ask_source(self.source.record_cluster(record, ours)).await.map(drop),
+        }
+    }
+
+    /// Lets an ordinary node without seeds start the bootstrap protocol, if the source chooses its disk.
+    async fn allow_bootstrap(&mut self, record: ClusterRecord) -> Result<(), String> {
+        let config = &self.inner.config;
+        let is_open = !matches!(record, ClusterRecord::Cluster(_));
+        // The first node to ask gets the right permanently, so a node that cannot use it must not ask.
+        if is_open
+            && config.cluster.seeds.is_empty()
+            && can_create(config)
+            && self.may_create().await?
+        {
+            // Without the tag, a cluster of one begins as it does on any node without seeds.
+            let value = (config.min_nodes() > 1).then(|| MAY_CREATE.to_owned());
+            self.inner.send(NodeInput::Tag { name: BOOTSTRAP_TAG.to_owned(), value }).await;
         }
         Ok(())
     }
 
-    fn can_bootstrap(&self) -> bool {
-        let cluster = &self.inner.config.cluster;
-        cluster.seeds.is_empty() && !(cluster.witness || cluster.observer || cluster.join)
-    }
-
-    async fn allow_bootstrap(&self) {
-        let config = &self.inner.config;
-        if self.can_bootstrap() && config.ephemeral.enabled {
-            // Polling must go on meanwhile, so that this node hears of an existing cluster. Then it joins that one.
-            let inner = self.inner.clone();
-            tokio::spawn(async move {
-                sleep(ephemeral::DISCOVERY_MIN).await;
-                drop(ephemeral::init(&inner).await);
-            });
-        } else if self.can_bootstrap() {
-            // Without the tag, a cluster of one begins as it does on any node without seeds.
-            let value = (config.min_nodes() > 1).then(|| MAY_CREATE.to_owned());
-            self.send(NodeInput::Tag { name: BOOTSTRAP_TAG.to_owned(), value }).await;
+    /// Whether the source chooses this node's disk. It returns `true` at most once.
+    async fn may_create(&mut self) -> Result<bool, String> {
+        if self.has_asked_to_create {
+            return Ok(false);
         }
+        let may_create = ask_source(self.source.may_create(self.inner.discovery.disk())).await?;
+        self.has_asked_to_create = true;
+        Ok(may_create)
     }
 
-    async fn send(&self, input: NodeInput) {
-        // An error means that the node has stopped.
-        let _ = self.inner.calls.inputs().send(input.into()).await;
+    /// Lets an ephemeral node create the first cluster of its source, once nothing speaks against that.
+    async fn create_if_first(&mut self, record: ClusterRecord) -> Result<(), String> {
+        let is_unused = match record {
+            ClusterRecord::Vacant => true,
+            ClusterRecord::NotKept => !self.has_asked_to_create,
+            ClusterRecord::Claimed => false,
+            ClusterRecord::Cluster(recorded) => recorded == self.new_cluster,
+        };
+        if !is_unused || !can_create(&self.inner.config) || self.inner.stop.has_begun() {
+            self.inner.discovery.set_obstacle(None);
+            return Ok(());
+        }
+        let _alone = self.inner.discovery.lock_creation().await;
+        let obstacle = self.obstacle().await?;
+        let is_blocked = obstacle.is_some();
+        self.inner.discovery.set_obstacle(obstacle);
+        if is_blocked {
+            return Ok(());
+        }
+        let cluster = self.new_cluster;
+        let state = first_state(self.inner, cluster, None).await.map_err(|it| it.to_string())?;
+        let is_chosen = match record {
+            ClusterRecord::NotKept => self.may_create().await?,
+            _ => ask_source(self.source.record_cluster(record, cluster)).await?,
+        };
+        if is_chosen && let Err(error) = create(self.inner, cluster, state).await {
+            tracing::warn!(%error, "could not create the cluster");
+        }
+        Ok(())
     }
+
+    /// The reason to doubt that this is a new installation, with its fix.
+    async fn obstacle(&self) -> Result<Option<String>, String> {
+        let seeds = self.inner.config.cluster.seeds.iter().cloned();
+        if let Some(failure) = resolve(self.inner, seeds).await.failure {
+            return Ok(Some(format!(
+                "This node creates no cluster while it cannot query all seeds: {failure}."
+            )));
+        }
+        let survey = survey(self.inner).await?;
+        if let Some(node) = survey.node_with_data() {
+            return Ok(Some(format!(
+                "The registry names no cluster yet, but {node} belongs to one, so this node creates none. \
+                 To join it, add its nodes to `cluster.seeds` for one rollout."
+            )));
+        }
+        let found = survey.empty_voters();
+        let needed = self.inner.config.ephemeral_min_nodes() as usize;
+        Ok((found < needed && !mutant!("registry-ignores-min-nodes")).then(|| {
+            format!(
+                "A new cluster needs {needed} nodes (`cluster.min_nodes`), and this node sees {found}. In a new \
+                 installation, start the others. If a cluster is already running, add its nodes to \
+                 `cluster.seeds` for one rollout."
+            )
+        }))
+    }
+}
+
+const fn can_create(config: &Config) -> bool {
+    !(config.cluster.witness || config.cluster.observer || config.cluster.join)
 }
 
 /// The time between two polls while the cluster has a leader. Otherwise it is one second.
 const QUIET_SECONDS: u32 = 10;
-const POLL_MAX: Duration = Duration::from_secs(10);
-const NAMES_MAX: usize = 128;

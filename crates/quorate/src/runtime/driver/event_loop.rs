@@ -8,7 +8,6 @@ use std::task::Poll;
 use std::time::Duration;
 
 use quorate_core::{Clock as _, Machine as _, Outbox, Record};
-use quorate_machine::Remedy;
 use quorate_offline::Recovery;
 use quorate_storage::Journal;
 use quorate_tokio::{
@@ -19,6 +18,7 @@ use tokio::sync::mpsc;
 use super::effects::Performer;
 use super::state_machine::complete_snapshot;
 use crate::runtime::error::{StopReason, catching};
+use crate::runtime::handles::recovery;
 use crate::runtime::inner::Inner;
 use crate::{Effect, NamedStateMachine, NodeInput, NodeMachine};
 
@@ -94,8 +94,7 @@ pub(super) async fn run(
     let (storage, mark) = (performer.storage.0.take(), performer.mark.take());
     let recovers = reason == StopReason::Asked && inner.stop.is_recovering();
     // A leader may have returned while this node drained.
-    let is_due = recovers
-        && machine.status().remedy(BootClock.now()) == Some(Remedy::Recover(inner.me.clone()));
+    let is_due = recovers && recovery::is_still_due(&inner);
     let own = inner.dry_runs.as_ref().map(|runs| runs.own.clone());
     // Joining the thread blocks on the disk, so do it outside of the runtime's threads.
     let stop = move || {
@@ -109,7 +108,7 @@ pub(super) async fn run(
         if is_due {
             recover(journal, own)
         } else {
-            Err("another node has a leader or newer data now".to_owned())
+            Err("the cluster has a leader again".to_owned())
         }
     };
     let reason = match blocking(stop).await.unwrap_or_else(|error| Err(error.to_string())) {

@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_core::Clock as _;
+use quorate_core::{Clock as _, ClusterId};
 use quorate_membership::{Channel, Packet};
-use quorate_tokio::{BootClock, MemoryPermit, TransportEvent, WithPermit, decode_packet};
+use quorate_tokio::{BootClock, Joinable, MemoryPermit, TransportEvent, WithPermit, decode_packet};
 use quorate_wire::Refusal;
 use tokio::sync::mpsc;
 
@@ -108,6 +108,13 @@ pub(super) async fn listen(
                 inner.dry_runs.iter().for_each(|runs| runs.forget(&peer));
                 NodeInput::PeerLost { peer, refused }
             }
+            TransportEvent::Refused { peer, address, refusal: Refusal::Itself } => {
+                let text =
+                    format!("the last known address of {peer}, {address}, leads to this node");
+                tracing::info!("{text}");
+                inner.symptoms.refusals().note("refused", Some(&peer), text, BootClock.now());
+                continue;
+            }
             TransportEvent::Refused { peer, refusal, .. } => {
                 tracing::warn!(%peer, %refusal, "a peer refused this node");
                 let text = format!("{peer} refused this node: {refusal}");
@@ -155,6 +162,7 @@ fn packet(inner: &Inner, from: SocketAddr, over: Channel, bytes: &[u8]) -> Optio
         return Some(NodeInput::Gossip(quorate_membership::Input::Unreadable { from, version }));
     }
     match decode_packet::<Packet>(bytes) {
+        Ok(packet) if !is_joinable(inner, &packet) => None,
         Ok(packet) => {
             // A node that is in its own list of seeds also hears itself, on the loopback interface.
             if packet.from != inner.me {
@@ -167,6 +175,15 @@ fn packet(inner: &Inner, from: SocketAddr, over: Channel, bytes: &[u8]) -> Optio
             tracing::debug!(%error, %from, "could not decode a packet");
             None
         }
+    }
+}
+
+/// Whether this node may join the cluster of the sender. If not, it must not appear in that cluster's gossip.
+fn is_joinable(inner: &Inner, packet: &Packet) -> bool {
+    match inner.network.transport().joinable() {
+        Joinable::Any => true,
+        Joinable::Only(cluster) => packet.is_from(cluster) || packet.is_from(ClusterId::NONE),
+        Joinable::Nothing => packet.is_from(ClusterId::NONE),
     }
 }
 

@@ -8,15 +8,14 @@ use quorate_membership::Tags;
 use quorate_storage::{FileDisk, Journal, Options, PutAside};
 use quorate_tls::PeerTls;
 use quorate_tokio::{
-    BootClock, BoxedFuture, Resolver, RuntimeThread, StorageThread, Transport, TransportConfig,
-    TransportLimits, blocking, entropy,
+    BootClock, BoxedFuture, Joinable, Resolver, RuntimeThread, StorageThread, Transport,
+    TransportConfig, TransportLimits, blocking, entropy,
 };
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
 
 use super::builder::{NodeBuilder, Part, Parts};
-use super::discovery::{self, Discovery};
 use super::effects::{Performer, Storage, storage_failed};
 use super::event_loop::{Resources, StoppedOnDrop, run};
 use super::identity::{handle_power_loss, identify, new_disk, wait_for_old_lease};
@@ -25,14 +24,15 @@ use super::listener::listen;
 use super::power_loss::PowerMark;
 use super::snapshots::Snapshots;
 use super::start_error::StartError;
-use super::{named_master, state_machine};
-use crate::runtime::diagnosis::{SizeLog, log, own_warnings, unserved_api};
+use super::{discovery, named_master, state_machine};
+use crate::runtime::diagnosis::{SizeLog, ephemeral, log, own_warnings, unserved_api};
 use crate::runtime::error::catching;
-use crate::runtime::handles::{Node, failover, shutdown};
+use crate::runtime::handles::{Node, failover, shutdown, survey};
 #[cfg(feature = "multi-master")]
 use crate::runtime::inner::MergedData;
 use crate::runtime::inner::{
-    Calls, Inner, Keyring, Network, NodeHealth, OwnCalls, Published, Stop, Symptoms, Waits,
+    Calls, Discovery, Inner, Keyring, Network, NodeHealth, OwnCalls, Published, Stop, Symptoms,
+    Waits,
 };
 use crate::{Config, ConfigError, Effect, NamedStateMachine, NodeInput, NodeMachine, NodeSetup};
 
@@ -44,9 +44,40 @@ impl NodeBuilder {
         Box::pin(self.launch())
     }
 
-    async fn launch(self) -> Result<Node, StartError> {
+    /// The checks of [`start`](Self::start) that need no file, port or other machine. `quorated --check-config` runs them.
+    ///
+    /// # Errors
+    ///
+    /// The error with which `start` would fail.
+    #[doc(hidden)]
+    pub fn check(&self) -> Result<(), StartError> {
         let Self { config, parts, .. } = self;
-        parts.check(&config)?;
+        parts.check(config)?;
+        if !config.cluster_enabled() {
+            return Err(StartError::NothingEnabled);
+        }
+        // The public fields may have changed since `build`.
+        config.check()?;
+        check_features(config)?;
+        if let Some(own) = &parts.own {
+            own.check_start().map_err(StartError::StateMachine)?;
+        }
+        gossip_tags(config, parts.api.clone(), parts.peers.is_some()).validate()?;
+        let srv = config.cluster.seeds.iter().find(|seed| Resolver::is_srv(seed));
+        if let Some(seed) = srv.filter(|_| !Resolver::knows_srv()) {
+            return Err(StartError::NoSrv { seed: seed.clone() });
+        }
+        // An arbiter takes the place of the data directory.
+        let has_disk = parts.disk.is_some() || config.arbiter.key.is_some();
+        if !has_disk && config.node.data_dir.is_none() {
+            return Err(StartError::NoDataDir);
+        }
+        Ok(())
+    }
+
+    async fn launch(self) -> Result<Node, StartError> {
+        self.check()?;
+        let Self { config, parts, .. } = self;
         let Parts {
             own,
             disk,
@@ -59,39 +90,10 @@ impl NodeBuilder {
             failover,
             own_thread,
         } = parts;
-        if !config.cluster_enabled() {
-            return Err(StartError::NothingEnabled);
-        }
-        // The public fields may have changed since `build`.
-        config.check()?;
-        check_features(&config)?;
-        if let Some(own) = &own {
-            own.check_start().map_err(StartError::StateMachine)?;
-        }
         for note in config.notes() {
             tracing::warn!("{note}");
         }
-        let mut tags = Tags {
-            priority: config.election.priority,
-            api_address: api.or_else(|| config.api.advertise.clone()).unwrap_or_default(),
-            kind: match (config.cluster.witness, config.cluster.observer) {
-                (true, _) => MemberKind::Witness,
-                (false, true) => MemberKind::Observer,
-                (false, false) => MemberKind::Voter,
-            },
-            ..Tags::default()
-        };
-        if peers.is_some() {
-            discovery::forbid_bootstrap(&config, &mut tags);
-        }
-        if let Some(replace_after) = config.ephemeral_replace_after() {
-            quorate_machine::make_ephemeral(&mut tags, replace_after);
-        }
-        tags.validate()?;
-        let srv = config.cluster.seeds.iter().find(|seed| Resolver::is_srv(seed));
-        if let Some(seed) = srv.filter(|_| !Resolver::knows_srv()) {
-            return Err(StartError::NoSrv { seed: seed.clone() });
-        }
+        let tags = gossip_tags(&config, api, peers.is_some());
         let keyring = Keyring::of(&config)?;
         let tls = peer_tls(&config)?;
         let options = Options::default().segment_bytes(config.storage.segment_bytes);
@@ -167,6 +169,10 @@ impl NodeBuilder {
                 .map_err(|error| StartError::Thread(error.into()))??,
             None => binding.await?,
         };
+        if peers.is_some() {
+            // Until the source has named the cluster.
+            transport.set_joinable(Joinable::Nothing);
+        }
         let clock = BootClock::new();
         let setup = NodeSetup {
             me: identity.node.clone(),
@@ -258,12 +264,14 @@ impl NodeBuilder {
             published: Published::new(machine.status()),
             waits: Waits::default(),
             network: Arc::new(Network::new(transport, identity.boot, keyring, tls)),
+            discovery: Discovery::new(peers.map(|Part(source)| source), address, identity.disk),
             symptoms,
             health: NodeHealth::default(),
             stop: Stop::new(),
             #[cfg(feature = "multi-master")]
             merged,
         });
+        survey::respond(&inner);
         let store = failover.map(|Part(store)| store.into());
         let failover = failover::start(&inner, store).await;
         if failover.is_err() {
@@ -280,10 +288,11 @@ impl NodeBuilder {
         if let Some(Part(source)) = master {
             tokio::spawn(named_master::follow(source, node.clone()));
         }
-        if let Some(Part(source)) = peers {
-            tokio::spawn(
-                Discovery { source, inner: inner.clone(), address, disk: identity.disk }.run(),
-            );
+        if inner.discovery.source().is_some() {
+            tokio::spawn(discovery::run(inner.clone()));
+        }
+        if inner.config.ephemeral.enabled {
+            tokio::spawn(ephemeral::keep_surveying(inner.clone()));
         }
         let known_peers =
             known_peers.map(|(known_peers, writer)| (known_peers, tokio::spawn(writer.run())));
@@ -317,6 +326,27 @@ impl NodeBuilder {
         tokio::spawn(log::follow(node.clone()));
         Ok(node)
     }
+}
+
+/// The tags with which the node starts.
+fn gossip_tags(config: &Config, api: Option<String>, has_peer_source: bool) -> Tags {
+    let mut tags = Tags {
+        priority: config.election.priority,
+        api_address: api.or_else(|| config.api.advertise.clone()).unwrap_or_default(),
+        kind: match (config.cluster.witness, config.cluster.observer) {
+            (true, _) => MemberKind::Witness,
+            (false, true) => MemberKind::Observer,
+            (false, false) => MemberKind::Voter,
+        },
+        ..Tags::default()
+    };
+    if has_peer_source {
+        discovery::forbid_bootstrap(config, &mut tags);
+    }
+    if let Some(replace_after) = config.ephemeral_replace_after() {
+        quorate_machine::make_ephemeral(&mut tags, replace_after);
+    }
+    tags
 }
 
 /// Another crate may have enabled a feature of `quorate-config` that this crate lacks.

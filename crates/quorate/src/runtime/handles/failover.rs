@@ -1,12 +1,14 @@
 //! Failover over the shared state of a node.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use quorate_core::{BootClock, Clock as _, LockService, Unanswered};
 use quorate_failover::{FailoverOptions, FailoverRole, HANDOVER};
+use quorate_lock::{STORE_ID_PREFIX, store_id};
 
 use super::node::Node;
-use crate::runtime::inner::Inner;
+use crate::runtime::inner::{Inner, StoreCheck};
 use crate::runtime::link::{Local, State};
 use crate::{ConfigError, NodeEvent};
 
@@ -43,12 +45,12 @@ pub(crate) async fn start(
     let mut options =
         FailoverOptions { role, priority, policy, group: config.failover.group.clone() };
     let is_outside = store.is_some();
-    let state = match store {
+    let binding = options.record_key();
+    let state = match store.clone() {
         Some(store) => {
-            let binding = options.record_key();
             // Several clusters may share the store.
             options.group = format!("{}:{}", config.cluster.name, options.group);
-            Local::state(inner).locks_in(store, binding)
+            Local::state(inner).locks_in(store, binding.clone())
         }
         None => Local::state(inner),
     };
@@ -58,8 +60,50 @@ pub(crate) async fn start(
     failover.set_healthy(false).await;
     tokio::spawn(report_health(inner.clone(), failover.clone(), is_outside));
     tokio::spawn(report_moves(inner.clone(), failover.clone(), is_outside));
+    inner.symptoms.set_store_check(StoreCheck::Pending);
+    tokio::spawn(check_store(inner.clone(), store, binding));
     Ok(failover)
 }
+
+/// Keeps this node unready while it has another store than its group, so that a rollout of that setting stalls before
+/// it has removed the last node that can be primary.
+async fn check_store(inner: Arc<Inner>, store: Option<Arc<dyn LockService>>, binding: String) {
+    let checks = async {
+        while inner.symptoms.store_check() != StoreCheck::Passed {
+            let has_leader = inner.published.status().leader.is_some();
+            if has_leader && let Ok(bound) = LockService::get(&Local::state(&inner), &binding).await
+            {
+                let is_same = match bound {
+                    Some((bound, _)) => is_same_store(&bound, store.as_deref()).await,
+                    None => true,
+                };
+                let check = if is_same { StoreCheck::Passed } else { StoreCheck::Failed };
+                inner.symptoms.set_store_check(check);
+            }
+            let has_failed = inner.symptoms.store_check() == StoreCheck::Failed;
+            tokio::time::sleep(Duration::from_millis(if has_failed { 5_000 } else { 50 })).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        _ = inner.stop.ended().wait() => {}
+        () = checks => {}
+    }
+}
+
+/// `bound` is the ID of an outside store, or else the group's own record.
+async fn is_same_store(bound: &[u8], store: Option<&dyn LockService>) -> bool {
+    match (bound.starts_with(STORE_ID_PREFIX.as_bytes()), store) {
+        (true, Some(store)) => {
+            // A node must be able to start while its store is down.
+            let id = tokio::time::timeout(STORE_MAX, store_id(store)).await;
+            !matches!(id, Ok(Ok(id)) if id != bound)
+        }
+        (is_outside, store) => is_outside == store.is_some(),
+    }
+}
+
+const STORE_MAX: Duration = Duration::from_secs(5);
 
 /// Reports whether this node has caught up and is healthy, until the node stops.
 ///

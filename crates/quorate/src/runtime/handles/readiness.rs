@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_core::{BootClock, Clock as _};
 
 use super::node::Node;
-use crate::runtime::inner::Inner;
+use crate::runtime::inner::{Inner, StoreCheck};
 
 /// Why a node is not ready.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -36,6 +36,9 @@ pub enum NotReady {
     /// It is ephemeral, and could not take over a vote yet.
     #[error("joining: not a member of the cluster yet")]
     Joining,
+    /// Its failover group keeps the role of the primary in another store, so it could never become primary.
+    #[error("failover uses another store than on the other nodes")]
+    FailoverStore,
 }
 
 impl<S> Node<S> {
@@ -99,8 +102,13 @@ impl Inner {
         if status.leader.is_none() {
             return Err(NotReady::NoLeader);
         }
+        let store_check = self.symptoms.store_check();
+        if store_check == StoreCheck::Failed {
+            return Err(NotReady::FailoverStore);
+        }
         // A rollout stops the next node as soon as this one is ready.
-        if self.config.ephemeral.enabled && !status.is_member() {
+        let is_joining = !status.is_member() || store_check == StoreCheck::Pending;
+        if self.config.ephemeral.enabled && is_joining {
             return Err(NotReady::Joining);
         }
         if self.published.lags_for(BootClock.now()) >= BEHIND_MAX {

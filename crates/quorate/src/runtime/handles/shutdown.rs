@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::node::Node;
-use super::{ephemeral, failover};
+use super::{failover, leaving};
 use crate::runtime::error::StopReason;
 use crate::runtime::inner::Inner;
 
@@ -163,8 +163,8 @@ pub(crate) async fn on_request(node: Node) {
         tokio::join!(drain(node.clone()), stop.servers_ended());
     };
     let left = async {
-        if let (Some(end), ()) = tokio::join!(ephemeral::begin_leaving(&node.inner), drained) {
-            ephemeral::leave(&node.inner, end).await;
+        if let (Some(end), ()) = tokio::join!(leaving::begin_leaving(&node.inner), drained) {
+            leaving::leave(&node.inner, end).await;
         }
     };
     tokio::select! {

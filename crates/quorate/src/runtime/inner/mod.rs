@@ -2,6 +2,7 @@
 //! knows `Inner`.
 
 mod calls;
+mod discovery;
 mod health;
 mod keyring;
 #[cfg(feature = "multi-master")]
@@ -18,11 +19,12 @@ use std::sync::Arc;
 use quorate_core::NodeId;
 use quorate_machine::internal::DryRuns;
 
-use crate::Config;
 use crate::runtime::error::StopReason;
+use crate::{Config, NodeInput};
 
 pub(crate) use self::calls::{Caller, Calls, Number, OwnCalls, Ready, Responses};
 pub use self::calls::{OperationKindStats, OperationStats};
+pub(crate) use self::discovery::Discovery;
 pub(crate) use self::health::NodeHealth;
 pub use self::keyring::{KeyStatus, Keyring, KeyringError};
 #[cfg(feature = "multi-master")]
@@ -31,7 +33,7 @@ pub(crate) use self::network::Network;
 pub use self::published::Leadership;
 pub(crate) use self::published::Published;
 pub(crate) use self::stop::Stop;
-pub(crate) use self::symptoms::{RecentRefusal, Symptoms};
+pub(crate) use self::symptoms::{RecentRefusal, StoreCheck, Symptoms};
 pub use self::waits::LockStats;
 pub(crate) use self::waits::{Reading, Waits, change_size};
 
@@ -45,6 +47,7 @@ pub(crate) struct Inner {
     pub(crate) published: Published,
     pub(crate) waits: Waits,
     pub(crate) network: Arc<Network>,
+    pub(crate) discovery: Discovery,
     pub(crate) symptoms: Arc<Symptoms>,
     pub(crate) health: NodeHealth,
     pub(crate) stop: Stop,
@@ -59,6 +62,11 @@ impl fmt::Debug for Inner {
 }
 
 impl Inner {
+    /// Passes an input to the node's loop, unless that has stopped.
+    pub(crate) async fn send(&self, input: NodeInput) {
+        let _ = self.calls.inputs().send(input.into()).await;
+    }
+
     /// Ends the events and publishes why the node has stopped.
     pub(crate) fn end(&self, reason: StopReason) {
         self.published.close_events();

@@ -18,6 +18,14 @@ use self::refusals::Refusals;
 
 pub(crate) use self::refusals::RecentRefusal;
 
+/// Whether this node keeps the role of the primary in the same store as the rest of its failover group.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum StoreCheck {
+    Pending,
+    Passed,
+    Failed,
+}
+
 /// What the status does not show.
 pub(crate) struct Symptoms {
     disk: DiskProgress,
@@ -36,6 +44,7 @@ pub(crate) struct Symptoms {
     has_api: AtomicBool,
     /// Whether failover is only enabled in case the program wants a primary.
     is_primary_optional: AtomicBool,
+    store_check: Mutex<StoreCheck>,
 }
 
 impl Symptoms {
@@ -51,6 +60,7 @@ impl Symptoms {
             limits: Mutex::default(),
             has_api: AtomicBool::new(false),
             is_primary_optional: AtomicBool::new(false),
+            store_check: Mutex::new(StoreCheck::Passed),
         }
     }
 
@@ -72,6 +82,14 @@ impl Symptoms {
 
     pub(crate) fn set_primary_optional(&self) {
         self.is_primary_optional.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn store_check(&self) -> StoreCheck {
+        *self.store_check.lock()
+    }
+
+    pub(crate) fn set_store_check(&self, check: StoreCheck) {
+        *self.store_check.lock() = check;
     }
 
     pub(crate) fn silent_seeds(&self) -> Vec<String> {

@@ -1,0 +1,86 @@
+//! [`FirstState`]: the state with which one ephemeral node creates a cluster.
+
+use std::time::Duration;
+
+use quorate_core::{ClusterId, Configuration, DiskId, LogId, Member, Snapshot, mutant};
+use quorate_dist_state::{Limits, Revision};
+
+use crate::applier::{Applier, Done};
+use crate::{DecodedState, NamedStateMachine, NodeInput, NodeStatus};
+
+/// A new cluster with one member. As a [`NodeInput`], it makes that node create the cluster, unless it has one already.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FirstState {
+    pub(crate) cluster: ClusterId,
+    pub(crate) snapshot: Snapshot,
+}
+
+/// The node that creates a cluster, and the time at which it does.
+#[derive(Debug, Clone, Copy)]
+pub struct Creator<'a> {
+    /// Its status.
+    pub status: &'a NodeStatus,
+    /// Its disk.
+    pub disk: DiskId,
+    /// The log index and the revision start at this Unix time in microseconds, above those of all earlier clusters.
+    pub since_1970: Duration,
+}
+
+impl FirstState {
+    /// An empty cluster.
+    ///
+    /// # Errors
+    ///
+    /// The reason why `creator` cannot lead it.
+    pub fn empty(cluster: ClusterId, creator: Creator<'_>) -> Result<Self, String> {
+        Self::with_state(cluster, creator, Applier::new(Limits::default()))
+    }
+
+    /// A cluster with the state of a backup. This takes time in proportion to its size.
+    ///
+    /// # Errors
+    ///
+    /// The reason why this program cannot read the backup.
+    pub fn restored(
+        cluster: ClusterId,
+        creator: Creator<'_>,
+        backup: &Snapshot,
+        state_machine: Option<NamedStateMachine>,
+    ) -> Result<Self, String> {
+        let mut state = Applier::new(Limits::default()).with(state_machine);
+        state.install(backup).map_err(|why| why.error.0)?;
+        Self::with_state(cluster, creator, state)
+    }
+
+    fn with_state(
+        cluster: ClusterId,
+        Creator { status, disk, since_1970 }: Creator<'_>,
+        mut state: Applier,
+    ) -> Result<Self, String> {
+        let me = status.neighbours.get(&status.node).ok_or("the node is still starting")?;
+        let member = Member {
+            kind: me.tags.kind,
+            priority: me.tags.priority,
+            address: me.address.clone(),
+            disk,
+        };
+        let members = Configuration::of_members([(status.node.clone(), member)].into());
+        if !members.may_lead(&status.node) {
+            return Err("this node can never lead".to_owned());
+        }
+        let now = if mutant!("tokens-start-over") { 1 } else { since_1970.as_micros() as u64 };
+        // The clock may be behind that of the cluster which wrote a backup.
+        let index = now.max(state.applied().index.0 + 1);
+        let revision = now.max(state.store().revision().0 + 1);
+        state.begin_anew(LogId::new(0, index), Revision(revision), members);
+        let snapshot = state.image().encode().ok_or("the state is too large")?;
+        Ok(Self { cluster, snapshot })
+    }
+}
+
+impl From<FirstState> for NodeInput {
+    fn from(state: FirstState) -> Self {
+        // `NodeInput` is exhaustive, so it cannot get a variant for this.
+        Self::Decoded(DecodedState(Done::First(Box::new(state))))
+    }
+}

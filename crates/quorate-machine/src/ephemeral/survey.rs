@@ -1,0 +1,181 @@
+//! [`Survey`]: decides from the responses of all known nodes whether a cluster may be created or recovered.
+
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use quorate_core::{ClusterId, Instant, LogId, MemberKind, NodeId, mutant};
+use serde::{Deserialize, Serialize};
+
+use super::remedy::{self, Remedy};
+use super::{is_ephemeral, is_leaving};
+use crate::NodeStatus;
+
+/// How long a node must have been without a leader before it may recover the cluster. No election takes this long.
+pub const LEADERLESS_MIN: Duration = Duration::from_secs(30);
+
+/// What a node tells a survey about itself. This is a wire format, so only append fields.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Report {
+    /// `None` if the node has a leader.
+    leaderless_for: Option<Duration>,
+    last_log: LogId,
+    is_leaving: bool,
+}
+
+impl Report {
+    /// The report of the node with this status.
+    #[must_use]
+    pub fn new(status: &NodeStatus, leaderless_for: Duration) -> Self {
+        Self {
+            leaderless_for: status.leader.is_none().then_some(leaderless_for),
+            last_log: status.tip,
+            is_leaving: status.neighbours.get(&status.node).is_some_and(|me| is_leaving(&me.tags)),
+        }
+    }
+
+    /// The report of an older release, which only gossips its last log ID once it is ready for a recovery.
+    fn from_gossip(status: &NodeStatus, node: &NodeId) -> Option<Self> {
+        let tags = &status.neighbours.get(node)?.tags;
+        let last_log = remedy::last_log(tags)?;
+        Some(Self { leaderless_for: Some(LEADERLESS_MIN), last_log, is_leaving: is_leaving(tags) })
+    }
+}
+
+/// The response of one node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Response {
+    /// The node.
+    pub node: NodeId,
+    /// Where it responded.
+    pub address: String,
+    /// Its cluster; `None` if it is empty.
+    pub cluster: Option<ClusterId>,
+    /// `None` if it is still starting, or runs an older release.
+    pub report: Option<Report>,
+}
+
+impl Response {
+    fn may_have_leader(&self) -> bool {
+        self.report.is_none_or(|report| report.leaderless_for.is_none())
+    }
+
+    /// The index of the last entry. It can be compared across clusters, because each one starts at the Unix time.
+    fn last_index(&self) -> u64 {
+        self.report.map_or(0, |report| report.last_log.index.0)
+    }
+}
+
+/// The responses of all nodes at the addresses that one node knows. A silent node counts as missing.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Survey {
+    /// The cluster of the node that has asked.
+    cluster: Option<ClusterId>,
+    /// Beginning with that of the node itself.
+    responses: Vec<Response>,
+    /// A silent node with data that has just announced a restart. It may be recovering the cluster.
+    restarting: Option<NodeId>,
+    empty_voters: usize,
+}
+
+impl Survey {
+    /// Evaluates the responses that the node with `status` has received.
+    #[must_use]
+    pub fn new(
+        status: &NodeStatus,
+        leaderless_for: Duration,
+        received: Vec<Response>,
+        now: Instant,
+    ) -> Self {
+        let mut responses = vec![Response {
+            node: status.node.clone(),
+            address: status
+                .neighbours
+                .get(&status.node)
+                .map(|me| me.address.clone())
+                .unwrap_or_default(),
+            cluster: status.cluster,
+            report: Some(Report::new(status, leaderless_for)),
+        }];
+        for mut response in received {
+            // A node may have several addresses.
+            let is_repeated =
+                |known: &Response| known.node == response.node && known.cluster == response.cluster;
+            if !responses.iter().any(is_repeated) {
+                response.report =
+                    response.report.or_else(|| Report::from_gossip(status, &response.node));
+                responses.push(response);
+            }
+        }
+        let is_silent = |id: &NodeId| responses.iter().all(|response| response.node != *id);
+        let restarting = status
+            .nodes_with_data(now)
+            .find(|(id, peer)| {
+                is_silent(id) && (!peer.state.is_live() || mutant!("suspects-block-recovery"))
+            })
+            .map(|(id, _)| id.clone());
+        let is_empty_voter = |response: &&Response| {
+            let peer = status.neighbours.get(&response.node).filter(|peer| peer.state.is_live());
+            response.cluster.is_none()
+                && peer
+                    .is_some_and(|it| it.tags.kind == MemberKind::Voter && is_ephemeral(&it.tags))
+        };
+        let empty_voters = responses.iter().filter(is_empty_voter).count();
+        Self { cluster: status.cluster, responses, restarting, empty_voters }
+    }
+
+    /// The step that the nodes need from an operator; `None` if the cluster works, or may still come back.
+    #[must_use]
+    pub fn remedy(&self) -> Option<Remedy> {
+        let newest = self.in_a_cluster().max_by_key(|response| response.last_index());
+        let Some(cluster) = self.cluster.or_else(|| newest?.cluster) else {
+            return self.restarting.is_none().then_some(Remedy::Init);
+        };
+        if self.nodes_of(cluster).any(Response::may_have_leader)
+            && !mutant!("recovery-beside-a-leader")
+        {
+            return None;
+        }
+        if self.successor_of(cluster).is_some() && !mutant!("recovery-beside-another-cluster") {
+            return self.cluster.map(|_| Remedy::Replace);
+        }
+        if self.restarting.is_some() {
+            return None;
+        }
+        let (node, report) = self
+            .nodes_of(cluster)
+            .filter_map(|response| Some((&response.node, response.report?)))
+            .filter(|(_, report)| !report.is_leaving && report.leaderless_for.is_some())
+            .max_by_key(|(node, report)| (report.last_log, Reverse(*node)))?;
+        (report.leaderless_for >= Some(LEADERLESS_MIN)).then(|| Remedy::Recover(node.clone()))
+    }
+
+    /// A node that has data, if there is any. No cluster may be created then.
+    #[must_use]
+    pub fn node_with_data(&self) -> Option<&NodeId> {
+        self.in_a_cluster().map(|response| &response.node).next().or(self.restarting.as_ref())
+    }
+
+    /// The responses of the nodes that belong to a cluster.
+    pub fn in_a_cluster(&self) -> impl Iterator<Item = &Response> {
+        self.responses.iter().filter(|response| response.cluster.is_some())
+    }
+
+    /// A node of another cluster that may have taken the place of `cluster`, because it works or has newer data.
+    #[must_use]
+    pub fn successor_of(&self, cluster: ClusterId) -> Option<&Response> {
+        let last_index = self.nodes_of(cluster).map(Response::last_index).max().unwrap_or(0);
+        self.in_a_cluster()
+            .filter(|response| response.cluster != Some(cluster))
+            .find(|response| response.may_have_leader() || response.last_index() > last_index)
+    }
+
+    /// How many empty ephemeral nodes see each other and could vote, including the one that has asked.
+    #[must_use]
+    pub const fn empty_voters(&self) -> usize {
+        self.empty_voters
+    }
+
+    fn nodes_of(&self, cluster: ClusterId) -> impl Iterator<Item = &Response> {
+        self.responses.iter().filter(move |response| response.cluster == Some(cluster))
+    }
+}

@@ -1,0 +1,389 @@
+//! Everyday events of a Deployment, with the real transport: reused addresses, registries, `init` and recovery.
+
+use std::time::Duration;
+
+use quorate::parts::{ClusterRecord, DiskId, MemoryLocks, PeerSource as _, Registry};
+use quorate::{Config, ConfigBuilder, InitError, Node, NodeBuilder, NodeId, NotReady};
+use quorate::{RecoverError, StopReason};
+use quorate_core::choose_mutant;
+use quorate_sim::Direction;
+use quorate_storage::SimDisk;
+
+use crate::scene::{Actor, FOREVER, Notes, at, crash, note, now, partition, play};
+
+/// The three machines can each run several nodes on different ports, but these cannot connect to each other.
+fn address(machine: usize, port: u16) -> String {
+    format!("10.0.0.{}:{port}", machine + 1)
+}
+
+fn seeds(port: u16) -> [String; 3] {
+    [0, 1, 2].map(|machine| address(machine, port))
+}
+
+fn config(me: &Actor, name: &str, port: u16) -> ConfigBuilder {
+    Config::builder()
+        .node_id(format!("{name}{}", me.index()))
+        .flag("bind", &address(me.index(), port))
+        .insecure()
+        .flag("storage.segment_bytes", "65536")
+        .enable_state()
+}
+
+fn pod(me: &Actor, name: &str, port: u16) -> ConfigBuilder {
+    config(me, name, port).ephemeral().min_nodes(3)
+}
+
+fn on_new_disk(config: ConfigBuilder) -> anyhow::Result<NodeBuilder> {
+    Ok(Node::builder(config.build()?).disk(SimDisk::new().attach()))
+}
+
+fn registry() -> Registry<MemoryLocks> {
+    Registry::new(MemoryLocks::new(), "shop")
+}
+
+async fn write(node: &Node, value: &str) -> anyhow::Result<()> {
+    node.state().within(FOREVER).collection::<String>("").set("key", &value.to_owned()).await?;
+    Ok(())
+}
+
+async fn read(node: &Node) -> anyhow::Result<String> {
+    let value = node.state().within(FOREVER).collection::<String>("").get("key").await?;
+    Ok(value.unwrap_or_default())
+}
+
+async fn advice(node: &Node) -> String {
+    node.cluster().verdict().await.next.join(" ")
+}
+
+/// Three pods with seeds on port 7001, which have a cluster with the value `old` from 5 s on.
+async fn install_with_seeds(me: &Actor, config: ConfigBuilder) -> anyhow::Result<Node> {
+    let node = on_new_disk(config.seeds(seeds(7001)))?.start().await?;
+    if me.index() == 0 {
+        at(1_000).await;
+        node.init().await?;
+        write(&node, "old").await?;
+    }
+    at(5_000).await;
+    Ok(node)
+}
+
+/// Checks that `scene` reports `text`, but not with the seeded bug.
+fn check(scene: fn() -> Notes, text: &str, seeded_bug: &str) {
+    let notes = scene();
+    assert!(!notes.all(text).is_empty(), "{notes:?}");
+    choose_mutant(Some(seeded_bug));
+    let notes = scene();
+    choose_mutant(None);
+    assert!(notes.all(text).is_empty(), "`{seeded_bug}` was not found");
+}
+
+#[test]
+fn a_new_node_at_the_address_of_a_dead_member_replaces_it_without_a_lost_connection() {
+    let scene = || {
+        play((1, 60), &[(5_000, crash(2, 1_000))], |me| async move {
+            let is_replacement = now() > 1_000;
+            let config = config(&me, if is_replacement { "new" } else { "old" }, 7001)
+                .seeds(seeds(7001))
+                .flag("cluster.replace_after", "20s");
+            let node = on_new_disk(config)?.start().await?;
+            if is_replacement {
+                at(12_000).await;
+                let term = node.status().term;
+                let mut is_steady = true;
+                for tick in 0..500 {
+                    at(12_000 + 20 * tick).await;
+                    is_steady &= node.transport_stats().inbound >= 2 && node.is_ready();
+                }
+                at(55_000).await;
+                let status = node.status();
+                if is_steady && status.term == term && status.configuration.votes(node.id()) {
+                    note(&me, "replaced");
+                }
+            }
+            Ok(())
+        })
+    };
+    check(scene, "replaced", "address-taken-for-identity");
+}
+
+#[test]
+fn a_first_pod_that_dies_does_not_use_up_the_registry() {
+    let registry = registry();
+    let notes = play((1, 30), &[(2_000, crash(0, 3_000))], move |me| {
+        let registry = registry.clone();
+        async move {
+            let is_first = me.index() == 0 && now() < 1_000;
+            if !is_first {
+                at(6_000).await;
+            }
+            let name = if is_first { "first" } else { "pod" };
+            let node = on_new_disk(pod(&me, name, 7001))?.peers(registry).start().await?;
+            write(&node, "new").await?;
+            note(&me, "written");
+            Ok(())
+        }
+    });
+    assert!(notes.all("written").len() == 3 && notes.time("written") > 6_000, "{notes:?}");
+}
+
+#[test]
+fn a_single_replica_without_min_nodes_starts_with_a_warning() {
+    let notes = play((1, 10), &[], |me| async move {
+        let builder =
+            on_new_disk(config(&me, "pod", 7001).ephemeral().cluster_name(me.index().to_string()))?;
+        let node = builder.peers(registry()).start().await?;
+        assert!(node.config().notes().concat().contains("cluster.min_nodes is not set"));
+        write(&node, "new").await?;
+        note(&me, "written");
+        Ok(())
+    });
+    assert_eq!(notes.all("written").len(), 3, "{notes:?}");
+}
+
+#[test]
+fn a_rollout_from_seeds_to_a_registry_stalls() {
+    let scene = || {
+        play((1, 60), &[], |me| async move {
+            let _old = install_with_seeds(&me, pod(&me, "old", 7001)).await?;
+            if me.index() == 0 {
+                let new = on_new_disk(pod(&me, "new", 7002))?.peers(registry()).start().await?;
+                at(55_000).await;
+                let advice = advice(&new).await;
+                if !new.is_ready() && advice.contains("cluster.seeds") && !advice.contains("init") {
+                    note(&me, "stalls");
+                }
+            }
+            Ok(())
+        })
+    };
+    check(scene, "stalls", "registry-ignores-min-nodes");
+}
+
+#[test]
+fn pods_that_keep_their_seeds_bring_the_cluster_into_the_registry() {
+    let registry = registry();
+    let notes = play((1, 40), &[], move |me| {
+        let registry = registry.clone();
+        async move {
+            // `min_nodes` doesn't hold this pod back, so only its seeds can.
+            let config = pod(&me, "pod", 7001).min_nodes(1);
+            let config = match me.index() {
+                0 => return install_with_seeds(&me, config).await.map(drop),
+                1 => config.seeds([address(0, 7001)]),
+                _ => config,
+            };
+            at(10_000 * me.index() as u64).await;
+            let node = on_new_disk(config)?.peers(registry).start().await?;
+            note(&me, &read(&node).await?);
+            Ok(())
+        }
+    });
+    assert_eq!(notes.all("old").len(), 2, "{notes:?}");
+}
+
+#[test]
+fn a_registry_of_an_older_release_leads_to_its_cluster() {
+    let registry = registry();
+    let notes = play((1, 30), &[], move |me| {
+        let registry = registry.clone();
+        async move {
+            if me.index() == 0 {
+                // An older release registers its address and a disk, but no cluster.
+                let old = install_with_seeds(&me, pod(&me, "old", 7001)).await?;
+                registry.peers(old.id(), &address(0, 7001)).await?;
+                registry.may_create(DiskId(1)).await?;
+                at(25_000).await;
+                let recorded = registry.recorded_cluster().await?;
+                assert_eq!(Some(recorded), old.status().cluster.map(ClusterRecord::Cluster));
+                assert!(!registry.may_create(DiskId(2)).await?);
+                note(&me, "recorded");
+                return Ok(());
+            }
+            at(7_000).await;
+            let new = on_new_disk(pod(&me, "new", 7001))?.peers(registry).start().await?;
+            note(&me, &read(&new).await?);
+            Ok(())
+        }
+    });
+    assert!(notes.all("old").len() == 2 && notes.all("recorded").len() == 1, "{notes:?}");
+}
+
+#[test]
+fn staging_does_not_join_production_at_a_reused_address() {
+    let scene = || {
+        let production = registry();
+        let staging = registry();
+        play((1, 60), &[], move |me| {
+            let production = production.clone();
+            let staging = staging.clone();
+            async move {
+                production.peers(&NodeId::new("gone")?, &address(0, 7002)).await?;
+                let builder = on_new_disk(pod(&me, "production", 7001))?;
+                let production = builder.peers(production).start().await?;
+                write(&production, "production").await?;
+                // Production announces itself to the first pod while that waits for the others.
+                at(if me.index() == 0 { 5_000 } else { 30_000 }).await;
+                let staging =
+                    on_new_disk(pod(&me, "staging", 7002))?.peers(staging).start().await?;
+                at(50_000).await;
+                let is_apart = production.status().neighbours.len() == 3;
+                if is_apart && staging.is_ready() && read(&staging).await?.is_empty() {
+                    note(&me, "apart");
+                }
+                Ok(())
+            }
+        })
+    };
+    check(scene, "apart", "joins-any-cluster");
+}
+
+#[test]
+fn a_lone_survivor_recovers_and_the_registry_follows() {
+    let registry = registry();
+    let faults = [1, 2].map(|machine| (15_000, crash(machine, 45_000)));
+    let notes = play((1, 80), &faults, move |me| {
+        let registry = registry.clone();
+        async move {
+            let disk = SimDisk::new();
+            let start = async |name| {
+                let builder = Node::builder(pod(&me, name, 7001).build()?).disk(disk.attach());
+                anyhow::Ok(builder.peers(registry.clone()).start().await?)
+            };
+            if now() > 1_000 {
+                let replacement = start("new").await?;
+                note(&me, &read(&replacement).await?);
+                return Ok(());
+            }
+            let node = start("old").await?;
+            write(&node, "old").await?;
+            assert_eq!(node.recover_live().await, Err(RecoverError::TooEarly));
+            at(40_000).await;
+            assert_eq!(node.recover_live().await, Err(RecoverError::TooEarly));
+            at(54_000).await;
+            assert!(advice(&node).await.contains("recover --live` on old0"));
+            node.recover_live().await?;
+            assert_eq!(node.stopped().await, StopReason::Recovered);
+            start("old").await?;
+            Ok(())
+        }
+    });
+    assert_eq!(notes.all("old").len(), 2, "{notes:?}");
+}
+
+#[test]
+fn a_pod_that_returns_after_init_refuses_a_recovery_for_as_long_as_it_runs() {
+    let registry = registry();
+    let faults = [
+        (15_000, partition(0, Direction::Both, 25_000)),
+        (15_000, crash(1, 1_000)),
+        (15_000, crash(2, 1_000)),
+    ];
+    let notes = play((1, 200), &faults, move |me| {
+        let registry = registry.clone();
+        async move {
+            let is_new = now() > 1_000;
+            let config = if is_new { pod(&me, "new", 7002) } else { pod(&me, "old", 7001) };
+            let node = on_new_disk(config)?.peers(registry).start().await?;
+            if is_new {
+                at(25_000).await;
+                assert!(!node.is_ready(), "the registry still names the old cluster");
+                if me.index() == 1 {
+                    node.init().await?;
+                }
+                write(&node, "new").await?;
+                note(&me, "written");
+                return Ok(());
+            }
+            for second in (60..190).step_by(5) {
+                at(second * 1_000).await;
+                assert_eq!(node.recover_live().await, Err(RecoverError::Superseded));
+                assert!(advice(&node).await.contains("delete old0"));
+            }
+            note(&me, "refused");
+            Ok(())
+        }
+    });
+    assert!(notes.all("written").len() == 2 && notes.all("refused").len() == 1, "{notes:?}");
+}
+
+#[test]
+fn init_is_refused_at_once_beside_a_running_cluster() {
+    let notes = play((1, 10), &[], |me| async move {
+        let _old = install_with_seeds(&me, pod(&me, "old", 7001)).await?;
+        let new = on_new_disk(pod(&me, "new", 7002).seeds(seeds(7001)))?.start().await?;
+        assert!(matches!(new.init().await, Err(InitError::Exists(_))));
+        note(&me, "refused");
+        Ok(())
+    });
+    assert!(notes.all("refused").len() == 3 && notes.time("refused") < 6_000, "{notes:?}");
+}
+
+#[test]
+fn of_several_inits_at_once_a_registry_admits_one() {
+    for seed in 0..5 {
+        let registry = registry();
+        let notes = play((seed, 20), &[], move |me| {
+            let registry = registry.clone();
+            async move {
+                registry.may_create(DiskId(1)).await?;
+                let node = on_new_disk(pod(&me, "pod", 7001))?.peers(registry).start().await?;
+                at(2_000).await;
+                let (one, other) = tokio::join!(node.init(), node.init());
+                for _ in [one, other].iter().flatten() {
+                    note(&me, "created");
+                }
+                write(&node, "new").await?;
+                note(&me, "written");
+                Ok(())
+            }
+        });
+        assert!(notes.all("created").len() == 1 && notes.all("written").len() == 3, "{notes:?}");
+    }
+}
+
+#[test]
+fn a_cancelled_init_still_creates_the_cluster_that_it_has_recorded() {
+    let registry = registry();
+    let notes = play((1, 20), &[], move |me| {
+        let registry = registry.clone();
+        async move {
+            registry.may_create(DiskId(1)).await?;
+            let node = on_new_disk(pod(&me, "pod", 7001))?.peers(registry).start().await?;
+            if me.index() == 0 {
+                at(2_000).await;
+                assert!(tokio::time::timeout(Duration::ZERO, node.init()).await.is_err());
+            }
+            write(&node, "new").await?;
+            note(&me, "written");
+            Ok(())
+        }
+    });
+    assert_eq!(notes.all("written").len(), 3, "{notes:?}");
+}
+
+#[test]
+fn a_pod_with_another_failover_store_stays_unready() {
+    let store = MemoryLocks::new();
+    let notes = play((1, 40), &[], move |me| {
+        let store = store.clone();
+        async move {
+            if me.index() == 0 {
+                let old = install_with_seeds(&me, pod(&me, "old", 7001).enable_failover()).await?;
+                at(35_000).await;
+                assert_eq!(old.readiness(), Ok(()));
+                return Ok(());
+            }
+            at(15_000).await;
+            let new = on_new_disk(pod(&me, "new", 7001).seeds(seeds(7001)))?;
+            let new = new.failover_over(store).start().await?;
+            for tick in 0..2_000 {
+                at(15_000 + 10 * tick).await;
+                assert!(!new.is_ready());
+            }
+            assert_eq!(new.readiness(), Err(NotReady::FailoverStore));
+            note(&me, "unready");
+            Ok(())
+        }
+    });
+    assert_eq!(notes.all("unready").len(), 2, "{notes:?}");
+}

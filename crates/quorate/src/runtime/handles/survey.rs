@@ -1,0 +1,132 @@
+//! Queries every address that a node knows, before it creates or recovers a cluster.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_core::{BootClock, Clock as _, ClusterId, Unanswered};
+use quorate_machine::internal::{Report, Response, Survey};
+use quorate_tokio::Resolver;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+use crate::runtime::inner::Inner;
+
+/// Lets this node respond to the surveys of others.
+pub(crate) fn respond(inner: &Arc<Inner>) {
+    let weak = Arc::downgrade(inner);
+    inner.network.transport().report_with(move || {
+        let Some(inner) = weak.upgrade() else { return Bytes::new() };
+        let leaderless_for = inner.published.leaderless_for(BootClock.now());
+        let report = Report::new(&inner.published.status(), leaderless_for);
+        quorate_wire::encode(&report).map(Bytes::from).unwrap_or_default()
+    });
+}
+
+/// Queries the seeds, the last contacts from the peer source, the members, and all nodes that gossip knows.
+///
+/// The error says why some address could not be queried. A node that is merely silent causes none.
+pub(crate) async fn survey(inner: &Arc<Inner>) -> Result<Survey, String> {
+    let status = inner.published.status();
+    let members = status.configuration.members.values().map(|member| &member.address);
+    let neighbours = status.neighbours.values().map(|peer| &peer.address);
+    let names: BTreeSet<&String> =
+        inner.config.cluster.seeds.iter().chain(members).chain(neighbours).collect();
+    let mut addresses = resolve(inner, names.into_iter().cloned()).await.addresses;
+    addresses.extend(inner.discovery.contacts());
+    let responses = query(inner, addresses).await?;
+
+    let now = BootClock.now();
+    Ok(Survey::new(&inner.published.status(), inner.published.leaderless_for(now), responses, now))
+}
+
+/// The responses from `addresses`, in their order.
+pub(crate) async fn query(
+    inner: &Arc<Inner>,
+    addresses: Vec<SocketAddr>,
+) -> Result<Vec<Response>, String> {
+    let addresses = Vec::from_iter(BTreeSet::from_iter(addresses));
+    let mut responses = Vec::new();
+    for batch in addresses.chunks(QUERIES_MAX) {
+        let queries: JoinSet<_> =
+            batch.iter().map(|address| query_one(inner.clone(), *address)).collect();
+        for response in queries.join_all().await {
+            responses.extend(response?);
+        }
+    }
+    responses.sort_by(|one, other| one.address.cmp(&other.address));
+    Ok(responses)
+}
+
+async fn query_one(inner: Arc<Inner>, address: SocketAddr) -> Result<Option<Response>, String> {
+    let response = inner.network.transport().query(address).await;
+    let response = response.map_err(|error| format!("cannot query {address}: {error}"))?;
+    Ok(response.map(|response| Response {
+        node: response.node,
+        address: address.to_string(),
+        cluster: Some(response.cluster).filter(|cluster| *cluster != ClusterId::NONE),
+        report: quorate_wire::decode_first(&response.report).ok().map(|(report, _)| report),
+    }))
+}
+
+/// Registers this node with its peer source, if it has one, and updates its contacts.
+pub(crate) async fn refresh_contacts(inner: &Inner) -> Result<(), String> {
+    let Some(source) = inner.discovery.source() else { return Ok(()) };
+    let names = ask_source(source.peers(&inner.me, inner.discovery.address())).await?;
+    match resolve(inner, names.into_iter().take(NAMES_MAX)).await {
+        // A registry may still list the names of retired nodes, so one good name is enough.
+        Resolved { addresses, failure: Some(failure) } if addresses.is_empty() => Err(failure),
+        Resolved { addresses, .. } => {
+            inner.discovery.set_contacts(addresses);
+            Ok(())
+        }
+    }
+}
+
+/// Waits for a call of the peer source, within a time limit.
+pub(crate) async fn ask_source<T>(
+    call: impl Future<Output = Result<T, Unanswered>>,
+) -> Result<T, String> {
+    match timeout(SOURCE_MAX, call).await {
+        Ok(response) => response.map_err(|error| error.to_string()),
+        Err(_) => Err(format!("no response within {SOURCE_MAX:?}")),
+    }
+}
+
+/// The result of several lookups.
+#[derive(Default)]
+pub(crate) struct Resolved {
+    pub(crate) addresses: Vec<SocketAddr>,
+    /// Why one of the names has no address.
+    pub(crate) failure: Option<String>,
+}
+
+pub(crate) async fn resolve(inner: &Inner, names: impl Iterator<Item = String>) -> Resolved {
+    let resolver = Resolver::new(inner.network.transport().local_addr());
+    let names: Vec<String> = names.filter(|name| !name.is_empty()).collect();
+    let mut resolved = Resolved::default();
+    for batch in names.chunks(Resolver::LOOKUPS_MAX) {
+        let mut lookups = JoinSet::new();
+        for name in batch {
+            let name = name.clone();
+            let resolver = resolver.clone();
+            lookups.spawn(async move {
+                resolver.resolve(&name).await.map_err(|error| format!("`{name}`: {error}"))
+            });
+        }
+        for lookup in lookups.join_all().await {
+            match lookup {
+                Ok(addresses) => resolved.addresses.extend(addresses),
+                Err(failure) => resolved.failure = Some(failure),
+            }
+        }
+    }
+    resolved
+}
+
+/// How many queries are open at a time.
+const QUERIES_MAX: usize = 64;
+const NAMES_MAX: usize = 128;
+const SOURCE_MAX: Duration = Duration::from_secs(10);

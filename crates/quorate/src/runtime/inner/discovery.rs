@@ -1,0 +1,79 @@
+//! [`Discovery`]: how a node finds its cluster, and what it has found so far.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use quorate_core::{DiskId, PeerSource};
+use quorate_machine::internal::Survey;
+
+/// The state that peer discovery, `init`, a recovery and the health summary share.
+pub(crate) struct Discovery {
+    source: Option<Box<dyn PeerSource>>,
+    /// Where other nodes reach this one.
+    address: String,
+    disk: DiskId,
+    /// The addresses that the source has returned last.
+    contacts: Mutex<Vec<SocketAddr>>,
+    /// The newest survey, while an ephemeral node has no leader.
+    survey: Mutex<Option<Arc<Survey>>>,
+    /// Why a new registry doesn't let this node create a cluster yet.
+    obstacle: Mutex<Option<String>>,
+    creating: tokio::sync::Mutex<()>,
+}
+
+impl Discovery {
+    pub(crate) fn new(source: Option<Box<dyn PeerSource>>, address: String, disk: DiskId) -> Self {
+        Self {
+            source,
+            address,
+            disk,
+            contacts: Mutex::default(),
+            survey: Mutex::default(),
+            obstacle: Mutex::default(),
+            creating: tokio::sync::Mutex::default(),
+        }
+    }
+
+    pub(crate) fn source(&self) -> Option<&dyn PeerSource> {
+        self.source.as_deref()
+    }
+
+    pub(crate) fn address(&self) -> &str {
+        &self.address
+    }
+
+    pub(crate) const fn disk(&self) -> DiskId {
+        self.disk
+    }
+
+    pub(crate) fn contacts(&self) -> Vec<SocketAddr> {
+        self.contacts.lock().clone()
+    }
+
+    pub(crate) fn set_contacts(&self, contacts: Vec<SocketAddr>) {
+        *self.contacts.lock() = contacts;
+    }
+
+    pub(crate) fn survey(&self) -> Option<Arc<Survey>> {
+        self.survey.lock().clone()
+    }
+
+    pub(crate) fn set_survey(&self, survey: Option<Survey>) {
+        *self.survey.lock() = survey.map(Arc::new);
+    }
+
+    pub(crate) fn obstacle(&self) -> Option<String> {
+        self.obstacle.lock().clone()
+    }
+
+    pub(crate) fn set_obstacle(&self, obstacle: Option<String>) {
+        *self.obstacle.lock() = obstacle;
+    }
+
+    /// Lets one caller at a time create a cluster. Otherwise the registry could name one cluster while this node
+    /// creates another.
+    pub(crate) async fn lock_creation(&self) -> tokio::sync::MutexGuard<'_, ()> {
+        self.creating.lock().await
+    }
+}
