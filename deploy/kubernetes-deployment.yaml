@@ -39,22 +39,30 @@ spec:
       # Keep quorate from reading the variables of this namespace's services as settings.
       enableServiceLinks: false
       securityContext: { runAsUser: 10001, runAsNonRoot: true, seccompProfile: { type: RuntimeDefault } }
-      # Spread the pods over machines where possible.
+      # Spread the pods over machines and zones where possible. `matchLabelKeys` leaves out the pods that a rollout
+      # is about to replace; without it, two voters can end up on one machine.
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
           labelSelector: { matchLabels: { app: quorate } }
+          matchLabelKeys: [pod-template-hash]
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector: { matchLabels: { app: quorate } }
+          matchLabelKeys: [pod-template-hash]
       containers:
         - name: quorated
           image: registry.example/quorate:0.1.0
           args:
             - --ephemeral
+            - --min-nodes=3
             # Pod addresses are reused, so the name must differ from that of every other cluster.
             - --cluster-name=$(NAMESPACE).quorate
-            - --bind=0.0.0.0:7946
-            - --advertise=[$(IP)]:7946
-            - --api-bind=0.0.0.0:8080
+            # These addresses work with both IPv4 and IPv6.
+            - --bind=[$(IP)]:7946
+            - --api-bind=[::]:8080
             - --api-advertise=[$(IP)]:8080
             - --seeds=quorate
             - --insecure-cluster

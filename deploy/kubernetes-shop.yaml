@@ -28,21 +28,26 @@ spec:
       # Keep quorate from reading the variables of this namespace's services as settings.
       enableServiceLinks: false
       securityContext: { runAsUser: 10001, runAsNonRoot: true, seccompProfile: { type: RuntimeDefault } }
-      # Spread the pods over machines where possible.
+      # Spread the pods over machines and zones where possible. `matchLabelKeys` leaves out the pods that a rollout
+      # is about to replace; without it, two voters can end up on one machine.
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
           labelSelector: { matchLabels: { app: shop } }
+          matchLabelKeys: [pod-template-hash]
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector: { matchLabels: { app: shop } }
+          matchLabelKeys: [pod-template-hash]
       containers:
         - name: shop
           image: registry.example/shop:0.1.0
           args: [kubernetes]
           env:
-            - { name: IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
-            # With IPv6, write [$(IP)].
-            - { name: SHOP_NODE, value: "$(IP):7946" }
-            - { name: SHOP_LISTEN, value: "$(IP):8080" }
+            - { name: POD_IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
+            - { name: POD_NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
             - { name: SHOP_TOKEN, valueFrom: { secretKeyRef: { name: shop, key: token } } }
           startupProbe: { httpGet: { path: /cluster/livez, port: 8080 }, periodSeconds: 2, failureThreshold: 150 }
           livenessProbe: { httpGet: { path: /cluster/livez, port: 8080 }, failureThreshold: 6 }

@@ -48,9 +48,9 @@ spec:
           args:
             - --node-id=$(POD)
             - --data-dir=/data/quorate
-            - --bind=0.0.0.0:7946
-            - --advertise=[$(IP)]:7946
-            - --api-bind=0.0.0.0:8080
+            # These addresses work with both IPv4 and IPv6.
+            - --bind=[$(IP)]:7946
+            - --api-bind=[::]:8080
             - --api-advertise=$(POD).quorate:8080
             - --seeds=quorate-0.quorate,quorate-1.quorate,quorate-2.quorate
             - --insecure-cluster

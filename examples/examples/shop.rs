@@ -74,17 +74,20 @@ fn setting(name: &str, default: &str) -> String {
 /// Starts the node of `instance`, and returns it with the address at which this process serves HTTP.
 async fn start(instance: &str) -> anyhow::Result<(Node, String)> {
     let config = Config::builder()
-        .cluster_name("shop")
         .enable_state()
         .api_token(env::var("SHOP_TOKEN").context("set SHOP_TOKEN, the password of the dashboard")?)
         .drain_grace(Duration::from_secs(2));
     if instance == "kubernetes" {
         // Every pod has a new name, a new address and an empty disk. The pods find each other through the API server.
-        let address = env::var("SHOP_LISTEN").context("set SHOP_LISTEN to POD_IP:8080")?;
-        let bind = env::var("SHOP_NODE").context("set SHOP_NODE to POD_IP:7946")?;
+        let ip = env::var("POD_IP").context("set POD_IP")?.parse()?;
+        let namespace = env::var("POD_NAMESPACE").context("set POD_NAMESPACE")?;
+        let address = SocketAddr::new(ip, setting("SHOP_HTTP_PORT", "8080").parse()?).to_string();
         let config = config
+            // Pod addresses are reused, so the name must differ from that of every other installation.
+            .cluster_name(format!("{namespace}.shop"))
             .ephemeral()
-            .flag("bind", &bind)
+            .min_nodes(3)
+            .bind(SocketAddr::new(ip, setting("SHOP_NODE_PORT", "7946").parse()?))
             .insecure()
             .api_advertise(format!("{address}/cluster"));
         let registry = Registry::new(KubernetesLocks::connect().await?, "shop");
@@ -94,6 +97,7 @@ async fn start(instance: &str) -> anyhow::Result<(Node, String)> {
     let nodes = setting("SHOP_NODES", "127.0.0.1:7201,127.0.0.1:7202,127.0.0.1:7203");
     let address = setting("SHOP_LISTEN", &format!("127.0.0.1:820{n}"));
     let config = config
+        .cluster_name("shop")
         .node_id(format!("n{n}"))
         .data_dir(env::temp_dir().join(format!("quorate-shop/n{n}")))
         .bind(nodes.split(',').nth(n.wrapping_sub(1)).context(USAGE)?.parse()?)

@@ -22,7 +22,7 @@ fn main() {
     if std::env::var_os("SHOP_POSTGRES").is_some() {
         return postgres::example::main().expect("the shop stops in order");
     }
-    if std::env::var_os("SHOP_LISTEN").is_some() {
+    if std::env::var_os("SHOP_TOKEN").is_some() {
         return example::main().expect("the shop stops in order");
     }
     postgres::the_shop_oversells_nothing_while_processes_and_the_database_fail();

@@ -55,6 +55,7 @@ fn the_image_has_both_programs_and_the_user_of_the_manifest() {
     assert_eq!(steps[0], ("FROM", rust.as_str()), "the image builds with the Rust of Cargo.toml");
     let programs = "--from=build /out/bin/quorated /out/bin/quoratectl /usr/local/bin/";
     assert!(steps.contains(&("COPY", programs)), "{steps:?}");
+    assert!(text.contains("--features stores"), "`store.url` must work in the image");
     assert_eq!(steps.last(), Some(&("ENTRYPOINT", "[\"quorated\"]")));
     let user = steps.iter().find(|(name, _)| *name == "USER").expect("no root").1;
     assert!(deploy("kubernetes.yaml").contains(&format!("runAsUser: {user}, fsGroup: {user}")));
@@ -126,7 +127,7 @@ fn the_pods_of_each_manifest_find_each_other() {
             let arguments: Vec<String> = arguments.iter().map(argument).collect();
             let options = options(&arguments, &variables);
             assert_eq!(options["node.id"], pod);
-            assert_eq!(options["cluster.advertise"], "10.0.0.7:7946");
+            assert_eq!(options["cluster.address"], "10.0.0.7");
             let name = format!("{pod}.quorate:7946");
             assert!(options["cluster.seeds"].contains(&name), "{options:?}");
         }
@@ -147,11 +148,42 @@ fn the_pods_of_the_deployment_are_ephemeral() {
             && options["cluster.seeds"].contains("quorate:7946")
     );
     assert_eq!(
-        [&options["cluster.advertise"], &options["api.advertise"]],
-        ["10.0.0.7:7946", "10.0.0.7:8080"]
+        [&options["cluster.address"], &options["api.advertise"]],
+        ["10.0.0.7", "10.0.0.7:8080"]
     );
+    assert!(options["cluster.min_nodes"].starts_with("3 "), "{options:?}");
     assert_eq!(options["node.data_dir"], "/tmp/quorate-shop.quorate-7946");
     assert_eq!(container["volumeMounts"][0]["mountPath"], "/tmp");
+}
+
+#[test]
+fn a_pod_with_an_ipv6_address_listens_there() {
+    for manifest in ["kubernetes.yaml", "kubernetes-deployment.yaml"] {
+        let documents: Vec<Value> =
+            serde_saphyr::from_multiple(&deploy(manifest)).expect("it is YAML");
+        let container = &documents[2]["spec"]["template"]["spec"]["containers"][0];
+        let argument = |it: &String| {
+            it.replace("$(NAMESPACE)", "shop").replace("$(POD)", "a").replace("$(IP)", "fd00::7")
+        };
+        let arguments: Vec<String> = texts(&container["args"]).iter().map(argument).collect();
+        let options = options(&arguments, &BTreeMap::new());
+        assert_eq!([&options["cluster.address"], &options["api.address"]], ["fd00::7", "::"]);
+    }
+}
+
+#[test]
+fn a_rollout_spreads_the_new_pods_without_counting_the_old_ones() {
+    for manifest in ["kubernetes-deployment.yaml", "kubernetes-shop.yaml"] {
+        let documents: Vec<Value> =
+            serde_saphyr::from_multiple(&deploy(manifest)).expect("it is YAML");
+        let deployment = documents.iter().find(|it| it["kind"] == "Deployment").expect("one");
+        let constraints = &deployment["spec"]["template"]["spec"]["topologySpreadConstraints"];
+        for key in ["kubernetes.io/hostname", "topology.kubernetes.io/zone"] {
+            let mut constraints = constraints.as_array().expect("a list").iter();
+            let constraint = constraints.find(|it| it["topologyKey"] == key).expect(key);
+            assert_eq!(texts(&constraint["matchLabelKeys"]), ["pod-template-hash"]);
+        }
+    }
 }
 
 #[test]

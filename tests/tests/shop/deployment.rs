@@ -97,13 +97,16 @@ struct Pod {
 
 impl Pod {
     fn start(server: &Server, directory: &Path) -> Self {
-        let address = format!("127.0.0.1:{}", free_port());
+        let port = free_port();
+        let address = format!("127.0.0.1:{port}");
         let arguments = [
             format!("TMPDIR={}", directory.display()),
             format!("KUBECONFIG={}", server.path("quorate").display()),
             format!("SHOP_TOKEN={TOKEN}"),
-            format!("SHOP_NODE=127.0.0.1:{}", free_port()),
-            format!("SHOP_LISTEN={address}"),
+            "POD_IP=127.0.0.1".to_owned(),
+            "POD_NAMESPACE=default".to_owned(),
+            format!("SHOP_NODE_PORT={}", free_port()),
+            format!("SHOP_HTTP_PORT={port}"),
             std::env::current_exe().expect("this program has a path").display().to_string(),
             "kubernetes".to_owned(),
         ];
