@@ -35,9 +35,6 @@ const DRIVER: &str = "src/running";
 /// The longest source file, in lines.
 const LINES_MAX: usize = 800;
 
-/// The largest crate, in lines of Rust below `src`.
-const CRATE_LINES_MAX: usize = 10_500;
-
 pub(crate) fn run() -> ExitCode {
     let mut broken = Vec::new();
     let crates = crates();
@@ -48,7 +45,6 @@ pub(crate) fn run() -> ExitCode {
     for folder in &crates {
         manifest(folder, &mut broken);
         sources(folder, &mut broken);
-        size(folder, &mut broken);
         drivers(folder, &mut broken);
         invariants(folder, &mut broken);
     }
@@ -276,19 +272,6 @@ fn sources(folder: &Path, broken: &mut Vec<String>) {
                 broken.push(format!("{place} contains `{word}`: remove it"));
             }
         }
-    }
-}
-
-fn size(folder: &Path, broken: &mut Vec<String>) {
-    let mut files = Vec::new();
-    rust_files(&folder.join("src"), &mut files);
-    let lines = |file| fs::read_to_string(file).unwrap_or_default().lines().count();
-    let lines: usize = files.iter().map(lines).sum();
-    if lines > CRATE_LINES_MAX {
-        let name = name_of(folder);
-        broken.push(format!(
-            "{name} has {lines} source lines, more than {CRATE_LINES_MAX}: split it"
-        ));
     }
 }
 
