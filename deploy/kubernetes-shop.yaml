@@ -28,7 +28,7 @@ spec:
       # Keep quorate from reading the variables of this namespace's services as settings.
       enableServiceLinks: false
       securityContext: { runAsUser: 10001, runAsNonRoot: true, seccompProfile: { type: RuntimeDefault } }
-      # Spread the pods over machines and zones where possible. `matchLabelKeys` leaves out the pods that a rollout
+      # Spread the pods over machines where possible. `matchLabelKeys` leaves out the pods that a rollout
       # is about to replace; without it, two voters can end up on one machine.
       topologySpreadConstraints:
         - maxSkew: 1
@@ -36,11 +36,12 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
           labelSelector: { matchLabels: { app: shop } }
           matchLabelKeys: [pod-template-hash]
-        - maxSkew: 1
-          topologyKey: topology.kubernetes.io/zone
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector: { matchLabels: { app: shop } }
-          matchLabelKeys: [pod-template-hash]
+        # Add this if all machines have a zone. The scheduler doesn't spread at all over those without one.
+        # - maxSkew: 1
+        #   topologyKey: topology.kubernetes.io/zone
+        #   whenUnsatisfiable: ScheduleAnyway
+        #   labelSelector: { matchLabels: { app: shop } }
+        #   matchLabelKeys: [pod-template-hash]
       containers:
         - name: shop
           image: registry.example/shop:0.1.0

@@ -178,11 +178,12 @@ fn a_rollout_spreads_the_new_pods_without_counting_the_old_ones() {
             serde_saphyr::from_multiple(&deploy(manifest)).expect("it is YAML");
         let deployment = documents.iter().find(|it| it["kind"] == "Deployment").expect("one");
         let constraints = &deployment["spec"]["template"]["spec"]["topologySpreadConstraints"];
-        for key in ["kubernetes.io/hostname", "topology.kubernetes.io/zone"] {
-            let mut constraints = constraints.as_array().expect("a list").iter();
-            let constraint = constraints.find(|it| it["topologyKey"] == key).expect(key);
-            assert_eq!(texts(&constraint["matchLabelKeys"]), ["pod-template-hash"]);
-        }
+        // A second constraint would turn this one off on machines that lack its label.
+        let [constraint] = &constraints.as_array().expect("a list")[..] else {
+            panic!("{constraints}")
+        };
+        assert_eq!(constraint["topologyKey"], "kubernetes.io/hostname");
+        assert_eq!(texts(&constraint["matchLabelKeys"]), ["pod-template-hash"]);
     }
 }
 
