@@ -95,6 +95,7 @@ mod state_dir;
 mod stop_signals;
 mod storage;
 mod transport;
+mod view_slots;
 
 /// The sockets that the transport uses.
 mod net {
@@ -136,3 +137,5 @@ pub use transport::{
     PACKET_BYTES_MAX, SendError, Transport, TransportConfig, TransportEvent, TransportLimits,
     TransportStats, decode_packet, encode_packet,
 };
+#[doc(hidden)]
+pub use view_slots::ViewSlots;
