@@ -1,5 +1,5 @@
 //! Leadership transfer: when a leader passes leadership on (on request, before it stops, when its
-//! disk hangs, or to a better voter), and how that ends.
+//! disk or its state machine hangs, or to a better voter), and how that ends.
 
 use std::time::Duration;
 
@@ -9,6 +9,7 @@ use quorate_election::{self as election, LeaderHealth, Role, TransferPolicy};
 use quorate_membership::HealthDigest;
 use quorate_replication::{PeerState, Progress};
 
+use crate::apply_lag::{STUCK, Standings};
 use crate::members::Members;
 use crate::peers::Peers;
 use crate::raft::RaftReplica;
@@ -25,7 +26,7 @@ pub enum TransferReason {
     Preferred,
     /// The leader's vote moved to the target.
     Moved,
-    /// The leader's disk hangs, or it reports itself as degraded.
+    /// The leader's disk hangs, its state machine trails that of a follower, or it reports itself as degraded.
     Unwell,
 }
 
@@ -47,9 +48,21 @@ pub(crate) struct LeadershipTransfer {
     /// Since when records have been in flight without any answer from the disk.
     disk_waits_since: Option<Instant>,
     follower_latency: FollowerLatency,
+    standings: Standings,
+    drain: Option<Drain>,
     /// Whether the autopilot manages the members.
     is_managed: bool,
     is_stopping: bool,
+}
+
+/// The first phase of a transfer: the leader holds back new writes, and applies those that it has accepted. Their
+/// outcome would be unknown if it stepped down before that.
+#[derive(Debug)]
+struct Drain {
+    to: NodeId,
+    /// The last entry to apply.
+    last: LogIndex,
+    until: Instant,
 }
 
 /// How long followers recently took to hold the leader's entries. A disk that is as slow as theirs
@@ -74,6 +87,8 @@ impl LeadershipTransfer {
             is_requested: false,
             disk_waits_since: None,
             follower_latency: FollowerLatency { longest: [Duration::ZERO; 2], since: now },
+            standings: Standings::default(),
+            drain: None,
             is_managed,
             is_stopping: false,
         }
@@ -94,6 +109,16 @@ impl LeadershipTransfer {
         self.is_stopping
     }
 
+    /// Whether a transfer waits for the state machine. The leader proposes no writes meanwhile.
+    pub(crate) const fn is_draining(&self) -> bool {
+        self.drain.is_some()
+    }
+
+    /// The target of the transfer in progress.
+    pub(crate) fn target<'a>(&'a self, raft: &'a RaftReplica) -> Option<&'a NodeId> {
+        self.drain.as_ref().map(|drain| &drain.to).or_else(|| raft.voter().transfer_target())
+    }
+
     /// When [`transfer_if_better`](Self::transfer_if_better) is due next.
     pub(crate) fn deadline(&self, raft: &RaftReplica) -> Option<Instant> {
         raft.is_leading().then_some(self.check_at)
@@ -102,6 +127,7 @@ impl LeadershipTransfer {
     /// This node was elected.
     pub(crate) fn begin(&mut self, now: Instant, config: &election::Config) {
         self.transfer_policy.begin(now, config);
+        self.standings = Standings::default();
         (self.commit_before, self.commit_earlier) = (NOT_CHECKED, NOT_CHECKED);
         self.check_at = now + config.election_min / 2;
     }
@@ -145,19 +171,26 @@ impl LeadershipTransfer {
         if now < self.check_at {
             return false;
         }
+        self.standings.record(now, transfer_candidates(raft).map(|(id, _)| id), raft);
+        let trails = self.standings.leader_trails(now, raft);
         let hangs = self.hangs_for(now, raft);
         let health = peers.health_of(raft.me());
         let unfit = hangs.is_some_and(|(hangs, patience)| hangs >= patience)
-            || health >= HealthDigest::Degraded;
+            || health >= HealthDigest::Degraded
+            || trails;
         self.check_at = now + raft.config().election_min / 2;
         self.measure_followers(now, hangs.is_some(), raft);
         let mut targets = self.transfer_targets(raft);
         // A node in no better health is no target, even with a higher priority.
         let limit = health.max(HealthDigest::Degraded);
         targets.retain(|(id, _)| peers.health_of(id) < limit);
+        if trails {
+            targets
+                .retain(|(id, _)| Standings::applied_by(id, raft) > raft.applier().applied().index);
+        }
         self.commit_earlier = self.commit_before;
         self.commit_before = raft.log().commit();
-        if self.is_stopping || raft.voter().transfer_target().is_some() {
+        if self.is_stopping || self.target(raft).is_some() {
             return false;
         }
         let own = LeaderHealth { priority: own_priority(raft), unfit };
@@ -186,18 +219,21 @@ impl LeadershipTransfer {
         raft.config().election_max.max(others.saturating_mul(SLOWER_THAN_OTHERS))
     }
 
-    /// The best transfer target: healthy before degraded, then by highest priority, then by lowest
-    /// name.
+    /// The best transfer target: healthy before degraded, then by highest priority, then by highest applied
+    /// index, then by lowest name.
     fn best_transfer_target(&self, raft: &RaftReplica, peers: &Peers) -> Option<NodeId> {
         let targets = self.transfer_targets(raft).into_iter().rev();
-        let best = targets
-            .max_by_key(|(id, priority)| (peers.health_of(id) < HealthDigest::Degraded, *priority));
+        let best = targets.max_by_key(|(id, priority)| {
+            let is_healthy = peers.health_of(id) < HealthDigest::Degraded;
+            (is_healthy, *priority, Standings::applied_by(id, raft))
+        });
         best.map(|(id, _)| id)
     }
 
     /// Candidates that keep up, ordered by name.
     fn transfer_targets(&self, raft: &RaftReplica) -> Vec<(NodeId, u8)> {
-        let fit = transfer_candidates(raft).filter(|(id, _)| self.keeps_up(id, raft));
+        let fit = transfer_candidates(raft)
+            .filter(|(id, _)| self.keeps_up(id, raft) && !self.standings.follower_trails(id, raft));
         fit.map(|(id, priority)| (id.clone(), priority)).collect()
     }
 
@@ -223,7 +259,26 @@ impl LeadershipTransfer {
 
     fn transfer(&mut self, now: Instant, to: NodeId, why: TransferReason, raft: &mut RaftReplica) {
         self.why = why;
+        self.drain = Some(Drain { to, last: raft.log().tip().index, until: now + DRAIN_MAX });
+        self.transfer_if_drained(now, raft);
+    }
+
+    /// Starts the transfer in the election once the accepted writes are applied, or waiting for that is pointless.
+    /// Returns whether it did. If this node no longer leads, the election reports the transfer as failed.
+    pub(crate) fn transfer_if_drained(&mut self, now: Instant, raft: &mut RaftReplica) -> bool {
+        let Some(drain) = &self.drain else { return false };
+        let is_drained = !raft.state().runs_batches()
+            || raft.applier().reaches(drain.last)
+            || mutant!("hands-over-before-replies");
+        let is_pointless = !raft.is_leading()
+            || raft.is_diverged()
+            || now >= drain.until
+            || self.standings.leader_trails(now, raft);
+        let Some(Drain { to, .. }) = self.drain.take_if(|_| is_drained || is_pointless) else {
+            return false;
+        };
         raft.vote(now, election::Input::HandOver { to });
+        true
     }
 
     /// A client asks this leader to transfer its leadership. Returns the answer, or `None` if the client
@@ -239,13 +294,17 @@ impl LeadershipTransfer {
             let (leader, term) = (raft.me().clone(), raft.voter().term());
             return Some(Answer::HandedOver { leader, term });
         }
-        let current = raft.voter().transfer_target().cloned();
+        let current = self.target(raft).cloned();
         if let Some(target) = &current
             && to.as_ref().is_some_and(|to| to != target)
         {
             return Some(Answer::Failed(Failure::TransferInProgress));
         }
-        let any = || transfer_candidates(raft).next().map(|(id, _)| id.clone());
+        let trails = |id: &NodeId| self.standings.follower_trails(id, raft);
+        if current.is_none() && to.as_ref().is_some_and(trails) {
+            return Some(Answer::Failed(Failure::TransferTimedOut));
+        }
+        let any = || transfer_candidates(raft).map(|(id, _)| id).find(|id| !trails(id)).cloned();
         let target = match &to {
             Some(to) => transfer_candidates(raft).any(|(id, _)| id == to).then(|| to.clone()),
             None => current.clone().or_else(|| self.best_transfer_target(raft, peers)).or_else(any),
@@ -291,7 +350,7 @@ impl LeadershipTransfer {
     pub(crate) fn stop(&mut self, now: Instant, raft: &mut RaftReplica, peers: &Peers) -> bool {
         self.is_stopping = true;
         let votes = self.votes(raft, peers);
-        if !raft.is_leading() || raft.voter().transfer_target().is_some() || votes.is_given_away() {
+        if !raft.is_leading() || self.target(raft).is_some() || votes.is_given_away() {
             return false;
         }
         // A target that does not keep up would block writes for longer than an election takes.
@@ -316,7 +375,7 @@ impl LeadershipTransfer {
     /// its vote.
     pub(crate) fn is_transferring(&self, raft: &RaftReplica, peers: &Peers) -> bool {
         let is_needed = || self.is_stopping && self.votes(raft, peers).are_needed();
-        raft.voter().transfer_target().is_some() || is_needed()
+        self.target(raft).is_some() || is_needed()
     }
 }
 
@@ -341,6 +400,7 @@ impl LeadershipTransfer {
             (member.priority > 0 || self.is_stopping)
                 && to.is_none_or(|to| to == *id)
                 && self.follows_closely(id, raft)
+                && !self.standings.follower_trails(id, raft)
         });
         let Some((target, _)) = fit.max_by_key(|(_, member)| member.priority) else { return false };
         let own = (raft.me().clone(), MemberKind::Replica);
@@ -361,7 +421,7 @@ impl LeadershipTransfer {
         raft: &mut RaftReplica,
         peers: &Peers,
     ) -> bool {
-        if raft.voter().transfer_target().is_some() {
+        if self.target(raft).is_some() {
             return false;
         }
         if !self.votes(raft, peers).is_given_away() {
@@ -415,6 +475,8 @@ fn transfer_candidates(raft: &RaftReplica) -> impl Iterator<Item = (&NodeId, u8)
         .filter_map(|id| Some((id, configuration.member(id)?.priority)))
 }
 
+/// How long a transfer waits for the leader's state machine.
+pub(crate) const DRAIN_MAX: Duration = STUCK;
 /// Stands for the commit index before the first check.
 const NOT_CHECKED: LogIndex = LogIndex(u64::MAX);
 /// A disk hangs if it is this many times slower than those of the followers.

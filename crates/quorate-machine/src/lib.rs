@@ -58,6 +58,7 @@
 //! rest of the node.
 
 mod applier;
+mod apply_lag;
 mod autopilot;
 mod beginning;
 mod bootstrapping;
@@ -115,6 +116,7 @@ pub mod internal {
     pub use quorate_raft::internal::*;
 
     pub use crate::applier::Applier;
+    pub use crate::apply_lag::{APPLY_BEHIND, APPLY_STUCK};
     pub use crate::ephemeral::{Creator, FirstState, LEADERLESS_MIN, Report, Response, Survey};
     pub use crate::peers::{BOOTSTRAP_TAG, MAY_CREATE};
     pub use crate::read_view::ReadView;

@@ -200,6 +200,13 @@ impl Peers {
         }
     }
 
+    /// Like [`set_tag`](Self::set_tag), but does nothing if the tag has this value already.
+    pub(crate) fn keep_tag(&mut self, now: Instant, name: &str, value: Option<&str>) {
+        if self.tags.extra.get(name).map(String::as_str) != value {
+            self.set_tag(now, name.to_owned(), value.map(str::to_owned));
+        }
+    }
+
     fn set_tags(&mut self, now: Instant, change: impl FnOnce(&mut Tags)) {
         change(&mut self.tags);
         self.step(now, membership::Input::SetTags(self.tags.clone()));

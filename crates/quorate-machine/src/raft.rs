@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use quorate_core::{
     Change, ClusterId, Configuration, DiskId, DiskLossRisk, Entry, Identity, Instant, Lane, LogId,
     LogIndex, LogView as _, MemberKind, NodeId, Outbox, Payload, Record, Recovered, Rng, Snapshot,
@@ -228,6 +229,21 @@ impl RaftReplica {
         self.consensus.step_log(now, input);
     }
 
+    /// Proposes a client's write. `is_command` tells whether it runs the program's state machine.
+    pub(crate) fn propose(
+        &mut self,
+        now: Instant,
+        id: ProposalId,
+        command: Bytes,
+        is_command: bool,
+    ) {
+        let before = self.log().tip();
+        self.replicate(now, replication::Input::Propose { id, command });
+        if is_command && self.log().tip() != before {
+            self.state.command_proposed(self.log().tip().index);
+        }
+    }
+
     /// Proposes a command for which no client waits. Returns whether it could be encoded.
     pub(crate) fn propose_unasked(&mut self, now: Instant, command: &Command) -> bool {
         let Ok(bytes) = quorate_wire::encode(command) else { return false };
@@ -368,8 +384,21 @@ impl RaftReplica {
 
 /// The shared state.
 impl RaftReplica {
-    pub(crate) const fn use_batches(&mut self, uses_batches: bool) {
-        self.state.use_batches(uses_batches);
+    pub(crate) const fn use_batches(&mut self) {
+        self.state.use_batches();
+    }
+
+    /// The node stops. Its state machine still runs the commands that are in the log by now.
+    pub(crate) fn stop_applying(&mut self) {
+        self.state.stop_after(self.log().tip().index);
+    }
+
+    pub(crate) fn measure_apply_lag(&mut self, now: Instant) {
+        if self.replicator().has_diverged() {
+            self.state.forget_lag();
+        } else {
+            self.state.measure_lag(now, self.consensus.replicator().log());
+        }
     }
 
     pub(crate) fn send_batch(&mut self, out: &mut Outbox<Effect>) {

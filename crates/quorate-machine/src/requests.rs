@@ -278,15 +278,21 @@ impl Requests {
         if let Err(failure) = self.may_write(&command, turn).and_then(|()| can()) {
             return turn.reply(origin, Answer::Failed(failure));
         }
+        let is_command = command.op.state_machine_op().is_some();
+        let state = turn.raft.state();
+        let has_room = state.lag().admits(is_retry || is_upkeep(&command.op))
+            && (is_retry || !is_command || state.commands().has_room());
+        if !has_room {
+            return turn.reply(origin, Answer::Failed(Failure::Overloaded));
+        }
         let Ok(bytes) = quorate_wire::encode(&command) else {
             return turn.reply(origin, Answer::Failed(Failure::Overloaded));
         };
-        let is_transferring =
-            turn.raft.is_transferring() && !mutant!("proposes-while-handing-over");
+        let is_transferring = (turn.raft.is_transferring() || turn.leadership.is_draining())
+            && !mutant!("proposes-while-handing-over");
         if !is_transferring && can_be_read(&command.op, turn.raft) {
             let id = ProposalId(self.pending.add(origin, deadline, Stage::Offered(level)));
-            let command = bytes.into();
-            turn.raft.replicate(turn.now, replication::Input::Propose { id, command });
+            turn.raft.propose(turn.now, id, bytes.into(), is_command);
         } else if self.pending.has_room_for(bytes.len()) {
             let held = Stage::Held { command, level, bytes: bytes.len() };
             self.pending.add(origin, deadline, held);
@@ -722,10 +728,8 @@ pub(crate) const STATE_BYTES_MAX: u64 = 512 << 20;
 
 /// The level at which `command` is written if a client asks for `wanted`.
 fn level_of(command: &Command, wanted: ConsistencyLevel) -> ConsistencyLevel {
-    // With `strong` a session or a lock could not be kept alive while a voter is down, and would
-    // expire just when clients need it. Nor could failover and jobs write their records, which have reserved keys.
-    let op = &command.op;
-    if op.is_session_op() || matches!(op, Op::Lock(_)) || op.check_reserved().is_err() {
+    // With `strong`, sessions and locks would expire while a voter is down, just when clients need them.
+    if is_upkeep(&command.op) {
         return ConsistencyLevel::Quorum;
     }
     // An `eventual` write is acknowledged before it is applied. So its answer cannot contain a
@@ -735,6 +739,11 @@ fn level_of(command: &Command, wanted: ConsistencyLevel) -> ConsistencyLevel {
         ConsistencyLevel::Eventual if !is_plain => ConsistencyLevel::Quorum,
         wanted => wanted,
     }
+}
+
+/// Whether `op` maintains a session, a lock, or a record of failover or jobs. Those records have reserved keys.
+fn is_upkeep(op: &Op) -> bool {
+    op.is_session_op() || matches!(op, Op::Lock(_)) || op.check_reserved().is_err()
 }
 
 /// The answer to a refusal by the state machine. If the session is gone, nothing proves whether an

@@ -9,6 +9,7 @@ use quorate_dist_state::{Answer, Failure, KeyChange, Query, Reply};
 use quorate_replication::Log;
 
 use crate::applier::{Applier, Batch, DecodedState, Done, EncodedState, ReplacedState};
+use crate::apply_lag::{ApplyLag, CommandQueue};
 use crate::recent_tickets::RecentTickets;
 use crate::state_machine::Unreadable;
 use crate::{Effect, NodeEvent};
@@ -44,30 +45,78 @@ pub(crate) struct State {
     batch: Option<Batch>,
     /// When an entry of a batch was last applied here.
     replayed_at: Option<Instant>,
+    /// On a stopping node, the last entry for which it starts a batch.
+    last_to_run: Option<LogIndex>,
+    lag: ApplyLag,
+    commands: CommandQueue,
 }
 
 impl State {
     pub(crate) fn new(applier: Applier) -> Self {
-        let version = applier.active_version();
-        let applied = (Instant::ZERO, 0);
-        let tickets = RecentTickets::new(applier.applied().index);
-        let (snapshot_at, failure, rest_at) = (None, None, None);
         Self {
+            version: applier.active_version(),
+            tickets: RecentTickets::new(applier.applied().index),
             applier,
-            snapshot_at,
-            failure,
-            applied,
-            rest_at,
-            tickets,
+            snapshot_at: None,
+            failure: None,
+            applied: (Instant::ZERO, 0),
+            rest_at: None,
             uses_batches: false,
             batch: None,
             replayed_at: None,
-            version,
+            last_to_run: None,
+            lag: ApplyLag::default(),
+            commands: CommandQueue::default(),
         }
     }
 
-    pub(crate) const fn use_batches(&mut self, uses_batches: bool) {
-        self.uses_batches = uses_batches;
+    pub(crate) const fn use_batches(&mut self) {
+        self.uses_batches = true;
+    }
+
+    /// Whether a state machine runs outside of the node's loop, so that it can fall behind.
+    pub(crate) const fn runs_batches(&self) -> bool {
+        self.uses_batches && self.applier.store().state_machine().is_some()
+    }
+
+    /// Whether the state machine of this stopping node still has work to do.
+    pub(crate) fn is_finishing(&self) -> bool {
+        let has_more = self.last_to_run.is_some_and(|last| !self.applier.reaches(last));
+        !self.applier.is_whole() || (self.runs_batches() && has_more)
+    }
+
+    /// Starts no batch after `last`, so that the state machine is at rest for the snapshot at shutdown.
+    pub(crate) fn stop_after(&mut self, last: LogIndex) {
+        self.last_to_run.get_or_insert(last);
+    }
+
+    pub(crate) const fn lag(&self) -> &ApplyLag {
+        &self.lag
+    }
+
+    pub(crate) const fn commands(&self) -> &CommandQueue {
+        &self.commands
+    }
+
+    /// This leader has appended a command of the state machine at `index`.
+    pub(crate) fn command_proposed(&mut self, index: LogIndex) {
+        if self.runs_batches() {
+            self.commands.proposed(index);
+        }
+    }
+
+    /// Measures how far the state machine is behind `log`.
+    pub(crate) fn measure_lag(&mut self, now: Instant, log: &Log) {
+        if self.runs_batches() {
+            let applied = self.applier.applied().index;
+            self.lag.look(now, applied, self.applier.waits_for_batch(), log);
+            self.commands.applied(applied);
+        }
+    }
+
+    /// This node applies nothing more, so it has no lag to measure.
+    pub(crate) fn forget_lag(&mut self) {
+        self.lag = ApplyLag::default();
     }
 
     /// Passes a new batch to the driver.
@@ -88,9 +137,9 @@ impl State {
         self.failure.as_ref()
     }
 
-    /// When to apply more entries.
-    pub(crate) const fn deadline(&self) -> Option<Instant> {
-        self.rest_at
+    /// When to apply more entries, or to measure the lag.
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        self.rest_at.into_iter().chain(self.lag.deadline()).min()
     }
 
     /// Whether more entries can be applied now, after [`apply_next`](Self::apply_next) had stopped early.
@@ -114,6 +163,9 @@ impl State {
         let (at, bytes) = self.applied;
         let bytes = if at == now { bytes } else { 0 };
         let starts_batch = self.uses_batches && self.applier.runs_own(&entry);
+        if starts_batch && self.last_to_run.is_some_and(|last| entry.id.index > last) {
+            return None;
+        }
         // Readers see the state machine at the end of a turn, so it stays that long between two batches.
         if bytes >= APPLIED_AT_ONCE_MAX || starts_batch && self.replayed_at == Some(now) {
             self.rest_at = Some(now + Duration::from_nanos(1));
@@ -189,6 +241,7 @@ impl State {
         let decoded = match state.0 {
             Done::Snapshot(_, decoded) => decoded.map(|applier| *applier),
             Done::Batch(batch) => {
+                self.commands.measured(batch.cost);
                 if let Err(error) = self.applier.finish_batch(*batch) {
                     self.failure = Some(error);
                 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use quorate_core::{Applied, ClusterTime, LogId, RawStateMachine, RestoreError};
+use quorate_core::{Applied, ClusterTime, Instant, LogId, RawStateMachine, RestoreError};
 use quorate_dist_state::{Limits, OtherStateMachine, StateMachineOp};
 use quorate_raft::internal::Supervision;
 use quorate_raft::{
@@ -73,6 +73,11 @@ impl NamedStateMachine {
     /// Whether this program has dropped a field of the stored data, with only a warning.
     pub(crate) fn has_dropped_field(&self) -> bool {
         self.supervision.has_warned.load(Ordering::Relaxed)
+    }
+
+    /// The driver's clock, if it has provided one.
+    pub(crate) fn now(&self) -> Option<Instant> {
+        self.supervision.timer.as_ref().map(|timer| timer.now())
     }
 
     /// Moves the state out, so that a command need not copy it.

@@ -4,6 +4,7 @@
 //! entries and records the answers. The loop then applies the same entries to its own store, with those answers.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{Entry, LogId, Payload};
@@ -12,6 +13,9 @@ use quorate_dist_state::Command;
 use super::Applier;
 use crate::NamedStateMachine;
 use crate::state_machine::Unreadable;
+
+/// A batch starts no further command after this long, because no reply leaves before its end.
+const BATCH_TIME_MAX: Duration = Duration::from_millis(10);
 
 /// How an [`Applier`] handles commands of the state machine.
 #[derive(Debug, Clone)]
@@ -40,6 +44,8 @@ pub(crate) struct Batch {
 pub(crate) struct FinishedBatch {
     /// The last entry before the batch.
     pub(super) after: LogId,
+    /// The mean time that a command took.
+    pub(crate) cost: Duration,
     result: Result<(Option<NamedStateMachine>, Mode), Unreadable>,
 }
 
@@ -48,12 +54,32 @@ impl Batch {
         self.applier.applied
     }
 
-    pub(super) fn run(self) -> FinishedBatch {
-        let (after, Self { mut applier, entries }) = (self.after(), self);
-        let ran = entries.iter().try_for_each(|entry| applier.apply(entry).map(drop));
-        let Mode::Recording(answers) = applier.mode else { unreachable!("a batch records") };
-        let result = ran.map(|()| (applier.own, Mode::Replaying(applier.applied, answers)));
-        FinishedBatch { after, result }
+    pub(super) fn run(mut self) -> FinishedBatch {
+        let after = self.after();
+        let took = self.apply_for_a_while();
+        let Applier { own, mode, applied, .. } = self.applier;
+        let Mode::Recording(answers) = mode else { unreachable!("a batch records") };
+        let commands = u32::try_from(answers.len()).unwrap_or(u32::MAX).max(1);
+        let cost = took.as_ref().map_or(Duration::ZERO, |took| *took / commands);
+        let result = took.map(|_| (own, Mode::Replaying(applied, answers)));
+        FinishedBatch { after, cost, result }
+    }
+
+    /// Applies at least one entry, and returns the time taken. The rest goes into the next batch.
+    fn apply_for_a_while(&mut self) -> Result<Duration, Unreadable> {
+        let now = |applier: &Applier| applier.own().and_then(NamedStateMachine::now);
+        let began = now(&self.applier);
+        let mut took = Duration::ZERO;
+        for entry in &self.entries {
+            self.applier.apply(entry)?;
+            if let Some((began, now)) = began.zip(now(&self.applier)) {
+                took = now.since(began);
+            }
+            if took >= BATCH_TIME_MAX {
+                break;
+            }
+        }
+        Ok(took)
     }
 }
 

@@ -14,6 +14,7 @@ use quorate_raft::Elected;
 use quorate_replication::{self as replication, ConsensusEffect, Leadership as _};
 
 use crate::applier::{DecodedState, Done};
+use crate::apply_lag::APPLY_BEHIND;
 use crate::autopilot::Autopilot;
 use crate::beginning::publish;
 use crate::bootstrapping::Bootstrapping;
@@ -179,6 +180,12 @@ impl NodeMachine {
                 let seen = election::Input::TermSeen { term: message.term(), from: from.clone() };
                 self.raft.vote(now, seen);
                 self.settle(now, out);
+                // A follower that has no room for more unapplied entries stays silent. The leader treats that as a
+                // lost message, and probes again.
+                let is_append = matches!(message, replication::Message::Append { .. });
+                if is_append && self.raft.state().lag().is_full() {
+                    return;
+                }
                 // Acknowledgements count only from the disk that the configuration names.
                 if counts || !message.is_answer() || mutant!("another-disk-acks") {
                     self.raft.replicate(now, replication::Input::Received { from, message });
@@ -297,7 +304,7 @@ impl NodeMachine {
     ) {
         let failed = matches!(event, NodeEvent::NotHandedOver { .. });
         // If the next transfer has begun already, the requests wait for its end.
-        let is_last = self.raft.voter().transfer_target().is_none();
+        let is_last = self.leadership.target(&self.raft).is_none();
         if is_last {
             self.leadership.transfer_ended(now, failed, self.raft.config());
             let (requests, mut turn) = self.requests(now, out);
@@ -358,6 +365,7 @@ impl NodeMachine {
             turn.raft.take_snapshot(now, turn.out);
         }
         turn.raft.send_batch(turn.out);
+        turn.raft.measure_apply_lag(now);
         requests.state_changed(&mut turn);
     }
 
@@ -381,6 +389,9 @@ impl NodeMachine {
 
     /// Checks whether another voter should lead.
     fn check_leadership(&mut self, now: Instant, out: &mut Outbox<Effect>) {
+        if self.leadership.transfer_if_drained(now, &mut self.raft) {
+            self.settle(now, out);
+        }
         let Self { raft, peers, leadership, requests, .. } = self;
         leadership.watch_disk(now, raft);
         if !raft.is_leading() {
@@ -433,8 +444,7 @@ impl NodeMachine {
 
     /// Leaves the gossip, transfers leadership, and refuses the requests without an effect.
     fn stop(&mut self, now: Instant, out: &mut Outbox<Effect>) {
-        // The state must be whole for the last snapshot.
-        self.raft.use_batches(false);
+        self.raft.stop_applying();
         self.peers.step(now, membership::Input::Leave);
         if self.leadership.stop(now, &mut self.raft, &self.peers) {
             self.settle(now, out);
@@ -550,6 +560,8 @@ impl Machine for NodeMachine {
         if self.raft.goes_on_applying(now) {
             self.apply(now, out);
         }
+        self.raft.measure_apply_lag(now);
+        self.peers.keep_tag(now, APPLY_BEHIND, self.raft.state().lag().tag(now));
         self.raft.wake_election(now);
         self.settle(now, out);
         if is_due(self.peers.deadline()) || is_due(self.bootstrapping.deadline()) {

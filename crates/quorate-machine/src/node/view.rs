@@ -9,6 +9,7 @@ use quorate_membership::Membership;
 use quorate_replication::{self as replication, Replicator};
 
 use super::NodeMachine;
+use crate::leadership_transfer::DRAIN_MAX;
 use crate::members::Members;
 use crate::status::status_of;
 use crate::vote_transfer::VOTE_MOVES_MAX;
@@ -58,7 +59,14 @@ impl NodeMachine {
     /// From now on, commands of the program's state machine run in [`Effect::Decode`], outside of the node's loop.
     #[doc(hidden)]
     pub const fn run_commands_in_batches(&mut self) {
-        self.raft.use_batches(true);
+        self.raft.use_batches();
+    }
+
+    /// Whether the program's state machine has made no progress for a minute.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn apply_needs_restart(&self) -> bool {
+        self.raft.state().lag().needs_restart()
     }
 
     /// Whether no batch of commands is in progress, so that the state can be read or copied.
@@ -207,11 +215,14 @@ impl NodeMachine {
         self.leadership.is_transferring(&self.raft, &self.peers)
     }
 
-    /// How long a stopping node waits until another node leads: the longest election timeout, and 3
-    /// s more if the others have no quorum without this node.
+    /// How long a stopping node waits until another node leads: the longest election timeout, 3 s more if the others
+    /// have no quorum without this node, and 5 s more if its state machine has commands to finish first.
     #[must_use]
     pub fn transfer_patience(&self) -> Duration {
-        let patience = self.raft.config().election_max;
+        let mut patience = self.raft.config().election_max;
+        if self.leadership.is_draining() {
+            patience += DRAIN_MAX;
+        }
         let is_needed = self.leadership.votes(&self.raft, &self.peers).are_needed();
         if is_needed { patience + VOTE_MOVES_MAX } else { patience }
     }
@@ -225,8 +236,8 @@ impl NodeMachine {
     /// Whether this stopping node still waits for another leader, or for the outcome of writes.
     #[must_use]
     pub fn is_finishing(&self) -> bool {
-        let has_open =
-            self.leadership.is_stopping() && (self.requests.has_open() || !self.is_state_whole());
+        let has_open = self.leadership.is_stopping()
+            && (self.requests.has_open() || self.raft.state().is_finishing());
         (self.is_transferring_leadership() && !mutant!("leaves-during-joint")) || has_open
     }
 }

@@ -15,6 +15,7 @@ mod rollback_check;
 mod rolled_back;
 mod scenarios;
 mod sessions;
+mod slow_apply;
 mod slow_disks;
 mod stock;
 mod sync_policy;

@@ -1,0 +1,261 @@
+//! A state machine that is slow or stuck: backpressure, reports and leadership transfers.
+
+mod cluster;
+
+use std::time::Duration;
+
+use quorate_core::{LogView as _, choose_mutant, mutant_reached};
+use quorate_dist_state::{Answer, Failure, Op, Request};
+use quorate_machine::{NodeInput, RequestId};
+use quorate_replication::ConsistencyLevel;
+
+use self::cluster::{Cluster, name, work};
+use crate::test_node::{set, write};
+
+const OVERLOADED: Answer = Answer::Failed(Failure::Overloaded);
+
+const fn is_written(answer: &Answer) -> bool {
+    matches!(answer, Answer::Written { .. })
+}
+
+fn count(cluster: &Cluster, ids: &[RequestId], wanted: fn(&Answer) -> bool) -> usize {
+    ids.iter().filter(|id| cluster.answer(**id).is_some_and(wanted)).count()
+}
+
+/// Blocks the state machines of `places` in their next command.
+fn block(cluster: &mut Cluster, places: &[usize]) {
+    for place in places {
+        cluster.is_blocked[*place] = true;
+    }
+    cluster.ask(cluster.leader(), work(0));
+}
+
+/// The followers, in the order of their names.
+fn followers(leader: usize) -> [usize; 2] {
+    [usize::from(leader == 0), if leader == 2 { 1 } else { 2 }]
+}
+
+#[test]
+fn a_stuck_leader_hands_over_and_is_reported() {
+    let (mut cluster, stuck) = Cluster::start();
+    block(&mut cluster, &[stuck]);
+    cluster.run(2_000);
+    let leader = cluster.leader();
+    assert_ne!(leader, stuck);
+    assert!(is_written(&cluster.call(stuck, set("k", "v"))));
+    cluster.run(6_000);
+    assert_eq!(cluster.tag(leader, stuck).as_deref(), Some("stuck"));
+    assert_eq!(cluster.tag(stuck, leader), None);
+
+    cluster.is_blocked[stuck] = false;
+    cluster.run(6_000);
+    assert_eq!(cluster.tag(leader, stuck), None);
+}
+
+#[test]
+fn a_command_that_is_slow_on_all_nodes_moves_no_leadership() {
+    let (mut cluster, leader) = Cluster::start();
+    let term = cluster.nodes[leader].voter().term();
+    assert!(is_written(&cluster.call(leader, work(4_000))));
+    cluster.run(3_000);
+    assert_eq!(cluster.nodes[leader].voter().term(), term);
+}
+
+#[test]
+fn a_node_needs_a_restart_after_a_minute_without_progress() {
+    let (mut cluster, leader) = Cluster::start();
+    let [stuck, other] = followers(leader);
+    block(&mut cluster, &[stuck]);
+    cluster.run(59_000);
+    assert!(!cluster.nodes[stuck].apply_needs_restart());
+    cluster.run(2_000);
+    assert!(cluster.nodes[stuck].apply_needs_restart());
+    assert!(!cluster.nodes[other].apply_needs_restart());
+    cluster.is_blocked[stuck] = false;
+    cluster.run(1);
+    assert!(!cluster.nodes[stuck].apply_needs_restart());
+}
+
+#[test]
+fn a_node_that_is_far_behind_but_makes_progress_needs_no_restart() {
+    let (mut cluster, leader) = Cluster::start();
+    for _ in 0..70 {
+        cluster.ask(leader, work(1_000));
+    }
+    cluster.run(65_000);
+    assert_eq!(cluster.tag(leader, leader).as_deref(), Some("slow"));
+    assert!(!cluster.nodes[leader].apply_needs_restart());
+}
+
+#[test]
+fn a_stuck_follower_is_not_chosen_as_successor() {
+    let (mut cluster, leader) = Cluster::start();
+    let [stuck, healthy] = followers(leader);
+    block(&mut cluster, &[stuck]);
+    cluster.run(3_000);
+    let named = cluster.call(leader, Request::HandOver { to: Some(name(stuck)) });
+    assert_eq!(named, Answer::Failed(Failure::TransferTimedOut));
+    cluster.call(leader, Request::HandOver { to: None });
+    assert_eq!(cluster.leader(), healthy);
+
+    block(&mut cluster, &[leader]);
+    cluster.run(3_000);
+    let any = cluster.call(healthy, Request::HandOver { to: None });
+    assert_eq!(any, Answer::Failed(Failure::NoTransferTarget));
+}
+
+#[test]
+fn a_leader_that_is_behind_refuses_writes_before_upkeep() {
+    let (mut cluster, leader) = Cluster::start();
+    let upkeep = || write(Op::OpenSession { ttl_ms: 60_000 }, ConsistencyLevel::Quorum);
+    block(&mut cluster, &[0, 1, 2]);
+    cluster.run(900);
+    let early = cluster.ask(leader, set("k", "v"));
+    cluster.run(300);
+    assert_eq!(cluster.call(leader, set("k", "v")), OVERLOADED);
+    let session = cluster.ask(leader, upkeep());
+    cluster.run(4_000);
+    assert_eq!(cluster.call(leader, upkeep()), OVERLOADED);
+    cluster.is_blocked = [false; 3];
+    cluster.run(10);
+    assert_eq!(count(&cluster, &[early, session], is_written), 2);
+}
+
+#[test]
+fn a_pause_of_the_process_does_not_count_as_lag() {
+    let (mut cluster, leader) = Cluster::start();
+    block(&mut cluster, &[0, 1, 2]);
+    cluster.run(20);
+    cluster.now += Duration::from_secs(10);
+    cluster.run(1);
+    assert_eq!([0, 1, 2].map(|place| cluster.tag(place, place)), [None, None, None]);
+    let write = cluster.ask(leader, set("k", "v"));
+    assert_ne!(cluster.answer(write), Some(&OVERLOADED));
+}
+
+#[test]
+fn overload_is_refused_and_ends_with_the_load() {
+    // Twice and 25 times as many commands as the state machine can apply.
+    for pause in [25, 2] {
+        let (mut cluster, leader) = Cluster::start();
+        let mut commands = Vec::new();
+        for _ in 0..20_000 / pause {
+            commands.push(cluster.ask(leader, work(50)));
+            cluster.run(pause);
+        }
+        cluster.run(5_000);
+        let written = count(&cluster, &commands, is_written);
+        let refused = count(&cluster, &commands, |answer| *answer == OVERLOADED);
+        assert!(written >= 350, "400 fit into 20 s, but {written} were written");
+        assert_eq!(written + refused, commands.len(), "no outcome is unknown");
+        assert!(is_written(&cluster.call(leader, set("k", "v"))));
+    }
+}
+
+#[test]
+fn replies_leave_while_later_commands_wait() {
+    let (mut cluster, leader) = Cluster::start();
+    let commands: Vec<_> = (0..200).map(|_| cluster.ask(leader, work(50))).collect();
+    cluster.run(1_000);
+    let written = count(&cluster, &commands, is_written);
+    assert!((18..=20).contains(&written), "{written}");
+}
+
+#[test]
+fn a_planned_transfer_leaves_no_write_unknown() {
+    for stops in [false, true] {
+        let (mut cluster, leader) = Cluster::start();
+        let [follower, _] = followers(leader);
+        // More work than fits into the election timeout that limits a transfer.
+        let mut writes: Vec<_> =
+            (0..16).map(|n| cluster.ask([leader, follower][n % 2], work(50))).collect();
+        cluster.run(10);
+        if stops {
+            cluster.handle(leader, NodeInput::Stop);
+            assert!(cluster.nodes[leader].transfer_patience() > Duration::from_secs(1));
+        } else {
+            cluster.ask(leader, Request::HandOver { to: None });
+        }
+        for _ in 0..20 {
+            writes.push(cluster.ask(follower, work(5)));
+            cluster.run(50);
+        }
+        cluster.run(1_000);
+        assert_ne!(cluster.leader(), leader);
+        assert_eq!(count(&cluster, &writes, is_written), writes.len());
+    }
+}
+
+#[test]
+fn a_stopping_node_finishes_its_commands_in_batches_and_starts_no_later_ones() {
+    let (mut cluster, leader) = Cluster::start();
+    let [stopping, _] = followers(leader);
+    for _ in 0..10 {
+        cluster.ask(leader, work(100));
+    }
+    cluster.run(10);
+    let last = cluster.nodes[leader].log().tip();
+    cluster.handle(stopping, NodeInput::Stop);
+    cluster.ask(leader, work(5_000));
+    for _ in 0..900 {
+        cluster.run(1);
+        assert!(cluster.nodes[stopping].is_finishing());
+    }
+    cluster.run(300);
+    assert!(!cluster.nodes[stopping].is_finishing());
+    assert_eq!(cluster.nodes[stopping].applied(), last);
+}
+
+/// Sends 100 writes of 1 MiB within half a second, and returns how many of them the node `observed` has taken.
+fn flood(cluster: &mut Cluster, observed: usize) -> u64 {
+    let before = cluster.nodes[observed].log().tip().index;
+    let op = Op::Set { key: "k".into(), value: vec![7; 1 << 20].into() };
+    for _ in 0..100 {
+        cluster.ask(cluster.leader(), write(op.clone(), ConsistencyLevel::Quorum));
+        cluster.run(5);
+    }
+    cluster.nodes[observed].log().tip().index.0 - before.0
+}
+
+#[test]
+fn the_unapplied_entries_of_a_leader_are_bounded() {
+    let (mut cluster, leader) = Cluster::start();
+    block(&mut cluster, &[0, 1, 2]);
+    let taken = flood(&mut cluster, leader);
+    assert!((60..70).contains(&taken), "{taken} MiB");
+}
+
+#[test]
+fn the_unapplied_entries_of_a_follower_are_bounded_and_it_catches_up_later() {
+    let (mut cluster, leader) = Cluster::start();
+    let [stuck, _] = followers(leader);
+    block(&mut cluster, &[stuck]);
+    let taken = flood(&mut cluster, stuck);
+    assert!((60..70).contains(&taken), "{taken} MiB");
+    cluster.run(30_000);
+    cluster.is_blocked[stuck] = false;
+    cluster.run(3_000);
+    assert_eq!(cluster.nodes[stuck].applied(), cluster.nodes[leader].applied());
+}
+
+#[test]
+fn every_seeded_bug_is_found() {
+    let checks: [(&str, fn()); 6] = [
+        ("apply-not-watched", a_stuck_leader_hands_over_and_is_reported),
+        ("apply-not-watched", a_leader_that_is_behind_refuses_writes_before_upkeep),
+        ("backlog-unbounded", the_unapplied_entries_of_a_leader_are_bounded),
+        (
+            "backlog-unbounded",
+            the_unapplied_entries_of_a_follower_are_bounded_and_it_catches_up_later,
+        ),
+        ("hands-over-before-replies", a_planned_transfer_leaves_no_write_unknown),
+        ("successor-may-be-stuck", a_stuck_follower_is_not_chosen_as_successor),
+    ];
+    for (bug, check) in checks {
+        choose_mutant(Some(bug));
+        let is_found = std::panic::catch_unwind(check).is_err();
+        let reached = mutant_reached();
+        choose_mutant(None);
+        assert!(is_found && reached > 0, "{bug} was not found, reached {reached} times");
+    }
+}
