@@ -2,6 +2,7 @@
 #![cfg(feature = "tokio")]
 
 mod backup;
+mod blocked_apply;
 mod common;
 mod everyday;
 mod failover;

@@ -1,6 +1,7 @@
 //! The health summary of the cluster: one judgement for the program, the log, `quoratectl status` and the dashboard.
 
 mod advice;
+mod apply_lag;
 pub(super) mod ephemeral;
 pub(super) mod log;
 pub(super) mod own_warnings;

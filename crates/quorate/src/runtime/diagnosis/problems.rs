@@ -79,6 +79,8 @@ impl Situation {
         });
         let nodes = [self.away(), self.stopped(), self.hanging(), self.unwell()];
         let mut problems: Vec<_> = primary.into_iter().chain(nodes.into_iter().flatten()).collect();
+        problems
+            .extend(self.lagging.iter().map(|it| Problem::warning(it.title(), vec![it.step()])));
         problems.extend(
             self.limits.iter().cloned().map(|(title, step)| Problem::warning(title, vec![step])),
         );
@@ -117,7 +119,13 @@ impl Situation {
                 format!("{me} gets no response from its leader, so it cannot accept writes"),
                 vec![format!("Allow TCP and UDP from {me} to {leader}.")],
             ),
-            (Some(_), None) => return None,
+            (Some(leader), None) => {
+                let stuck = self.lagging.iter().find(|it| it.is_stuck && it.id == *leader)?;
+                (
+                    format!("{}, so the cluster cannot accept writes", stuck.title()),
+                    vec![stuck.step()],
+                )
+            }
         };
         Some(Problem { level: Level::Bad, title, steps })
     }

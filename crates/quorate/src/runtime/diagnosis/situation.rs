@@ -6,6 +6,7 @@ use quorate_core::{MemberKind, NodeId, since_1970};
 use quorate_failover::FailoverStatus;
 
 use super::advice::{api_address, disk_of, problems};
+use super::apply_lag::{Lagging, lagging};
 use super::own_warnings::HANGS;
 use super::renewals::renewals;
 use crate::NodeState;
@@ -53,6 +54,8 @@ pub(super) struct Situation {
     /// The running members with a disk that hangs, and the number of voters among them.
     pub(super) hanging: Vec<String>,
     pub(super) hanging_voters: usize,
+    /// The running nodes whose state machine is behind.
+    pub(super) lagging: Vec<Lagging>,
     /// `None` while failover is off.
     pub(super) failover: Option<Failover>,
     /// Confirmed writes may be on one disk only.
@@ -158,6 +161,7 @@ impl Situation {
                 .collect(),
             hanging: names(members.ids().filter(hangs)),
             hanging_voters: members.voters().filter(hangs).count(),
+            lagging: lagging(&status),
             failover,
             has_single_copy: info.is_single_copy,
             is_behind: status.is_behind && members.has_witness(),

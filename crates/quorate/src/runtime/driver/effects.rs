@@ -25,7 +25,6 @@ use super::snapshots::Snapshots;
 use crate::runtime::diagnosis::SizeLog;
 use crate::runtime::error::{StopReason, catching};
 use crate::runtime::inner::Inner;
-use crate::status::LimitUsage;
 use crate::{
     Answer, Effect, EventDescription, Failure, NodeEvent, NodeInput, NodeMachine, NodeStatus,
     PeerMessage,
@@ -270,7 +269,7 @@ impl Perform<NodeMachine> for Performer {
         {
             thread.compact(snapshot).map_err(|error| StopReason::Storage(error.to_string()))?;
         }
-        self.inner.symptoms.turned(now, &LimitUsage::of(machine.store()));
+        self.inner.symptoms.turned(now, machine);
         if let Some((runs, version)) =
             self.inner.dry_runs.as_ref().zip(machine.state_machine_version())
         {

@@ -30,7 +30,7 @@ pub enum NotReady {
     /// A critical component of the service is unhealthy, or was not checked yet.
     #[error("{0}")]
     Component(String),
-    /// Its event loop hangs.
+    /// Its event loop hangs, or the program's state machine has made no progress for a minute.
     #[error("stuck")]
     Stuck,
     /// It is ephemeral, and could not take over a vote yet.
@@ -66,7 +66,7 @@ impl<S> Node<S> {
     ///
     /// [`NotReady::Stuck`], or [`NotReady::Component`] if a health check asks for a restart of the process.
     pub fn liveness(&self) -> Result<(), NotReady> {
-        if self.since_last_turn() > TURN_MAX {
+        if self.since_last_turn() > TURN_MAX || self.inner.symptoms.apply_needs_restart() {
             return Err(NotReady::Stuck);
         }
         self.inner.check_components(Wanted::Alive)

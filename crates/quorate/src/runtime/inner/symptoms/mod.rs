@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate_core::{BootClock, Clock as _, Instant};
-use quorate_machine::LimitUsage;
+use quorate_machine::{LimitUsage, NodeMachine};
 
 use self::disk_progress::DiskProgress;
 use self::gossip_heard::GossipHeard;
@@ -45,6 +45,8 @@ pub(crate) struct Symptoms {
     /// Whether failover is only enabled in case the program wants a primary.
     is_primary_optional: AtomicBool,
     store_check: Mutex<StoreCheck>,
+    /// Whether the program's state machine has made no progress for a minute.
+    apply_needs_restart: AtomicBool,
 }
 
 impl Symptoms {
@@ -61,6 +63,7 @@ impl Symptoms {
             has_api: AtomicBool::new(false),
             is_primary_optional: AtomicBool::new(false),
             store_check: Mutex::new(StoreCheck::Passed),
+            apply_needs_restart: AtomicBool::new(false),
         }
     }
 
@@ -125,12 +128,17 @@ impl Symptoms {
     }
 
     /// Records a turn of the node's loop.
-    pub(crate) fn turned(&self, now: Instant, limits: &[LimitUsage; 3]) {
-        *self.limits.lock() = Some(*limits);
+    pub(crate) fn turned(&self, now: Instant, machine: &NodeMachine) {
+        *self.limits.lock() = Some(LimitUsage::of(machine.store()));
+        self.apply_needs_restart.store(machine.apply_needs_restart(), Ordering::Relaxed);
         let (last, resumed) = &mut *self.turns.lock();
         if now.since(std::mem::replace(last, now)) >= TURN_EVERY {
             *resumed = now;
         }
+    }
+
+    pub(crate) fn apply_needs_restart(&self) -> bool {
+        self.apply_needs_restart.load(Ordering::Relaxed)
     }
 
     /// Whether the node's loop has run without a stall during the last `span`.

@@ -1,0 +1,72 @@
+//! `apply` blocks on one node, as a deadlock or a `println!` into a full pipe would.
+
+use std::sync::{Condvar, Mutex};
+
+use quorate::status::Level;
+use quorate::{Applied, Node, StateMachine};
+use serde::{Deserialize, Serialize};
+
+use crate::common::{PATIENCE, member, until, until_advised, with_lasting_leader};
+
+/// A command blocks the first replica that runs it, until [`Gate::open`].
+#[derive(Clone, Serialize, Deserialize)]
+struct Blocker;
+
+struct Gate {
+    is_taken: Mutex<bool>,
+    is_open: Mutex<bool>,
+    opened: Condvar,
+}
+
+static GATE: Gate =
+    Gate { is_taken: Mutex::new(false), is_open: Mutex::new(false), opened: Condvar::new() };
+
+impl Gate {
+    fn pass(&self) {
+        let was_taken = std::mem::replace(&mut *self.is_taken.lock().expect("no panic"), true);
+        if !was_taken {
+            let is_open = self.is_open.lock().expect("no panic");
+            drop(self.opened.wait_timeout_while(is_open, PATIENCE * 3, |is_open| !*is_open));
+        }
+    }
+
+    fn open(&self) {
+        *self.is_open.lock().expect("no panic") = true;
+        self.opened.notify_all();
+    }
+}
+
+impl StateMachine for Blocker {
+    type Command = ();
+    type Reply = ();
+    fn apply(&mut self, _: Applied, (): ()) {
+        GATE.pass();
+    }
+}
+
+/// The first replica is nearly always the leader. The claims hold for a follower too.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_cluster_reports_a_stuck_node_and_works_without_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut nodes: Vec<Node<Blocker>> = Vec::new();
+    for id in ["a", "b", "c"] {
+        let config = member(directory.path(), id, nodes.first().map(Node::address));
+        let builder = Node::builder(with_lasting_leader(config).build().unwrap());
+        nodes.push(builder.state_machine("blocker", Blocker).start().await.unwrap());
+    }
+    until("three voters", || nodes[0].cluster().info().voters == 3).await;
+    let machine = nodes[0].machine().within(PATIENCE);
+    machine.apply(()).await.expect("it is sent again to the next leader");
+
+    let advice = until_advised(&nodes[1].untyped(), "`apply` has not returned on ").await;
+    let stuck = nodes.iter().find(|node| advice.contains(&format!("on {} ", node.id()))).unwrap();
+    until_advised(&stuck.untyped(), &advice).await;
+    assert_ne!(stuck.cluster().verdict().await.level, Level::Good);
+    assert_ne!(stuck.status().leader.as_ref(), Some(stuck.id()));
+    for node in &nodes {
+        node.state().within(PATIENCE).set("k", "v").await.unwrap();
+    }
+
+    GATE.open();
+    stuck.machine().within(PATIENCE).read(|_| ()).await.unwrap();
+}
