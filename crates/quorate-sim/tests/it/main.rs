@@ -24,6 +24,7 @@ mod node;
 mod outside_failover;
 mod promises;
 #[cfg(feature = "cluster")]
+mod reads_in_the_loop;
 mod replicas;
 mod runner;
 mod scene;

@@ -7,7 +7,7 @@ use tokio::sync::oneshot;
 
 use super::Local;
 use crate::runtime::error::ReadError;
-use crate::{Failure, NodeMachine, Query, ReadLevel, Revision};
+use crate::{Failure, NodeMachine, Query, ReadLevel, Request, Revision};
 
 impl Local {
     /// Runs `call` in the loop of the node when the state contains every write that was acknowledged
@@ -32,8 +32,12 @@ impl Local {
         if !self.inner.waits.newest_state().add(newest, Box::new(call)) {
             return Err(ReadError::Failed(Failure::Overloaded));
         }
-        // Returns when this node has reached the revision. The call runs in the same turn of its loop.
-        self.read(Query::Revision, ReadLevel::Session { seen: newest }, wait).await?;
+        // This read must go through the loop, because the call runs in the turn that answers it. The published view
+        // would answer without waking the loop.
+        let level = ReadLevel::Session { seen: newest };
+        let reached =
+            self.inner.calls.request(Request::Read { query: Query::Revision, level }, wait).await;
+        reached.result(|answer| answer.revision())?;
         match tokio::time::timeout(wait, result).await {
             Ok(Ok(found)) => Ok((found, newest)),
             Ok(Err(_)) => Err(ReadError::Failed(Failure::Stopping)),
