@@ -85,5 +85,6 @@ pub use quorate_replication::{End, ProposeError, ReadError, StartError};
 #[doc(hidden)]
 pub mod internal {
     pub use crate::fields::{is_same_data, lost_field};
+    pub use crate::state_machine::encode_command;
     pub use crate::supervision::{CHECKED, CallTimer, StateMachinePanic, Supervision};
 }

@@ -86,6 +86,20 @@ pub fn encode(value: &impl Serialize) -> Result<Bytes, RestoreError> {
     encoded.map(Bytes::from).map_err(|error| RestoreError(error.to_string()))
 }
 
+/// Encodes a command, and makes sure that it can be decoded again. Serde allows types for which that fails, and such a
+/// command would stop every node that finds it in the log.
+///
+/// # Errors
+///
+/// [`RestoreError`] with serde's message.
+pub fn encode_command<S: StateMachine>(command: &S::Command) -> Result<Bytes, RestoreError> {
+    let encoded = encode(command)?;
+    match decode::<S::Command>(&encoded) {
+        Ok(_) => Ok(encoded),
+        Err(error) => Err(RestoreError(format!("it could not be decoded again: {}", error.0))),
+    }
+}
+
 /// Decodes what [`encode`] has encoded.
 ///
 /// # Errors

@@ -15,8 +15,9 @@ mod options;
 
 pub use options::Options;
 
+use crate::state_machine::encode_command;
 use crate::supervision::{CHECKED, Supervision};
-use crate::{Elected, EncodedStateMachine, StateMachine, decode, encode};
+use crate::{Elected, EncodedStateMachine, StateMachine, decode};
 
 /// A state machine on several nodes, which elect a leader. Clones refer to the same node; dropping the last
 /// one ends it.
@@ -34,7 +35,7 @@ pub struct Raft<S: StateMachine> {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ApplyError {
-    /// The command has no encoding, so it had no effect.
+    /// The command cannot be encoded, or not decoded again, so it had no effect.
     #[error("the command cannot be encoded")]
     Encoding(#[source] RestoreError),
     /// The command was not confirmed. The error tells whether it may have taken effect.
@@ -137,7 +138,7 @@ impl<S: StateMachine> Raft<S> {
     /// Dropping the future does not cancel the command.
     pub async fn apply(&self, command: S::Command) -> Result<S::Reply, ApplyError> {
         let required = S::required_version(&command);
-        let command = encode(&command).map_err(ApplyError::Encoding)?;
+        let command = encode_command::<S>(&command).map_err(ApplyError::Encoding)?;
         if required > 1 {
             let active = self.running.read(EncodedStateMachine::active_version, self.within).await;
             let active = active.map_err(ApplyError::VersionUnknown)?;

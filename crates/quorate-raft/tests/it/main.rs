@@ -135,3 +135,39 @@ fn a_leader_transfers_its_leadership_without_an_unknown_outcome() {
         }
     });
 }
+
+#[derive(Clone, Serialize, Deserialize)]
+struct Hosts(u32);
+
+/// serde writes the address in binary, but reads the fields of a tagged enum as if the format were text.
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "op")]
+enum HostCommand {
+    Count,
+    Add { ip: std::net::IpAddr },
+}
+
+impl StateMachine for Hosts {
+    type Command = HostCommand;
+    type Reply = u32;
+    fn apply(&mut self, _: Applied, _: HostCommand) -> u32 {
+        self.0 += 1;
+        self.0
+    }
+}
+
+#[tokio::test]
+async fn a_command_that_cannot_be_decoded_never_reaches_the_log() {
+    let root = tempfile::tempdir().unwrap();
+    let (id, address) = members().remove(0);
+    let options = Options::new("test", id.clone(), root.path().join("a"));
+    let options = options.bind(address.parse().unwrap()).bootstrap([(id, address)]);
+    let node = patiently(Raft::start(options, Hosts(0))).await.unwrap().within(PATIENCE);
+    patiently(node.wait_for_leader()).await.unwrap();
+    let refused = node.apply(HostCommand::Add { ip: [127, 0, 0, 1].into() }).await;
+    assert!(
+        matches!(&refused, Err(ApplyError::Encoding(error)) if error.0.contains("IP address")),
+        "{refused:?}"
+    );
+    assert_eq!(node.apply(HostCommand::Count).await, Ok(1));
+}

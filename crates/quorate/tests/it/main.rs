@@ -18,6 +18,8 @@ mod released_ephemeral;
 mod running;
 mod separate_fates;
 mod state_machine_calls;
+mod stress;
+mod unusual_commands;
 mod upgrades;
 mod watches;
 

@@ -9,7 +9,8 @@ use bytes::Bytes;
 use quorate_core::{BootClock, Clock as _, Instant, millis};
 use quorate_dist_state::running::unexpected;
 use quorate_dist_state::{Command, Op, Rejection, Reply, StateMachineOp};
-use quorate_raft::{decode, encode, finalization};
+use quorate_raft::internal::encode_command;
+use quorate_raft::{decode, finalization};
 
 use super::{State, upgrades};
 use crate::runtime::error::{ReadError, WriteError};
@@ -26,7 +27,7 @@ pub enum ApplyError {
     /// The command may have taken effect, or may still do so. A second call may apply it again.
     #[error(transparent)]
     Unknown(UnknownOutcome),
-    /// The command cannot be encoded. It had no effect.
+    /// The command cannot be encoded, or not decoded again. It had no effect.
     #[error("the command cannot be encoded, so it had no effect: {0}")]
     Encoding(String),
     /// The command has taken effect, but its reply cannot be decoded, or is too large to be sent from the
@@ -128,7 +129,8 @@ impl<S: StateMachine> StateMachineHandle<S> {
     /// Dropping the future does not cancel the command.
     pub async fn apply(&self, command: S::Command) -> Result<S::Reply, ApplyError> {
         let required = S::required_version(&command);
-        let command = encode(&command).map_err(|error| ApplyError::Encoding(error.0))?;
+        let command =
+            encode_command::<S>(&command).map_err(|error| ApplyError::Encoding(error.0))?;
         let end = BootClock.now() + self.state.timeout();
         let agreed = upgrades::agree_on(&self.state.link().inner, command, required, end).await;
         let reply = self.propose(agreed.map_err(ApplyError::Failed)?, end).await?;
