@@ -4,11 +4,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_core::{Instant, MemberKind, NodeId, Outbox, mutant, newest_format};
+use quorate_core::{Instant, NodeId, Outbox, mutant, newest_format};
 use quorate_dist_state::{Command, Failure, Op, OtherStateMachine, Rejection, StateMachineOp};
 use quorate_membership::{MemberView, Tags};
 use quorate_replication as replication;
 
+use crate::compatibility::{Mismatch, Requirement};
 use crate::members::Members;
 use crate::peers::{Peers, STATE_MACHINE_TAG, VERSION_TAG, name_of};
 use crate::raft::RaftReplica;
@@ -24,8 +25,8 @@ pub(crate) struct Beginning {
     is_over: bool,
     /// When this leader last proposed the entry.
     proposed_at: Option<Instant>,
-    /// The nodes with another state machine, or none, and its name.
-    others: BTreeMap<NodeId, String>,
+    /// The nodes that cannot be in one cluster with this node.
+    others: BTreeMap<NodeId, Conflict>,
 }
 
 /// A step towards the begin of the state machine.
@@ -128,17 +129,18 @@ impl Beginning {
             // Only a leader begins a state machine.
             return Err(Failure::Rejected(Rejection::NoStateMachine));
         };
-        let other = |theirs: &str| {
-            let (theirs, ours) = (theirs.to_owned(), Some(name.clone()));
-            Err(Failure::OtherStateMachine(OtherStateMachine { theirs, ours }))
+        let other = |theirs: &str, ours: &str| {
+            let other =
+                OtherStateMachine { theirs: theirs.to_owned(), ours: Some(ours.to_owned()) };
+            Err(Failure::OtherStateMachine(other))
         };
         let begun = raft.applier().store().state_machine();
         if let Some(begun) = begun.filter(|begun| begun.name() != name) {
-            return other(begun.name());
+            return other(begun.name(), name);
         }
         let is_member = !raft.configuration().is_empty();
-        if let Some(theirs) = self.others.values().next().filter(|_| !is_member) {
-            return other(theirs);
+        if let Some(conflict) = self.others.values().next().filter(|_| !is_member) {
+            return other(&conflict.theirs, &conflict.ours);
         }
         // An older release cannot read the request, so it would never answer.
         let leader = raft.leader().filter(|leader| *leader != raft.me() && begun.is_none());
@@ -165,28 +167,58 @@ impl Beginning {
         peers: &Peers,
         out: &mut Outbox<Effect>,
     ) {
-        let ours = raft.applier().own().map(NamedStateMachine::name);
-        let has_begun = raft.applier().store().state_machine().is_some();
-        let is_member = !raft.configuration().is_empty();
-        let is_other = |member: &MemberView<'_>| match (name_of(member), ours) {
-            (Some(theirs), Some(ours)) => theirs != ours,
-            // Until the state machine begins, members without one may still be upgraded.
-            (None, Some(_)) => has_begun && member.info.tags.kind != MemberKind::Witness,
-            (Some(_), None) => !is_member && !raft.is_witness(),
-            (None, None) => false,
-        };
         let live = peers.membership().members().filter(|(_, member)| member.state.is_live());
-        let others: BTreeMap<NodeId, String> = live
-            .filter(|(_, member)| is_other(member))
-            .map(|(id, member)| (id.clone(), name_of(&member).unwrap_or_default().to_owned()))
+        let others: BTreeMap<NodeId, Conflict> = live
+            .filter_map(|(id, member)| Some((id.clone(), conflict_with(id, &member, raft, peers)?)))
             .collect();
-        let ours = ours.unwrap_or_default();
-        for (peer, theirs) in &others {
-            if self.others.get(peer) != Some(theirs) {
-                let (peer, theirs, ours) = (peer.clone(), theirs.clone(), ours.to_owned());
-                out.push(Effect::Event(NodeEvent::OtherStateMachine { peer, theirs, ours }));
+        for (peer, conflict) in &others {
+            if self.others.get(peer) != Some(conflict) {
+                out.push(Effect::Event(conflict.event(peer)));
             }
         }
         self.others = others;
     }
+
+    /// One of the conflicts that [`report_others`](Self::report_others) has found, while it lasts.
+    pub(crate) fn conflict(&self) -> Option<NodeEvent> {
+        self.others.first_key_value().map(|(peer, conflict)| conflict.event(peer))
+    }
+}
+
+/// The state machines of a peer and of this node, which cannot be in one cluster.
+#[derive(Debug, PartialEq, Eq)]
+struct Conflict {
+    theirs: String,
+    ours: String,
+}
+
+impl Conflict {
+    fn event(&self, peer: &NodeId) -> NodeEvent {
+        NodeEvent::OtherStateMachine {
+            peer: peer.clone(),
+            theirs: self.theirs.clone(),
+            ours: self.ours.clone(),
+        }
+    }
+}
+
+/// Why this node would not admit `peer`, or why the cluster of `peer` does not admit this node.
+fn conflict_with(
+    id: &NodeId,
+    peer: &MemberView<'_>,
+    raft: &RaftReplica,
+    peers: &Peers,
+) -> Option<Conflict> {
+    if raft.configuration().is_empty() {
+        let me = peers.membership().member(raft.me())?;
+        let Mismatch { required, offered } = Requirement::of_peer(peer)?.mismatch(&me)?;
+        return Some(Conflict { theirs: required, ours: offered });
+    }
+    // Finalization asks each member for its version, so gossip that shows a lower one is outdated.
+    let ours = raft.applier().own().map(NamedStateMachine::name);
+    if raft.configuration().member(id).is_some() && name_of(peer) == ours {
+        return None;
+    }
+    let Mismatch { required, offered } = Requirement::of_this_node(raft)?.mismatch(peer)?;
+    Some(Conflict { theirs: offered, ours: required })
 }

@@ -139,7 +139,8 @@ pub enum NodeEvent {
         writes: usize,
     },
     /// A node does not have the state machine of this node's program, or has one that this node does not
-    /// have. They cannot be in one cluster.
+    /// have. They cannot be in one cluster. If one of them doesn't support the active version, both names end with a
+    /// version.
     OtherStateMachine {
         /// The node.
         peer: NodeId,

@@ -62,6 +62,7 @@ mod apply_lag;
 mod autopilot;
 mod beginning;
 mod bootstrapping;
+mod compatibility;
 mod copies;
 mod deprecated;
 mod disk_trust;

@@ -10,6 +10,7 @@ use quorate_core::{
 };
 use quorate_membership::{Info, MemberView, Membership, State};
 
+use crate::compatibility::Requirement;
 use crate::peers::{Peers, name_of, version_of};
 use crate::raft::RaftReplica;
 use crate::{NamedStateMachine, ephemeral};
@@ -122,24 +123,11 @@ impl<'a> Members<'a> {
         if self.cannot_read(id, self.raft.log().format()) {
             return Some(ChangeRefused::OlderRelease { id: id.clone() });
         }
-        let member = self.gossiped(id)?;
-        let theirs = name_of(&member);
-        let begun = self.raft.applier().store().state_machine().map(|begun| begun.name());
-        let ours = begun.or_else(|| self.raft.applier().own().map(NamedStateMachine::name))?;
-        // Until the state machine begins, members without one may still be upgraded.
-        let fits = theirs.map_or_else(|| begun.is_none(), |theirs| theirs == ours);
-        let needs_it = member.info.tags.kind != MemberKind::Witness;
-        let (supported, active) =
-            (version_of(&member), self.raft.applier().active_version().unwrap_or(1));
-        if needs_it && fits && supported < active {
-            let [theirs, ours] =
-                [supported, active].map(|version| format!("{ours}, version {version}"));
-            return Some(ChangeRefused::OtherStateMachine { id: id.clone(), theirs, ours });
-        }
-        (needs_it && !fits).then(|| ChangeRefused::OtherStateMachine {
+        let mismatch = Requirement::of_this_node(self.raft)?.mismatch(&self.gossiped(id)?)?;
+        Some(ChangeRefused::OtherStateMachine {
             id: id.clone(),
-            theirs: theirs.unwrap_or_default().to_owned(),
-            ours: ours.to_owned(),
+            theirs: mismatch.offered,
+            ours: mismatch.required,
         })
     }
 

@@ -716,6 +716,10 @@ impl Requests {
         step != Step::None
     }
 
+    pub(crate) const fn beginning(&self) -> &Beginning {
+        &self.beginning
+    }
+
     /// Reports the nodes with another state machine.
     pub(crate) fn report_other_state_machines(&mut self, turn: &mut Turn<'_>) {
         self.beginning.report_others(turn.raft, turn.peers, turn.out);

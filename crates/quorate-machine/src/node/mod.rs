@@ -18,6 +18,7 @@ use crate::apply_lag::APPLY_BEHIND;
 use crate::autopilot::Autopilot;
 use crate::beginning::publish;
 use crate::bootstrapping::Bootstrapping;
+use crate::compatibility::publish_active_version;
 use crate::ephemeral::{Creator, FirstState, Lifecycle};
 use crate::expiry::Expiry;
 use crate::leadership_transfer::LeadershipTransfer;
@@ -371,6 +372,7 @@ impl NodeMachine {
 
     /// After gossip or the configuration may have changed: informs the bootstrap and the driver.
     fn update_peers(&mut self, now: Instant, out: &mut Outbox<Effect>) {
+        publish_active_version(now, &self.raft, &mut self.peers);
         if !self.peers.update(now, &self.raft) {
             return;
         }

@@ -82,6 +82,13 @@ impl NodeMachine {
         self.raft.applier().active_version()
     }
 
+    /// Why a live node cannot be in one cluster with this one, if the reason is its state machine.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn state_machine_conflict(&self) -> Option<crate::NodeEvent> {
+        self.requests.beginning().conflict()
+    }
+
     /// A copy of the state, which shares its memory; `None` if this node has no complete state.
     #[doc(hidden)]
     pub fn copy_state(&self) -> Option<crate::StateImage> {

@@ -381,3 +381,20 @@ async fn a_new_node_joins_a_cluster_whose_old_data_has_a_removed_field() {
     let b = start::<Old>(directory.path(), "b", Some(a.address())).await;
     assert_eq!([applied, shop(&b).read(|shop| shop.sum).await], [Ok(101), Ok(101)]);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn both_sides_say_why_an_older_program_cannot_join() {
+    let directory = tempfile::tempdir().unwrap();
+    let a = start::<New>(directory.path(), "a", None).await;
+    assert_eq!(shop(&a).apply(Order::Refund).await, Ok(0));
+    let config = member(directory.path(), "late", Some(a.address())).bind(own_address());
+    let late = try_start::<Old>(config).await.unwrap();
+    until_advised(&a.untyped(), r#"late has the state machine "shop, version 1""#).await;
+    until_advised(&late.untyped(), r#"a has the state machine "shop, version 2""#).await;
+    let refused = shop(&late).apply(OldOrder::Pay { amount: 1 }).await.unwrap_err();
+    assert!(refused.to_string().contains("shop, version 2"), "{refused}");
+
+    let _upgraded = redeploy::<_, New>(late, 1).await;
+    let is_reported = || a.cluster().advice().iter().any(|advice| advice.contains("version 1"));
+    until("the report ends", || !is_reported()).await;
+}

@@ -270,6 +270,8 @@ impl Perform<NodeMachine> for Performer {
             thread.compact(snapshot).map_err(|error| StopReason::Storage(error.to_string()))?;
         }
         self.inner.symptoms.turned(now, machine);
+        let conflict = machine.state_machine_conflict().map(|event| event.describe().text);
+        self.inner.symptoms.set_outside_problem("state machine", conflict);
         if let Some((runs, version)) =
             self.inner.dry_runs.as_ref().zip(machine.state_machine_version())
         {
@@ -372,7 +374,6 @@ const fn is_refusal(event: &NodeEvent) -> bool {
     matches!(
         event,
         NodeEvent::TwoClusters { .. }
-            | NodeEvent::OtherStateMachine { .. }
             | NodeEvent::Member(
                 ForeignName { .. }
                     | ForeignCluster { .. }
