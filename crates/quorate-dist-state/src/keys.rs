@@ -1,5 +1,6 @@
 //! The keys of the store with their items, and the revision.
 
+use std::fmt;
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -25,6 +26,30 @@ pub(crate) struct Keys {
     sum: u64,
     /// Invariant: the total size of all items.
     bytes: u64,
+}
+
+/// The keys of a store at one revision, without its locks and sessions. It shares their memory.
+#[doc(hidden)]
+pub struct KeysView(pub(crate) Keys);
+
+impl KeysView {
+    /// As [`Store::get`](crate::Store::get).
+    #[must_use]
+    pub fn get(&self, key: &[u8]) -> Option<Item> {
+        self.0.get(key).cloned()
+    }
+
+    /// As [`Store::revision`](crate::Store::revision).
+    #[must_use]
+    pub const fn revision(&self) -> Revision {
+        self.0.revision()
+    }
+}
+
+impl fmt::Debug for KeysView {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("KeysView").field("revision", &self.revision()).finish_non_exhaustive()
+    }
 }
 
 impl Keys {

@@ -155,6 +155,8 @@ pub use into_key::{BorrowedKey, IntoKey, OwnedKey};
 pub use item::{Item, Listing, Page, Revision};
 pub use key::is_reserved;
 pub use key_change::{KeyChange, Seen, Watched};
+#[doc(hidden)]
+pub use keys::KeysView;
 pub use limits::{EXPIRE_MAX, Limits, TXN_BYTES_MAX, TXN_MAX};
 pub use lock_error::LockError;
 pub use lock_op::LockOp;

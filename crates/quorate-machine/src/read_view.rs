@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_core::{Instant, LogView as _, mutant};
-use quorate_dist_state::{Found, Limits, Query, ReadLevel, Revision, Store};
+use quorate_dist_state::{Found, KeysView, Limits, Query, ReadLevel, Revision};
 
 use crate::raft::RaftReplica;
 
@@ -11,7 +11,7 @@ use crate::raft::RaftReplica;
 /// wake-up: that may end the lease, or acknowledge a newer write.
 #[derive(Debug)]
 pub struct ReadView {
-    store: Store,
+    keys: KeysView,
     freshness: Freshness,
     limits: Limits,
 }
@@ -19,14 +19,14 @@ pub struct ReadView {
 impl ReadView {
     pub(crate) fn new(raft: &RaftReplica, freshness: Freshness, limits: Limits) -> Self {
         let (applier, log) = (raft.applier(), raft.log());
-        let store = match mutant!("view-published-before-commit") {
+        let keys = match mutant!("view-published-before-commit") {
             true => applier
                 .ahead(log.entries(applier.applied().index.next()..=log.tip().index))
                 .store()
-                .clone(),
-            false => applier.store().clone(),
+                .keys_view(),
+            false => applier.store().keys_view(),
         };
-        Self { store, freshness, limits }
+        Self { keys, freshness, limits }
     }
 
     /// The result of `query`, or `None` if the node itself has to serve it. `now` must read the clock when it is called.
@@ -41,12 +41,12 @@ impl ReadView {
         }
         let found = match query {
             Query::Get { key } => {
-                Found::Item(self.limits.check_key(key).ok().map(|()| self.store.get(key))?)
+                Found::Item(self.limits.check_key(key).ok().map(|()| self.keys.get(key))?)
             }
             Query::Revision => Found::Revision,
             Query::Range { .. } | Query::Ticket { .. } | Query::Locks { .. } => return None,
         };
-        Some((found, self.store.revision()))
+        Some((found, self.keys.revision()))
     }
 }
 

@@ -13,7 +13,7 @@ pub use self::rows::{Rows, SessionRow};
 use crate::applied_commands::{AppliedCommands, CommandOutcome};
 use crate::deduplication::AnswerMap;
 use crate::digest::Digest;
-use crate::keys::{Keys, NUMBERS_BYTES, size};
+use crate::keys::{Keys, KeysView, NUMBERS_BYTES, size};
 use crate::locks::{LockImage, Locks, Place};
 use crate::session_keys::SessionKeys;
 use crate::sessions::Sessions;
@@ -362,6 +362,13 @@ impl Store {
     #[must_use]
     pub fn get(&self, key: &[u8]) -> Option<Item> {
         self.keys.get(key).cloned()
+    }
+
+    /// A copy of only the keys. O(1).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn keys_view(&self) -> KeysView {
+        KeysView(self.keys.clone())
     }
 
     /// The first keys with `prefix`, ordered by their bytes, and after the key `after` if it is
