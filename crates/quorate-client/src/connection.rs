@@ -12,7 +12,9 @@ use std::time::Duration;
 
 use quorate_core::{ClusterId, NodeId};
 use quorate_dist_state::running::QueuePlace;
-use quorate_dist_state::{Answer, ClientCall, ClientRequest, Failure, LockOp, NodeMessage, Op};
+use quorate_dist_state::{
+    Answer, ClientCall, ClientRequest, Failure, LockOp, NodeMessage, Op, WAITS_MAX,
+};
 use quorate_tls::Stream;
 use quorate_wire::{
     ClientGreeting, ClientHello, ClientWelcome, FrameDecoder, FrameError, FrameHeader, FrameKind,
@@ -70,6 +72,8 @@ pub(crate) enum ConnectionState {
 struct Waiting {
     /// The value of `queued_bytes` before this call.
     offset: u64,
+    /// Whether it is a watch or a wait for a lock.
+    waits: bool,
     answer: oneshot::Sender<CallResult>,
     _slots: OwnedSemaphorePermit,
 }
@@ -254,7 +258,7 @@ impl Connection {
             }
         };
         let (answer, answered) = oneshot::channel();
-        let number = match self.queue(request, answer, permit) {
+        let number = match self.queue(request, waits, answer, permit) {
             Ok(number) => number,
             Err(ended) => return ended,
         };
@@ -265,13 +269,26 @@ impl Connection {
             self.calls().waiting.remove(&number);
             self.state_changed.notify_one();
         }
-        ended.map_or_else(|ended| ended, |ended| ended.unwrap_or(CallResult::Lost))
+        match ended.map_or_else(|ended| ended, |ended| ended.unwrap_or(CallResult::Lost)) {
+            CallResult::Answered(Answer::Failed(Failure::Overloaded))
+                if waits && self.open_waits() >= WAITS_MAX =>
+            {
+                let limit = WAITS_MAX as u64;
+                CallResult::Answered(Answer::Failed(Failure::TooManyWaits { limit }))
+            }
+            result => result,
+        }
+    }
+
+    fn open_waits(&self) -> usize {
+        self.calls().waiting.values().filter(|call| call.waits).count()
     }
 
     /// Queues a call for the writer. Returns its number.
     fn queue(
         &self,
         request: impl FnOnce(u64) -> ClientRequest,
+        waits: bool,
         answer: oneshot::Sender<CallResult>,
         slots: OwnedSemaphorePermit,
     ) -> Result<u64, CallResult> {
@@ -283,7 +300,7 @@ impl Connection {
         let number = calls.next;
         let offset = calls.queued_bytes;
         self.queue_frame(&mut calls, &request(number))?;
-        calls.waiting.insert(number, Waiting { offset, answer, _slots: slots });
+        calls.waiting.insert(number, Waiting { offset, waits, answer, _slots: slots });
         Ok(number)
     }
 

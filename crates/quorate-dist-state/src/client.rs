@@ -6,6 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Answer, Command, LockOp, Op, Query, ReadLevel, Request, Seen};
 
+/// How many watches and waits for locks one connection may have open.
+pub const WAITS_MAX: usize = 768;
+
 /// A message from a client to a node, up to version 3 of the protocol. See [`ClientRequest`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ClientMessage {

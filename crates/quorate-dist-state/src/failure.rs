@@ -111,6 +111,16 @@ pub enum Failure {
     /// The external store that holds the state does not offer this.
     #[error("{0}")]
     Unsupported(String),
+    /// The client has as many watches and waits for locks open as a node accepts on one connection. Nodes report this
+    /// as [`Overloaded`](Self::Overloaded), which older clients can read, and the client adds the reason.
+    #[error(
+        "this client has {limit} watches and waits for locks open, which is the limit: drop some, watch a \
+         shorter prefix, or connect another client"
+    )]
+    TooManyWaits {
+        /// The limit.
+        limit: u64,
+    },
 }
 
 impl From<&Failure> for Unanswered {

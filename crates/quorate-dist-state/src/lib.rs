@@ -143,6 +143,8 @@ mod ticket_calls;
 
 pub use answer::{Answer, Found, LockInfo, NotDone};
 pub use applied_commands::CommandOutcome;
+#[doc(hidden)]
+pub use client::WAITS_MAX;
 pub use client::{ClientCall, ClientMessage, ClientRequest, NodeMessage, WaitCall};
 pub use command::{Command, Condition, Expected, KeyWrite, Op, SessionId, Tag};
 pub use commands::{Commands, Committed, Transaction, lock_calls};

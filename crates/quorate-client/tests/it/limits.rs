@@ -6,7 +6,7 @@ use quorate::{
     Answer, ClientCall, ClientMessage, Command, ConsistencyLevel, Expected, Failure, Found,
     LockService, NodeMessage, Op, Query, ReadLevel, Rejection, Reply, Revision, WaitCall,
 };
-use quorate_client::WriteError;
+use quorate_client::{ReadError, WriteError};
 use quorate_core::{ClusterTime, LogId};
 
 use crate::real_nodes::{client, node};
@@ -138,4 +138,21 @@ async fn an_open_client_connection_does_not_delay_shutdown() {
     assert!(connection.receive::<NodeMessage>().await.is_some());
     within_limit(node.shutdown()).await;
     assert_eq!(connection.receive::<NodeMessage>().await, None);
+}
+
+#[tokio::test]
+async fn the_error_and_the_health_summary_name_the_limit_of_watches() {
+    let (node, _data_dir) = node(|config| config).await;
+    let client = client(&node).await;
+    let mut watches = tokio::task::JoinSet::new();
+    for _ in 0..=768 {
+        let mut watch = client.watch_since("quiet", Revision(0));
+        watches.spawn(async move { watch.next().await });
+    }
+    let refused = within_limit(watches.join_next()).await.expect("a watch").expect("no panic");
+    assert_eq!(refused, Err(ReadError::Failed(Failure::TooManyWaits { limit: 768 })));
+    let advice = node.cluster().advice();
+    assert!(advice.iter().any(|advice| advice.contains("768 watches")), "{advice:?}");
+    drop(watches);
+    node.shutdown().await;
 }

@@ -37,12 +37,12 @@ async fn talk(
             let refused = match message {
                 ClientRequest::Ask { number, wait_ms, call: ClientCall::Wait(call) } => {
                     let waiting = wait_for(Arc::clone(inner), call, wait(wait_ms));
-                    begin_wait(responses, &mut waits, (number, bytes), waiting)
+                    begin_wait(inner, responses, &mut waits, (number, bytes), waiting)
                 }
                 ClientRequest::AwaitTurn { number, wait_ms, name, ticket, call } => {
                     let place = QueuePlace { name, ticket, call };
                     let waiting = await_turn(Arc::clone(inner), place, wait(wait_ms));
-                    begin_wait(responses, &mut waits, (number, bytes), waiting)
+                    begin_wait(inner, responses, &mut waits, (number, bytes), waiting)
                 }
                 ClientRequest::Ask { number, wait_ms, call } => {
                     ask(inner, client, responses, (number, bytes), call, wait(wait_ms)).await?
@@ -108,12 +108,13 @@ type Refused = Option<(u64, Failure)>;
 
 /// Runs a request of so many `bytes` that waits for other clients.
 fn begin_wait(
+    inner: &Inner,
     responses: &Arc<Responses>,
     waits: &mut OpenWaits,
     (number, bytes): (u64, usize),
     waiting: impl Future<Output = Answer> + Send + 'static,
 ) -> Refused {
-    if waits.is_full() || !responses.reserve(bytes) {
+    if waits.is_full(inner) || !responses.reserve(bytes) {
         return Some((number, Failure::Overloaded));
     }
     let responses = Arc::clone(responses);

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorate_core::{BootClock, Clock as _, FencingToken, millis};
 use quorate_dist_state::running::{LockQueue as _, QueuePlace, TakeLock, Turn, take_lock_for};
-use quorate_dist_state::{CLAIM, LockOp, Revision, TicketState, Watched};
+use quorate_dist_state::{CLAIM, LockOp, Revision, TicketState, WAITS_MAX, Watched};
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
@@ -25,12 +25,19 @@ pub(super) struct OpenWaits {
 impl OpenWaits {
     /// Whether the client may not begin another wait. Waits that took all its slots would block its other
     /// requests, and so cost it its locks.
-    pub(super) fn is_full(&mut self) -> bool {
+    pub(super) fn is_full(&mut self, inner: &Inner) -> bool {
         while let Some(ended) = self.tasks.try_join_next() {
             // An error means that the runtime ends.
             ended.ok().and_then(|number| self.cancels.remove(&number));
         }
-        self.cancels.len() >= WAITS_MAX
+        let is_full = self.cancels.len() >= WAITS_MAX;
+        if is_full {
+            let text = format!(
+                "a client has reached the limit of {WAITS_MAX} watches and waits for locks"
+            );
+            inner.symptoms.incident("client waits", &text, Duration::from_secs(60));
+        }
+        is_full
     }
 
     /// Runs `wait`, and calls `respond` once: with its result, or early if the request is cancelled.
@@ -172,9 +179,6 @@ const fn newest(changes: &[Watched]) -> Revision {
         _ => Revision::ZERO,
     }
 }
-
-/// How many watches and waits for locks one client may have.
-const WAITS_MAX: usize = 768;
 
 /// How long a client that lost its connection may need to continue at another node.
 const RECONNECT_WITHIN: Duration = Duration::from_secs(2);

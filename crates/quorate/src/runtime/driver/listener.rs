@@ -85,6 +85,11 @@ pub(super) async fn listen(
             }
             TransportEvent::Rejected { from, why } => {
                 tracing::debug!(%from, why, "refused");
+                if why == "client_overloaded" {
+                    let text = "clients are refused because too many are connected: share one `Client` in each \
+                                process, or check the open-file limit";
+                    inner.symptoms.incident("clients", text, WARN_EVERY);
+                }
                 let now = BootClock.now();
                 let Some(cause) = wrong_setting(why) else { continue };
                 inner.symptoms.refusals().note(
