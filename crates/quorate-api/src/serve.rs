@@ -13,16 +13,18 @@ use hyper_util::server::graceful::{GracefulShutdown, Watcher};
 use quorate_tls::ServerTls;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpListener;
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::oneshot;
 use tokio::time::timeout;
 
+use super::connections::{Activity, Connections};
 use super::starting::{self, Started};
+use super::tracked::{TrackedBody, TrackedStream};
 use super::write_timeout::WriteTimeout;
 
 /// Serves the API until `stop`. Then it closes the port, drops `bound`, and completes the open requests.
 ///
-/// Further connections than `connections_max` wait in the kernel's queue. Each accepted connection
-/// uses a file descriptor, which the journal may need for its next segment.
+/// At most `connections_max` connections are served, because each uses a file descriptor that the journal may need for
+/// its next segment. Further ones replace idle connections, or wait in the kernel's queue.
 pub(crate) async fn serve(
     (listener, bound): (TcpListener, oneshot::Sender<()>),
     api: Started,
@@ -30,19 +32,14 @@ pub(crate) async fn serve(
     connections_max: usize,
     stop: impl Future<Output = ()>,
 ) {
-    let room = Arc::new(Semaphore::new(connections_max));
+    let mut connections = Connections::new(connections_max);
     let graceful = GracefulShutdown::new();
-    let next = async || {
-        // The semaphore is never closed.
-        let place = Arc::clone(&room).acquire_owned().await;
-        (place, listener.accept().await)
-    };
     let mut stop = pin!(stop);
     loop {
-        let (place, accepted) = tokio::select! {
+        let accepted = tokio::select! {
             biased;
             () = &mut stop => break,
-            next = next() => next,
+            accepted = listener.accept() => accepted,
         };
         let (stream, from) = match accepted {
             Ok(accepted) => accepted,
@@ -54,22 +51,33 @@ pub(crate) async fn serve(
             }
         };
         quorate_core::descriptors::note(&stream);
+        let place = tokio::select! {
+            biased;
+            () = &mut stop => break,
+            place = connections.admit() => place,
+        };
         // Each answer is written at once, so Nagle's algorithm would only delay it.
         let _ = stream.set_nodelay(true);
         let stream = WriteTimeout::new(stream, PIECE_MAX);
         let (api, tls, watcher) = (api.clone(), tls.clone(), graceful.watcher());
         tokio::spawn(async move {
-            match tls {
-                None => converse(stream, api, watcher).await,
-                Some(tls) => match timeout(HANDSHAKE_MAX, tls.accept(stream)).await {
-                    Ok(Ok(stream)) => converse(stream, api, watcher).await,
+            let activity = place.activity();
+            let served = async {
+                let Some(tls) = tls else { return converse(stream, api, activity, watcher).await };
+                match timeout(HANDSHAKE_MAX, tls.accept(stream)).await {
+                    Ok(Ok(stream)) => converse(stream, api, activity, watcher).await,
                     Ok(Err(error)) => {
                         tracing::debug!(%from, %error, "an API connection without TLS");
                     }
                     Err(_) => {}
-                },
+                }
+            };
+            tokio::select! {
+                // A request that has just arrived keeps the connection open.
+                biased;
+                () = served => {}
+                () = activity.must_close() => {}
             }
-            drop(place);
         });
     }
     drop((listener, bound));
@@ -77,16 +85,22 @@ pub(crate) async fn serve(
 }
 
 /// Answers the requests of one connection.
-async fn converse<S>(stream: S, api: Started, watcher: Watcher)
+async fn converse<S>(stream: S, api: Started, activity: &Arc<Activity>, watcher: Watcher)
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let mut http = http1::Builder::new();
     http.timer(TokioTimer::new()).header_read_timeout(IDLE_MAX);
     let service = service_fn(|request| {
+        activity.requested();
         let api = api.clone();
-        async { Ok::<_, Infallible>(starting::answer(api, request).await) }
+        let activity = Arc::clone(activity);
+        async {
+            let response = starting::answer(api, request).await;
+            Ok::<_, Infallible>(response.map(|body| TrackedBody::new(body, activity)))
+        }
     });
+    let stream = TrackedStream::new(stream, Arc::clone(activity));
     // An error is the client's: it closed the connection or sent invalid HTTP.
     let _ = watcher.watch(http.serve_connection(TokioIo::new(stream), service)).await;
 }

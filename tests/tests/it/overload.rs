@@ -41,6 +41,11 @@ fn silent(address: &str) -> Vec<TcpStream> {
     storm
 }
 
+fn assert_logged(cluster: &Cluster, text: &str) {
+    let logged = wait_until(PATIENCE, || cluster.log(0).contains(text).then_some(()));
+    assert!(logged.is_some(), "{}", cluster.logs());
+}
+
 /// Writes enough data for several new journal segments.
 fn change_segments(wire: &mut RawHttp) {
     let body = json!({ "value": "v".repeat(10_000) }).to_string();
@@ -53,14 +58,65 @@ fn change_segments(wire: &mut RawHttp) {
 #[test]
 fn too_many_api_connections_leave_files_for_the_journal() {
     let (mut cluster, _directory) = with_small_limits();
-    let mut wire = RawHttp::connect(cluster.api_address(0)).expect("the node listens");
-    assert_eq!(wire.call("GET", "/livez", "", b"").expect("an answer").status, 200);
     let storm = silent(cluster.api_address(0));
+    let mut wire = RawHttp::connect(cluster.api_address(0)).expect("the node listens");
     change_segments(&mut wire);
     assert!(cluster.daemon(0).expect("the node was started").is_running(), "{}", cluster.logs());
     drop(storm);
     let mut late = RawHttp::connect(cluster.api_address(0)).expect("the node listens");
     assert_eq!(late.call("GET", "/v1/kv/0", "", b"").expect("an answer").status, 200);
+}
+
+#[test]
+fn idle_api_connections_make_room_and_busy_ones_stay() {
+    let (cluster, _directory) = with_small_limits();
+    let connect = || RawHttp::connect(cluster.api_address(0)).expect("the node listens");
+    let is_live =
+        |wire: &mut RawHttp| wire.call("GET", "/livez", "", b"").map(|it| it.status == 200);
+    let mut watch = connect();
+    watch.ask("GET", "/v1/watch?prefix=k&after=0", "", b"").expect("sent");
+    assert_eq!(watch.receive_head().expect("a response").status, 200);
+    let mut upload = connect();
+    let body = json!({ "value": "v" }).to_string();
+    let head = format!(
+        "PUT /v1/kv/k HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n\
+         Expect: 100-continue\r\nContent-Length: {}\r\n\r\n",
+        body.len()
+    );
+    upload.send(head.as_bytes()).expect("sent");
+    assert_eq!(upload.receive_head().expect("a response").status, 100);
+
+    // The node serves 64 connections.
+    let mut idle = Vec::new();
+    for _ in 0..100 {
+        let mut wire = connect();
+        assert!(is_live(&mut wire).expect("a response"));
+        idle.push(wire);
+    }
+    assert!(is_live(&mut idle[0]).is_err(), "the oldest was closed");
+    assert!(is_live(&mut idle[99]).expect("the newest is open"));
+    upload.send(body.as_bytes()).expect("sent");
+    assert_eq!(upload.receive().expect("a response").status, 200);
+    while !watch.line().expect("the watch is open").starts_with("data:") {}
+    assert_logged(&cluster, "limit of connections");
+}
+
+#[test]
+fn the_health_summary_names_the_limit_of_clients() {
+    let (cluster, _directory) = with_small_limits();
+    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    let connect =
+        || runtime.block_on(quorate_client::Client::connect([cluster.cluster_address(0)]));
+    // The node accepts 8.
+    let clients: Vec<_> = (0..9).map_while(|_| connect().ok()).collect();
+    assert_eq!(clients.len(), 8);
+    let mut wire = RawHttp::connect(cluster.api_address(0)).expect("the node listens");
+    let reported = wait_until(PATIENCE, || {
+        let info = wire.call("GET", "/v1/cluster", "", b"").expect("a response").json();
+        info["summary"].to_string().contains("too many are connected").then_some(())
+    });
+    assert!(reported.is_some(), "{}", cluster.logs());
+    assert_logged(&cluster, "too many are connected");
 }
 
 #[test]

@@ -1,0 +1,164 @@
+//! Limits the number of API connections. At the limit, the one that has been idle longest makes room for a new one, so
+//! that pools of keep-alive connections cannot lock out a liveness probe.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
+use tokio::time::{Instant, timeout};
+
+/// A connection that has been idle for less than this is probably about to send a request.
+const IDLE_MIN: Duration = Duration::from_millis(250);
+
+/// How often a new connection looks for an idle one while it waits.
+const LOOK_EVERY: Duration = Duration::from_millis(50);
+
+const WARN_EVERY: Duration = Duration::from_secs(60);
+
+type Open = Mutex<BTreeMap<u64, Arc<Activity>>>;
+
+/// The open connections of a server.
+pub(super) struct Connections {
+    limit: usize,
+    room: Arc<Semaphore>,
+    open: Arc<Open>,
+    next_id: u64,
+    warned_at: Option<Instant>,
+}
+
+impl Connections {
+    pub(super) fn new(limit: usize) -> Self {
+        let room = Arc::new(Semaphore::new(limit));
+        Self { limit, room, open: Arc::default(), next_id: 0, warned_at: None }
+    }
+
+    /// Makes room for another connection. Waits while all others are in use.
+    pub(super) async fn admit(&mut self) -> Place {
+        let permit = self.make_room().await;
+        let activity = Arc::new(Activity::new());
+        self.next_id += 1;
+        self.open.lock().insert(self.next_id, Arc::clone(&activity));
+        Place { id: self.next_id, activity, open: Arc::clone(&self.open), _permit: permit }
+    }
+
+    async fn make_room(&mut self) -> OwnedSemaphorePermit {
+        if let Ok(permit) = Arc::clone(&self.room).try_acquire_owned() {
+            return permit;
+        }
+        self.warn();
+        loop {
+            self.close_longest_idle();
+            // The semaphore is never closed.
+            if let Ok(Ok(permit)) =
+                timeout(LOOK_EVERY, Arc::clone(&self.room).acquire_owned()).await
+            {
+                return permit;
+            }
+        }
+    }
+
+    fn close_longest_idle(&self) {
+        let open = self.open.lock();
+        let idle = open.values().filter_map(|activity| Some((activity.idle_since()?, activity)));
+        if let Some((since, activity)) = idle.min_by_key(|(since, _)| *since)
+            && since.elapsed() >= IDLE_MIN
+        {
+            activity.close_if_idle();
+        }
+    }
+
+    fn warn(&mut self) {
+        if self.warned_at.is_none_or(|at| at.elapsed() >= WARN_EVERY) {
+            self.warned_at = Some(Instant::now());
+            tracing::warn!(
+                limit = self.limit,
+                "the API has reached its limit of connections, so it closes idle ones, and new ones wait if none is \
+                 idle: use smaller connection pools, or check the open-file limit"
+            );
+        }
+    }
+}
+
+/// The right of a connection to be open. Dropping it makes room for another one.
+pub(super) struct Place {
+    id: u64,
+    activity: Arc<Activity>,
+    open: Arc<Open>,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl Place {
+    pub(super) const fn activity(&self) -> &Arc<Activity> {
+        &self.activity
+    }
+}
+
+impl Drop for Place {
+    fn drop(&mut self) {
+        self.open.lock().remove(&self.id);
+    }
+}
+
+/// What a connection is doing.
+pub(super) struct Activity {
+    phase: Mutex<Phase>,
+    closing: Notify,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    /// No complete request head has arrived since this moment.
+    Idle(Instant),
+    /// Idle, and chosen to make room.
+    Closing,
+    Responding,
+    /// The response is complete, but part of it may still be in a buffer.
+    Flushing,
+}
+
+impl Activity {
+    fn new() -> Self {
+        Self { phase: Mutex::new(Phase::Idle(Instant::now())), closing: Notify::new() }
+    }
+
+    /// A request has arrived. That saves a connection which was about to be closed.
+    pub(super) fn requested(&self) {
+        *self.phase.lock() = Phase::Responding;
+    }
+
+    pub(super) fn responded(&self) {
+        *self.phase.lock() = Phase::Flushing;
+    }
+
+    pub(super) fn flushed(&self) {
+        let mut phase = self.phase.lock();
+        if *phase == Phase::Flushing {
+            *phase = Phase::Idle(Instant::now());
+        }
+    }
+
+    /// Returns when the connection must be closed. Poll it in the task that serves the connection, so that no request
+    /// can begin before the connection is dropped.
+    pub(super) async fn must_close(&self) {
+        while *self.phase.lock() != Phase::Closing {
+            self.closing.notified().await;
+        }
+    }
+
+    fn idle_since(&self) -> Option<Instant> {
+        match *self.phase.lock() {
+            Phase::Idle(since) => Some(since),
+            Phase::Closing | Phase::Responding | Phase::Flushing => None,
+        }
+    }
+
+    fn close_if_idle(&self) {
+        let mut phase = self.phase.lock();
+        if matches!(*phase, Phase::Idle(_)) {
+            *phase = Phase::Closing;
+            self.closing.notify_one();
+        }
+    }
+}
