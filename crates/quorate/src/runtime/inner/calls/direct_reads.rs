@@ -2,16 +2,17 @@
 //!
 //! The node's loop publishes a view of its state after each step, and withdraws it before the next. A read of the view is
 //! therefore the same as a request that the loop handles at that moment. And since nobody shares the state while it
-//! changes, writes don't have to copy any of it.
+//! changes, writes don't have to copy any of it. The loop never waits for a reader, whose thread may be descheduled.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use parking_lot::{Mutex, RwLock};
+use parking_lot::Mutex;
 use quorate_core::Clock as _;
 use quorate_dist_state::Query;
 use quorate_machine::internal::ReadView;
+use quorate_tokio::driver::ViewSlots;
 use quorate_tokio::{BootClock, Ended};
 
 use super::{Caller, Calls};
@@ -19,11 +20,14 @@ use crate::{Answer, Found, NodeInput, NodeMachine, ReadLevel, Request, RequestId
 
 #[derive(Debug, Default)]
 pub(crate) struct DirectReads {
-    view: RwLock<Option<ReadView>>,
+    view: ViewSlots<ReadView>,
     /// Only a hint. A follower is often behind the leader's revision, so it forwards whole reads instead.
     leads: AtomicBool,
-    /// The request for a read index that the loop has not taken yet. Any read that has begun by now can share it.
-    next_round: Mutex<Option<Arc<Round>>>,
+    /// How many steps the loop has begun.
+    steps: AtomicU64,
+    /// The newest request for a read index, and `steps` at its creation. Until the next step the loop has not taken it,
+    /// so any read that has begun by then can share it.
+    next_round: Mutex<Option<(u64, Arc<Round>)>>,
 }
 
 /// A revision that includes every write acknowledged before the round; `None` if the round has failed.
@@ -32,18 +36,20 @@ type Round = Ended<Option<Revision>>;
 impl DirectReads {
     /// Must be called before the machine changes.
     pub(crate) fn withdraw(&self) {
-        *self.view.write() = None;
-        *self.next_round.lock() = None;
+        self.view.withdraw();
+        self.steps.fetch_add(1, Ordering::SeqCst);
     }
 
     pub(crate) fn publish(&self, machine: &NodeMachine) {
         let view = machine.read_view();
         self.leads.store(view.is_some() && machine.replicator().is_leading(), Ordering::Relaxed);
-        *self.view.write() = view;
+        if let Some(view) = view {
+            self.view.publish(view);
+        }
     }
 
     fn read(&self, query: &Query, level: ReadLevel) -> Option<(Found, Revision)> {
-        self.view.try_read()?.as_ref()?.read(query, level, || BootClock.now())
+        self.view.read(|view| view.read(query, level, || BootClock.now()))?
     }
 }
 
@@ -82,11 +88,15 @@ impl Calls {
 
     fn round(&self, wait: Duration) -> Arc<Round> {
         let mut next = self.direct.next_round.lock();
-        let is_open = |round: &&Arc<Round>| !round.is_set();
-        if let Some(round) = next.as_ref().filter(is_open) {
+        let steps = self.direct.steps.load(Ordering::SeqCst);
+        if let Some((created_at, round)) = &*next
+            && *created_at == steps
+            && !round.is_set()
+        {
             return round.clone();
         }
-        let round = next.insert(Arc::default()).clone();
+        let round = Arc::<Round>::default();
+        *next = Some((steps, round.clone()));
         drop(next);
         let (id, deadline) = (RequestId(self.number()), BootClock.now() + wait);
         self.callers.lock().insert(id, Caller::Round(RoundReply(round.clone())));
