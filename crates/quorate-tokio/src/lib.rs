@@ -95,6 +95,7 @@ mod state_dir;
 mod stop_signals;
 mod storage;
 mod transport;
+mod view_slots;
 
 /// The sockets that the transport uses.
 mod net {
@@ -138,3 +139,5 @@ pub use transport::{
 };
 #[doc(hidden)]
 pub use transport::{Joinable, QueryError, QueryResponse};
+#[doc(hidden)]
+pub use view_slots::ViewSlots;

@@ -2,13 +2,11 @@
 //! public API.
 
 mod main_loop;
-mod view_slots;
 mod waiting;
 
 use quorate_core::{BootEpoch, ClusterId, DiskId, Identity, LeaseTiming, NodeId, entropy};
 
 pub use main_loop::{EndGuard, MainLoop, StopHandle};
-pub use view_slots::ViewSlots;
 pub use waiting::{Listeners, Requests};
 
 /// The identity of the node `me` for this start. `known` is the identity in its journal.

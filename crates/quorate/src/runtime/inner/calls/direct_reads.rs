@@ -12,8 +12,7 @@ use parking_lot::Mutex;
 use quorate_core::Clock as _;
 use quorate_dist_state::Query;
 use quorate_machine::internal::ReadView;
-use quorate_tokio::driver::ViewSlots;
-use quorate_tokio::{BootClock, Ended};
+use quorate_tokio::{BootClock, Ended, ViewSlots};
 
 use super::{Caller, Calls};
 use crate::{Answer, Found, NodeInput, NodeMachine, ReadLevel, Request, RequestId, Revision};
