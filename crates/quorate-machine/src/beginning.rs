@@ -129,19 +129,11 @@ impl Beginning {
             // Only a leader begins a state machine.
             return Err(Failure::Rejected(Rejection::NoStateMachine));
         };
-        let other = |theirs: &str, ours: &str| {
-            let other =
-                OtherStateMachine { theirs: theirs.to_owned(), ours: Some(ours.to_owned()) };
-            Err(Failure::OtherStateMachine(other))
-        };
         let begun = raft.applier().store().state_machine();
         if let Some(begun) = begun.filter(|begun| begun.name() != name) {
-            return other(begun.name(), name);
+            return Err(other_state_machine(begun.name(), name));
         }
-        let is_member = !raft.configuration().is_empty();
-        if let Some(conflict) = self.others.values().next().filter(|_| !is_member) {
-            return other(&conflict.theirs, &conflict.ours);
-        }
+        self.can_join(raft)?;
         // An older release cannot read the request, so it would never answer.
         let leader = raft.leader().filter(|leader| *leader != raft.me() && begun.is_none());
         if let Some(leader) = leader
@@ -156,6 +148,16 @@ impl Beginning {
             Ok(())
         } else {
             Err(Failure::StateMachineMissing { members: vec![raft.me().clone()] })
+        }
+    }
+
+    /// Fails if this node is in no cluster, and its state machine keeps it out of the one that it has found.
+    pub(crate) fn can_join(&self, raft: &RaftReplica) -> Result<(), Failure> {
+        match self.others.values().next() {
+            Some(conflict) if raft.configuration().is_empty() => {
+                Err(other_state_machine(&conflict.theirs, &conflict.ours))
+            }
+            _ => Ok(()),
         }
     }
 
@@ -183,6 +185,12 @@ impl Beginning {
     pub(crate) fn conflict(&self) -> Option<NodeEvent> {
         self.others.first_key_value().map(|(peer, conflict)| conflict.event(peer))
     }
+}
+
+/// An empty `ours` stands for no state machine.
+fn other_state_machine(theirs: &str, ours: &str) -> Failure {
+    let ours = (!ours.is_empty()).then(|| ours.to_owned());
+    Failure::OtherStateMachine(OtherStateMachine { theirs: theirs.to_owned(), ours })
 }
 
 /// The state machines of a peer and of this node, which cannot be in one cluster.

@@ -321,6 +321,10 @@ impl Requests {
         }
         match command.op.state_machine_op() {
             Some(op) => self.beginning.may_run(op, turn.raft, turn.peers),
+            // The first command opens a session, and should fail for the same reason as later ones.
+            None if matches!(command.op, Op::OpenSession { .. }) => {
+                self.beginning.can_join(turn.raft)
+            }
             None => Ok(()),
         }
     }
