@@ -105,8 +105,10 @@ fn idle_api_connections_make_room_and_busy_ones_stay() {
 fn the_health_summary_names_the_limit_of_clients() {
     let (cluster, _directory) = with_small_limits();
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
-    let connect =
-        || runtime.block_on(quorate_client::Client::connect([cluster.cluster_address(0)]));
+    let connect = || {
+        let builder = quorate_client::Client::builder().cluster_name("test");
+        runtime.block_on(builder.connect([cluster.cluster_address(0)]))
+    };
     // The node accepts 8.
     let clients: Vec<_> = (0..9).map_while(|_| connect().ok()).collect();
     assert_eq!(clients.len(), 8);
