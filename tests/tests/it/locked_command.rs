@@ -178,7 +178,8 @@ fn a_signal_to_all_processes_reaches_a_command_once() {
         send("TERM", &descendants(supervisor)[..1]);
         let is_told = || locked.log().contains("told").then_some(());
         assert!(wait_until(PATIENCE, is_told).is_some(), "{}", locked.log());
-        send("TERM", &[locked.pid(), supervisor]);
+        // The holder passes its signal on after 50 ms, and `kill` may stall for longer between two processes.
+        send("TERM", &[supervisor, locked.pid()]);
         fs::write(&sent, "").expect("a file");
         let ended = locked.wait_exit(PATIENCE).and_then(|status| status.code());
         assert_eq!((ended, locked.log().matches("told").count()), (Some(7), 1), "{}", locked.log());
