@@ -23,8 +23,8 @@ mod merged;
 mod node;
 mod outside_failover;
 mod promises;
-#[cfg(feature = "cluster")]
 mod reads_in_the_loop;
+#[cfg(feature = "cluster")]
 mod replicas;
 mod runner;
 mod scene;
