@@ -20,6 +20,8 @@ pub struct Report {
     leaderless_for: Option<Duration>,
     last_log: LogId,
     is_leaving: bool,
+    /// Whether the node is about to create a cluster, or has created one.
+    is_creator: bool,
 }
 
 impl Report {
@@ -30,14 +32,26 @@ impl Report {
             leaderless_for: status.leader.is_none().then_some(leaderless_for),
             last_log: status.tip,
             is_leaving: status.neighbours.get(&status.node).is_some_and(|me| is_leaving(&me.tags)),
+            is_creator: false,
         }
+    }
+
+    /// Sets whether the node is about to create a cluster, or has created one.
+    #[must_use]
+    pub const fn of_creator(self, is_creator: bool) -> Self {
+        Self { is_creator, ..self }
     }
 
     /// The report of an older release, which only gossips its last log ID once it is ready for a recovery.
     fn from_gossip(status: &NodeStatus, node: &NodeId) -> Option<Self> {
         let tags = &status.neighbours.get(node)?.tags;
         let last_log = remedy::last_log(tags)?;
-        Some(Self { leaderless_for: Some(LEADERLESS_MIN), last_log, is_leaving: is_leaving(tags) })
+        Some(Self {
+            leaderless_for: Some(LEADERLESS_MIN),
+            last_log,
+            is_leaving: is_leaving(tags),
+            is_creator: false,
+        })
     }
 }
 
@@ -153,6 +167,16 @@ impl Survey {
     #[must_use]
     pub fn node_with_data(&self) -> Option<&NodeId> {
         self.in_a_cluster().map(|response| &response.node).next().or(self.restarting.as_ref())
+    }
+
+    /// Of the other nodes that are creating a cluster, the one with the lowest name.
+    #[must_use]
+    pub fn other_creator(&self) -> Option<&NodeId> {
+        if mutant!("inits-ignore-each-other") {
+            return None;
+        }
+        let is_creator = |response: &&Response| response.report.is_some_and(|it| it.is_creator);
+        self.responses.iter().filter(is_creator).map(|response| &response.node).min()
     }
 
     /// The responses of the nodes that belong to a cluster.

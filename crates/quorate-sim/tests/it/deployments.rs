@@ -341,6 +341,59 @@ fn of_several_inits_at_once_a_registry_admits_one() {
     }
 }
 
+/// How many clusters three pods create if they call `init` `gap_ms` after one another.
+fn clusters_after_inits(gap_ms: u64, registry: Option<Registry<MemoryLocks>>) -> usize {
+    let notes = play((gap_ms, 5), &[], move |me| {
+        let registry = registry.clone();
+        async move {
+            let mut builder = on_new_disk(pod(&me, "pod", 7001).seeds(seeds(7001)))?;
+            if let Some(registry) = registry {
+                registry.may_create(DiskId(1)).await?;
+                builder = builder.peers(registry);
+            }
+            let node = builder.start().await?;
+            // A lower and a higher name follow the first caller.
+            at(2_000 + gap_ms * [1, 0, 2][me.index()]).await;
+            if node.init().await.is_ok() {
+                note(&me, "created");
+            }
+            Ok(())
+        }
+    });
+    notes.all("created").len()
+}
+
+#[test]
+fn inits_on_all_pods_create_one_cluster_however_they_overlap() {
+    for gap_ms in (0..24).step_by(3) {
+        assert_eq!(clusters_after_inits(gap_ms, None), 1, "{gap_ms} ms apart");
+        assert_eq!(clusters_after_inits(gap_ms, Some(registry())), 1, "{gap_ms} ms apart");
+    }
+    choose_mutant(Some("inits-ignore-each-other"));
+    let clusters = clusters_after_inits(0, None);
+    choose_mutant(None);
+    assert!(clusters > 1, "the seeded bug was not found");
+}
+
+#[test]
+fn init_is_refused_while_no_seed_resolves() {
+    let scene = || {
+        play((1, 10), &[], |me| async move {
+            // On an IPv4 node this fails to resolve, and needs no name server for that.
+            let node =
+                on_new_disk(pod(&me, "pod", 7001).seeds(["[fd00::1]:7001"]))?.start().await?;
+            at(3_000).await;
+            let advice = advice(&node).await;
+            if matches!(node.init().await, Err(InitError::InDoubt(_))) {
+                assert!(advice.contains("cluster.seeds") && !advice.contains("init"), "{advice}");
+                note(&me, "refused");
+            }
+            Ok(())
+        })
+    };
+    check(scene, "refused", "unresolved-seeds-count-as-silent");
+}
+
 #[test]
 fn a_cancelled_init_still_creates_the_cluster_that_it_has_recorded() {
     let registry = registry();

@@ -11,7 +11,7 @@ use quorate_tokio::Joinable;
 use tokio::time::sleep;
 
 use crate::runtime::handles::creation::{create, first_state, new_cluster_id};
-use crate::runtime::handles::survey::{ask_source, query, refresh_contacts, resolve, survey};
+use crate::runtime::handles::survey::{ask_source, query, refresh_contacts, resolve_seeds, survey};
 use crate::runtime::inner::Inner;
 use crate::{Config, NodeInput};
 
@@ -81,7 +81,7 @@ impl Poller<'_> {
         };
         let cluster = self.inner.published.status().cluster;
         if cluster.is_none() {
-            self.restrict_joining(record.as_ref().ok().copied()).await;
+            self.restrict_joining(record.as_ref().ok().copied()).await?;
         }
         // After a failure, the last addresses are better than none.
         let contacts = Input::contacts(self.inner.discovery.contacts());
@@ -94,30 +94,34 @@ impl Poller<'_> {
     }
 
     /// Decides which cluster this empty node may join. `record` is `None` if the source has failed.
-    async fn restrict_joining(&self, record: Option<ClusterRecord>) {
+    async fn restrict_joining(&self, record: Option<ClusterRecord>) -> Result<(), String> {
         let transport = self.inner.network.transport();
         let joinable = match record {
             _ if mutant!("joins-any-cluster") => Joinable::Any,
             Some(ClusterRecord::NotKept) => Joinable::Any,
             Some(ClusterRecord::Cluster(cluster)) => Joinable::Only(cluster),
             // An older release records no ID, so its nodes have to tell.
-            Some(ClusterRecord::Claimed) => self.cluster_at(self.inner.discovery.contacts()).await,
-            Some(ClusterRecord::Vacant) => self.cluster_at(Vec::new()).await,
-            None if transport.joinable() == Joinable::Nothing => self.cluster_at(Vec::new()).await,
-            None => return,
+            Some(ClusterRecord::Claimed) => {
+                self.cluster_at(self.inner.discovery.contacts()).await?
+            }
+            Some(ClusterRecord::Vacant) => self.cluster_at(Vec::new()).await?,
+            None if transport.joinable() == Joinable::Nothing => {
+                self.cluster_at(Vec::new()).await?
+            }
+            None => return Ok(()),
         };
         transport.set_joinable(joinable);
+        Ok(())
     }
 
     /// The cluster of the nodes at the seeds and at `addresses`, if they agree.
-    async fn cluster_at(&self, mut addresses: Vec<SocketAddr>) -> Joinable {
-        let seeds = self.inner.config.cluster.seeds.iter().cloned();
-        addresses.extend(resolve(self.inner, seeds).await.addresses);
-        let responses = query(self.inner, addresses).await.unwrap_or_default();
+    async fn cluster_at(&self, mut addresses: Vec<SocketAddr>) -> Result<Joinable, String> {
+        addresses.extend(resolve_seeds(self.inner).await.addresses);
+        let responses = query(self.inner, addresses).await?;
         let mut clusters = responses.iter().filter_map(|response| response.cluster);
         match clusters.next() {
-            Some(first) if clusters.all(|other| other == first) => Joinable::Only(first),
-            _ => Joinable::Nothing,
+            Some(first) if clusters.all(|other| other == first) => Ok(Joinable::Only(first)),
+            _ => Ok(Joinable::Nothing),
         }
     }
 
@@ -187,11 +191,12 @@ impl Poller<'_> {
         }
         let cluster = self.new_cluster;
         let state = first_state(self.inner, cluster, None).await.map_err(|it| it.to_string())?;
+        let intent = self.inner.discovery.announce_creation();
         let is_chosen = match record {
             ClusterRecord::NotKept => self.may_create().await?,
             _ => ask_source(self.source.record_cluster(record, cluster)).await?,
         };
-        if is_chosen && let Err(error) = create(self.inner, cluster, state).await {
+        if is_chosen && let Err(error) = create(self.inner, intent, cluster, state).await {
             tracing::warn!(%error, "could not create the cluster");
         }
         Ok(())
@@ -199,8 +204,7 @@ impl Poller<'_> {
 
     /// The reason to doubt that this is a new installation, with its fix.
     async fn obstacle(&self) -> Result<Option<String>, String> {
-        let seeds = self.inner.config.cluster.seeds.iter().cloned();
-        if let Some(failure) = resolve(self.inner, seeds).await.failure {
+        if let Some(failure) = resolve_seeds(self.inner).await.failure {
             return Ok(Some(format!(
                 "This node creates no cluster while it cannot query all seeds: {failure}."
             )));

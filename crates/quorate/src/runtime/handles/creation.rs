@@ -10,7 +10,7 @@ use tokio::time::sleep;
 use super::node::Node;
 use super::survey::{ask_source, refresh_contacts, survey};
 use crate::offline::Backup;
-use crate::runtime::inner::Inner;
+use crate::runtime::inner::{CreationIntent, Inner};
 
 /// Why [`Node::init`] created no cluster.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -97,17 +97,34 @@ async fn init(inner: Arc<Inner>, backup: Option<Backup>) -> Result<ClusterId, In
         None => ClusterRecord::NotKept,
     };
     refresh_contacts(&inner).await.map_err(failing)?;
-    let survey = survey(&inner).await.map_err(InitError::InDoubt)?;
-    if let Some(node) = survey.node_with_data() {
-        return Err(InitError::Exists(node.clone()));
-    }
+    let intent = become_creator(&inner).await?;
     if let Some(source) = inner.discovery.source()
         && record != ClusterRecord::NotKept
         && !ask_source(source.record_cluster(record, cluster)).await.map_err(failing)?
     {
         return Err(InitError::InDoubt("another node has just changed the registry".to_owned()));
     }
-    create(&inner, cluster, state).await
+    create(&inner, intent, cluster, state).await
+}
+
+/// Makes sure that no known node has a cluster, or is creating one.
+///
+/// Each node announces its intent before it surveys, so of two concurrent calls at least one sees the other. The node
+/// with the higher name then gives up, and the one with the lower name waits to see whether it does.
+async fn become_creator(inner: &Arc<Inner>) -> Result<CreationIntent<'_>, InitError> {
+    let intent = inner.discovery.announce_creation();
+    let end = BootClock.now() + OTHER_CREATOR_MAX;
+    loop {
+        let survey = survey(inner).await.map_err(InitError::InDoubt)?;
+        if let Some(node) = survey.node_with_data() {
+            return Err(InitError::Exists(node.clone()));
+        }
+        let Some(other) = survey.other_creator() else { return Ok(intent) };
+        if *other < inner.me || BootClock.now() >= end {
+            return Err(InitError::InDoubt(format!("{other} is creating one right now")));
+        }
+        sleep(Duration::from_millis(100)).await;
+    }
 }
 
 pub(crate) fn new_cluster_id() -> ClusterId {
@@ -136,9 +153,11 @@ pub(crate) async fn first_state(
 /// Makes this node create `cluster`, and waits until it leads. The caller has checked that no other cluster exists.
 pub(crate) async fn create(
     inner: &Inner,
+    intent: CreationIntent<'_>,
     cluster: ClusterId,
     state: FirstState,
 ) -> Result<ClusterId, InitError> {
+    intent.keep();
     inner.send(state.into()).await;
     let end = BootClock.now() + CREATE_MAX;
     while BootClock.now() < end && !inner.stop.ended().is_set() {
@@ -151,6 +170,9 @@ pub(crate) async fn create(
     }
     Err(InitError::Unknown)
 }
+
+/// How long `init` waits for another node to create its cluster or give up.
+const OTHER_CREATOR_MAX: Duration = Duration::from_secs(10);
 
 /// Enough to write the largest state to a slow disk.
 const CREATE_MAX: Duration = Duration::from_secs(60);

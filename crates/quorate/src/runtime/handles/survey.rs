@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{BootClock, Clock as _, ClusterId, Unanswered};
+use quorate_core::{BootClock, Clock as _, ClusterId, Unanswered, mutant};
 use quorate_machine::internal::{Report, Response, Survey};
 use quorate_tokio::Resolver;
 use tokio::task::JoinSet;
@@ -20,7 +20,8 @@ pub(crate) fn respond(inner: &Arc<Inner>) {
     inner.network.transport().report_with(move || {
         let Some(inner) = weak.upgrade() else { return Bytes::new() };
         let leaderless_for = inner.published.leaderless_for(BootClock.now());
-        let report = Report::new(&inner.published.status(), leaderless_for);
+        let report = Report::new(&inner.published.status(), leaderless_for)
+            .of_creator(inner.discovery.is_creator());
         quorate_wire::encode(&report).map(Bytes::from).unwrap_or_default()
     });
 }
@@ -32,10 +33,15 @@ pub(crate) async fn survey(inner: &Arc<Inner>) -> Result<Survey, String> {
     let status = inner.published.status();
     let members = status.configuration.members.values().map(|member| &member.address);
     let neighbours = status.neighbours.values().map(|peer| &peer.address);
-    let names: BTreeSet<&String> =
-        inner.config.cluster.seeds.iter().chain(members).chain(neighbours).collect();
+    let names: BTreeSet<&String> = members.chain(neighbours).collect();
     let mut addresses = resolve(inner, names.into_iter().cloned()).await.addresses;
     addresses.extend(inner.discovery.contacts());
+    match resolve_seeds(inner).await.at_least_one() {
+        Ok(seeds) => addresses.extend(seeds),
+        // A member knows its cluster without the seeds, whose names may have vanished with their nodes.
+        Err(_) if status.cluster.is_some() || mutant!("unresolved-seeds-count-as-silent") => {}
+        Err(why) => return Err(format!("no name in `cluster.seeds` resolves: {why}")),
+    }
     let responses = query(inner, addresses).await?;
 
     let now = BootClock.now();
@@ -75,14 +81,9 @@ async fn query_one(inner: Arc<Inner>, address: SocketAddr) -> Result<Option<Resp
 pub(crate) async fn refresh_contacts(inner: &Inner) -> Result<(), String> {
     let Some(source) = inner.discovery.source() else { return Ok(()) };
     let names = ask_source(source.peers(&inner.me, inner.discovery.address())).await?;
-    match resolve(inner, names.into_iter().take(NAMES_MAX)).await {
-        // A registry may still list the names of retired nodes, so one good name is enough.
-        Resolved { addresses, failure: Some(failure) } if addresses.is_empty() => Err(failure),
-        Resolved { addresses, .. } => {
-            inner.discovery.set_contacts(addresses);
-            Ok(())
-        }
-    }
+    let contacts = resolve(inner, names.into_iter().take(NAMES_MAX)).await.at_least_one()?;
+    inner.discovery.set_contacts(contacts);
+    Ok(())
 }
 
 /// Waits for a call of the peer source, within a time limit.
@@ -103,15 +104,28 @@ pub(crate) struct Resolved {
     pub(crate) failure: Option<String>,
 }
 
-pub(crate) async fn resolve(inner: &Inner, names: impl Iterator<Item = String>) -> Resolved {
-    let resolver = Resolver::new(inner.network.transport().local_addr());
+impl Resolved {
+    /// The addresses, unless every lookup has failed. A list may still have the names of retired nodes.
+    fn at_least_one(self) -> Result<Vec<SocketAddr>, String> {
+        match self.failure {
+            Some(failure) if self.addresses.is_empty() => Err(failure),
+            _ => Ok(self.addresses),
+        }
+    }
+}
+
+pub(crate) async fn resolve_seeds(inner: &Inner) -> Resolved {
+    resolve(inner, inner.config.cluster.seeds.iter().cloned()).await
+}
+
+async fn resolve(inner: &Inner, names: impl Iterator<Item = String>) -> Resolved {
     let names: Vec<String> = names.filter(|name| !name.is_empty()).collect();
     let mut resolved = Resolved::default();
-    for batch in names.chunks(Resolver::LOOKUPS_MAX) {
+    for batch in names.chunks(LOOKUPS_MAX) {
         let mut lookups = JoinSet::new();
         for name in batch {
             let name = name.clone();
-            let resolver = resolver.clone();
+            let resolver = inner.discovery.resolver().clone();
             lookups.spawn(async move {
                 resolver.resolve(&name).await.map_err(|error| format!("`{name}`: {error}"))
             });
@@ -128,5 +142,7 @@ pub(crate) async fn resolve(inner: &Inner, names: impl Iterator<Item = String>) 
 
 /// How many queries are open at a time.
 const QUERIES_MAX: usize = 64;
+/// How many lookups one task runs at a time. Discovery, the health summary and a command share the resolver.
+const LOOKUPS_MAX: usize = Resolver::LOOKUPS_MAX / 4;
 const NAMES_MAX: usize = 128;
 const SOURCE_MAX: Duration = Duration::from_secs(10);

@@ -2,10 +2,12 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
 use quorate_core::{DiskId, PeerSource};
 use quorate_machine::internal::Survey;
+use quorate_tokio::Resolver;
 
 /// The state that peer discovery, `init`, a recovery and the health summary share.
 pub(crate) struct Discovery {
@@ -13,6 +15,8 @@ pub(crate) struct Discovery {
     /// Where other nodes reach this one.
     address: String,
     disk: DiskId,
+    /// All lookups share it, so that a dead name server blocks only a bounded number of threads.
+    resolver: Resolver,
     /// The addresses that the source has returned last.
     contacts: Mutex<Vec<SocketAddr>>,
     /// The newest survey, while an ephemeral node has no leader.
@@ -20,18 +24,44 @@ pub(crate) struct Discovery {
     /// Why a new registry doesn't let this node create a cluster yet.
     obstacle: Mutex<Option<String>>,
     creating: tokio::sync::Mutex<()>,
+    /// The number of [`CreationIntent`]s that have not been withdrawn.
+    intents: AtomicUsize,
+}
+
+/// Tells the surveys of other nodes that this one is about to create a cluster. Dropping it withdraws the intent.
+#[must_use]
+pub(crate) struct CreationIntent<'a>(&'a AtomicUsize);
+
+impl CreationIntent<'_> {
+    /// Makes the intent permanent, because the creation can no longer be stopped.
+    pub(crate) const fn keep(self) {
+        std::mem::forget(self);
+    }
+}
+
+impl Drop for CreationIntent<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::SeqCst);
+    }
 }
 
 impl Discovery {
-    pub(crate) fn new(source: Option<Box<dyn PeerSource>>, address: String, disk: DiskId) -> Self {
+    pub(crate) fn new(
+        source: Option<Box<dyn PeerSource>>,
+        address: String,
+        disk: DiskId,
+        resolver: Resolver,
+    ) -> Self {
         Self {
             source,
             address,
             disk,
+            resolver,
             contacts: Mutex::default(),
             survey: Mutex::default(),
             obstacle: Mutex::default(),
             creating: tokio::sync::Mutex::default(),
+            intents: AtomicUsize::new(0),
         }
     }
 
@@ -45,6 +75,10 @@ impl Discovery {
 
     pub(crate) const fn disk(&self) -> DiskId {
         self.disk
+    }
+
+    pub(crate) const fn resolver(&self) -> &Resolver {
+        &self.resolver
     }
 
     pub(crate) fn contacts(&self) -> Vec<SocketAddr> {
@@ -75,5 +109,14 @@ impl Discovery {
     /// creates another.
     pub(crate) async fn lock_creation(&self) -> tokio::sync::MutexGuard<'_, ()> {
         self.creating.lock().await
+    }
+
+    pub(crate) fn announce_creation(&self) -> CreationIntent<'_> {
+        self.intents.fetch_add(1, Ordering::SeqCst);
+        CreationIntent(&self.intents)
+    }
+
+    pub(crate) fn is_creator(&self) -> bool {
+        self.intents.load(Ordering::SeqCst) > 0
     }
 }

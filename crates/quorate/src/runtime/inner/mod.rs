@@ -24,7 +24,7 @@ use crate::{Config, NodeInput};
 
 pub(crate) use self::calls::{Caller, Calls, Number, OwnCalls, Ready, Responses};
 pub use self::calls::{OperationKindStats, OperationStats};
-pub(crate) use self::discovery::Discovery;
+pub(crate) use self::discovery::{CreationIntent, Discovery};
 pub(crate) use self::health::NodeHealth;
 pub use self::keyring::{KeyStatus, Keyring, KeyringError};
 #[cfg(feature = "multi-master")]
