@@ -1,6 +1,6 @@
 //! Which state machine a node must run to be in a cluster. One rule decides who may join and what is reported.
 
-use quorate_core::{Instant, MemberKind};
+use quorate_core::{Instant, MemberKind, mutant};
 use quorate_membership::MemberView;
 
 use crate::NamedStateMachine;
@@ -53,7 +53,7 @@ impl<'a> Requirement<'a> {
             None if self.allows_none => None,
             Some(name) if name == self.name => {
                 let supported = version_of(node);
-                (supported < self.version).then(|| Mismatch {
+                (supported < self.version && !mutant!("older-program-joins")).then(|| Mismatch {
                     required: versioned(self.version),
                     offered: versioned(supported),
                 })
@@ -69,5 +69,5 @@ impl<'a> Requirement<'a> {
 /// Publishes the active version, so that an older program can tell why it cannot join.
 pub(crate) fn publish_active_version(now: Instant, raft: &RaftReplica, peers: &mut Peers) {
     let active = raft.applier().active_version().filter(|active| *active > 1);
-    peers.keep_tag(now, ACTIVE_TAG, active.map(|active| active.to_string()).as_deref());
+    peers.set_tag(now, ACTIVE_TAG, active.map(|active| active.to_string()).as_deref());
 }

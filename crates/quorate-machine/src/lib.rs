@@ -77,6 +77,7 @@ mod levels;
 mod members;
 mod message;
 mod node;
+mod own_tags;
 mod peers;
 mod pending;
 mod raft;

@@ -10,6 +10,7 @@ use quorate_core::{
 use quorate_election::{Candidate, Discovery};
 use quorate_membership::{self as membership, HealthDigest, MemberView, Membership, State, Tags};
 
+use crate::own_tags::OwnTags;
 use crate::raft::RaftReplica;
 use crate::{Effect, GossipStatus, MemberChanges, NodeEvent, PeerStatus, is_ephemeral};
 
@@ -40,7 +41,7 @@ pub(crate) fn name_of<'a>(member: &MemberView<'a>) -> Option<&'a str> {
 pub(crate) struct Peers {
     membership: Membership,
     outputs: Outbox<membership::Output>,
-    tags: Tags,
+    tags: OwnTags,
     /// The peers that the driver keeps a stream to, with their addresses.
     streams: BTreeMap<NodeId, String>,
     /// Whether there is a stream to a peer, and since when.
@@ -65,7 +66,7 @@ impl Peers {
         Self {
             membership,
             outputs: Outbox::new(),
-            tags,
+            tags: OwnTags::new(tags),
             streams: BTreeMap::new(),
             stream_since: BTreeMap::new(),
             revived: BTreeSet::new(),
@@ -183,33 +184,38 @@ impl Peers {
 
     /// Publishes the health of this node by gossip.
     pub(crate) fn set_health(&mut self, now: Instant, health: HealthDigest) {
-        if self.tags.health != health {
+        if self.tags.essential().health != health {
             self.set_tags(now, |tags| tags.health = health);
         }
     }
 
-    /// Publishes a tag by gossip, or removes it. Without room for it nothing changes.
-    pub(crate) fn set_tag(&mut self, now: Instant, name: String, value: Option<String>) {
-        let mut tags = self.tags.clone();
-        match value {
-            Some(value) => tags.extra.insert(name, value),
-            None => tags.extra.remove(&name),
-        };
-        if tags.validate().is_ok() {
-            self.set_tags(now, |old| *old = tags);
-        }
+    /// Sets or removes a tag of the driver. It is published whenever there is room for it.
+    pub(crate) fn set_optional_tag(&mut self, now: Instant, name: String, value: Option<String>) {
+        self.tags.set_optional(name, value);
+        self.publish_tags(now);
     }
 
-    /// Like [`set_tag`](Self::set_tag), but does nothing if the tag has this value already.
-    pub(crate) fn keep_tag(&mut self, now: Instant, name: &str, value: Option<&str>) {
-        if self.tags.extra.get(name).map(String::as_str) != value {
-            self.set_tag(now, name.to_owned(), value.map(str::to_owned));
+    /// Sets or removes a tag that other nodes act on. If room is short, it displaces optional tags.
+    pub(crate) fn set_tag(&mut self, now: Instant, name: &str, value: Option<&str>) {
+        if self.tags.essential().extra.get(name).map(String::as_str) == value {
+            return;
         }
+        self.set_tags(now, |tags| {
+            match value {
+                Some(value) => tags.extra.insert(name.to_owned(), value.to_owned()),
+                None => tags.extra.remove(name),
+            };
+        });
     }
 
     fn set_tags(&mut self, now: Instant, change: impl FnOnce(&mut Tags)) {
-        change(&mut self.tags);
-        self.step(now, membership::Input::SetTags(self.tags.clone()));
+        if self.tags.change(change) {
+            self.publish_tags(now);
+        }
+    }
+
+    fn publish_tags(&mut self, now: Instant) {
+        self.step(now, membership::Input::SetTags(self.tags.published()));
         self.changed = true;
     }
 
@@ -255,9 +261,11 @@ impl Peers {
     /// The view of gossip for the bootstrap: seeds, an existing cluster, and candidates for first
     /// members.
     pub(crate) fn discovery(&self, raft: &RaftReplica) -> Discovery {
-        let seeds = match self.tags.extra.get(BOOTSTRAP_TAG) {
+        let seeds = match self.tags.get(BOOTSTRAP_TAG) {
             // New nodes cannot tell a first installation from the loss of all data.
-            _ if is_ephemeral(&self.tags) && !mutant!("seeds-create-ephemeral") => vec![None],
+            _ if is_ephemeral(self.tags.essential()) && !mutant!("seeds-create-ephemeral") => {
+                vec![None]
+            }
             Some(value) => vec![(value == MAY_CREATE).then(|| raft.me().clone())],
             None => self.membership.seeds().into_iter().map(|seed| seed.node).collect(),
         };

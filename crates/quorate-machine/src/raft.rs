@@ -6,7 +6,7 @@ use bytes::Bytes;
 use quorate_core::{
     Change, ClusterId, Configuration, DiskId, DiskLossRisk, Entry, Identity, Instant, Lane, LogId,
     LogIndex, LogView as _, MemberKind, NodeId, Outbox, Payload, Record, Recovered, Rng, Snapshot,
-    StateDigest, Token,
+    StateDigest, Token, mutant,
 };
 use quorate_dist_state::{Command, KeyChange, Reply};
 use quorate_election::{
@@ -409,7 +409,7 @@ impl RaftReplica {
     /// rollback moves on to the next node.
     pub(crate) fn check_tail(&self) -> Result<(), NodeError> {
         let (applied, tip) = (self.applier().applied().index, self.log().tip().index);
-        if self.is_witness() || applied >= tip {
+        if self.is_witness() || applied >= tip || mutant!("starts-on-unreadable-tail") {
             return Ok(());
         }
         Ok(self.applier().check_ahead(self.log().entries(applied.next()..=tip))?)

@@ -293,7 +293,7 @@ impl State {
         // After an upgrade, no restart should replay the commands of the earlier version.
         let version = self.applier.active_version();
         let is_upgraded = std::mem::replace(&mut self.version, version)
-            .is_some_and(|before| Some(before) < version);
+            .is_some_and(|before| Some(before) < version && !mutant!("upgrade-without-snapshot"));
         if self.snapshot_at.take_if(|at| self.applier.reaches(*at)).is_none() && !is_upgraded {
             return None;
         }

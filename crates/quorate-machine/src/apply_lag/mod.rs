@@ -113,8 +113,10 @@ impl ApplyLag {
 
     /// The age of the oldest committed entry that is not applied.
     fn age(&self) -> Duration {
-        let oldest = self.commits.front().filter(|_| !mutant!("apply-not-watched"));
-        oldest.map_or(Duration::ZERO, |commit| self.waited - commit.at)
+        if mutant!("apply-not-watched") {
+            return Duration::ZERO;
+        }
+        self.commits.front().map_or(Duration::ZERO, |commit| self.waited - commit.at)
     }
 
     fn without_progress(&self) -> Duration {
@@ -137,7 +139,7 @@ impl ApplyLag {
         self.age() < limit && !self.is_full()
     }
 
-    pub(crate) fn needs_restart(&self) -> bool {
+    pub(crate) fn is_hopeless(&self) -> bool {
         self.without_progress() >= HOPELESS
     }
 

@@ -8,7 +8,6 @@ use quorate_dist_state::{Answer, Failure, Request};
 use super::{CREATE, DRAINED, LEAVING};
 use crate::peers::Peers;
 use crate::raft::RaftReplica;
-use crate::status::CUT_OFF;
 use crate::{Effect, PeerMessage};
 
 const ASK_EVERY: Duration = Duration::from_millis(200);
@@ -58,9 +57,7 @@ impl Lifecycle {
         if value == DRAINED && self.removal == Removal::NotWanted {
             self.removal = Removal::Wanted(now);
         }
-        // The room for tags is small, and this one matters more than a warning.
-        peers.set_tag(now, CUT_OFF.to_owned(), None);
-        peers.set_tag(now, name, Some(value));
+        peers.set_tag(now, &name, Some(&value));
         None
     }
 

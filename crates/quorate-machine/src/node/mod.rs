@@ -540,7 +540,7 @@ impl Machine for NodeMachine {
             NodeInput::Tag { name, value } if Lifecycle::takes(&name) => {
                 self.ordered(now, name, value, out);
             }
-            NodeInput::Tag { name, value } => self.peers.set_tag(now, name, value),
+            NodeInput::Tag { name, value } => self.peers.set_optional_tag(now, name, value),
             NodeInput::Stop => self.stop(now, out),
         }
         self.settle(now, out);
@@ -563,7 +563,7 @@ impl Machine for NodeMachine {
             self.apply(now, out);
         }
         self.raft.measure_apply_lag(now);
-        self.peers.keep_tag(now, APPLY_BEHIND, self.raft.state().lag().tag(now));
+        self.peers.set_tag(now, APPLY_BEHIND, self.raft.state().lag().tag(now));
         self.raft.wake_election(now);
         self.settle(now, out);
         if is_due(self.peers.deadline()) || is_due(self.bootstrapping.deadline()) {

@@ -3,12 +3,13 @@
 use std::any::Any;
 use std::time::Duration;
 
-use quorate_core::{Instant, LogId, NodeId, mutant};
+use quorate_core::{Instant, LogId, MemberKind, NodeId, mutant};
 use quorate_election::Voter;
 use quorate_membership::Membership;
 use quorate_replication::{self as replication, Replicator};
 
 use super::NodeMachine;
+use crate::apply_lag::APPLY_BEHIND;
 use crate::leadership_transfer::DRAIN_MAX;
 use crate::members::Members;
 use crate::status::status_of;
@@ -62,11 +63,21 @@ impl NodeMachine {
         self.raft.use_batches();
     }
 
-    /// Whether the program's state machine has made no progress for a minute.
+    /// Whether the program's state machine has made no progress for a minute, while that of another member keeps up.
+    ///
+    /// A command that blocks everywhere would block again, and restarting all nodes at once can lose ephemeral data.
     #[doc(hidden)]
     #[must_use]
     pub fn apply_needs_restart(&self) -> bool {
-        self.raft.state().lag().needs_restart()
+        let keeps_up = |id| {
+            self.peers.membership().member(id).is_some_and(|member| {
+                let tags = &member.info.tags;
+                member.state.is_live()
+                    && tags.kind != MemberKind::Witness
+                    && !tags.extra.contains_key(APPLY_BEHIND)
+            })
+        };
+        self.raft.state().lag().is_hopeless() && self.raft.configuration().ids().any(keeps_up)
     }
 
     /// Whether no batch of commands is in progress, so that the state can be read or copied.

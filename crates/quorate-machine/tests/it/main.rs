@@ -14,6 +14,7 @@ mod own_state_machine;
 mod rollback_check;
 mod rolled_back;
 mod scenarios;
+mod seeded_bugs;
 mod sessions;
 mod slow_apply;
 mod slow_disks;

@@ -4,12 +4,13 @@ mod cluster;
 
 use std::time::Duration;
 
-use quorate_core::{LogView as _, choose_mutant, mutant_reached};
+use quorate_core::LogView as _;
 use quorate_dist_state::{Answer, Failure, Op, Request};
 use quorate_machine::{NodeInput, RequestId};
 use quorate_replication::ConsistencyLevel;
 
 use self::cluster::{Cluster, name, work};
+use crate::seeded_bugs::assert_found;
 use crate::test_node::{set, write};
 
 const OVERLOADED: Answer = Answer::Failed(Failure::Overloaded);
@@ -74,6 +75,34 @@ fn a_node_needs_a_restart_after_a_minute_without_progress() {
     cluster.is_blocked[stuck] = false;
     cluster.run(1);
     assert!(!cluster.nodes[stuck].apply_needs_restart());
+}
+
+#[test]
+fn a_command_that_blocks_everywhere_restarts_no_node() {
+    let (mut cluster, _) = Cluster::start();
+    block(&mut cluster, &[0, 1, 2]);
+    cluster.run(70_000);
+    assert!(!cluster.nodes.iter().any(|node| node.apply_needs_restart()));
+}
+
+#[test]
+fn a_warning_makes_room_while_a_node_reports_that_it_is_stuck() {
+    let (mut cluster, leader) = Cluster::start();
+    let [stuck, _] = followers(leader);
+    let is_warned = |cluster: &Cluster| {
+        let member = cluster.nodes[leader].membership().member(&name(stuck));
+        member.is_some_and(|member| member.info.tags.extra.contains_key("warning"))
+    };
+    // This leaves 2 of the 256 bytes.
+    cluster.handle(stuck, NodeInput::Tag { name: "warning".into(), value: Some("x".repeat(220)) });
+    cluster.run(2_000);
+    assert!(is_warned(&cluster));
+    block(&mut cluster, &[stuck]);
+    cluster.run(8_000);
+    assert_eq!(cluster.tag(leader, stuck).as_deref(), Some("stuck"));
+    cluster.is_blocked[stuck] = false;
+    cluster.run(6_000);
+    assert!(is_warned(&cluster));
 }
 
 #[test]
@@ -240,22 +269,13 @@ fn the_unapplied_entries_of_a_follower_are_bounded_and_it_catches_up_later() {
 
 #[test]
 fn every_seeded_bug_is_found() {
-    let checks: [(&str, fn()); 6] = [
-        ("apply-not-watched", a_stuck_leader_hands_over_and_is_reported),
-        ("apply-not-watched", a_leader_that_is_behind_refuses_writes_before_upkeep),
-        ("backlog-unbounded", the_unapplied_entries_of_a_leader_are_bounded),
-        (
-            "backlog-unbounded",
-            the_unapplied_entries_of_a_follower_are_bounded_and_it_catches_up_later,
-        ),
-        ("hands-over-before-replies", a_planned_transfer_leaves_no_write_unknown),
-        ("successor-may-be-stuck", a_stuck_follower_is_not_chosen_as_successor),
-    ];
-    for (bug, check) in checks {
-        choose_mutant(Some(bug));
-        let is_found = std::panic::catch_unwind(check).is_err();
-        let reached = mutant_reached();
-        choose_mutant(None);
-        assert!(is_found && reached > 0, "{bug} was not found, reached {reached} times");
-    }
+    assert_found("apply-not-watched", a_stuck_leader_hands_over_and_is_reported);
+    assert_found("apply-not-watched", a_leader_that_is_behind_refuses_writes_before_upkeep);
+    assert_found("backlog-unbounded", the_unapplied_entries_of_a_leader_are_bounded);
+    assert_found(
+        "backlog-unbounded",
+        the_unapplied_entries_of_a_follower_are_bounded_and_it_catches_up_later,
+    );
+    assert_found("hands-over-before-replies", a_planned_transfer_leaves_no_write_unknown);
+    assert_found("successor-may-be-stuck", a_stuck_follower_is_not_chosen_as_successor);
 }

@@ -10,6 +10,7 @@ use quorate_replication::ConsistencyLevel;
 use serde::{Deserialize, Serialize};
 
 use crate::members::{FIRST, Scene};
+use crate::seeded_bugs::assert_found;
 use crate::test_node::{LATE, TestNode, id};
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -106,4 +107,14 @@ fn finalization_triggers_a_snapshot() {
     node.ask(1, LATE, finalize());
     node.run_until(node.now + Duration::from_millis(100), true);
     assert!(node.effects.iter().any(|effect| matches!(effect, Effect::Encode(_))));
+}
+
+#[test]
+fn every_seeded_bug_is_found() {
+    assert_found("older-program-joins", a_node_of_an_older_version_joins_only_before_finalization);
+    assert_found(
+        "starts-on-unreadable-tail",
+        an_older_build_does_not_start_on_an_uncommitted_finalization,
+    );
+    assert_found("upgrade-without-snapshot", finalization_triggers_a_snapshot);
 }
