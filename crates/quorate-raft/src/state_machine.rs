@@ -86,17 +86,24 @@ pub fn encode(value: &impl Serialize) -> Result<Bytes, RestoreError> {
     encoded.map(Bytes::from).map_err(|error| RestoreError(error.to_string()))
 }
 
-/// Encodes a command, and makes sure that it can be decoded again. Serde allows types for which that fails, and such a
-/// command would stop every node that finds it in the log.
+/// Encodes a command, and makes sure that it can be decoded again without losing a field other than `drop_fields`. Serde
+/// allows types for which that fails, and such a command would stop every node that finds it in the log.
 ///
 /// # Errors
 ///
-/// [`RestoreError`] with serde's message.
-pub fn encode_command<S: StateMachine>(command: &S::Command) -> Result<Bytes, RestoreError> {
+/// [`RestoreError`] with serde's message, or with the name of the field.
+pub fn encode_command<S: StateMachine>(
+    command: &S::Command,
+    drop_fields: &[String],
+) -> Result<Bytes, RestoreError> {
     let encoded = encode(command)?;
-    match decode::<S::Command>(&encoded) {
-        Ok(_) => Ok(encoded),
-        Err(error) => Err(RestoreError(format!("it could not be decoded again: {}", error.0))),
+    let decoded = decode::<S::Command>(&encoded)
+        .map_err(|error| RestoreError(format!("it could not be decoded again: {}", error.0)))?;
+    match crate::fields::lost_field(&encoded, &encode(&decoded)?, drop_fields) {
+        Some(field) => Err(RestoreError(format!(
+            "it loses the field `{field}` when it is decoded again: check its serde attributes"
+        ))),
+        None => Ok(encoded),
     }
 }
 

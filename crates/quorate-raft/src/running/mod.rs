@@ -1,6 +1,7 @@
 //! [`Raft`]: the handle of a state machine that runs on tokio.
 
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::{LogView as _, NodeId, RestoreError};
@@ -29,6 +30,7 @@ pub struct Raft<S: StateMachine> {
     /// The longest time that a leadership transfer takes.
     transfer_max: Duration,
     within: Duration,
+    drop_fields: Arc<[String]>,
 }
 
 /// Why [`Raft::apply`] returned no reply.
@@ -89,7 +91,7 @@ impl<S: StateMachine> Raft<S> {
             .map_err(|error| StartError::Disk(error.to_string()))?;
         let supervision = Supervision {
             refuses_loss: is_new || mark.exists(),
-            drop_fields,
+            drop_fields: drop_fields.clone(),
             ..Supervision::default()
         };
         let running =
@@ -97,7 +99,7 @@ impl<S: StateMachine> Raft<S> {
         if is_new && let Ok(Err(error)) = spawn_blocking(|| std::fs::write(mark, "")).await {
             tracing::warn!(%error, "could not mark the data of the state machine as checked");
         }
-        Ok(Self { running, transfer_max, within: WITHIN })
+        Ok(Self { running, transfer_max, within: WITHIN, drop_fields: drop_fields.into() })
     }
 
     /// The same node with another time limit for calls. The default is 5 s.
@@ -138,7 +140,8 @@ impl<S: StateMachine> Raft<S> {
     /// Dropping the future does not cancel the command.
     pub async fn apply(&self, command: S::Command) -> Result<S::Reply, ApplyError> {
         let required = S::required_version(&command);
-        let command = encode_command::<S>(&command).map_err(ApplyError::Encoding)?;
+        let command =
+            encode_command::<S>(&command, &self.drop_fields).map_err(ApplyError::Encoding)?;
         if required > 1 {
             let active = self.running.read(EncodedStateMachine::active_version, self.within).await;
             let active = active.map_err(ApplyError::VersionUnknown)?;
@@ -245,7 +248,7 @@ fn successor<S: quorate_core::RawStateMachine>(node: &Replicated<S, Elected>) ->
 
 impl<S: StateMachine> Clone for Raft<S> {
     fn clone(&self) -> Self {
-        Self { running: self.running.clone(), ..*self }
+        Self { running: self.running.clone(), drop_fields: self.drop_fields.clone(), ..*self }
     }
 }
 

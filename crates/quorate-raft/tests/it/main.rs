@@ -144,7 +144,13 @@ struct Hosts(u32);
 #[serde(tag = "op")]
 enum HostCommand {
     Count,
-    Add { ip: std::net::IpAddr },
+    Add {
+        ip: std::net::IpAddr,
+    },
+    Rename {
+        #[serde(skip_deserializing, skip_serializing_if = "String::is_empty")]
+        name: String,
+    },
 }
 
 impl StateMachine for Hosts {
@@ -167,6 +173,11 @@ async fn a_command_that_cannot_be_decoded_never_reaches_the_log() {
     let refused = node.apply(HostCommand::Add { ip: [127, 0, 0, 1].into() }).await;
     assert!(
         matches!(&refused, Err(ApplyError::Encoding(error)) if error.0.contains("IP address")),
+        "{refused:?}"
+    );
+    let refused = node.apply(HostCommand::Rename { name: "db".to_owned() }).await;
+    assert!(
+        matches!(&refused, Err(ApplyError::Encoding(error)) if error.0.contains("`name`")),
         "{refused:?}"
     );
     assert_eq!(node.apply(HostCommand::Count).await, Ok(1));

@@ -13,7 +13,13 @@ struct Hosts(u32);
 #[serde(tag = "op")]
 enum HostCommand {
     Count,
-    Add { ip: std::net::IpAddr },
+    Add {
+        ip: std::net::IpAddr,
+    },
+    Rename {
+        #[serde(skip_deserializing, skip_serializing_if = "String::is_empty")]
+        name: String,
+    },
 }
 
 impl StateMachine for Hosts {
@@ -34,6 +40,11 @@ async fn a_command_that_cannot_be_decoded_fails_with_the_message_of_serde() {
     let refused = machine.apply(HostCommand::Add { ip: [127, 0, 0, 1].into() }).await;
     assert!(
         matches!(&refused, Err(ApplyError::Encoding(text)) if text.contains("IP address")),
+        "{refused:?}"
+    );
+    let refused = machine.apply(HostCommand::Rename { name: "db".to_owned() }).await;
+    assert!(
+        matches!(&refused, Err(ApplyError::Encoding(text)) if text.contains("`name`")),
         "{refused:?}"
     );
     assert_eq!(machine.apply(HostCommand::Count).await, Ok(1));

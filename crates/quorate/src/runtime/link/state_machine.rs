@@ -129,8 +129,9 @@ impl<S: StateMachine> StateMachineHandle<S> {
     /// Dropping the future does not cancel the command.
     pub async fn apply(&self, command: S::Command) -> Result<S::Reply, ApplyError> {
         let required = S::required_version(&command);
-        let command =
-            encode_command::<S>(&command).map_err(|error| ApplyError::Encoding(error.0))?;
+        let drop_fields = &self.state.link().inner.config.state_machine.drop_fields;
+        let command = encode_command::<S>(&command, drop_fields)
+            .map_err(|error| ApplyError::Encoding(error.0))?;
         let end = BootClock.now() + self.state.timeout();
         let agreed = upgrades::agree_on(&self.state.link().inner, command, required, end).await;
         let reply = self.propose(agreed.map_err(ApplyError::Failed)?, end).await?;
