@@ -26,6 +26,8 @@ pub(crate) struct Shared {
     pub(crate) bodies: Arc<Semaphore>,
     /// Admits one uploaded backup at a time.
     pub(crate) uploads: Semaphore,
+    /// Admits the requests that can occupy a connection for long: streams, and waits for locks.
+    pub(crate) waits: Arc<Semaphore>,
 }
 
 impl Deref for App {
@@ -38,7 +40,7 @@ impl Deref for App {
 
 impl App {
     /// Must be called on a tokio runtime: it starts tasks that record the events and the load of the node.
-    pub(crate) fn new(node: Node, address: String) -> Self {
+    pub(crate) fn new(node: Node, address: String, waits_max: usize) -> Self {
         node.set_api_served();
         let metrics = Arc::new(Metrics::new(&node));
         tokio::spawn(metrics.clone().count_leaders(node.events()));
@@ -48,7 +50,8 @@ impl App {
         tokio::spawn(history.clone().record(node.clone()));
         let bodies = Arc::new(Semaphore::new(BODIES_MAX >> 10));
         let uploads = Semaphore::new(1);
-        Self(Arc::new(Shared { node, metrics, events, history, address, bodies, uploads }))
+        let waits = Arc::new(Semaphore::new(waits_max));
+        Self(Arc::new(Shared { node, metrics, events, history, address, bodies, uploads, waits }))
     }
 }
 

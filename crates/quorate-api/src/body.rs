@@ -58,12 +58,7 @@ where
 {
     let mut bytes = BytesMut::new();
     let mut size = 0;
-    while let Some(frame) = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await {
-        let frame = frame.map_err(|error| {
-            Problem::bad_request(app, format!("the body is truncated: {error}"))
-        })?;
-        // Trailers are ignored.
-        let Ok(data) = frame.into_data() else { continue };
+    while let Some(data) = next_data(app, &mut body).await? {
         size += data.len();
         if size > READ_MAX {
             break;
@@ -83,6 +78,18 @@ where
     }
     let room = room.ok_or_else(|| Problem::of_failure(app, &Failure::Overloaded))?;
     Ok((bytes.freeze(), room))
+}
+
+/// The next piece of `body`; `None` at its end. Trailers are ignored.
+pub(super) async fn next_data<B>(app: &App, body: &mut B) -> Result<Option<Bytes>, Problem>
+where
+    B: HttpBody<Data = Bytes> + Unpin,
+    B::Error: Display,
+{
+    match poll_fn(|cx| Pin::new(&mut *body).poll_frame(cx)).await.transpose() {
+        Ok(frame) => Ok(frame.map(|frame| frame.into_data().unwrap_or_default())),
+        Err(error) => Err(Problem::bad_request(app, format!("the body is truncated: {error}"))),
+    }
 }
 
 /// Receives and drops the body of a refused request, so that its sender sees the answer.

@@ -3,7 +3,7 @@
 use std::fmt::{self, Display};
 
 use axum::Router;
-use axum::body::HttpBody;
+use axum::body::{Body, HttpBody};
 use axum::extract::{DefaultBodyLimit, Request};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
@@ -16,6 +16,7 @@ use crate::app::App;
 use crate::meta::Meta;
 use crate::problem::Problem;
 use crate::routes::routes;
+use crate::tracked::TrackedBody;
 use crate::{access, body, request_head, upload};
 
 /// The API of a started node.
@@ -56,14 +57,13 @@ impl Api {
             }
             Err(refused) => refused,
         };
+        let kind = response.headers().get(header::CONTENT_TYPE);
+        if kind.is_some_and(|kind| kind.as_bytes().starts_with(b"text/event-stream")) {
+            response = admit_stream(app, response);
+        }
         app.metrics.answered(response.status().as_u16());
         // Some proxies cache answers without this header for minutes, which breaks linearizable reads.
         response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
-        let kind = response.headers().get(header::CONTENT_TYPE);
-        if kind.is_some_and(|kind| kind.as_bytes().starts_with(b"text/event-stream")) {
-            // Otherwise nginx collects events before it passes them on.
-            response.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
-        }
         if response.status() == StatusCode::MISDIRECTED_REQUEST
             && let (Some(leader), Some(target)) = (Meta::of(app).leader_api(), target)
             && let Ok(location) = HeaderValue::from_str(&format!("{scheme}://{leader}{target}"))
@@ -72,6 +72,16 @@ impl Api {
         }
         response
     }
+}
+
+/// Counts a stream of events as a wait for as long as it is open, or refuses it.
+fn admit_stream(app: &App, mut response: Response) -> Response {
+    let Ok(permit) = app.waits.clone().try_acquire_owned() else {
+        return Problem::too_many_waits(app).into_response();
+    };
+    // Otherwise nginx collects events before it passes them on.
+    response.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
+    response.map(|body| Body::new(TrackedBody::new(body, permit)))
 }
 
 /// The request with its whole body and the permit for its memory, or the refusal.

@@ -139,7 +139,8 @@ pub fn router<S>(node: &Node<S>) -> Result<Router, NoToken> {
         return Err(NoToken);
     }
     let own = config.advertise.clone().unwrap_or_default();
-    let api = Api::new(App::new(node.untyped(), own));
+    // The program's own server decides how many connections it accepts.
+    let api = Api::new(App::new(node.untyped(), own, tokio::sync::Semaphore::MAX_PERMITS));
     let answer = move |request: Request| async move { api.answer(request).await };
     Ok(Router::new().fallback(answer))
 }

@@ -109,6 +109,8 @@ pub(super) async fn acquire(
         None => app.node.state(),
     };
     let (ttl, timeout) = (Duration::from_millis(ttl_ms), Duration::from_millis(timeout_ms));
+    let wait = (!timeout.is_zero()).then(|| app.waits.try_acquire());
+    let _wait = wait.transpose().map_err(|_| Problem::too_many_waits(&app))?;
     match state.acquire_lock_up_to(name.clone(), ttl, timeout.min(DEADLINE_MAX)).await {
         Ok(Some((FencingToken(token), ttl))) => {
             let expires_in_ms = millis(ttl);

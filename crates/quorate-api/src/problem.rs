@@ -250,6 +250,12 @@ impl Problem {
         self
     }
 
+    pub(crate) fn too_many_waits(app: &App) -> Self {
+        let detail = "watches, event streams and waits for locks may use at most three quarters of this node's \
+                      connections: close some, use another node, or raise the open-file limit";
+        Self::failed(app, (429, "overloaded", "overloaded"), detail.to_owned()).retry_after(1_000)
+    }
+
     fn retry_after(mut self, millis: u64) -> Self {
         self.0.retry_after_ms = Some(millis);
         self

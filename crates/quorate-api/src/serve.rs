@@ -18,7 +18,7 @@ use tokio::time::timeout;
 
 use super::connections::{Activity, Connections};
 use super::starting::{self, Started};
-use super::tracked::{TrackedBody, TrackedStream};
+use super::tracked::{Responding, TrackedBody, TrackedStream};
 use super::write_timeout::WriteTimeout;
 
 /// Serves the API until `stop`. Then it closes the port, drops `bound`, and completes the open requests.
@@ -97,7 +97,7 @@ where
         let activity = Arc::clone(activity);
         async {
             let response = starting::answer(api, request).await;
-            Ok::<_, Infallible>(response.map(|body| TrackedBody::new(body, activity)))
+            Ok::<_, Infallible>(response.map(|body| TrackedBody::new(body, Responding(activity))))
         }
     });
     let stream = TrackedStream::new(stream, Arc::clone(activity));

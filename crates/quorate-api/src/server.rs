@@ -131,7 +131,9 @@ impl Server {
         }
         let own = node.config().api.advertise.clone();
         let own = own.unwrap_or_else(|| self.address.to_string());
-        self.started.send_replace(Some(Api::new(App::new(node.untyped(), own))));
+        // The other connections are left for probes and short requests.
+        let waits_max = connections_max() / 4 * 3;
+        self.started.send_replace(Some(Api::new(App::new(node.untyped(), own, waits_max))));
         tokio::spawn(self.end_with(node.untyped(), node.hold_port()));
         Ok(node)
     }

@@ -12,19 +12,19 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::connections::Activity;
 
-/// The body of a response. hyper drops it after taking its last frame.
-pub(super) struct TrackedBody {
+/// The body of a response, with a guard. hyper drops both after taking the last frame.
+pub(super) struct TrackedBody<G> {
     body: Body,
-    activity: Arc<Activity>,
+    _guard: G,
 }
 
-impl TrackedBody {
-    pub(super) const fn new(body: Body, activity: Arc<Activity>) -> Self {
-        Self { body, activity }
+impl<G> TrackedBody<G> {
+    pub(super) const fn new(body: Body, guard: G) -> Self {
+        Self { body, _guard: guard }
     }
 }
 
-impl hyper::body::Body for TrackedBody {
+impl<G: Unpin> hyper::body::Body for TrackedBody<G> {
     type Data = Bytes;
     type Error = axum::Error;
 
@@ -44,9 +44,12 @@ impl hyper::body::Body for TrackedBody {
     }
 }
 
-impl Drop for TrackedBody {
+/// Reports the end of a response when it is dropped.
+pub(super) struct Responding(pub(super) Arc<Activity>);
+
+impl Drop for Responding {
     fn drop(&mut self) {
-        self.activity.responded();
+        self.0.responded();
     }
 }
 

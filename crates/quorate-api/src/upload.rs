@@ -1,8 +1,6 @@
 //! Receives the backup of `POST /v1/restore`, which may be far larger than any other request body.
 
 use std::fmt::Display;
-use std::future::poll_fn;
-use std::pin::Pin;
 use std::time::Duration;
 
 use axum::body::{Body, HttpBody};
@@ -14,6 +12,7 @@ use tokio::sync::SemaphorePermit;
 use tokio::time::timeout;
 
 use crate::app::App;
+use crate::body::next_data;
 use crate::ephemeral::refuse_backup;
 use crate::problem::Problem;
 
@@ -56,11 +55,7 @@ where
     B::Error: Display,
 {
     let mut size = 0;
-    while let Some(frame) = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await {
-        let frame = frame.map_err(|error| {
-            Problem::bad_request(app, format!("the body is truncated: {error}"))
-        })?;
-        let Ok(data) = frame.into_data() else { continue };
+    while let Some(data) = next_data(app, &mut body).await? {
         size += data.len();
         if size > BACKUP_MAX {
             return Err(Problem::too_large(app, "a backup has at most 1 GiB".to_owned()));

@@ -94,7 +94,7 @@ pub enum ClientRefusal {
     NoCluster,
     /// All client connections of the node are in use.
     #[error(
-        "all {connections} client connections of the node are in use: retry later, or share them"
+        "the node has reached its limit of {connections} clients: retry later, or share one client in each process"
     )]
     Overloaded {
         /// The largest number of client connections.

@@ -102,6 +102,30 @@ fn idle_api_connections_make_room_and_busy_ones_stay() {
 }
 
 #[test]
+fn quiet_watches_leave_connections_for_probes_and_writes() {
+    let (cluster, _directory) = with_small_limits();
+    let connect = || RawHttp::connect(cluster.api_address(0)).expect("the node listens");
+    let watch = || {
+        let mut wire = connect();
+        wire.ask("GET", "/v1/watch?prefix=quiet&after=0", "", b"").expect("sent");
+        let status = wire.receive_head().expect("a response").status;
+        assert!(matches!(status, 200 | 429), "{status}");
+        (status == 200).then_some(wire)
+    };
+    // The node serves 64 connections.
+    let mut watches: Vec<_> = (0..64).filter_map(|_| watch()).collect();
+    assert_eq!(watches.len(), 48);
+    let call = |method, path, body: &str| {
+        connect().call(method, path, "", body.as_bytes()).expect("a response").status
+    };
+    assert_eq!(call("GET", "/livez", ""), 200);
+    assert_eq!(call("POST", "/v1/locks/a/acquire", r#"{"ttl_ms":600000,"timeout_ms":0}"#), 200);
+    assert_eq!(call("POST", "/v1/locks/a/acquire", r#"{"ttl_ms":600000,"timeout_ms":1000}"#), 429);
+    watches.pop();
+    assert!(wait_until(PATIENCE, watch).is_some(), "a closed watch makes room");
+}
+
+#[test]
 fn the_health_summary_names_the_limit_of_clients() {
     let (cluster, _directory) = with_small_limits();
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
