@@ -140,8 +140,9 @@ impl Recovery {
         if members.is_empty() {
             return Err(OfflineError::NoCluster);
         }
-        // Not even the first entry of a leader: the node lost its disk, and has received nothing since.
-        if log.tip().term == Term(0) {
+        // Not even the first entry of a leader: the node lost its disk, and has received nothing since. Only an
+        // ephemeral cluster has data in term 0, which may be a restored backup.
+        if log.tip().term == Term(0) && log.tip().index.0 < CLOCK_INDEX_MIN {
             return Err(OfflineError::NoData);
         }
         let is_witness = members.kind(&before.node) == Some(MemberKind::Witness)

@@ -1,7 +1,7 @@
 //! Backups of a running node, and the cluster that is restored from one.
 
 use quorate::Node;
-use quorate::offline::{Backup, InvalidBackup, OfflineError, restore, restore_to};
+use quorate::offline::{Backup, InvalidBackup, OfflineError, Recovery, restore, restore_to};
 use quorate_core::{Ballot, NodeId, Record, Rng, Term};
 use quorate_storage::{CrashMode, FileDisk, Journal, OpenError, Options, SimDisk};
 
@@ -59,6 +59,37 @@ async fn u7_a_restored_cluster_continues_above_the_old_one() {
         .unwrap();
     assert!(next.0 > after.0 + (1 << 39), "{next} after {after}");
     node.shutdown().await;
+}
+
+/// Such a disk is left if the creator fails just after it has sent the backup to a new node.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_disk_with_nothing_but_the_backup_of_init_can_be_recovered() {
+    let directory = tempfile::tempdir().unwrap();
+    let old = start(directory.path()).await;
+    old.state().within(PATIENCE).set("k", "v").await.unwrap();
+    let backup = old.state().within(PATIENCE).backup().await.unwrap();
+    let start_on = async |disk: &SimDisk| {
+        let config = local("b")
+            .enable_state()
+            .ephemeral()
+            .seeds([crate::loopback::own_address().to_string()]);
+        Node::builder(config.build().unwrap()).disk(disk.attach()).start().await.unwrap()
+    };
+    let whole = SimDisk::new();
+    let creator = start_on(&whole).await;
+    creator.init_from(backup).await.unwrap();
+    creator.stop_now();
+    creator.stopped().await;
+
+    let (_, stored) = Journal::open(whole.attach(), Options::default()).unwrap();
+    let disk = SimDisk::new();
+    let (mut journal, _) = Journal::open(disk.attach(), Options::default()).unwrap();
+    journal.write(&Record::Identity(stored.identity.unwrap())).unwrap();
+    journal.write(&Record::Snapshot(stored.snapshot.unwrap())).unwrap();
+    journal.sync().unwrap();
+    Recovery::prepare(journal.into_disk(), 0).and_then(Recovery::carry_out).unwrap();
+    let item = start_on(&disk).await.state().within(PATIENCE).get("k").await.unwrap();
+    assert_eq!(item.unwrap().value, "v");
 }
 
 /// How a restore ends early.
