@@ -129,13 +129,16 @@ async fn check_config(config: quorate::Config) -> Result<End, (Exit, String)> {
     for note in config.notes() {
         tracing::warn!("{}", flags::named_in(&note));
     }
-    checked_builder(config).await.map(|_| End::Requested)
+    checked_builder(config, store::Purpose::Check).await.map(|_| End::Requested)
 }
 
-async fn checked_builder(config: quorate::Config) -> Result<NodeBuilder, (Exit, String)> {
+async fn checked_builder(
+    config: quorate::Config,
+    purpose: store::Purpose,
+) -> Result<NodeBuilder, (Exit, String)> {
     // Nothing in this program blocks the runtime.
     let node = Node::builder(config).share_runtime();
-    let node = store::plug_in(node).await.map_err(|why| (Exit::Usage, why))?;
+    let node = store::plug_in(node, purpose).await.map_err(|why| (Exit::Usage, why))?;
     node.check().map_err(|error| (Exit::Usage, chain(&error)))?;
     Ok(node)
 }
@@ -244,7 +247,7 @@ async fn start(server: Server, mut config: quorate::Config) -> Result<Node, (Exi
         config.storage = arbiter::STORAGE;
         disk = Some(arbiter::open(config.arbiter.clone()).await?);
     }
-    let mut node = checked_builder(config).await?;
+    let mut node = checked_builder(config, store::Purpose::Start).await?;
     if let Some((disk, lease)) = disk {
         node = node.disk(disk).disk_lease(lease);
     }

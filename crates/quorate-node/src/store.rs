@@ -3,17 +3,29 @@
 use std::sync::Arc;
 
 use quorate::config::StoreUse;
-use quorate::parts::{LockMaster, Registry};
+use quorate::parts::{LockMaster, MemoryLocks, Registry};
 use quorate::{Config, LockService, NodeBuilder};
 
+/// What the node's builder is needed for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    Start,
+    /// `--check-config`, which may run on another machine than the node.
+    Check,
+}
+
 /// Plugs in the parts of `store.uses`. It does not wait for the store, because a node must start while that is down.
-pub(crate) async fn plug_in(mut node: NodeBuilder) -> Result<NodeBuilder, String> {
+pub(crate) async fn plug_in(
+    mut node: NodeBuilder,
+    purpose: Purpose,
+) -> Result<NodeBuilder, String> {
     let Config { store, cluster, node: own, .. } = node.config().clone();
     if store.uses.is_empty() {
         return Ok(node);
     }
     let url = store.url.ok_or("store.uses needs a store: set store.url")?;
-    let service = connect(url.reveal()).await.map_err(|why| format!("store.url: {why}"))?;
+    let service =
+        connect(url.reveal(), purpose).await.map_err(|why| format!("store.url: {why}"))?;
     if store.uses.contains(&StoreUse::Peers) {
         node = node.peers(Registry::new(service.clone(), &cluster.name));
     }
@@ -36,7 +48,7 @@ pub(crate) async fn plug_in(mut node: NodeBuilder) -> Result<NodeBuilder, String
 }
 
 /// No error repeats `url`, which may contain a password.
-async fn connect(url: &str) -> Result<Arc<dyn LockService>, String> {
+async fn connect(url: &str, purpose: Purpose) -> Result<Arc<dyn LockService>, String> {
     let (scheme, rest) = url.split_once("://").unwrap_or_default();
     let feature = match scheme.to_ascii_lowercase().as_str() {
         "postgres" | "postgresql" => "postgres",
@@ -56,6 +68,10 @@ async fn connect(url: &str) -> Result<Arc<dyn LockService>, String> {
             shared(quorate_etcd::EtcdLocks::connect(
                 servers.map(|server| format!("http://{}", server.trim())),
             ))
+        }
+        // Its client needs the credentials of a pod, and a check never calls the store.
+        "kubernetes" if cfg!(feature = "kubernetes") && purpose == Purpose::Check => {
+            Ok(Arc::new(MemoryLocks::new()))
         }
         #[cfg(feature = "kubernetes")]
         "kubernetes" => shared(match rest.trim_end_matches('/') {
