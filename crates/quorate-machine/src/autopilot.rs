@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_core::{Change, Configuration, DiskId, Instant, Member, MemberKind, NodeId};
+use quorate_core::{Change, Configuration, DiskId, Instant, Member, MemberKind, NodeId, mutant};
 use quorate_membership::{Info, State};
 
 use crate::ephemeral::voter_set::{self, Seat, Standing};
@@ -25,7 +25,13 @@ pub(crate) struct Autopilot {
     /// Members heard from another disk than the configuration names, since this node was elected.
     /// An open stream alone proves nothing: it may be a dead one from the earlier disk.
     other_disks: BTreeMap<NodeId, DiskId>,
+    /// Since when the voters would have to shrink to one.
+    shrinks_since: Option<Instant>,
 }
+
+/// How long a leaving voter waits for one that is away, before a single voter takes over. It must be gone well within
+/// its `cluster.leave_timeout`.
+const SHRINK_AFTER: Duration = Duration::from_secs(3);
 
 impl Autopilot {
     pub(crate) const fn new(config: Option<AutopilotConfig>) -> Self {
@@ -35,6 +41,7 @@ impl Autopilot {
             well: BTreeMap::new(),
             gone: BTreeMap::new(),
             other_disks: BTreeMap::new(),
+            shrinks_since: None,
         }
     }
 
@@ -45,6 +52,7 @@ impl Autopilot {
         self.well.clear();
         self.gone.clear();
         self.other_disks.clear();
+        self.shrinks_since = None;
     }
 
     /// The member `id` was heard from another disk than the configuration names.
@@ -76,14 +84,19 @@ impl Autopilot {
             due(&self.gone, id, members.ephemeral_patience(id).unwrap_or(config.replace_after))
         };
         let is_allowed = |change: &Change| members.keeps_quorum(change).is_ok();
-        let repairs = self.returned(members).chain(wrong_kind(members));
         // A witness cannot change its kind, so the usual rules replace it first.
         if !configuration.has_witness()
             && configuration.voters().any(|id| members.ephemeral_patience(id).is_some())
         {
             let is_data_node = |change: &Change| !matches!(change, Change::Add { member, .. } if member.kind == MemberKind::Witness);
-            let voters = voter_set::change(self.seats(members, stable, lost), config.max_voters);
-            let mut changes = repairs
+            let seats = self.seats(members, stable, lost);
+            self.shrinks_since =
+                voter_set::would_leave_one(&seats).then(|| self.shrinks_since.unwrap_or(now));
+            let waits = self.shrinks_since.is_some_and(|since| now.since(since) < SHRINK_AFTER)
+                && !mutant!("pause-leaves-one-voter");
+            let voters = if waits { None } else { voter_set::change(seats, config.max_voters) };
+            let mut changes = self
+                .repairs(members)
                 .chain(voters)
                 .chain(removals(configuration, lost))
                 .chain(newcomers(members).filter(is_data_node));
@@ -102,7 +115,8 @@ impl Autopilot {
         let coming = (awaits_witness && may_grow).then_some(1);
         // Try all candidates, because the log may refuse some. New members come last: there may be
         // more than can join.
-        let mut changes = repairs
+        let mut changes = self
+            .repairs(members)
             .chain(replacement(configuration, stable, replaceable))
             .chain(promotion(configuration, stable, config.max_voters, 0).filter(|_| may_grow))
             // The second voter is promoted only because a waiting witness makes them three.
@@ -174,6 +188,10 @@ impl Autopilot {
             }
         }
         (self.well, self.gone) = (well, gone);
+    }
+
+    fn repairs(&self, members: Members<'_>) -> impl Iterator<Item = Change> {
+        self.returned(members).chain(wrong_kind(members))
     }
 
     /// Members that came back on another disk. They become learners, and voters again once they

@@ -24,6 +24,13 @@ pub(crate) enum Standing {
     Leaving,
 }
 
+/// Whether a leaving voter would be succeeded by a single one, only because another voter is away.
+pub(crate) fn would_leave_one(seats: &[Seat<'_>]) -> bool {
+    let has_voter = |standing| seats.iter().any(|seat| seat.votes && seat.standing == standing);
+    let candidates = seats.iter().filter(|seat| seat.standing <= Standing::CaughtUp);
+    has_voter(Standing::Leaving) && has_voter(Standing::Away) && candidates.count() == 1
+}
+
 /// The change that leads to the right voters; `None` if there is nothing to do, or no candidate. `seats` are ordered by
 /// preference.
 pub(crate) fn change(mut seats: Vec<Seat<'_>>, max_voters: usize) -> Option<Change> {
