@@ -77,7 +77,8 @@ pub(crate) fn can_be_read(op: &Op, raft: &RaftReplica) -> bool {
 /// Why a write was not proposed until its deadline.
 pub(crate) fn why_held(op: &Op, raft: &RaftReplica, peers: &Peers) -> Failure {
     if can_be_read(op, raft) {
-        return Failure::NoLeader;
+        let is_queued = matches!(op, Op::StateMachine(_)) && !raft.state().commands().has_room();
+        return if is_queued { Failure::Overloaded } else { Failure::NoLeader };
     }
     if !matches!(op, Op::StateMachine(_)) && op.format() > raft.log().format() {
         return Failure::OlderRelease;

@@ -7,7 +7,7 @@ use quorate_core::{Change, Instant, LogIndex, LogView as _, MemberKind, NodeId, 
 use quorate_dist_state::{Answer, Failure};
 use quorate_election::{self as election, LeaderHealth, Role, TransferPolicy};
 use quorate_membership::HealthDigest;
-use quorate_replication::{PeerState, Progress};
+use quorate_replication::{self as replication, PeerState, Progress};
 
 use crate::apply_lag::{STUCK, Standings};
 use crate::members::Members;
@@ -109,11 +109,6 @@ impl LeadershipTransfer {
         self.is_stopping
     }
 
-    /// Whether a transfer waits for the state machine. The leader proposes no writes meanwhile.
-    pub(crate) const fn is_draining(&self) -> bool {
-        self.drain.is_some()
-    }
-
     /// The target of the transfer in progress.
     pub(crate) fn target<'a>(&'a self, raft: &'a RaftReplica) -> Option<&'a NodeId> {
         self.drain.as_ref().map(|drain| &drain.to).or_else(|| raft.voter().transfer_target())
@@ -181,12 +176,15 @@ impl LeadershipTransfer {
         self.check_at = now + raft.config().election_min / 2;
         self.measure_followers(now, hangs.is_some(), raft);
         let mut targets = self.transfer_targets(raft);
-        // A node in no better health is no target, even with a higher priority.
-        let limit = health.max(HealthDigest::Degraded);
-        targets.retain(|(id, _)| peers.health_of(id) < limit);
+        targets.retain(|(id, _)| !self.standings.follower_trails(id, raft));
         if trails {
-            targets
-                .retain(|(id, _)| Standings::applied_by(id, raft) > raft.applier().applied().index);
+            // Even a degraded node is better than one that applies nothing.
+            let applied = raft.applier().applied().index;
+            targets.retain(|(id, _)| Standings::applied_by(id, raft) > applied);
+        } else {
+            // A node in no better health is no target, even with a higher priority.
+            let limit = health.max(HealthDigest::Degraded);
+            targets.retain(|(id, _)| peers.health_of(id) < limit);
         }
         self.commit_earlier = self.commit_before;
         self.commit_before = raft.log().commit();
@@ -219,21 +217,21 @@ impl LeadershipTransfer {
         raft.config().election_max.max(others.saturating_mul(SLOWER_THAN_OTHERS))
     }
 
-    /// The best transfer target: healthy before degraded, then by highest priority, then by highest applied
-    /// index, then by lowest name.
+    /// The best transfer target: one whose state machine doesn't trail, then healthy before degraded, then by highest
+    /// priority, then by highest applied index, then by lowest name.
     fn best_transfer_target(&self, raft: &RaftReplica, peers: &Peers) -> Option<NodeId> {
         let targets = self.transfer_targets(raft).into_iter().rev();
         let best = targets.max_by_key(|(id, priority)| {
             let is_healthy = peers.health_of(id) < HealthDigest::Degraded;
-            (is_healthy, *priority, Standings::applied_by(id, raft))
+            let is_current = !self.standings.follower_trails(id, raft);
+            (is_current, is_healthy, *priority, Standings::applied_by(id, raft))
         });
         best.map(|(id, _)| id)
     }
 
     /// Candidates that keep up, ordered by name.
     fn transfer_targets(&self, raft: &RaftReplica) -> Vec<(NodeId, u8)> {
-        let fit = transfer_candidates(raft)
-            .filter(|(id, _)| self.keeps_up(id, raft) && !self.standings.follower_trails(id, raft));
+        let fit = transfer_candidates(raft).filter(|(id, _)| self.keeps_up(id, raft));
         fit.map(|(id, priority)| (id.clone(), priority)).collect()
     }
 
@@ -259,8 +257,12 @@ impl LeadershipTransfer {
 
     fn transfer(&mut self, now: Instant, to: NodeId, why: TransferReason, raft: &mut RaftReplica) {
         self.why = why;
-        self.drain = Some(Drain { to, last: raft.log().tip().index, until: now + DRAIN_MAX });
-        self.transfer_if_drained(now, raft);
+        self.drain =
+            Some(Drain { to: to.clone(), last: raft.log().tip().index, until: now + DRAIN_MAX });
+        if !self.transfer_if_drained(now, raft) && !mutant!("log-ignores-the-drain") {
+            // The log begins its part now. It takes no more writes, and keeps leading even if its vote has moved.
+            raft.replicate(now, replication::Input::HandOver { to });
+        }
     }
 
     /// Starts the transfer in the election once the accepted writes are applied, or waiting for that is pointless.
@@ -273,6 +275,7 @@ impl LeadershipTransfer {
         let is_pointless = !raft.is_leading()
             || raft.is_diverged()
             || now >= drain.until
+            || raft.state().lag().is_stuck()
             || self.standings.leader_trails(now, raft);
         let Some(Drain { to, .. }) = self.drain.take_if(|_| is_drained || is_pointless) else {
             return false;
@@ -304,10 +307,11 @@ impl LeadershipTransfer {
         if current.is_none() && to.as_ref().is_some_and(trails) {
             return Some(Answer::Failed(Failure::TransferTimedOut));
         }
+        let best = || self.best_transfer_target(raft, peers).filter(|id| !trails(id));
         let any = || transfer_candidates(raft).map(|(id, _)| id).find(|id| !trails(id)).cloned();
         let target = match &to {
             Some(to) => transfer_candidates(raft).any(|(id, _)| id == to).then(|| to.clone()),
-            None => current.clone().or_else(|| self.best_transfer_target(raft, peers)).or_else(any),
+            None => current.clone().or_else(best).or_else(any),
         };
         if target.is_none() && !self.transfer_vote(now, to.as_ref(), raft, peers) {
             return Some(Answer::Failed(Failure::NoTransferTarget));
@@ -394,13 +398,13 @@ impl LeadershipTransfer {
         raft: &mut RaftReplica,
         peers: &Peers,
     ) -> bool {
-        // A node of priority 0 leads only if no other node can.
+        // A node that trails or has priority 0 leads only if no other node can.
         let votes = self.votes(raft, peers);
         let fit = votes.successors().filter(|(id, member)| {
-            (member.priority > 0 || self.is_stopping)
+            let is_suitable = member.priority > 0 && !self.standings.follower_trails(id, raft);
+            (is_suitable || (self.is_stopping && !mutant!("stops-with-the-only-vote")))
                 && to.is_none_or(|to| to == *id)
                 && self.follows_closely(id, raft)
-                && !self.standings.follower_trails(id, raft)
         });
         let Some((target, _)) = fit.max_by_key(|(_, member)| member.priority) else { return false };
         let own = (raft.me().clone(), MemberKind::Replica);

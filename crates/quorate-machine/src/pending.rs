@@ -33,7 +33,8 @@ pub(crate) enum Stage {
     Confirmed { at: LogId, reply: quorate_dist_state::Reply },
     /// A client that waits for a write to reach a level.
     Awaiting { at: LogId, level: ConsistencyLevel },
-    /// A write that waits for the end of a leadership transfer, or for a format. It is not in the log.
+    /// A write that waits for the end of a leadership transfer, for a format, or for room in the command window.
+    /// It is not in the log.
     Held { command: quorate_dist_state::Command, level: ConsistencyLevel, bytes: usize },
     /// A request to transfer leadership.
     Transferring,
@@ -64,6 +65,8 @@ pub(crate) struct Pending {
     /// Bytes of the held writes, and their limit.
     held_bytes: usize,
     held_bytes_max: usize,
+    /// The held commands that wait for room in the command window.
+    queued: BTreeSet<u64>,
 }
 
 /// Limit of the bytes that reads return in one turn of the node's loop, so that a thousand large
@@ -82,6 +85,7 @@ impl Pending {
             found: (Instant::ZERO, 0),
             held_bytes: 0,
             held_bytes_max,
+            queued: BTreeSet::new(),
         }
     }
 
@@ -97,6 +101,22 @@ impl Pending {
         self.open.insert(self.next, Open { origin, deadline, stage });
         self.deadlines.insert((deadline, self.next));
         self.next
+    }
+
+    /// Marks the held command `number` as waiting for room in the command window.
+    pub(crate) fn enqueue(&mut self, number: u64) {
+        self.queued.insert(number);
+    }
+
+    /// How many commands wait for room in the command window.
+    pub(crate) fn queued(&self) -> usize {
+        self.queued.len()
+    }
+
+    /// The command that has waited longest for room in the command window.
+    pub(crate) fn dequeue(&mut self) -> Option<Open> {
+        let number = self.queued.first().copied()?;
+        self.remove(number)
     }
 
     /// Whether a write of `bytes` bytes may be held.
@@ -139,6 +159,7 @@ impl Pending {
         self.deadlines.remove(&(open.deadline, number));
         if let Stage::Held { bytes, .. } = &open.stage {
             self.held_bytes -= bytes;
+            self.queued.remove(&number);
         }
         Some(open)
     }

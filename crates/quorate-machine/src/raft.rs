@@ -240,7 +240,7 @@ impl RaftReplica {
         let before = self.log().tip();
         self.replicate(now, replication::Input::Propose { id, command });
         if is_command && self.log().tip() != before {
-            self.state.command_proposed(self.log().tip().index);
+            self.state.command_proposed(now, self.log().tip().index);
         }
     }
 
@@ -339,7 +339,8 @@ impl RaftReplica {
     }
 
     /// This node was elected.
-    pub(crate) const fn elected(&mut self) {
+    pub(crate) fn elected(&mut self) {
+        self.state.elected();
         self.leads_diverged = self.is_diverged();
     }
 
@@ -391,6 +392,11 @@ impl RaftReplica {
     /// The node stops. Its state machine still runs the commands that are in the log by now.
     pub(crate) fn stop_applying(&mut self) {
         self.state.stop_after(self.log().tip().index);
+    }
+
+    /// Reports that commands wait long for their place in the log.
+    pub(crate) fn report_overload(&mut self, now: Instant) {
+        self.state.report_overload(now);
     }
 
     pub(crate) fn measure_apply_lag(&mut self, now: Instant) {

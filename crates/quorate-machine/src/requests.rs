@@ -14,6 +14,7 @@ use quorate_replication::{
     self as replication, ConsistencyLevel, ProposalId, ProposeRefused, ReadId,
 };
 
+use crate::apply_lag::propose_queued;
 use crate::beginning::{Beginning, Step, begin_next_format, can_be_read, why_held};
 use crate::follower_reads::{FollowerReads, leader_request};
 use crate::forwards::{Forwards, Sent, Waiting};
@@ -31,6 +32,9 @@ use crate::{Effect, PeerMessage, RequestId, copies};
 
 /// How many requests a leader keeps open.
 const OPEN_MAX: usize = 65_536;
+
+/// A command behind more work than this would probably miss the default deadline of 5 s.
+const QUEUED_WORK_MAX: Duration = Duration::from_secs(4);
 
 /// How much before its deadline the leader answers a forwarded request that waits for copies, so
 /// that the list of missing nodes still reaches the client.
@@ -280,25 +284,36 @@ impl Requests {
         }
         let is_command = command.op.state_machine_op().is_some();
         let state = turn.raft.state();
+        let is_queue_full = state.commands().time_with(self.pending.queued()) >= QUEUED_WORK_MAX;
         let has_room = state.lag().admits(is_retry || is_upkeep(&command.op))
-            && (is_retry || !is_command || state.commands().has_room());
+            && (is_retry || !is_command || !is_queue_full);
         if !has_room {
             return turn.reply(origin, Answer::Failed(Failure::Overloaded));
         }
         let Ok(bytes) = quorate_wire::encode(&command) else {
             return turn.reply(origin, Answer::Failed(Failure::Overloaded));
         };
-        let is_transferring = (turn.raft.is_transferring() || turn.leadership.is_draining())
-            && !mutant!("proposes-while-handing-over");
-        if !is_transferring && can_be_read(&command.op, turn.raft) {
+        let is_transferring =
+            turn.raft.is_transferring() && !mutant!("proposes-while-handing-over");
+        let may_propose = !is_transferring && can_be_read(&command.op, turn.raft);
+        let must_queue = is_command && !is_retry && !state.commands().has_room();
+        if may_propose && !must_queue {
             let id = ProposalId(self.pending.add(origin, deadline, Stage::Offered(level)));
             turn.raft.propose(turn.now, id, bytes.into(), is_command);
         } else if self.pending.has_room_for(bytes.len()) {
             let held = Stage::Held { command, level, bytes: bytes.len() };
-            self.pending.add(origin, deadline, held);
+            let number = self.pending.add(origin, deadline, held);
+            if may_propose {
+                self.pending.enqueue(number);
+            }
         } else {
             turn.reply(origin, Answer::Failed(Failure::Overloaded));
         }
+    }
+
+    /// See [`propose_queued`].
+    pub(crate) fn propose_queued(&mut self, turn: &mut Turn<'_>) -> bool {
+        propose_queued(&mut self.pending, turn)
     }
 
     /// Checks the limits of keys and values.

@@ -9,7 +9,7 @@ use quorate_dist_state::{Answer, Failure, KeyChange, Query, Reply};
 use quorate_replication::Log;
 
 use crate::applier::{Applier, Batch, DecodedState, Done, EncodedState, ReplacedState};
-use crate::apply_lag::{ApplyLag, CommandQueue};
+use crate::apply_lag::{ApplyLag, CommandWindow};
 use crate::recent_tickets::RecentTickets;
 use crate::state_machine::Unreadable;
 use crate::{Effect, NodeEvent};
@@ -48,7 +48,7 @@ pub(crate) struct State {
     /// On a stopping node, the last entry for which it starts a batch.
     last_to_run: Option<LogIndex>,
     lag: ApplyLag,
-    commands: CommandQueue,
+    commands: CommandWindow,
 }
 
 impl State {
@@ -66,7 +66,7 @@ impl State {
             replayed_at: None,
             last_to_run: None,
             lag: ApplyLag::default(),
-            commands: CommandQueue::default(),
+            commands: CommandWindow::new(),
         }
     }
 
@@ -94,15 +94,24 @@ impl State {
         &self.lag
     }
 
-    pub(crate) const fn commands(&self) -> &CommandQueue {
+    pub(crate) const fn commands(&self) -> &CommandWindow {
         &self.commands
     }
 
     /// This leader has appended a command of the state machine at `index`.
-    pub(crate) fn command_proposed(&mut self, index: LogIndex) {
+    pub(crate) fn command_proposed(&mut self, now: Instant, index: LogIndex) {
         if self.runs_batches() {
-            self.commands.proposed(index);
+            self.commands.proposed(now, index);
         }
+    }
+
+    /// This node was elected. The commands that it proposed in an earlier term may have been truncated.
+    pub(crate) fn elected(&mut self) {
+        self.commands = CommandWindow::new();
+    }
+
+    pub(crate) fn report_overload(&mut self, now: Instant) {
+        self.lag.report(now);
     }
 
     /// Measures how far the state machine is behind `log`.

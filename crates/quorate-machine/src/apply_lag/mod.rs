@@ -3,7 +3,8 @@
 //! Commands run in batches on another thread, so a slow or blocked `apply` doesn't slow down the node's loop, and
 //! entries keep being committed. This module provides the missing backpressure.
 
-mod command_queue;
+mod command_window;
+mod queued_commands;
 mod standings;
 
 use std::collections::VecDeque;
@@ -12,7 +13,8 @@ use std::time::Duration;
 use quorate_core::{Entry, Instant, LogIndex, LogView as _, mutant};
 use quorate_replication::Log;
 
-pub(crate) use self::command_queue::CommandQueue;
+pub(crate) use self::command_window::CommandWindow;
+pub(crate) use self::queued_commands::propose_queued;
 pub(crate) use self::standings::Standings;
 
 /// The gossip tag of a node whose state machine is behind. Its value is [`APPLY_STUCK`] or `slow`.
@@ -83,8 +85,13 @@ impl ApplyLag {
         self.forget_applied();
         self.add_committed(log);
         if self.is_behind() {
-            self.reported_until = now + REPORTED_FOR;
+            self.report(now);
         }
+    }
+
+    /// Reports for a while that the state machine cannot keep up.
+    pub(crate) fn report(&mut self, now: Instant) {
+        self.reported_until = now + REPORTED_FOR;
     }
 
     fn forget_applied(&mut self) {
@@ -139,13 +146,17 @@ impl ApplyLag {
         self.age() < limit && !self.is_full()
     }
 
+    pub(crate) fn is_stuck(&self) -> bool {
+        self.without_progress() >= STUCK
+    }
+
     pub(crate) fn is_hopeless(&self) -> bool {
         self.without_progress() >= HOPELESS
     }
 
     /// The value of the tag [`APPLY_BEHIND`].
     pub(crate) fn tag(&self, now: Instant) -> Option<&'static str> {
-        if self.without_progress() >= STUCK {
+        if self.is_stuck() {
             return Some(APPLY_STUCK);
         }
         (now < self.reported_until).then_some(APPLY_SLOW)

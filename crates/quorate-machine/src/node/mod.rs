@@ -447,7 +447,7 @@ impl NodeMachine {
     /// Leaves the gossip, transfers leadership, and refuses the requests without an effect.
     fn stop(&mut self, now: Instant, out: &mut Outbox<Effect>) {
         self.raft.stop_applying();
-        self.peers.step(now, membership::Input::Leave);
+        self.leave_gossip(now);
         if self.leadership.stop(now, &mut self.raft, &self.peers) {
             self.settle(now, out);
         }
@@ -459,6 +459,15 @@ impl NodeMachine {
         }
         let (requests, mut turn) = self.requests(now, out);
         requests.stop(&mut turn);
+    }
+
+    /// The leader disconnects a node that is neither a member nor in the gossip. A node that was removed therefore stays
+    /// until its forwarded requests are answered.
+    fn leave_gossip(&mut self, now: Instant) {
+        let must_stay = self.has_left() && self.requests.has_open();
+        if !must_stay || mutant!("leaves-gossip-before-replies") {
+            self.peers.step(now, membership::Input::Leave);
+        }
     }
 
     /// Steps that a change anywhere in the node can make possible.
@@ -474,8 +483,16 @@ impl NodeMachine {
         let (requests, mut turn) = self.requests(now, out);
         requests.answer_levels(&mut turn);
         self.check_leadership(now, out);
+        let (requests, mut turn) = self.requests(now, out);
+        if requests.propose_queued(&mut turn) {
+            self.settle(now, out);
+        }
         if let Some(lifecycle) = &mut self.lifecycle {
             lifecycle.step(now, &self.raft, out);
+        }
+        if self.leadership.is_stopping() && !self.peers.has_left(self.raft.me()) {
+            self.leave_gossip(now);
+            self.settle(now, out);
         }
     }
 }

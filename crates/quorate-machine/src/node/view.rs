@@ -80,6 +80,13 @@ impl NodeMachine {
         self.raft.state().lag().is_hopeless() && self.raft.configuration().ids().any(keeps_up)
     }
 
+    /// Whether the program's state machine is running commands that were committed only a moment ago.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_applying_on_time(&self) -> bool {
+        !self.is_state_whole() && !self.raft.state().lag().is_behind()
+    }
+
     /// Whether no batch of commands is in progress, so that the state can be read or copied.
     #[doc(hidden)]
     #[must_use]
@@ -238,7 +245,9 @@ impl NodeMachine {
     #[must_use]
     pub fn transfer_patience(&self) -> Duration {
         let mut patience = self.raft.config().election_max;
-        if self.leadership.is_draining() {
+        let state = self.raft.state();
+        let has_commands = !self.is_state_whole() || self.requests.has_open();
+        if state.runs_batches() && has_commands && !state.lag().is_stuck() {
             patience += DRAIN_MAX;
         }
         let is_needed = self.leadership.votes(&self.raft, &self.peers).are_needed();
@@ -254,8 +263,10 @@ impl NodeMachine {
     /// Whether this stopping node still waits for another leader, or for the outcome of writes.
     #[must_use]
     pub fn is_finishing(&self) -> bool {
-        let has_open = self.leadership.is_stopping()
-            && (self.requests.has_open() || self.raft.state().is_finishing());
+        // A node that was removed never learns whether its last entries are committed.
+        let is_applying =
+            if self.has_left() { !self.is_state_whole() } else { self.raft.state().is_finishing() };
+        let has_open = self.leadership.is_stopping() && (self.requests.has_open() || is_applying);
         (self.is_transferring_leadership() && !mutant!("leaves-during-joint")) || has_open
     }
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use quorate_core::LogView as _;
 use quorate_dist_state::{Answer, Failure, Op, Request};
 use quorate_machine::{NodeInput, RequestId};
+use quorate_membership::HealthDigest;
 use quorate_replication::ConsistencyLevel;
 
 use self::cluster::{Cluster, name, work};
@@ -108,12 +109,15 @@ fn a_warning_makes_room_while_a_node_reports_that_it_is_stuck() {
 #[test]
 fn a_node_that_is_far_behind_but_makes_progress_needs_no_restart() {
     let (mut cluster, leader) = Cluster::start();
+    let [behind, _] = followers(leader);
+    block(&mut cluster, &[behind]);
     for _ in 0..70 {
-        cluster.ask(leader, work(1_000));
+        cluster.call(leader, work(1_000));
     }
+    cluster.is_blocked[behind] = false;
     cluster.run(65_000);
-    assert_eq!(cluster.tag(leader, leader).as_deref(), Some("slow"));
-    assert!(!cluster.nodes[leader].apply_needs_restart());
+    assert_eq!(cluster.tag(leader, behind).as_deref(), Some("slow"));
+    assert!(!cluster.nodes[behind].apply_needs_restart());
 }
 
 #[test]
@@ -172,6 +176,7 @@ fn overload_is_refused_and_ends_with_the_load() {
             commands.push(cluster.ask(leader, work(50)));
             cluster.run(pause);
         }
+        assert_eq!(cluster.tag(leader, leader).as_deref(), Some("slow"));
         cluster.run(5_000);
         let written = count(&cluster, &commands, is_written);
         let refused = count(&cluster, &commands, |answer| *answer == OVERLOADED);
@@ -197,7 +202,7 @@ fn a_planned_transfer_leaves_no_write_unknown() {
         let [follower, _] = followers(leader);
         // More work than fits into the election timeout that limits a transfer.
         let mut writes: Vec<_> =
-            (0..16).map(|n| cluster.ask([leader, follower][n % 2], work(50))).collect();
+            (0..8).map(|n| cluster.ask([leader, follower][n % 2], work(100))).collect();
         cluster.run(10);
         if stops {
             cluster.handle(leader, NodeInput::Stop);
@@ -219,12 +224,13 @@ fn a_planned_transfer_leaves_no_write_unknown() {
 fn a_stopping_node_finishes_its_commands_in_batches_and_starts_no_later_ones() {
     let (mut cluster, leader) = Cluster::start();
     let [stopping, _] = followers(leader);
-    for _ in 0..10 {
-        cluster.ask(leader, work(100));
+    for _ in 0..5 {
+        cluster.ask(leader, work(200));
     }
     cluster.run(10);
     let last = cluster.nodes[leader].log().tip();
     cluster.handle(stopping, NodeInput::Stop);
+    assert!(cluster.nodes[stopping].transfer_patience() > Duration::from_secs(1));
     cluster.ask(leader, work(5_000));
     for _ in 0..900 {
         cluster.run(1);
@@ -233,6 +239,80 @@ fn a_stopping_node_finishes_its_commands_in_batches_and_starts_no_later_ones() {
     cluster.run(300);
     assert!(!cluster.nodes[stopping].is_finishing());
     assert_eq!(cluster.nodes[stopping].applied(), last);
+}
+
+#[test]
+fn a_burst_of_slow_commands_neither_blocks_other_writes_nor_ends_unknown() {
+    let (mut cluster, leader) = Cluster::start();
+    let [follower, _] = followers(leader);
+    // The window grows for fast commands, and must not stay that large.
+    let fast: Vec<_> = (0..1_000).map(|_| cluster.ask(leader, work(0))).collect();
+    cluster.run(100);
+    assert_eq!(count(&cluster, &fast, is_written), 1_000);
+    cluster.run(2_000);
+
+    let slow: Vec<_> =
+        (0..200).map(|n| cluster.ask([leader, follower][n % 2], work(200))).collect();
+    cluster.run(2_000);
+    let other = cluster.ask(follower, set("k", "v"));
+    cluster.run(500);
+    assert_eq!(count(&cluster, &[other], is_written), 1);
+    cluster.run(2_600);
+    let written = count(&cluster, &slow, is_written);
+    assert!(written >= 22, "25 fit into 5 s, but {written} were written");
+    assert_eq!(written + count(&cluster, &slow, |answer| *answer == OVERLOADED), 200);
+    assert_eq!(cluster.nodes[leader].applied(), cluster.nodes[leader].log().tip());
+}
+
+#[test]
+fn queued_commands_reach_the_next_leader() {
+    for stops in [false, true] {
+        let (mut cluster, leader) = Cluster::start();
+        let [follower, _] = followers(leader);
+        let commands: Vec<_> = (0..60).map(|_| cluster.ask(follower, work(50))).collect();
+        cluster.run(10);
+        if stops {
+            cluster.handle(leader, NodeInput::Stop);
+        } else {
+            cluster.ask(leader, Request::HandOver { to: None });
+        }
+        cluster.run(1_000);
+        assert_ne!(cluster.leader(), leader);
+        cluster.run(3_000);
+        assert_eq!(count(&cluster, &commands, is_written), 60);
+    }
+}
+
+#[test]
+fn a_stuck_leader_hands_over_to_a_degraded_node() {
+    let (mut cluster, _) = Cluster::start();
+    for place in 0..3 {
+        cluster.handle(place, NodeInput::Health(HealthDigest::Degraded));
+    }
+    cluster.run(5_000);
+    let stuck = cluster.leader();
+    block(&mut cluster, &[stuck]);
+    cluster.run(3_000);
+    assert_ne!(cluster.leader(), stuck);
+}
+
+#[test]
+fn the_only_voter_applies_its_commands_before_leadership_follows_its_vote() {
+    let (mut cluster, leader) = Cluster::with_voters(1);
+    let commands: Vec<_> = (0..8).map(|_| cluster.ask(leader, work(100))).collect();
+    let transfer = cluster.call(leader, Request::HandOver { to: None });
+    assert!(matches!(transfer, Answer::HandedOver { .. }), "{transfer:?}");
+    assert_eq!(count(&cluster, &commands, is_written), 8);
+}
+
+#[test]
+fn the_only_voter_leaves_its_vote_to_a_stuck_node_when_it_stops() {
+    let (mut cluster, leader) = Cluster::with_voters(1);
+    block(&mut cluster, &followers(leader));
+    cluster.run(3_000);
+    cluster.handle(leader, NodeInput::Stop);
+    cluster.run(100);
+    assert_ne!(cluster.leader(), leader);
 }
 
 /// Sends 100 writes of 1 MiB within half a second, and returns how many of them the node `observed` has taken.
@@ -269,6 +349,18 @@ fn the_unapplied_entries_of_a_follower_are_bounded_and_it_catches_up_later() {
 
 #[test]
 fn every_seeded_bug_is_found() {
+    assert_found(
+        "log-ignores-the-drain",
+        the_only_voter_applies_its_commands_before_leadership_follows_its_vote,
+    );
+    assert_found(
+        "stops-with-the-only-vote",
+        the_only_voter_leaves_its_vote_to_a_stuck_node_when_it_stops,
+    );
+    assert_found(
+        "burst-enters-the-log",
+        a_burst_of_slow_commands_neither_blocks_other_writes_nor_ends_unknown,
+    );
     assert_found("apply-not-watched", a_stuck_leader_hands_over_and_is_reported);
     assert_found("apply-not-watched", a_leader_that_is_behind_refuses_writes_before_upkeep);
     assert_found("backlog-unbounded", the_unapplied_entries_of_a_leader_are_bounded);

@@ -70,3 +70,50 @@ async fn the_cluster_reports_a_stuck_node_and_works_without_it() {
     GATE.open();
     stuck.machine().within(PATIENCE).read(|_| ()).await.unwrap();
 }
+
+/// Each command waits until the test has committed the next one, so the node never reaches its commit index.
+#[derive(Clone, Serialize, Deserialize)]
+struct Relay;
+
+static RELEASED: (Mutex<u64>, Condvar) = (Mutex::new(0), Condvar::new());
+
+impl StateMachine for Relay {
+    type Command = u64;
+    type Reply = ();
+    fn apply(&mut self, _: Applied, number: u64) {
+        let released = RELEASED.0.lock().expect("no panic");
+        drop(RELEASED.1.wait_timeout_while(released, PATIENCE, |released| *released < number));
+    }
+}
+
+fn release_up_to(number: u64) {
+    *RELEASED.0.lock().expect("no panic") = number;
+    RELEASED.1.notify_all();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_whose_state_machine_is_always_busy_is_ready() {
+    let directory = tempfile::tempdir().unwrap();
+    let builder = Node::builder(member(directory.path(), "a", None).build().unwrap());
+    let node = builder.state_machine("relay", Relay).start().await.unwrap();
+    node.machine().within(PATIENCE).apply(0).await.unwrap();
+    let began = std::time::Instant::now();
+    let mut running: Option<tokio::task::JoinHandle<_>> = None;
+    for number in 1.. {
+        let commit = node.status().commit;
+        let machine = node.machine().within(PATIENCE);
+        let next = tokio::spawn(async move { machine.apply(number).await });
+        // After a stall, the command may be refused.
+        until("it is committed", || node.status().commit > commit || next.is_finished()).await;
+        release_up_to(number - 1);
+        if let Some(previous) = running.replace(next) {
+            let _ = previous.await.unwrap();
+        }
+        // A node stays ready for 500 ms in any case.
+        if began.elapsed().as_secs() >= 1 && node.is_ready() {
+            break;
+        }
+        assert!(began.elapsed() < PATIENCE, "{:?}", node.readiness());
+    }
+    release_up_to(u64::MAX);
+}

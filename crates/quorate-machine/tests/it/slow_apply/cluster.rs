@@ -6,8 +6,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use quorate_core::{
-    Applied, BootstrapProposal, ClusterId, Configuration, DiskId, Instant, Machine as _, NodeId,
-    Outbox, Recovered,
+    Applied, BootstrapProposal, ClusterId, Configuration, DiskId, Instant, Machine as _,
+    MemberKind, NodeId, Outbox, Recovered,
 };
 use quorate_dist_state::{Answer, Op, Request, StateMachineOp};
 use quorate_machine::internal::{CallTimer, Supervision};
@@ -83,6 +83,11 @@ pub(super) struct Cluster {
 impl Cluster {
     /// Returns the cluster once its state machine has begun, and its leader.
     pub(super) fn start() -> (Self, usize) {
+        Self::with_voters(3)
+    }
+
+    /// Like [`start`](Self::start), but only the first nodes vote. The others are replicas.
+    pub(super) fn with_voters(voters: usize) -> (Self, usize) {
         let mut cluster = Self {
             nodes: Vec::new(),
             is_blocked: [false; 3],
@@ -93,7 +98,7 @@ impl Cluster {
             requests: 0,
         };
         for place in 0..3 {
-            cluster.start_node(place);
+            cluster.start_node(place, voters);
         }
         cluster.run(5_000);
         assert!(cluster.nodes.iter().all(|node| node.state_machine_version().is_some()));
@@ -101,12 +106,18 @@ impl Cluster {
         (cluster, leader)
     }
 
-    fn start_node(&mut self, place: usize) {
+    fn start_node(&mut self, place: usize, voters: usize) {
         let mut configuration = Configuration::of_voters(NAMES.map(id));
         for (place, member) in configuration.members.values_mut().enumerate() {
             member.disk = disk(place);
+            if place >= voters {
+                member.kind = MemberKind::Replica;
+            }
         }
         let mut setup = TestNode::setup_without_cluster(3, &[]);
+        if voters < 3 {
+            setup.autopilot = None;
+        }
         setup.me = name(place);
         setup.disk = disk(place);
         setup.instance = place as u64;

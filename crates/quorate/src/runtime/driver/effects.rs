@@ -309,7 +309,7 @@ impl Perform<NodeMachine> for Performer {
                 );
             }
         }
-        self.inner.published.update(now, status);
+        self.inner.published.update(now, status, machine.is_applying_on_time());
         // Last, because an answer to a reader contains the revision of the status.
         self.inner.waits.keys().reached(machine.store().revision());
         Ok(())

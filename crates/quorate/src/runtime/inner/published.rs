@@ -1,11 +1,11 @@
 //! [`Published`]: the status and the events that the node's loop publishes to the handles.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
-use quorate_core::{Instant, NodeId, Term};
+use quorate_core::{Instant, LogIndex, NodeId, Term};
 use quorate_election::Role;
 use quorate_tokio::Pulse;
 use tokio::sync::{broadcast, watch};
@@ -47,6 +47,8 @@ pub(crate) struct Published {
     leaderless: AtomicU64,
     /// When this node last had all committed entries, in nanoseconds of the clock; 0 until then.
     caught_up_at: AtomicU64,
+    /// The commit index at which this node first had the whole log. Until that is applied, the node is still starting.
+    first_commit: OnceLock<LogIndex>,
 }
 
 impl Published {
@@ -60,6 +62,7 @@ impl Published {
             pulse: Pulse::new(),
             leaderless: AtomicU64::new(0),
             caught_up_at: AtomicU64::new(0),
+            first_commit: OnceLock::new(),
         }
     }
 
@@ -68,13 +71,18 @@ impl Published {
     }
 
     /// Publishes the status after a turn of the loop.
-    pub(crate) fn update(&self, now: Instant, status: NodeStatus) {
+    ///
+    /// A busy state machine may never reach the commit index, so it counts as caught up while `is_applying_on_time`.
+    pub(crate) fn update(&self, now: Instant, status: NodeStatus, is_applying_on_time: bool) {
         if status.leader.is_some() {
             self.leaderless.store(0, Ordering::Relaxed);
         } else if self.leaderless.load(Ordering::Relaxed) == 0 {
             self.leaderless.store(now.as_nanos().max(1), Ordering::Relaxed);
         }
-        if has_caught_up(&status) || has_caught_up(&self.status.read()) {
+        let keeps_up = has_whole_log(&status)
+            && status.applied.index >= *self.first_commit.get_or_init(|| status.commit)
+            && is_applying_on_time;
+        if keeps_up || has_caught_up(&status) || has_caught_up(&self.status.read()) {
             self.caught_up_at.store(now.as_nanos(), Ordering::Relaxed);
         }
         self.replace(status);
@@ -169,7 +177,11 @@ const LEADERLESS_MAX: Duration = Duration::from_secs(1);
 const STILL_MAX: Duration = Duration::from_secs(3);
 
 fn has_caught_up(status: &NodeStatus) -> bool {
-    !status.is_repairing && !status.is_behind && status.applied.index >= status.commit
+    has_whole_log(status) && status.applied.index >= status.commit
+}
+
+const fn has_whole_log(status: &NodeStatus) -> bool {
+    !status.is_repairing && !status.is_behind
 }
 
 /// How many events a listener may lag behind before it misses some.

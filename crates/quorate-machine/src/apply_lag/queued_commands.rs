@@ -1,0 +1,55 @@
+//! The commands that wait at a leader for room in its [`CommandWindow`](super::CommandWindow).
+
+use quorate_dist_state::{Answer, Failure};
+use quorate_replication::ProposalId;
+
+use super::BEHIND;
+use crate::pending::{Open, Origin, Pending, Stage};
+use crate::turn::Turn;
+
+/// Proposes the queued commands for which the window has room. Returns whether any has left the queue.
+pub(crate) fn propose_queued(pending: &mut Pending, turn: &mut Turn<'_>) -> bool {
+    let queued = pending.queued();
+    if queued == 0 {
+        return false;
+    }
+    if turn.leadership.is_stopping() {
+        refuse_all(pending, turn);
+    }
+    if turn.raft.state().commands().time_with(queued) >= BEHIND {
+        turn.raft.report_overload(turn.now);
+    }
+    while turn.raft.state().commands().has_room()
+        && !turn.raft.is_transferring()
+        && let Some(open) = pending.dequeue()
+    {
+        propose(open, pending, turn);
+    }
+    pending.queued() < queued
+}
+
+fn refuse_all(pending: &mut Pending, turn: &mut Turn<'_>) {
+    while let Some(Open { origin, .. }) = pending.dequeue() {
+        let failure = match origin {
+            Origin::Client(_) => Failure::Stopping,
+            // The peer sends the command to the next leader.
+            Origin::Peer { .. } => Failure::NotLeading,
+        };
+        turn.reply(origin, Answer::Failed(failure));
+    }
+}
+
+fn propose(open: Open, pending: &mut Pending, turn: &mut Turn<'_>) {
+    let Stage::Held { command, level, .. } = open.stage else {
+        unreachable!("only held commands are queued")
+    };
+    // A command that ends after its deadline would have an unknown outcome. The second one is a margin.
+    let ends_at = turn.now + turn.raft.state().commands().time_with(2);
+    match quorate_wire::encode(&command) {
+        Ok(bytes) if ends_at < open.deadline => {
+            let id = ProposalId(pending.add(open.origin, open.deadline, Stage::Offered(level)));
+            turn.raft.propose(turn.now, id, bytes.into(), true);
+        }
+        _ => turn.reply(open.origin, Answer::Failed(Failure::Overloaded)),
+    }
+}
