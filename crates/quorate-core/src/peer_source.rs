@@ -32,6 +32,12 @@ pub trait PeerSource: Send + Sync {
     fn record_cluster(&self, _expected: ClusterRecord, _cluster: ClusterId) -> Asked<'_, bool> {
         Box::pin(async { Ok(false) })
     }
+
+    /// Forgets the addresses of all nodes except `nodes`, if the source keeps a registry. The leader calls this
+    /// regularly. A running node that is forgotten registers again with its next call of [`peers`](Self::peers).
+    fn retain<'a>(&'a self, _nodes: &'a [NodeId]) -> Asked<'a, ()> {
+        Box::pin(async { Ok(()) })
+    }
 }
 
 /// What a [`PeerSource`] knows about the cluster of its nodes.
@@ -62,6 +68,10 @@ impl<T: PeerSource + ?Sized> PeerSource for Box<T> {
 
     fn record_cluster(&self, expected: ClusterRecord, cluster: ClusterId) -> Asked<'_, bool> {
         (**self).record_cluster(expected, cluster)
+    }
+
+    fn retain<'a>(&'a self, nodes: &'a [NodeId]) -> Asked<'a, ()> {
+        (**self).retain(nodes)
     }
 }
 

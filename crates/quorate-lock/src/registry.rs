@@ -77,6 +77,23 @@ impl<S: LockService> PeerSource for Registry<S> {
             self.store.compare_and_swap(&self.creator, version, value).await
         })
     }
+
+    fn retain<'a>(&'a self, nodes: &'a [NodeId]) -> Asked<'a, ()> {
+        Box::pin(async move {
+            let (record, version) = self.store.get(&self.addresses).await?.unwrap_or_default();
+            let record = String::from_utf8_lossy(&record);
+            let is_kept = |line: &&str| {
+                let id = line.split(' ').next();
+                nodes.iter().any(|node| Some(node.as_str()) == id)
+            };
+            let kept = record.lines().filter(is_kept).collect::<Vec<_>>().join("\n");
+            if kept != record {
+                // After a lost race, the next call removes them.
+                self.store.compare_and_swap(&self.addresses, version, kept.into_bytes()).await?;
+            }
+            Ok(())
+        })
+    }
 }
 
 /// Precedes the ID of the cluster in its record.

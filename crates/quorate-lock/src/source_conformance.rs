@@ -36,7 +36,19 @@ pub async fn check_peer_source(
         let found = timeout(PATIENCE, find_each_other(sources, addresses)).await;
         found.map_err(|_| format!("the nodes at {addresses:?} do not find each other"))??;
     }
-    Ok(())
+    check_retain(sources, ["127.0.0.1:3", "127.0.0.1:4"]).await
+}
+
+/// The nodes `a` and `b` are registered at `addresses`.
+async fn check_retain(sources: [&dyn PeerSource; 2], addresses: [&str; 2]) -> Result<(), String> {
+    let [a, b] = [NodeId::new("a"), NodeId::new("b")].map(|id| id.expect("a valid name"));
+    respond("retain", sources[0].retain(&[a])).await?;
+    let peers = respond("peers", sources[1].peers(&b, addresses[1])).await?;
+    if !peers.iter().any(|peer| peer == addresses[0]) {
+        return Err("`retain` forgets a node that it must keep".to_owned());
+    }
+    let found = timeout(PATIENCE, find_each_other(sources, addresses)).await;
+    found.map_err(|_| "a node that `retain` has forgotten cannot register again")?
 }
 
 async fn check_cluster_record(sources: [&dyn PeerSource; 2]) -> Result<(), String> {

@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use quorate::parts::{ClusterRecord, DiskId, MemoryLocks, PeerSource as _, Registry};
 use quorate::{Config, ConfigBuilder, InitError, Node, NodeBuilder, NodeId, NotReady};
-use quorate::{RecoverError, StopReason};
+use quorate::{RecoverError, StopReason, WriteError};
 use quorate_core::choose_mutant;
-use quorate_sim::Direction;
+use quorate_sim::{Direction, Fault, Latency, Seat};
 use quorate_storage::SimDisk;
+use tokio::task::JoinSet;
 
-use crate::scene::{Actor, FOREVER, Notes, at, crash, note, now, partition, play};
+use crate::scene::{Actor, FOREVER, Notes, at, crash, nanos, note, now, partition, play};
 
 /// The three machines can each run several nodes on different ports, but these cannot connect to each other.
 fn address(machine: usize, port: u16) -> String {
@@ -392,6 +393,100 @@ fn init_is_refused_while_no_seed_resolves() {
         })
     };
     check(scene, "refused", "unresolved-seeds-count-as-silent");
+}
+
+#[test]
+fn init_is_refused_in_a_rollout_that_changes_the_cluster_name() {
+    let scene = || {
+        play((1, 12), &[], |me| async move {
+            let _old = install_with_seeds(&me, pod(&me, "old", 7001)).await?;
+            let config = pod(&me, "new", 7002).cluster_name("renamed").seeds(seeds(7001));
+            let new = on_new_disk(config)?.start().await?;
+            at(9_000).await;
+            let advice = advice(&new).await;
+            if matches!(new.init().await, Err(InitError::InDoubt(_))) {
+                assert!(advice.contains("undo") && !advice.contains("init"), "{advice}");
+                note(&me, "refused");
+            }
+            Ok(())
+        })
+    };
+    check(scene, "refused", "strangers-count-as-silent");
+}
+
+#[test]
+fn a_registry_forgets_retired_pods() {
+    let scene = || {
+        let registry = registry();
+        play((1, 30), &[], move |me| {
+            let registry = registry.clone();
+            async move {
+                let node =
+                    on_new_disk(pod(&me, "pod", 7001))?.peers(registry.clone()).start().await?;
+                at(12_000).await;
+                if me.index() == 2 {
+                    node.shutdown().await;
+                } else if me.index() == 0 {
+                    at(28_000).await;
+                    note(&me, &registry.peers(node.id(), &address(0, 7001)).await?.join(" "));
+                }
+                Ok(())
+            }
+        })
+    };
+    check(scene, &address(1, 7001), "registry-keeps-retired-nodes");
+}
+
+/// The leader of three pods stops while another pod is away for `away_ms`. Notes how many voters it leaves.
+fn stop_beside_an_absent_voter(away_ms: u64) -> Notes {
+    play((1, 25), &[(15_000, partition(2, Direction::Both, away_ms))], |me| async move {
+        let node = install_with_seeds(&me, pod(&me, "pod", 7001)).await?;
+        if me.index() == 0 {
+            at(15_500).await;
+            node.clone().shutdown().await;
+            note(&me, &format!("{} voters", node.status().configuration.voters().count()));
+        }
+        Ok(())
+    })
+}
+
+#[test]
+fn a_leaving_pod_waits_a_moment_before_it_leaves_a_single_voter() {
+    check(|| stop_beside_an_absent_voter(1_500), "2 voters", "pause-leaves-one-voter");
+    assert!(stop_beside_an_absent_voter(9_000).time("1 voters") < 21_000);
+}
+
+#[test]
+fn a_leaving_pod_learns_the_outcome_of_its_last_writes() {
+    let scene = || {
+        // A commit then takes longer than the news of the leave.
+        let slow = Fault::SlowLink {
+            from: [Seat(1)].into_iter().collect(),
+            to: [Seat(0)].into_iter().collect(),
+            latency: Latency::Exponential { low: nanos(50), mean: nanos(51) },
+        };
+        play((1, 20), &[(14_000, slow)], |me| async move {
+            let node = install_with_seeds(&me, pod(&me, "pod", 7001)).await?;
+            if me.index() == 2 {
+                at(15_000).await;
+                let write_until_error = |state: quorate::State| async move {
+                    loop {
+                        if let Err(error) = state.set("key", "value").await {
+                            return error;
+                        }
+                    }
+                };
+                let writers: JoinSet<_> = (0..8).map(|_| write_until_error(node.state())).collect();
+                node.stop();
+                let errors = writers.join_all().await;
+                if errors.iter().all(|error| matches!(error, WriteError::Failed(_))) {
+                    note(&me, "known");
+                }
+            }
+            Ok(())
+        })
+    };
+    check(scene, "known", "leaves-gossip-before-replies");
 }
 
 #[test]

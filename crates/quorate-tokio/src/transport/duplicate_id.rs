@@ -92,7 +92,8 @@ impl Shared {
             let Ok(Ok(stream)) = timeout(CONNECT_MAX, TcpStream::connect(candidate)).await else {
                 continue;
             };
-            let answer = self.send_query(stream, candidate).await.and_then(Result::ok);
+            let answer =
+                self.send_query(stream, candidate).await.ok().flatten().and_then(Result::ok);
             let same = |answer: &Welcome| {
                 answer.node == *node
                     && answer.boot == process.boot

@@ -11,6 +11,7 @@ use std::{fmt, io};
 use bytes::Bytes;
 use quorate_core::{ClusterId, NodeId};
 use quorate_wire::{Hello, Refusal, Welcome};
+use tokio::time::error::Elapsed;
 use tokio::time::timeout;
 
 use super::framing::{self, FrameReader, Handshake};
@@ -40,10 +41,13 @@ pub enum QueryError {
     /// A node runs there, but doesn't say which one.
     #[error(transparent)]
     Refused(Refusal),
+    /// Something runs there that cannot be in one cluster with this node.
+    #[error("a node with another cluster name or other TLS settings runs there")]
+    Stranger,
 }
 
 impl Transport {
-    /// Asks which node has `address`. Returns `None` if no node with our cluster name responds.
+    /// Asks which node has `address`. Returns `None` if nothing responds.
     ///
     /// # Errors
     ///
@@ -75,20 +79,21 @@ impl Shared {
             Ok(Err(_)) | Err(_) => return Ok(None),
         };
         match self.send_query(stream, address).await {
-            Some(Ok(Welcome { node, cluster, more, .. })) => {
+            Ok(Some(Ok(Welcome { node, cluster, more, .. }))) => {
                 Ok(Some(QueryResponse { node, cluster, report: more }))
             }
-            None | Some(Err(Refusal::ForeignName { .. })) => Ok(None),
-            Some(Err(refusal)) => Err(QueryError::Refused(refusal)),
+            Ok(None | Some(Err(Refusal::ForeignName { .. }))) => Err(QueryError::Stranger),
+            Ok(Some(Err(refusal))) => Err(QueryError::Refused(refusal)),
+            Err(_) => Ok(None),
         }
     }
 
-    /// Sends a query over `stream`. Returns `None` if there is no valid response in time.
+    /// Sends a query over `stream`. Returns `None` if the other side hangs up, or its response is invalid.
     pub(crate) async fn send_query(
         &self,
         stream: TcpStream,
         at: SocketAddr,
-    ) -> Option<Result<Welcome, Refusal>> {
+    ) -> Result<Option<Result<Welcome, Refusal>>, Elapsed> {
         let hello = Hello {
             // Otherwise the nodes of another cluster would refuse.
             cluster: ClusterId::NONE,
@@ -96,13 +101,13 @@ impl Shared {
             more: Bytes::from_static(QUERY),
             ..framing::hello(self)
         };
-        let frame = Handshake::Hello(&hello).frame(hello.cluster)?;
         let exchange = async {
+            let frame = Handshake::Hello(&hello).frame(hello.cluster)?;
             let (read, mut write) = tokio::io::split(self.secure_dialled(stream, at).await?);
             send(&mut write, &frame).await.ok()?;
             FrameReader::new(read).next_answer(self).await.ok()
         };
-        timeout(RESPONSE_MAX, exchange).await.ok()?
+        timeout(RESPONSE_MAX, exchange).await
     }
 }
 

@@ -142,7 +142,15 @@ async fn a_query_gets_the_report_of_any_cluster_with_our_name() {
     assert_eq!(response.report, "report");
 
     let stranger = TransportConfig { cluster_name: "other".to_owned(), ..config("c") };
-    assert_eq!(query(&Node::start(stranger).await).await.unwrap(), None);
+    let stranger = Node::start(stranger).await;
+    let refusal = patiently(async {
+        loop {
+            if let Some(result) = query(&stranger).await.transpose() {
+                return result;
+            }
+        }
+    });
+    assert!(matches!(refusal.await, Err(quorate_tokio::QueryError::Stranger)));
 }
 
 #[tokio::test]

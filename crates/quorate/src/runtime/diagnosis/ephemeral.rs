@@ -57,7 +57,7 @@ pub(super) fn without_leader(inner: &Inner, status: &NodeStatus) -> Vec<String> 
         Some(Remedy::Init) if status.cluster.is_none() => vec![
             "No running node has data. That is expected in a new installation, and after all nodes were stopped or lost.".into(),
             "If no other node is running, create an empty cluster on one node: `quoratectl init`. To restore a backup instead: \
-             `quoratectl init --from FILE`".into(),
+             `quoratectl init --from - <FILE`".into(),
         ],
         Some(Remedy::Recover(node)) => vec![
             missing.unwrap_or_else(|| "No node has had a leader for 30 s.".into()),

@@ -165,8 +165,14 @@ impl Situation {
         let verb = if self.stopped.len() == 1 { "was" } else { "were" };
         let remove = self.stopped.iter().map(|id| format!("`quoratectl remove {id}`"));
         let remove = remove.collect::<Vec<_>>().join(", ");
-        let next =
-            format!("Start {names} again, or remove any node that is permanently gone: {remove}");
+        let next = match self.ephemeral_steps {
+            Some(_) => format!(
+                "Start another node if none is starting. It replaces {names} automatically."
+            ),
+            None => format!(
+                "Start {names} again, or remove any node that is permanently gone: {remove}"
+            ),
+        };
         (!self.stopped.is_empty())
             .then(|| Problem::warning(format!("{names} {verb} stopped"), vec![next]))
     }

@@ -101,9 +101,11 @@ impl Poller<'_> {
             Some(ClusterRecord::NotKept) => Joinable::Any,
             Some(ClusterRecord::Cluster(cluster)) => Joinable::Only(cluster),
             // An older release records no ID, so its nodes have to tell.
-            Some(ClusterRecord::Claimed) => {
-                self.cluster_at(self.inner.discovery.contacts()).await?
-            }
+            // The seeds come first, because its registry still lists retired addresses.
+            Some(ClusterRecord::Claimed) => match self.cluster_at(Vec::new()).await? {
+                Joinable::Nothing => self.cluster_at(self.inner.discovery.contacts()).await?,
+                of_seeds => of_seeds,
+            },
             Some(ClusterRecord::Vacant) => self.cluster_at(Vec::new()).await?,
             None if transport.joinable() == Joinable::Nothing => {
                 self.cluster_at(Vec::new()).await?
@@ -117,7 +119,7 @@ impl Poller<'_> {
     /// The cluster of the nodes at the seeds and at `addresses`, if they agree.
     async fn cluster_at(&self, mut addresses: Vec<SocketAddr>) -> Result<Joinable, String> {
         addresses.extend(resolve_seeds(self.inner).await.addresses);
-        let responses = query(self.inner, addresses).await?;
+        let responses = query(self.inner, addresses).await?.responses;
         let mut clusters = responses.iter().filter_map(|response| response.cluster);
         match clusters.next() {
             Some(first) if clusters.all(|other| other == first) => Ok(Joinable::Only(first)),
@@ -132,15 +134,28 @@ impl Poller<'_> {
             ClusterRecord::NotKept => self.may_create().await.map(drop),
             ClusterRecord::Cluster(recorded) if recorded == ours => {
                 self.is_recovered = false;
-                Ok(())
+                self.forget_retired().await
             }
             ClusterRecord::Cluster(recorded) if !self.is_recovered => Err(format!(
                 "the registry names the cluster {recorded}, so no new node will join this node's cluster {ours}. \
-                 If this cluster is the right one, give all its nodes a new registry"
+                 If this cluster is the right one, roll it out with `cluster.seeds` that lead to its nodes, and with \
+                 no registry or a new one. Keep `cluster.name`"
             )),
             // After a lost race, the next poll sees the winner's record.
             _ => ask_source(self.source.record_cluster(record, ours)).await.map(drop),
         }
+    }
+
+    /// Lets the leader remove retired nodes from the source, because other clusters may get their addresses.
+    async fn forget_retired(&self) -> Result<(), String> {
+        let status = self.inner.published.status();
+        if status.leader.as_ref() != Some(&status.node) || mutant!("registry-keeps-retired-nodes") {
+            return Ok(());
+        }
+        let live = status.neighbours.iter().filter(|(_, peer)| peer.state.is_live());
+        let nodes: Vec<_> =
+            status.configuration.ids().chain(live.map(|(id, _)| id)).cloned().collect();
+        ask_source(self.source.retain(&nodes)).await
     }
 
     /// Lets an ordinary node without seeds start the bootstrap protocol, if the source chooses its disk.

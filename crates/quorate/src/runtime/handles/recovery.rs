@@ -75,7 +75,9 @@ impl<S> Node<S> {
 }
 
 async fn survey_all(inner: Arc<Inner>) -> Result<Survey, String> {
-    refresh_contacts(&inner).await.map_err(|why| format!("peer discovery is failing: {why}"))?;
+    refresh_contacts(&inner)
+        .await
+        .map_err(|why| format!("peer discovery is failing, so repair its store first: {why}"))?;
     survey(&inner).await
 }
 

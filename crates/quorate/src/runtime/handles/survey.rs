@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_core::{BootClock, Clock as _, ClusterId, Unanswered, mutant};
 use quorate_machine::internal::{Report, Response, Survey};
-use quorate_tokio::Resolver;
+use quorate_tokio::{QueryError, QueryResponse, Resolver};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
@@ -42,39 +42,65 @@ pub(crate) async fn survey(inner: &Arc<Inner>) -> Result<Survey, String> {
         Err(_) if status.cluster.is_some() || mutant!("unresolved-seeds-count-as-silent") => {}
         Err(why) => return Err(format!("no name in `cluster.seeds` resolves: {why}")),
     }
-    let responses = query(inner, addresses).await?;
+    let Queried { responses, stranger } = query(inner, addresses).await?;
 
     let now = BootClock.now();
-    Ok(Survey::new(&inner.published.status(), inner.published.leaderless_for(now), responses, now))
+    let survey =
+        Survey::new(&inner.published.status(), inner.published.leaderless_for(now), responses, now);
+    // In a rollout that changes these settings, the stranger has the data.
+    if let Some(address) = stranger
+        && survey.node_with_data().is_none()
+        && !mutant!("strangers-count-as-silent")
+    {
+        return Err(format!(
+            "a node with another `cluster.name` or other TLS settings runs at {address}, and may have the data: \
+             undo that change, or if the node is unrelated, move it to another address"
+        ));
+    }
+    Ok(survey)
 }
 
-/// The responses from `addresses`, in their order.
+/// The result of several queries.
+#[derive(Default)]
+pub(crate) struct Queried {
+    /// Ordered by address.
+    pub(crate) responses: Vec<Response>,
+    /// An address with a node whose settings keep it from responding.
+    stranger: Option<SocketAddr>,
+}
+
 pub(crate) async fn query(
     inner: &Arc<Inner>,
     addresses: Vec<SocketAddr>,
-) -> Result<Vec<Response>, String> {
+) -> Result<Queried, String> {
     let addresses = Vec::from_iter(BTreeSet::from_iter(addresses));
-    let mut responses = Vec::new();
+    let mut queried = Queried::default();
     for batch in addresses.chunks(QUERIES_MAX) {
-        let queries: JoinSet<_> =
-            batch.iter().map(|address| query_one(inner.clone(), *address)).collect();
-        for response in queries.join_all().await {
-            responses.extend(response?);
+        let mut queries = JoinSet::new();
+        for &address in batch {
+            let inner = inner.clone();
+            queries.spawn(async move { (address, inner.network.transport().query(address).await) });
+        }
+        for (address, result) in queries.join_all().await {
+            match result {
+                Ok(Some(response)) => queried.responses.push(decode(address, response)),
+                Ok(None) => {}
+                Err(QueryError::Stranger) => queried.stranger = queried.stranger.max(Some(address)),
+                Err(error) => return Err(format!("cannot query {address}: {error}")),
+            }
         }
     }
-    responses.sort_by(|one, other| one.address.cmp(&other.address));
-    Ok(responses)
+    queried.responses.sort_by(|one, other| one.address.cmp(&other.address));
+    Ok(queried)
 }
 
-async fn query_one(inner: Arc<Inner>, address: SocketAddr) -> Result<Option<Response>, String> {
-    let response = inner.network.transport().query(address).await;
-    let response = response.map_err(|error| format!("cannot query {address}: {error}"))?;
-    Ok(response.map(|response| Response {
+fn decode(address: SocketAddr, response: QueryResponse) -> Response {
+    Response {
         node: response.node,
         address: address.to_string(),
         cluster: Some(response.cluster).filter(|cluster| *cluster != ClusterId::NONE),
         report: quorate_wire::decode_first(&response.report).ok().map(|(report, _)| report),
-    }))
+    }
 }
 
 /// Registers this node with its peer source, if it has one, and updates its contacts.
