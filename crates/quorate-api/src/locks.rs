@@ -109,13 +109,15 @@ pub(super) async fn acquire(
         None => app.node.state(),
     };
     let (ttl, timeout) = (Duration::from_millis(ttl_ms), Duration::from_millis(timeout_ms));
-    let wait = (!timeout.is_zero()).then(|| app.waits.try_acquire());
-    let _wait = wait.transpose().map_err(|_| Problem::too_many_waits(&app))?;
-    match state.acquire_lock_up_to(name.clone(), ttl, timeout.min(DEADLINE_MAX)).await {
+    let permit = app.waits.try_acquire();
+    // A free lock needs no wait.
+    let wait = if permit.is_ok() { timeout.min(DEADLINE_MAX) } else { Duration::ZERO };
+    match state.acquire_lock_up_to(name.clone(), ttl, wait).await {
         Ok(Some((FencingToken(token), ttl))) => {
             let expires_in_ms = millis(ttl);
             Ok(ok(&app, AcquiredBody { fencing_token: token, lock_id: token, expires_in_ms }))
         }
+        Ok(None) if permit.is_err() && !timeout.is_zero() => Err(Problem::too_many_waits(&app)),
         Ok(None) => Err(Problem::lock_held(&app, &name)),
         Err(error) => Err(Problem::of_lock(&app, &error)),
     }

@@ -119,7 +119,7 @@ fn quiet_watches_leave_connections_for_probes_and_writes() {
         connect().call(method, path, "", body.as_bytes()).expect("a response").status
     };
     assert_eq!(call("GET", "/livez", ""), 200);
-    assert_eq!(call("POST", "/v1/locks/a/acquire", r#"{"ttl_ms":600000,"timeout_ms":0}"#), 200);
+    assert_eq!(call("POST", "/v1/locks/a/acquire", r#"{"ttl_ms":600000,"timeout_ms":1000}"#), 200);
     assert_eq!(call("POST", "/v1/locks/a/acquire", r#"{"ttl_ms":600000,"timeout_ms":1000}"#), 429);
     watches.pop();
     assert!(wait_until(PATIENCE, watch).is_some(), "a closed watch makes room");

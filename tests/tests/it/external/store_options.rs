@@ -121,6 +121,6 @@ fn wrong_store_options_name_the_fix_and_hide_the_password() {
 fn a_configuration_for_kubernetes_can_be_checked_outside_a_pod() {
     let arguments =
         ["--ephemeral", "--store-for=peers", "--store-url=kubernetes://", "--check-config"];
-    let output = quorate_tests::run_to_end(&arguments, &[]).expect("quorated runs");
+    let output = run_to_end(&arguments, &[]).expect("quorated runs");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }
