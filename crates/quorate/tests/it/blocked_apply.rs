@@ -97,7 +97,7 @@ async fn a_node_whose_state_machine_is_always_busy_is_ready() {
     let builder = Node::builder(member(directory.path(), "a", None).build().unwrap());
     let node = builder.state_machine("relay", Relay).start().await.unwrap();
     node.machine().within(PATIENCE).apply(0).await.unwrap();
-    let began = std::time::Instant::now();
+    let began = tokio::time::Instant::now();
     let mut running: Option<tokio::task::JoinHandle<_>> = None;
     for number in 1.. {
         let commit = node.status().commit;

@@ -14,7 +14,7 @@ use quorate::{Applied, ApplyError, Config, Found, Node, Query, ReadLevel, StateM
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
 
-use crate::common::{PATIENCE, member, until};
+use crate::common::{PATIENCE, local, member, started_in_memory, until};
 use crate::loopback::own_address;
 
 const WRITERS: usize = 4;
@@ -279,4 +279,30 @@ async fn the_check_finds_the_stale_result_of_a_local_read() {
     };
     tokio::time::timeout(PATIENCE, read).await.expect("a local read needs no leader");
     assert_eq!(*locked(&stress.violations), ["Key(Local) on c returned 0 after 1"]);
+}
+
+/// The node never has a cluster, so no write can take effect. Some arrive after the last turn of its loop.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn writes_that_a_stopping_node_never_takes_fail() {
+    for _ in 0..10 {
+        let config = local("a").flag("storage.segment_bytes", "65536").enable_state();
+        let config = config.seeds([own_address().to_string()]).join();
+        let node = started_in_memory(config.build().unwrap()).await;
+        let is_over = Arc::new(AtomicBool::new(false));
+        let mut writers = JoinSet::new();
+        for _ in 0..200 {
+            let state = node.state().within(PATIENCE);
+            let is_over = is_over.clone();
+            writers.spawn(async move {
+                while !is_over.load(SeqCst) {
+                    let result = state.set("k", "v").await;
+                    assert!(matches!(result, Err(quorate::WriteError::Failed(_))), "{result:?}");
+                    tokio::task::yield_now().await;
+                }
+            });
+        }
+        node.shutdown().await;
+        is_over.store(true, SeqCst);
+        writers.join_all().await;
+    }
 }

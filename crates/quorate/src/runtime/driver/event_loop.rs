@@ -20,7 +20,7 @@ use super::state_machine::complete_snapshot;
 use crate::runtime::error::{StopReason, catching};
 use crate::runtime::handles::recovery;
 use crate::runtime::inner::Inner;
-use crate::{Effect, NamedStateMachine, NodeInput, NodeMachine};
+use crate::{Answer, Effect, Failure, NamedStateMachine, NodeInput, NodeMachine};
 
 /// What a running node holds. If its runtime shuts down, the fields are dropped in this order.
 pub(super) struct Resources {
@@ -68,7 +68,12 @@ pub(super) async fn run(
     // Close the inputs first. Otherwise a request that arrived after the last turn would wait
     // forever for an answer, and the storage thread for room in the queue.
     resources.inputs.close();
-    while resources.inputs.try_recv().is_ok() {}
+    // This also waits for a caller that has just reserved its place in the queue.
+    while let Ok(Some(input)) = tokio::time::timeout(RESERVED_MAX, resources.inputs.recv()).await {
+        if let NodeInput::Request { id, .. } = input.release() {
+            inner.calls.answer(id, Answer::Failed(Failure::Stopping));
+        }
+    }
     inner.calls.end();
     let performer = &mut resources.performer;
     // Close the transport before the disk, which may take long: otherwise peers would take a new
@@ -211,3 +216,6 @@ async fn take_last_snapshot(machine: &mut NodeMachine, performer: &mut Performer
 /// How long a stopping node waits for its gossip to spread; shorter than the timeout after which it
 /// could be elected again.
 const LEAVE_SPREAD_MAX: Duration = Duration::from_millis(100);
+
+/// A caller uses its place in the queue at once, unless its future is no longer polled.
+const RESERVED_MAX: Duration = Duration::from_secs(1);
