@@ -31,7 +31,7 @@ pub(crate) struct Autopilot {
 
 /// How long a leaving voter waits for one that is away, before a single voter takes over. It must be gone well within
 /// its `cluster.leave_timeout`.
-const SHRINK_AFTER: Duration = Duration::from_secs(3);
+const SHRINK_AFTER: Duration = Duration::from_secs(2);
 
 impl Autopilot {
     pub(crate) const fn new(config: Option<AutopilotConfig>) -> Self {

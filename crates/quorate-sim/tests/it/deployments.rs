@@ -381,8 +381,11 @@ fn init_is_refused_while_no_seed_resolves() {
     let scene = || {
         play((1, 10), &[], |me| async move {
             // On an IPv4 node this fails to resolve, and needs no name server for that.
-            let node =
-                on_new_disk(pod(&me, "pod", 7001).seeds(["[fd00::1]:7001"]))?.start().await?;
+            let node = on_new_disk(
+                pod(&me, "pod", 7001).seeds(["[fd00::1]:7001", &address(me.index(), 7001)]),
+            )?
+            .start()
+            .await?;
             at(3_000).await;
             let advice = advice(&node).await;
             if matches!(node.init().await, Err(InitError::InDoubt(_))) {

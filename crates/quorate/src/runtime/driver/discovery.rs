@@ -10,9 +10,9 @@ use quorate_membership::{Input, Tags};
 use quorate_tokio::Joinable;
 use tokio::time::sleep;
 
-use crate::runtime::handles::creation::{create, first_state, new_cluster_id};
+use crate::runtime::handles::creation::{become_creator, create, first_state, new_cluster_id};
 use crate::runtime::handles::survey::{ask_source, query, refresh_contacts, resolve_seeds, survey};
-use crate::runtime::inner::Inner;
+use crate::runtime::inner::{CreationIntent, Inner};
 use crate::{Config, NodeInput};
 
 /// Keeps a node without seeds from creating a cluster until its source allows that.
@@ -53,7 +53,7 @@ struct Poller<'a> {
     new_cluster: ClusterId,
 }
 
-impl Poller<'_> {
+impl<'a> Poller<'a> {
     async fn poll_forever(&mut self) {
         loop {
             let problem = self.poll().await.err();
@@ -206,15 +206,33 @@ impl Poller<'_> {
         }
         let cluster = self.new_cluster;
         let state = first_state(self.inner, cluster, None).await.map_err(|it| it.to_string())?;
-        let intent = self.inner.discovery.announce_creation();
-        let is_chosen = match record {
-            ClusterRecord::NotKept => self.may_create().await?,
-            _ => ask_source(self.source.record_cluster(record, cluster)).await?,
-        };
-        if is_chosen && let Err(error) = create(self.inner, intent, cluster, state).await {
+        if let Some(intent) = self.claim_creation(record).await?
+            && let Err(error) = create(self.inner, intent, cluster, state).await
+        {
             tracing::warn!(%error, "could not create the cluster");
         }
         Ok(())
+    }
+
+    /// Makes this node the one that creates the cluster; `None` if the source chooses another one.
+    async fn claim_creation(
+        &mut self,
+        record: ClusterRecord,
+    ) -> Result<Option<CreationIntent<'a>>, String> {
+        if record != ClusterRecord::NotKept {
+            // An `init` either loses the compare-and-swap, or sees this intent.
+            let intent = self.inner.discovery.announce_creation();
+            let is_chosen =
+                ask_source(self.source.record_cluster(record, self.new_cluster)).await?;
+            return Ok(is_chosen.then_some(intent));
+        }
+        if !self.may_create().await? {
+            return Ok(None);
+        }
+        let intent = become_creator(self.inner).await.ok();
+        // Otherwise the next poll finds the other node's cluster, or tries again.
+        self.has_asked_to_create = intent.is_some();
+        Ok(intent)
     }
 
     /// The reason to doubt that this is a new installation, with its fix.

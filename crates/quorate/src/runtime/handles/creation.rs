@@ -111,7 +111,7 @@ async fn init(inner: Arc<Inner>, backup: Option<Backup>) -> Result<ClusterId, In
 ///
 /// Each node announces its intent before it surveys, so of two concurrent calls at least one sees the other. The node
 /// with the higher name then gives up, and the one with the lower name waits to see whether it does.
-async fn become_creator(inner: &Arc<Inner>) -> Result<CreationIntent<'_>, InitError> {
+pub(crate) async fn become_creator(inner: &Arc<Inner>) -> Result<CreationIntent<'_>, InitError> {
     let intent = inner.discovery.announce_creation();
     let end = BootClock.now() + OTHER_CREATOR_MAX;
     loop {

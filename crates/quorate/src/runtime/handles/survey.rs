@@ -36,11 +36,15 @@ pub(crate) async fn survey(inner: &Arc<Inner>) -> Result<Survey, String> {
     let names: BTreeSet<&String> = members.chain(neighbours).collect();
     let mut addresses = resolve(inner, names.into_iter().cloned()).await.addresses;
     addresses.extend(inner.discovery.contacts());
-    match resolve_seeds(inner).await.at_least_one() {
+    let mut seeds = resolve_seeds(inner).await;
+    // A node's own name resolves even while the name server is down.
+    let own = resolve(inner, std::iter::once(inner.discovery.address().to_owned())).await;
+    seeds.addresses.retain(|address| !own.addresses.contains(address));
+    match seeds.at_least_one() {
         Ok(seeds) => addresses.extend(seeds),
         // A member knows its cluster without the seeds, whose names may have vanished with their nodes.
         Err(_) if status.cluster.is_some() || mutant!("unresolved-seeds-count-as-silent") => {}
-        Err(why) => return Err(format!("no name in `cluster.seeds` resolves: {why}")),
+        Err(why) => return Err(format!("no other node in `cluster.seeds` resolves: {why}")),
     }
     let Queried { responses, stranger } = query(inner, addresses).await?;
 
@@ -53,8 +57,9 @@ pub(crate) async fn survey(inner: &Arc<Inner>) -> Result<Survey, String> {
         && !mutant!("strangers-count-as-silent")
     {
         return Err(format!(
-            "a node with another `cluster.name` or other TLS settings runs at {address}, and may have the data: \
-             undo that change, or if the node is unrelated, move it to another address"
+            "the process at {address} refuses this node. If it is a node with another `cluster.name` or other TLS \
+             settings, it may have the data, so undo that change. If it is unrelated, use only `cluster.seeds` that \
+             don't lead to it"
         ));
     }
     Ok(survey)
