@@ -250,7 +250,7 @@ impl State {
         let decoded = match state.0 {
             Done::Snapshot(_, decoded) => decoded.map(|applier| *applier),
             Done::Batch(batch) => {
-                self.commands.measured(batch.cost);
+                self.commands.measured(batch.commands, batch.took);
                 if let Err(error) = self.applier.finish_batch(*batch) {
                     self.failure = Some(error);
                 }

@@ -44,8 +44,9 @@ pub(crate) struct Batch {
 pub(crate) struct FinishedBatch {
     /// The last entry before the batch.
     pub(super) after: LogId,
-    /// The mean time that a command took.
-    pub(crate) cost: Duration,
+    /// How many commands it ran, and how long they took together.
+    pub(crate) commands: u32,
+    pub(crate) took: Duration,
     result: Result<(Option<NamedStateMachine>, Mode), Unreadable>,
 }
 
@@ -56,13 +57,13 @@ impl Batch {
 
     pub(super) fn run(mut self) -> FinishedBatch {
         let after = self.after();
-        let took = self.apply_for_a_while();
+        let ran = self.apply_for_a_while();
         let Applier { own, mode, applied, .. } = self.applier;
         let Mode::Recording(answers) = mode else { unreachable!("a batch records") };
         let commands = u32::try_from(answers.len()).unwrap_or(u32::MAX).max(1);
-        let cost = took.as_ref().map_or(Duration::ZERO, |took| *took / commands);
-        let result = took.map(|_| (own, Mode::Replaying(applied, answers)));
-        FinishedBatch { after, cost, result }
+        let took = ran.as_ref().copied().unwrap_or_default();
+        let result = ran.map(|_| (own, Mode::Replaying(applied, answers)));
+        FinishedBatch { after, commands, took, result }
     }
 
     /// Applies at least one entry, and returns the time taken. The rest goes into the next batch.

@@ -10,16 +10,21 @@ use std::time::Duration;
 use quorate_core::{Instant, LogIndex, mutant};
 
 /// The work that the log may hold. The default lease of a primary tolerates this delay of its renewal.
-const WORK_MAX: Duration = Duration::from_millis(200);
+const WORK_MAX: Duration = Duration::from_millis(100);
 
 /// The size while nothing is known about the next commands.
-const SIZE_FIRST: usize = 8;
+const SIZE_FIRST: usize = 4;
 
 /// One command is replicated while the other one runs.
 const SIZE_MIN: usize = 2;
 
 /// After this long, fast commands no longer suggest that a burst will be fast too.
 const UNUSED_MAX: Duration = Duration::from_secs(1);
+
+/// Enough for the average to include a slow command that is one in a hundred.
+const MEAN_OF_MAX: u32 = 256;
+
+const MARGIN_MAX: Duration = Duration::from_millis(500);
 
 /// The commands that this node has proposed and not applied yet.
 #[derive(Debug)]
@@ -30,6 +35,9 @@ pub(crate) struct CommandWindow {
     used_at: Instant,
     /// The time per command in the last batches since the window was empty.
     costs: [Duration; 3],
+    /// The moving average of the time per command, and how many commands it stands for.
+    mean: Duration,
+    mean_of: u32,
 }
 
 impl CommandWindow {
@@ -39,6 +47,8 @@ impl CommandWindow {
             size: SIZE_FIRST,
             used_at: Instant::ZERO,
             costs: [Duration::ZERO; 3],
+            mean: Duration::ZERO,
+            mean_of: 0,
         }
     }
 
@@ -56,12 +66,20 @@ impl CommandWindow {
         }
     }
 
-    /// A batch has finished, whose commands took `cost` each.
-    pub(crate) fn measured(&mut self, cost: Duration) {
+    /// A batch of at least one command has finished.
+    pub(crate) fn measured(&mut self, commands: u32, took: Duration) {
+        let cost = took / commands;
         self.costs.rotate_right(1);
         self.costs[0] = cost;
-        let wanted = self.size.max(2 * self.indexes.len()).max(SIZE_FIRST);
-        let affordable = WORK_MAX.as_nanos() / cost.as_nanos().max(1);
+        self.mean_of = self.mean_of.min(MEAN_OF_MAX) + commands;
+        self.mean = (self.mean * (self.mean_of - commands) + took) / self.mean_of;
+
+        // The last batch shows a slowdown at once. The mean keeps a few fast commands from hiding the slow ones.
+        let expected =
+            if mutant!("window-forgets-slow-commands") { cost } else { cost.max(self.mean) };
+        let affordable = WORK_MAX.as_nanos() / expected.as_nanos().max(1);
+        let is_used = 2 * self.indexes.len() > self.size;
+        let wanted = if is_used { self.size + commands as usize } else { self.size };
         self.size = wanted.min(affordable as usize).max(SIZE_MIN);
     }
 
@@ -72,6 +90,12 @@ impl CommandWindow {
         if self.indexes.is_empty() {
             self.costs = Default::default();
         }
+    }
+
+    /// How long the next command may take until it is applied, with a margin for a few slow ones among fast ones.
+    pub(crate) fn latency_max(&self) -> Duration {
+        let margin = self.mean * 8 * self.indexes.len() as u32;
+        self.time_with(1) + margin.min(MARGIN_MAX)
     }
 
     /// How long the commands in the window and `more` others will take. The lowest recent cost counts, so that one slow

@@ -43,8 +43,8 @@ fn propose(open: Open, pending: &mut Pending, turn: &mut Turn<'_>) {
     let Stage::Held { command, level, .. } = open.stage else {
         unreachable!("only held commands are queued")
     };
-    // A command that ends after its deadline would have an unknown outcome. The second one is a margin.
-    let ends_at = turn.now + turn.raft.state().commands().time_with(2);
+    // A command that ends after its deadline would have an unknown outcome.
+    let ends_at = turn.now + turn.raft.state().commands().latency_max();
     match quorate_wire::encode(&command) {
         Ok(bytes) if ends_at < open.deadline => {
             let id = ProposalId(pending.add(open.origin, open.deadline, Stage::Offered(level)));

@@ -202,7 +202,7 @@ fn a_planned_transfer_leaves_no_write_unknown() {
         let [follower, _] = followers(leader);
         // More work than fits into the election timeout that limits a transfer.
         let mut writes: Vec<_> =
-            (0..8).map(|n| cluster.ask([leader, follower][n % 2], work(100))).collect();
+            (0..4).map(|n| cluster.ask([leader, follower][n % 2], work(200))).collect();
         cluster.run(10);
         if stops {
             cluster.handle(leader, NodeInput::Stop);
@@ -224,8 +224,8 @@ fn a_planned_transfer_leaves_no_write_unknown() {
 fn a_stopping_node_finishes_its_commands_in_batches_and_starts_no_later_ones() {
     let (mut cluster, leader) = Cluster::start();
     let [stopping, _] = followers(leader);
-    for _ in 0..5 {
-        cluster.ask(leader, work(200));
+    for _ in 0..4 {
+        cluster.ask(leader, work(250));
     }
     cluster.run(10);
     let last = cluster.nodes[leader].log().tip();
@@ -265,6 +265,21 @@ fn a_burst_of_slow_commands_neither_blocks_other_writes_nor_ends_unknown() {
 }
 
 #[test]
+fn a_run_of_fast_commands_does_not_let_in_many_slow_ones() {
+    let (mut cluster, leader) = Cluster::start();
+    for (commands, millis) in [(20, 100), (30, 0), (20, 100)] {
+        for _ in 0..commands {
+            cluster.ask(leader, work(millis));
+        }
+    }
+    for _ in 0..10 {
+        let other = cluster.ask(leader, set("k", "v"));
+        cluster.run(700);
+        assert_eq!(count(&cluster, &[other], is_written), 1);
+    }
+}
+
+#[test]
 fn queued_commands_reach_the_next_leader() {
     for stops in [false, true] {
         let (mut cluster, leader) = Cluster::start();
@@ -299,10 +314,10 @@ fn a_stuck_leader_hands_over_to_a_degraded_node() {
 #[test]
 fn the_only_voter_applies_its_commands_before_leadership_follows_its_vote() {
     let (mut cluster, leader) = Cluster::with_voters(1);
-    let commands: Vec<_> = (0..8).map(|_| cluster.ask(leader, work(100))).collect();
+    let commands: Vec<_> = (0..4).map(|_| cluster.ask(leader, work(200))).collect();
     let transfer = cluster.call(leader, Request::HandOver { to: None });
     assert!(matches!(transfer, Answer::HandedOver { .. }), "{transfer:?}");
-    assert_eq!(count(&cluster, &commands, is_written), 8);
+    assert_eq!(count(&cluster, &commands, is_written), 4);
 }
 
 #[test]
@@ -349,6 +364,10 @@ fn the_unapplied_entries_of_a_follower_are_bounded_and_it_catches_up_later() {
 
 #[test]
 fn every_seeded_bug_is_found() {
+    assert_found(
+        "window-forgets-slow-commands",
+        a_run_of_fast_commands_does_not_let_in_many_slow_ones,
+    );
     assert_found(
         "log-ignores-the-drain",
         the_only_voter_applies_its_commands_before_leadership_follows_its_vote,

@@ -129,7 +129,7 @@ fn hunted_by_its_own_tests(member: &Path) -> String {
     let Ok(files) = fs::read_dir(member.join("tests/it")) else { return String::new() };
     let texts =
         files.map(|file| fs::read_to_string(file.expect("an entry").path()).unwrap_or_default());
-    texts.filter(|text| text.contains("choose_mutant")).collect()
+    texts.filter(|text| text.contains("choose_mutant") || text.contains("assert_found(")).collect()
 }
 
 /// Collects the names of all seeded bugs below `directory`.
