@@ -21,7 +21,8 @@ async fn main() -> anyhow::Result<()> {
         let leads = node.cluster().leader_node().is_some_and(|it| it.node_id == *node.id());
         let mut writers = JoinSet::new();
         for task in 0..if leads { tasks.parse()? } else { 0 } {
-            let (state, key) = (node.state(), format!("k{task}"));
+            let state = node.state();
+            let key = format!("k{task}");
             writers.spawn(async move {
                 let mut writes = 0_u64;
                 while Instant::now() < end {

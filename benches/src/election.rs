@@ -104,7 +104,8 @@ impl Bench {
     async fn count_elections_under_load(&self, system: &System) -> Result<(), String> {
         let bar = progress(self.busy as usize);
         let before = system.term()?;
-        let (mut puts, mut broken) = (0, 0);
+        let mut puts = 0;
+        let mut broken = 0;
         for minute in 1..=self.busy {
             bar.set_message(format!("{}: minute {minute} of full load", system.name));
             let (nodes, _) = system.leader().await?;
@@ -208,12 +209,15 @@ async fn transfer_leadership(
     let mut operator = HttpConnection::open(&nodes[leader]).await.map_err(lost)?;
     let (ended, mut end) = tokio::sync::oneshot::channel::<()>();
     let writing = tokio::spawn(async move {
-        let (mut longest, mut count, mut last) = (Duration::ZERO, 0, None);
+        let mut longest = Duration::ZERO;
+        let mut count = 0;
+        let mut last = None;
         while end.try_recv() == Err(TryRecvError::Empty) {
             writer.put(&key(count % KEYS), &value(count)).await?;
             let at = now();
             longest = last.map_or(longest, |last| longest.max(at - last));
-            (last, count) = (Some(at), count + 1);
+            last = Some(at);
+            count = count + 1;
         }
         Ok::<Duration, String>(longest)
     });
@@ -249,7 +253,8 @@ async fn first_put(put_clients: Vec<PutClient>, pace: Duration) -> Instant {
             _ = ticks.tick() => for put_client in &put_clients {
                 let put_client = put_client.clone();
                 count += 1;
-                let (key, value) = (key(count % KEYS), value(count));
+                let key = key(count % KEYS);
+                let value = value(count);
                 puts.spawn(async move { put_client.put(&key, &value).await.map(|()| now()) });
             },
             // Failed puts are ignored: there was no leader yet.

@@ -185,7 +185,8 @@ pub(crate) async fn run<C: Connection>(
 
 /// Writes every key, so that every get finds a value.
 pub(crate) async fn fill<C: Connection>(connections: Vec<C>, keys: u64) -> Result<(), String> {
-    let (mut clients, count) = (JoinSet::new(), connections.len() as u64);
+    let mut clients = JoinSet::new();
+    let count = connections.len() as u64;
     for (client, mut connection) in (0..).zip(connections) {
         clients.spawn(async move {
             for n in (client..keys).step_by(count as usize) {

@@ -45,7 +45,8 @@ impl Bench {
         say(&format!("idle: {bytes:.1} bytes per second between two equal masters"));
 
         let report = |what: &str, took: Duration| {
-            let (memory, disk) = (memory_mib(std::process::id()), mib(directory.path()));
+            let memory = memory_mib(std::process::id());
+            let disk = mib(directory.path());
             let took = took.as_secs_f64();
             say(&format!("{what}: {took:.1} s, {memory:.0} MiB of memory, {disk:.0} MiB of disk"));
         };
@@ -114,7 +115,8 @@ async fn write_all(master: &Merged, keys: u64, is_deletion: bool) -> Result<(), 
     let next = Arc::new(std::sync::atomic::AtomicU64::new(0));
     let mut writers = JoinSet::new();
     for _ in 0..WRITERS {
-        let (master, next) = (master.clone(), Arc::clone(&next));
+        let master = master.clone();
+        let next = Arc::clone(&next);
         writers.spawn(async move {
             loop {
                 let key = next.fetch_add(1, std::sync::atomic::Ordering::Relaxed);

@@ -63,7 +63,8 @@ impl Connection for NativeConnection {
     }
 
     async fn swap(&mut self, key: &str, old: &str, new: &str) -> Result<(), String> {
-        let (old, new) = (Some(old.to_owned().into()), Some(new.to_owned().into()));
+        let old = Some(old.to_owned().into());
+        let new = Some(new.to_owned().into());
         let swapped = self.client.compare_and_swap(key.to_owned(), old, new).await;
         let swapped = swapped.map_err(|error| error.to_string())?;
         if swapped.swapped { Ok(()) } else { Err(format!("not swapped: {swapped:?}")) }

@@ -55,11 +55,13 @@ impl Bench {
         let pooler = pgbouncer(server.port).context("install PgBouncer")?;
         let [direct, pooled] = [server.port, pooler.port]
             .map(|port| format!("postgresql://postgres@127.0.0.1:{port}/postgres"));
-        let (deadline, mut filled) = (now() + PATIENCE, 0);
+        let deadline = now() + PATIENCE;
+        let mut filled = 0;
         while connect(&direct).await.is_err() && now() < deadline {
             sleep(Duration::from_millis(50)).await;
         }
-        let (client, state) = (connect(&direct).await?, quorate_postgres::connect(&pooled).await?);
+        let client = connect(&direct).await?;
+        let state = quorate_postgres::connect(&pooled).await?;
         client.batch_execute("CREATE TABLE plain (key bytea PRIMARY KEY, value bytea NOT NULL) WITH (fillfactor = 80)").await?;
         let mut report =
             table(&["GiB", "plain upserts/s", "set/s", "update/s", "get/s", "MiB per process"]);
@@ -67,7 +69,8 @@ impl Bench {
             say(&format!("filling {size} GiB"));
             fill(&client, filled, keys(size)).await?;
             filled = keys(size);
-            let (calls, mut results) = (Call::value_variants(), Vec::new());
+            let calls = Call::value_variants();
+            let mut results = Vec::new();
             for round in 1..=self.rounds {
                 say(&format!("round {round} of {}", self.rounds));
                 for &call in calls {
@@ -119,7 +122,8 @@ fn json() -> String {
 /// The calls per second of all processes, and the memory of the largest one.
 async fn measure(call: Call, url: &str, size: f64, state: &State) -> anyhow::Result<(f64, f64)> {
     let mut changes = state.watch("").await?;
-    let (name, mut processes) = (format!("{call:?}").to_lowercase(), JoinSet::new());
+    let name = format!("{call:?}").to_lowercase();
+    let mut processes = JoinSet::new();
     for _ in 0..PROCESSES {
         let mut command = Command::new(std::env::current_exe()?);
         command
@@ -127,7 +131,9 @@ async fn measure(call: Call, url: &str, size: f64, state: &State) -> anyhow::Res
             .stderr(Stdio::inherit());
         processes.spawn_blocking(move || command.output());
     }
-    let (mut calls, mut memory, mut watched) = (0, 0.0_f64, 0);
+    let mut calls = 0;
+    let mut memory = 0.0_f64;
+    let mut watched = 0;
     while !processes.is_empty() || matches!(call, Call::Set | Call::Update) && watched < calls {
         tokio::select! {
             biased;
@@ -135,7 +141,8 @@ async fn measure(call: Call, url: &str, size: f64, state: &State) -> anyhow::Res
                 let output = String::from_utf8(output??.stdout)?;
                 let figures = output.trim().split_once(' ').and_then(|(a, b)| Some((a.parse::<u64>().ok()?, b.parse().ok()?)));
                 let (own_calls, own_memory) = figures.with_context(|| format!("a process has failed: {output}"))?;
-                (calls, memory) = (calls + own_calls, memory.max(own_memory));
+                calls = calls + own_calls;
+                memory = memory.max(own_memory);
             }
             change = tokio::time::timeout(PATIENCE, changes.next()) => {
                 ensure!(matches!(change, Ok(Some(Ok(Watched::Changed(_))))), "the watch has missed a change: {change:?}");
@@ -148,7 +155,8 @@ async fn measure(call: Call, url: &str, size: f64, state: &State) -> anyhow::Res
 
 /// The calls that one process makes.
 async fn work(call: Call, url: &str, keys: u64) -> anyhow::Result<u64> {
-    let (mut plain, state) = (Vec::new(), quorate_postgres::connect(url).await?.within(PATIENCE));
+    let mut plain = Vec::new();
+    let state = quorate_postgres::connect(url).await?.within(PATIENCE);
     for _ in (0..CALLERS / 4).filter(|_| call == Call::Upsert) {
         let client = connect(url).await?;
         let upsert = client
@@ -158,8 +166,10 @@ async fn work(call: Call, url: &str, keys: u64) -> anyhow::Result<u64> {
     }
     let end = now() + LENGTH;
     let callers = (0..CALLERS).map(|caller| {
-        let (state, plain, value, mut calls) =
-            (state.clone(), plain.get(caller / 4).cloned(), json(), 0);
+        let state = state.clone();
+        let plain = plain.get(caller / 4).cloned();
+        let value = json();
+        let mut calls = 0;
         async move {
             while now() < end {
                 let key = format!("{:010}", entropy() % keys);

@@ -66,7 +66,8 @@ impl ReplicatedSystem {
 
     /// The setting of the system and the guarantee of an acknowledged put, for the report.
     pub(crate) fn waited(&self, copies: Copies) -> String {
-        let (level, replicas) = (copies.level(), copies.replicas());
+        let level = copies.level();
+        let replicas = copies.replicas();
         let on = |what: &str| match copies {
             Copies::One => format!("1 of 3 {what}"),
             Copies::Majority => format!("2 of 3 {what}"),

@@ -117,7 +117,8 @@ impl Bench {
         bar.finish_and_clear();
         report::print(&rows);
         for (system, filled) in systems.iter().zip(filled) {
-            let (name, at_end) = (&system.name, peak_mib(system));
+            let name = &system.name;
+            let at_end = peak_mib(system);
             say(&format!(
                 "{name}: a node used at most {filled:.0} MiB until all keys were written, and {at_end:.0} MiB overall"
             ));

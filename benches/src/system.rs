@@ -247,7 +247,8 @@ pub(crate) async fn measure<C: Connection>(
 ) -> Result<Measured, String> {
     let nodes_cpu = || pids.iter().map(|pid| node_cpu_seconds(*pid)).sum::<f64>();
     let own_cpu = || cpu_seconds(std::process::id());
-    let (nodes_before, own_before) = (nodes_cpu(), own_cpu());
+    let nodes_before = nodes_cpu();
+    let own_before = own_cpu();
     let sample =
         load::run(connections, (load.work, load.keys), (load.warm_up, load.measured)).await?;
     // The CPU time includes the warm-up, so the number of answers must include it, too.

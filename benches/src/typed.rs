@@ -63,8 +63,8 @@ impl Bench {
                     values.sort_by(f64::total_cmp);
                     values[values.len() / 2]
                 };
-                let (raw, typed) =
-                    (thousands(median(|pair| pair.0)), thousands(median(|pair| pair.1)));
+                let raw = thousands(median(|pair| pair.0));
+                let typed = thousands(median(|pair| pair.1));
                 let cost = median(|(raw, typed)| raw / typed);
                 say(&format!(
                     "{name}, {tasks} tasks: raw {raw}/s, typed {typed}/s; a typed call takes {cost:.2} times as long"
@@ -80,7 +80,8 @@ impl Bench {
 async fn rate(state: State, call: Call, tasks: usize) -> anyhow::Result<f64> {
     let end = now() + Duration::from_secs(1);
     let work = |task: usize| {
-        let (state, key) = (state.clone(), task.to_string());
+        let state = state.clone();
+        let key = task.to_string();
         async move {
             let products = state.collection("product/");
             let product = Product { name: "x".repeat(220), cents: 450, stock: 50 };

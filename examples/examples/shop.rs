@@ -112,7 +112,8 @@ pub(crate) fn routes(node: &Node) -> anyhow::Result<Router> {
     let products = node.state().collection::<Product>("product/");
     let instances = node.state().collection::<String>("service/shop/");
     // Pages are served from memory, also while the cluster has no leader.
-    let (catalogue, peers) = (products.mirror(), instances.mirror());
+    let catalogue = products.mirror();
+    let peers = instances.mirror();
     Ok(Router::new()
         .route("/products", get(async move || catalogue.list().await.map(Json)))
         .route("/products/{id}", put(offer))

@@ -66,7 +66,8 @@ pub(crate) async fn main() -> anyhow::Result<()> {
     let products = state.collection::<Product>("product/");
     let instances = state.collection::<String>("service/shop/");
     // Pages are served from memory, also while the database is down.
-    let (catalogue, peers) = (products.mirror(), instances.mirror());
+    let catalogue = products.mirror();
+    let peers = instances.mirror();
     let app = Router::new()
         .route("/products", get(async move || catalogue.list().await.map(Json)))
         .route("/products/{id}", put(offer))

@@ -167,7 +167,8 @@ impl Client {
     ///
     /// If the request does not take effect within a minute.
     pub fn retry_until_done(&self, method: &str, path: &str) -> Value {
-        let (mut in_doubt, mut last) = (false, None);
+        let mut in_doubt = false;
+        let mut last = None;
         let done = wait_until(PATIENCE, || {
             let answer = self.call(method, path, Some(&json!({})));
             let is_done =

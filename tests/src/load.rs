@@ -74,7 +74,8 @@ impl Load {
         });
         let threads = (0..clients)
             .map(|number| {
-                let (shared, nodes) = (shared.clone(), nodes.to_vec());
+                let shared = shared.clone();
+                let nodes = nodes.to_vec();
                 let rng = Rng::stream(seed, &format!("client {number}"));
                 std::thread::spawn(move || shared.run(number, &nodes, rng))
             })

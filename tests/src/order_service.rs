@@ -138,7 +138,8 @@ impl OrderService {
     pub fn order(&self, clients: usize) -> Orders {
         let log = Arc::new(Log::default());
         let client = |_| {
-            let (addresses, log) = (self.addresses.clone(), Arc::clone(&log));
+            let addresses = self.addresses.clone();
+            let log = Arc::clone(&log);
             thread::spawn(move || order(&addresses, &log))
         };
         Orders { threads: (0..clients).map(client).collect(), log }

@@ -56,8 +56,8 @@ impl Shop {
     }
 
     fn spawn(&self, index: usize) -> Daemon {
-        let (program, directory) =
-            (std::env::current_exe().expect("this program has a path"), self.directory.path());
+        let program = std::env::current_exe().expect("this program has a path");
+        let directory = self.directory.path();
         let arguments = [
             format!("TMPDIR={}", directory.display()),
             format!("SHOP_TOKEN={TOKEN}"),

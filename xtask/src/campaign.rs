@@ -129,7 +129,8 @@ fn hashes() -> bool {
         lines.sort_unstable();
         Some(lines).filter(|lines| !lines.is_empty())
     };
-    let (checked, unchecked) = (said(&Build::CHECKED), said(&Build::UNCHECKED));
+    let checked = said(&Build::CHECKED);
+    let unchecked = said(&Build::UNCHECKED);
     let alike = checked.is_some() && checked == unchecked;
     say(if alike { "  all hashes are equal" } else { "  the hashes DIFFER" });
     alike

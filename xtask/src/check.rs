@@ -86,7 +86,8 @@ mod tests {
     #[test]
     fn a_test_runs_until_it_has_passed_and_again_after_a_change_of_its_data() {
         let folder = std::env::temp_dir().join(format!("xtask-check-{}", std::process::id()));
-        let (stamp, tests) = (folder.join("passed"), folder.join("tests"));
+        let stamp = folder.join("passed");
+        let tests = folder.join("tests");
         fs::create_dir_all(tests.join("plans")).unwrap();
         let write = |path: &Path, later: u64| {
             let time = modified(&folder).unwrap() + Duration::from_secs(later);

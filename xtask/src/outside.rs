@@ -145,7 +145,8 @@ fn copy_programs(directory: &Path) -> io::Result<()> {
 /// its first line names. A `diff` block replaces the removed lines of such a file with the added ones.
 fn copy_tutorial(directory: &Path) -> io::Result<Vec<String>> {
     let text = fs::read_to_string(root().join("docs/tutorial.md"))?;
-    let (mut files, mut names) = (BTreeMap::new(), Vec::new());
+    let mut files = BTreeMap::new();
+    let mut names = Vec::new();
     for (kind, block) in blocks(&text).filter(|(kind, _)| ["rust", "diff"].contains(kind)) {
         let (first, code) = block.split_once('\n').unwrap_or_default();
         let path = first.rsplit(' ').next().unwrap_or_default();

@@ -71,7 +71,8 @@ impl Cluster {
         let ports: Vec<String> =
             (0..NODES * system.ports()).map(|_| free_port().to_string()).collect();
         let (sender, answers) = channel();
-        let (ports, nodes) = (ports.join(","), Vec::new());
+        let ports = ports.join(",");
+        let nodes = Vec::new();
         let mut cluster = Self { system, program, ports, nodes, directory, answers, sender };
         for number in 0..NODES {
             let process = cluster.process(number)?;
@@ -91,7 +92,8 @@ impl Cluster {
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
         let orders = child.stdin.take().context("the node has no standard input")?;
         let output = child.stdout.take().context("the node has no standard output")?;
-        let (pid, answers) = (child.id(), self.sender.clone());
+        let pid = child.id();
+        let answers = self.sender.clone();
         thread::spawn(move || {
             for line in BufReader::new(output).lines().map_while(Result::ok) {
                 let _ = answers.send((pid, line));

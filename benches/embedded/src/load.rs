@@ -87,7 +87,8 @@ impl Load {
         for task in 0..self.tasks {
             let node = node.clone();
             tasks.spawn(async move {
-                let (mut latency, mut answers) = (histogram(), 0);
+                let mut latency = histogram();
+                let mut answers = 0;
                 let mut rng = Rng::seeded(task);
                 loop {
                     let begun = now();
@@ -106,7 +107,8 @@ impl Load {
                 }
             });
         }
-        let (mut latency, mut answers) = (histogram(), 0);
+        let mut latency = histogram();
+        let mut answers = 0;
         while let Some(task) = tasks.join_next().await {
             let (own, count) = task??;
             latency.add(own)?;

@@ -121,7 +121,8 @@ fn chart(
         let all = lines.iter().flat_map(|line| line.points.iter().map(which));
         all.fold(0.0, f64::max).max(1.0) * 1.02
     };
-    let (right, top) = (most(|point| point.0), most(|point| point.1));
+    let right = most(|point| point.0);
+    let top = most(|point| point.1);
     let area = SVGBackend::new(file, (760, 420)).into_drawing_area();
     area.fill(&WHITE).map_err(plot_error)?;
     let mut chart = ChartBuilder::on(&area)
@@ -164,7 +165,8 @@ fn chart(
 fn stalls(file: &Path, outcomes: &[Outcome]) -> Result<(), String> {
     let cells: Vec<_> =
         kinds(outcomes).into_iter().filter(|(topic, _, _)| *topic == Topic::Stalls).collect();
-    let (mut counts, mut times) = (Vec::new(), Vec::new());
+    let mut counts = Vec::new();
+    let mut times = Vec::new();
     for (_, scenario, _) in &cells {
         if let Scenario::Stalls(count, time, _) = scenario {
             counts.push(*count);

@@ -89,8 +89,11 @@ impl Part<'_, '_> {
         figure: impl Fn(&Group<'_>) -> f64,
     ) {
         let of = |group: &Group<'_>| (!group.is_empty()).then(|| figure(group));
-        let (quorate, foca) = (of(&self.quorate), of(&self.foca));
-        let (what, nodes, goal) = (what.to_owned(), self.nodes, goal.into());
+        let quorate = of(&self.quorate);
+        let foca = of(&self.foca);
+        let what = what.to_owned();
+        let nodes = self.nodes;
+        let goal = goal.into();
         self.rows.push(Row { what, nodes, unit, is_cell: false, goal, quorate, foca });
     }
 

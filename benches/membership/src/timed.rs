@@ -85,9 +85,11 @@ impl<G: Gossiper> Gossiper for Timed<G> {
 /// processor. Clocks also run while other threads use the processor, so measured times are
 /// multiplied by this share.
 pub(crate) fn with_share<T>(work: impl FnOnce() -> T) -> (T, f64) {
-    let (start, cpu) = (Clock::now(), thread_nanos());
+    let start = Clock::now();
+    let cpu = thread_nanos();
     let value = work();
-    let (wall, cpu) = (start.elapsed().as_nanos() as u64, thread_nanos() - cpu);
+    let wall = start.elapsed().as_nanos() as u64;
+    let cpu = thread_nanos() - cpu;
     (value, (cpu as f64 / wall.max(1) as f64).min(1.0))
 }
 

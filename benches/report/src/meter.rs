@@ -29,7 +29,8 @@ pub fn node_cpu_seconds(pid: u32) -> f64 {
 /// once. Zero without `/proc`.
 #[must_use]
 pub fn memory_mib(pid: u32) -> f64 {
-    let (mut own, mut shared) = (0, 0);
+    let mut own = 0;
+    let mut shared = 0;
     for pid in process_tree(pid) {
         let text = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
         own += kib(&text, "RssAnon:");

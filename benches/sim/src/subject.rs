@@ -83,7 +83,8 @@ fn of_exchange(setting: &Setting, run: fn(&Setting) -> exchange::Tally) -> Measu
     let begun = cpu_time();
     let tally = run(setting);
     let cpu = cpu_time() - begun;
-    let (events, loss) = (tally.events(), tally.loss());
+    let events = tally.events();
+    let loss = tally.loss();
     Measured { events, cpu, simulated: setting.duration(), loss, runs: 1 }
 }
 
@@ -92,7 +93,8 @@ fn of_exchange(setting: &Setting, run: fn(&Setting) -> exchange::Tally) -> Measu
 fn of_cluster(mut profile: Profile, seed: u64, seeds: u64) -> Result<Measured, String> {
     profile.swarm.nodes = (exchange::NODES, exchange::NODES);
     let begun = cpu_time();
-    let (mut events, mut nanos) = (0, 0);
+    let mut events = 0;
+    let mut nanos = 0;
     for seed in seed..seed + seeds {
         let outcome = run_seed(seed, &profile);
         if let Some(failure) = outcome.failure {

@@ -65,8 +65,10 @@ impl EtcdCluster {
             .collect();
         let names: Vec<String> =
             places.iter().map(|[name, peer, _]| format!("{name}=http://{peer}")).collect();
-        let (names, binary) = (names.join(","), binary.to_owned());
-        let (members, version) = (Vec::new(), String::new());
+        let names = names.join(",");
+        let binary = binary.to_owned();
+        let members = Vec::new();
+        let version = String::new();
         let mut cluster = Self { members, version, binary, flags, names, directory };
         for place in places {
             let process = cluster.process(&place).map_err(|error| format!("etcd: {error}"))?;
@@ -85,7 +87,8 @@ impl EtcdCluster {
             .create(true)
             .append(true)
             .open(self.directory.path().join(format!("{name}.log")))?;
-        let (peer, client) = (format!("http://{peer}"), format!("http://{api}"));
+        let peer = format!("http://{peer}");
+        let client = format!("http://{api}");
         Command::new(&self.binary)
             .args(self.flags)
             .args(["--name", name, "--data-dir"])

@@ -43,7 +43,8 @@ impl PostgresGroup {
         let client = first_client(port, &mut servers[0]).await?;
         client.batch_execute(TABLE).await.map_err(|error| failed(&error))?;
         for n in 1..=2 {
-            let (data, slot) = (site.data(n), name(n));
+            let data = site.data(n);
+            let slot = name(n);
             let primary = format!("host=127.0.0.1 port={port} user={USER}");
             // The slot keeps the log for a paused standby.
             let copy = ["-D", &data, "-d", &primary, "-R", "-C", "-S", &slot, "-c", "fast", "-N"];
@@ -141,7 +142,8 @@ impl Site {
     fn new(programs: &Path) -> Result<Self, String> {
         let directory = tempfile::Builder::new().prefix("postgres-").tempdir();
         let directory = directory.map_err(|error| error.to_string())?;
-        let (programs, prefix) = (programs.to_owned(), Vec::new());
+        let programs = programs.to_owned();
+        let prefix = Vec::new();
         let mut site = Self { programs, directory, prefix };
         // The owner of the new directory shows whether this process runs as root. PostgreSQL
         // refuses to run as root, or in a directory that it cannot read.
@@ -154,7 +156,8 @@ impl Site {
                     "PostgreSQL refuses to run as root, and there is no user `{OWNER}`"
                 ));
             }
-            let (user, group) = (format!("--reuid={OWNER}"), format!("--regid={OWNER}"));
+            let user = format!("--reuid={OWNER}");
+            let group = format!("--regid={OWNER}");
             let chdir = format!("--chdir={place}");
             let prefix = ["env", &chdir, "setpriv", &user, &group, "--clear-groups"];
             site.prefix = prefix.map(str::to_owned).to_vec();

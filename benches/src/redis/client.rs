@@ -34,7 +34,9 @@ impl RedisConnection {
     pub(crate) async fn open(address: &str, copies: Copies, waits: Waits) -> io::Result<Self> {
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
-        let (replicas, request, answer) = (copies.replicas(), Vec::new(), Vec::new());
+        let replicas = copies.replicas();
+        let request = Vec::new();
+        let answer = Vec::new();
         Ok(Self { stream, replicas, waits, request, answer })
     }
 
@@ -74,7 +76,8 @@ impl Connection for RedisConnection {
 }
 
 fn add_set(request: &mut Vec<u8>, key: &str, value: &str) {
-    let (keys, values) = (key.len(), value.len());
+    let keys = key.len();
+    let values = value.len();
     // Writing to a `Vec` cannot fail.
     let _ = write!(request, "*3\r\n$3\r\nSET\r\n${keys}\r\n{key}\r\n${values}\r\n{value}\r\n");
 }

@@ -41,7 +41,9 @@ struct NoFields {}
 /// `GET /v1/jobs`
 pub(super) async fn list(State(app): State<App>, headers: HeaderMap) -> Result<Response, Problem> {
     // An older release lists only its cron jobs in the index, so the others are found by their locks.
-    let (mut locked, mut after, mut more) = (Vec::new(), None, true);
+    let mut locked = Vec::new();
+    let mut after = None;
+    let mut more = true;
     while more {
         let locks;
         (locks, more) = held(&app, &headers, Bytes::from_static(LOCKS.as_bytes()), after).await?;
@@ -73,7 +75,8 @@ pub(super) async fn show(
     name: Name,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    let (name, jobs) = (path(&app, name)?, jobs(&app, &headers)?);
+    let name = path(&app, name)?;
+    let jobs = jobs(&app, &headers)?;
     Ok(ok(&app, in_time(&app, &headers, Outcome::Failed, jobs.get(&name)).await?))
 }
 
@@ -83,7 +86,8 @@ pub(super) async fn forget(
     name: Name,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    let (name, jobs) = (path(&app, name)?, jobs(&app, &headers)?);
+    let name = path(&app, name)?;
+    let jobs = jobs(&app, &headers)?;
     in_time(&app, &headers, Outcome::Unknown, jobs.forget(&name)).await?;
     Ok(ok(&app, NameBody { name: &name }))
 }
@@ -95,7 +99,8 @@ pub(super) async fn command(
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<Response, Problem> {
-    let ((name, command), jobs) = (path(&app, names)?, jobs(&app, &headers)?);
+    let (name, command) = path(&app, names)?;
+    let jobs = jobs(&app, &headers)?;
     let NoFields {} = body::json(&app, &body)?;
     let stored: quorate_core::BoxFuture<'_, _> = match command.as_str() {
         "pause" => Box::pin(jobs.pause(&name)),

@@ -74,9 +74,12 @@ struct LockBody {
 impl From<&LockInfo> for LockBody {
     fn from(lock: &LockInfo) -> Self {
         let LockInfo { name, owner, ticket, expires_in_ms, waiters } = lock;
-        let (name, owner) = (text_of(name).0, text_of(owner).0);
-        let (fencing_token, expires_in_ms) = (ticket.0, *expires_in_ms);
-        let (lock_id, waiters) = (fencing_token, *waiters);
+        let name = text_of(name).0;
+        let owner = text_of(owner).0;
+        let fencing_token = ticket.0;
+        let expires_in_ms = *expires_in_ms;
+        let lock_id = fencing_token;
+        let waiters = *waiters;
         Self { name, owner, fencing_token, lock_id, expires_in_ms, waiters }
     }
 }
@@ -108,7 +111,8 @@ pub(super) async fn acquire(
         Some(owner) => app.node.state().owner(owner),
         None => app.node.state(),
     };
-    let (ttl, timeout) = (Duration::from_millis(ttl_ms), Duration::from_millis(timeout_ms));
+    let ttl = Duration::from_millis(ttl_ms);
+    let timeout = Duration::from_millis(timeout_ms);
     let permit = app.waits.try_acquire();
     // A free lock needs no wait.
     let wait = if permit.is_ok() { timeout.min(DEADLINE_MAX) } else { Duration::ZERO };
@@ -130,7 +134,8 @@ pub(super) async fn extend(
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<Response, Problem> {
-    let (name, ticket) = (params::path(&app, name)?.into(), fencing_token(&app, &body)?);
+    let name = params::path(&app, name)?.into();
+    let ticket = fencing_token(&app, &body)?;
     match write(&app, &headers, Op::Lock(LockOp::Extend { name, ticket }), None).await?.reply {
         Reply::Lock(LockReply::Extended { extended }) => Ok(ok(&app, ExtendedBody { extended })),
         _ => Err(wrong_reply(&app)),
@@ -144,7 +149,8 @@ pub(super) async fn release(
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<Response, Problem> {
-    let (name, ticket) = (params::path(&app, name)?.into(), fencing_token(&app, &body)?);
+    let name = params::path(&app, name)?.into();
+    let ticket = fencing_token(&app, &body)?;
     match write(&app, &headers, Op::Lock(LockOp::Release { name, ticket }), None).await?.reply {
         Reply::Lock(LockReply::Released { released }) => Ok(ok(&app, ReleasedBody { released })),
         _ => Err(wrong_reply(&app)),

@@ -133,7 +133,8 @@ pub(super) async fn replace(
     body: Bytes,
 ) -> Result<Response, Problem> {
     let ReplaceBody { with } = body::json(&app, &body)?;
-    let (old, new) = (id(&app, &path(&app, node)?)?, id(&app, &with)?);
+    let old = id(&app, &path(&app, node)?)?;
+    let new = id(&app, &with)?;
     change(&app, &headers, Change::Replace { old, new, may_return: false }).await
 }
 

@@ -196,7 +196,8 @@ pub(super) async fn resubmit(
     body: Bytes,
 ) -> Result<Response, Problem> {
     let EmptyBody {} = super::body::json(&app, &body)?;
-    let (id, wait) = (id(&app, path)?, deadline(&app, &headers)?);
+    let id = id(&app, path)?;
+    let wait = deadline(&app, &headers)?;
     super::kv::refuse_forwarding(&app, &headers)?;
     let hint = "repeat the request: no write takes effect twice";
     let done = app.node.replication().rolled_back_writes().resubmit(id, wait).await;
@@ -236,7 +237,8 @@ mod tests {
 
     #[test]
     fn each_change_of_a_key_is_listed() {
-        let (key, value) = (Bytes::from("k"), Bytes::from("v"));
+        let key = Bytes::from("k");
+        let value = Bytes::from("v");
         let set = Op::Set { key: key.clone(), value: value.clone() };
         let keep = Op::Keep { session: SessionId(7), key: key.clone(), value };
         let delete = Op::Delete { key: key.clone() };

@@ -111,7 +111,8 @@ fn is_part(rest: &str) -> bool {
 }
 
 async fn wrong_method(State(app): State<App>, request: Request) -> Problem {
-    let (method, path) = (request.method(), request.uri().path());
+    let method = request.method();
+    let path = request.uri().path();
     Problem::bad_request(&app, format!("{path} does not take {method}")).with_status(405)
 }
 

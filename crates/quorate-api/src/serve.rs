@@ -59,7 +59,9 @@ pub(crate) async fn serve(
         // Each answer is written at once, so Nagle's algorithm would only delay it.
         let _ = stream.set_nodelay(true);
         let stream = WriteTimeout::new(stream, PIECE_MAX);
-        let (api, tls, watcher) = (api.clone(), tls.clone(), graceful.watcher());
+        let api = api.clone();
+        let tls = tls.clone();
+        let watcher = graceful.watcher();
         tokio::spawn(async move {
             let activity = place.activity();
             let served = async {

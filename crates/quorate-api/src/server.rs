@@ -72,7 +72,8 @@ impl Server {
         let address = listener.local_addr().map_err(wrong)?;
         let (started, is_started) = watch::channel(None);
         let (closing, mut closed) = watch::channel(false);
-        let (used, (bound, unbound)) = (tls.clone(), oneshot::channel());
+        let used = tls.clone();
+        let (bound, unbound) = oneshot::channel();
         let serving = tokio::spawn(async move {
             // An error means that the node did not start.
             let until = async move { drop(closed.wait_for(|closed| *closed).await) };

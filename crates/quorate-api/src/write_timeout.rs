@@ -48,7 +48,8 @@ impl<S> WriteTimeout<S> {
     }
 
     fn reset(&mut self) {
-        (self.expiry, self.taken) = (None, 0);
+        self.expiry = None;
+        self.taken = 0;
     }
 }
 
@@ -121,7 +122,8 @@ mod tests {
     async fn the_timeout_restarts_with_each_piece_that_the_client_reads() {
         let (node, mut client) = duplex(64);
         let mut node = WriteTimeout::new(node, LONG);
-        let (answer, mut read) = (vec![7; PIECE_BYTES + 64], vec![0; PIECE_BYTES + 64]);
+        let answer = vec![7; PIECE_BYTES + 64];
+        let mut read = vec![0; PIECE_BYTES + 64];
         let reading = client.read_exact(&mut read);
         let (written, taken) = tokio::join!(node.write_all(&answer), reading);
         written.unwrap();

@@ -90,6 +90,7 @@ pub(super) async fn status(
 /// Parses `term-index`.
 pub(super) fn log_id(text: &str) -> Option<LogId> {
     let (term, index) = text.split_once('-')?;
-    let (term, index) = (term.parse().ok()?, index.parse().ok()?);
+    let term = term.parse().ok()?;
+    let index = index.parse().ok()?;
     (index > 0).then(|| LogId::new(term, index))
 }

@@ -309,7 +309,8 @@ impl Connection {
         let before = calls.out.len();
         if self.head.encode(message, &mut calls.out).is_err() {
             // No limit of the state is as high as that of a frame.
-            let (size, limit) = (u64::MAX, Limit::Client.bytes() as u64);
+            let size = u64::MAX;
+            let limit = Limit::Client.bytes() as u64;
             let what = quorate_dist_state::LimitKind::Value;
             let rejection = quorate_dist_state::Rejection::TooLarge { what, size, limit };
             return Err(CallResult::Answered(Answer::Failed(Failure::Rejected(rejection))));

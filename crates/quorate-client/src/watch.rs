@@ -44,7 +44,8 @@ impl ChangeSource for Watch {
 
 impl Watch {
     pub(crate) fn new(link: Remote, prefix: Bytes, seen: Seen) -> Self {
-        let (received, pending) = (VecDeque::new(), Mutex::new(None));
+        let received = VecDeque::new();
+        let pending = Mutex::new(None);
         Self { link, prefix, seen, received, received_up_to: seen, pending }
     }
 
@@ -80,7 +81,8 @@ impl Watch {
             let is_resumed = self.pending.get_mut().is_ok_and(|pending| pending.is_some());
             match self.response().await {
                 Ok(Found::Watched { changes, seen }) => {
-                    (self.received, self.received_up_to) = (changes.into(), seen);
+                    self.received = changes.into();
+                    self.received_up_to = seen;
                 }
                 // The response and the deadline can cross.
                 Err(WriteError::Unknown(_)) => {}

@@ -26,7 +26,8 @@ impl Config {
             self.failover_policy().check_with_elections(self.election_config().election_max)?;
         }
         self.replication_config().validate()?;
-        let (lease, timeout_min) = (self.lease(), self.election_config().election_min);
+        let lease = self.lease();
+        let timeout_min = self.election_config().election_min;
         if lease > timeout_min {
             return Err(ConfigError::LeaseTooLong { lease, timeout_min });
         }
@@ -46,7 +47,8 @@ impl Config {
         self.membership_config(&bound.to_string()).validate()?;
         let is_merged = self.replication.mode == ReplicationMode::MultiMaster;
         if is_merged && !cfg!(feature = "multi-master") {
-            let (key, part) = ("replication.mode".to_owned(), "feature `multi-master`".to_owned());
+            let key = "replication.mode".to_owned();
+            let part = "feature `multi-master`".to_owned();
             return Err(ConfigError::NotInThisVersion { key, part });
         }
         self.check_founding()?;
@@ -87,7 +89,8 @@ impl Config {
     fn check_api_tokens(&self) -> Result<(), ConfigError> {
         let ApiConfig { token, read_token, .. } = &self.api;
         if token.is_none() && read_token.is_some() {
-            let (key, fix) = ("api.token", "without it every client may read and write");
+            let key = "api.token";
+            let fix = "without it every client may read and write";
             return Err(ConfigError::Missing { key, fix });
         }
         for (key, token) in [("api.token", token), ("api.read_token", read_token)] {

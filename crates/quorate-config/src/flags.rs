@@ -36,7 +36,8 @@ impl Layers {
                 if !is_preset && !is_timing {
                     let names =
                         "simple_failover, full_ha, distributed, fast, lan, wan, seed or dev";
-                    let (key, wanted) = ("preset".to_owned(), names.to_owned());
+                    let key = "preset".to_owned();
+                    let wanted = names.to_owned();
                     return Err(ConfigError::WrongValue { key, value: text.to_owned(), wanted });
                 }
                 self.set_text(
@@ -49,8 +50,8 @@ impl Layers {
                 for part in text.split([',', ' ', '\n']).map(bare).filter(|part| !part.is_empty()) {
                     let part = part.to_ascii_lowercase();
                     if !["cluster", "state", "failover"].contains(&part.as_str()) {
-                        let (key, wanted) =
-                            ("enable".to_owned(), "cluster, state or failover".to_owned());
+                        let key = "enable".to_owned();
+                        let wanted = "cluster, state or failover".to_owned();
                         return Err(ConfigError::WrongValue { key, value: part, wanted });
                     }
                     self.set_text(&format!("{part}.enabled"), "true", origin)?;

@@ -75,10 +75,14 @@ impl Key {
     fn read(row: &'static str) -> Self {
         let mut cells = row.split('|').map(str::trim);
         let mut cell = || cells.next().unwrap_or_default();
-        let (name, shape, flag) = (cell(), Shape::named(cell()), cell());
+        let name = cell();
+        let shape = Shape::named(cell());
+        let flag = cell();
         let (flag, value) = flag.split_once(' ').unwrap_or((flag, ""));
         let given = |text: &'static str| Some(text).filter(|text| !text.is_empty());
-        let (flag, flag_value, flat) = (given(flag), given(value), given(cell()));
+        let flag = given(flag);
+        let flag_value = given(value);
+        let flat = given(cell());
         Self { name, shape, flag, flag_value, flat, about: cell() }
     }
 }

@@ -187,7 +187,8 @@ impl Layers {
                 "manual" => "false",
                 _ => {
                     let wanted = "automatic or manual".to_owned();
-                    let (key, value) = ("FAILOVER_MODE".to_owned(), mode.clone());
+                    let key = "FAILOVER_MODE".to_owned();
+                    let value = mode.clone();
                     return Err(ConfigError::WrongValue { key, value, wanted });
                 }
             };
@@ -385,7 +386,8 @@ fn spelled(key: &Key, value: Value) -> Result<Value, ConfigError> {
             let seeds: Vec<String> = seeds.collect();
             if let Some(wrong) = seeds.iter().find(|seed| !is_endpoint(seed)) {
                 let wanted = "host:port, and commas between the nodes".to_owned();
-                let (key, value) = (key.name.to_owned(), wrong.clone());
+                let key = key.name.to_owned();
+                let value = wrong.clone();
                 return Err(ConfigError::WrongValue { key, value, wanted });
             }
             Value::Array(seeds.into_iter().map(Value::String).collect())

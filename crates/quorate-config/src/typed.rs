@@ -518,7 +518,8 @@ fn without_brackets(address: &str) -> String {
 impl Config {
     pub(crate) fn from_layers(mut layers: Layers) -> Result<Self, ConfigError> {
         layers.add_implied()?;
-        let (cluster, api) = (ClusterConfig::default().port, ApiConfig::default().port);
+        let cluster = ClusterConfig::default().port;
+        let api = ApiConfig::default().port;
         layers.resolve_address("cluster", cluster, host::address_to_bind)?;
         layers.resolve_address("api", api, host::address_to_bind)?;
         let unreadable = |error: toml::de::Error| {

@@ -331,7 +331,8 @@ impl Configuration {
             return Err(ChangeRefused::Empty);
         }
         for (id, to) in kinds {
-            let (from, to) = (self.known(id)?, *to);
+            let from = self.known(id)?;
+            let to = *to;
             let takes_part = |kind: MemberKind| kind.leads() || kind.learns();
             if !takes_part(from) || !takes_part(to) {
                 return Err(ChangeRefused::OtherPart { id: id.clone(), from, to });
@@ -425,7 +426,8 @@ mod tests {
 
     #[test]
     fn an_impossible_change_is_refused_with_the_fix() {
-        let (unknown, voter) = (id("x"), id("a"));
+        let unknown = id("x");
+        let voter = id("a");
         let add = |kind| Change::Add { id: id("d"), member: Member { kind, ..learner() } };
         let at = |address: &str| {
             let member = Member { address: address.to_owned(), ..learner() };

@@ -216,7 +216,9 @@ impl Configuration {
             if place == 0 && self.is_joint() && mutant!("vote-by-old-half") {
                 continue;
             }
-            let (mut voters, mut granted, mut refused) = (0, 0, 0);
+            let mut voters = 0;
+            let mut granted = 0;
+            let mut refused = 0;
             for id in voters_of(half) {
                 voters += 1;
                 match vote(id) {

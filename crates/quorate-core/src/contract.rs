@@ -65,7 +65,8 @@ where
     M::Input: Clone,
     M::Output: Debug,
 {
-    let (mut first, mut second) = (make(), make());
+    let mut first = make();
+    let mut second = make();
     let mut last = Instant::ZERO;
     for (step, (now, input)) in script.into_iter().enumerate() {
         assert!(now >= last, "the steps of a script must be in order of time");

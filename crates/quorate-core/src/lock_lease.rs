@@ -53,7 +53,8 @@ impl Lease {
     /// A lease that began at an unknown time. The holder can rely on it only after a renewal.
     #[must_use]
     pub fn unconfirmed(ttl: Duration) -> Self {
-        let (interval, retry) = (ttl / 3, ttl / 20);
+        let interval = ttl / 3;
+        let retry = ttl / 20;
         Self { ttl, since: None, is_lost: false, retry_at: Instant::ZERO, interval, retry }
     }
 

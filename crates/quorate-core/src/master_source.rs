@@ -153,7 +153,8 @@ impl NamedMaster {
 
     fn poll(&mut self, context: &Context<'_>) -> Poll<MasterNomination> {
         let mut shared = self.shared();
-        let (version, nomination) = (shared.version, shared.nomination.clone());
+        let version = shared.version;
+        let nomination = shared.nomination.clone();
         if let Some(nomination) = nomination.filter(|_| version > self.returned) {
             drop(shared);
             self.returned = version;
@@ -230,7 +231,8 @@ mod tests {
 
     #[test]
     fn a_fixed_master_is_nominated_once_also_after_a_dropped_future() {
-        let (mut source, wakes) = (FixedMaster::new(NodeId::new("a").unwrap()), Arc::default());
+        let mut source = FixedMaster::new(NodeId::new("a").unwrap());
+        let wakes = Arc::default();
         drop(source.named());
         assert_eq!(poll(&mut source, &wakes), Some(nomination(0, "a")));
         assert_eq!(poll(&mut source, &wakes), None);
@@ -238,7 +240,8 @@ mod tests {
 
     #[test]
     fn every_clone_is_woken_and_returns_the_newest_nomination_once() {
-        let (master, wakes) = (NamedMaster::new(), Arc::<WakeCounter>::default());
+        let master = NamedMaster::new();
+        let wakes = Arc::<WakeCounter>::default();
         let mut sources = [master.clone(), master.clone()];
         for _ in 0..3 {
             assert!(sources.iter_mut().all(|source| poll(source, &wakes).is_none()));

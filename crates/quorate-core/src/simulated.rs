@@ -51,10 +51,12 @@ mod tests {
     #[test]
     fn a_process_reads_its_own_machine() {
         let rng = Rng::seeded(7);
-        let (now, date) = (Instant::from_millis(5), Duration::from_secs(9));
+        let now = Instant::from_millis(5);
+        let date = Duration::from_secs(9);
         let mut machine = SimulatedMachine { now, since_1970: date, rng: rng.clone() };
         let read = || (BootClock.now(), since_1970(), entropy());
-        let (mut expected, first) = (rng, machine.run(read));
+        let mut expected = rng;
+        let first = machine.run(read);
         assert_eq!(first, (now, date, expected.next_u64()));
         assert_eq!(machine.run(entropy), expected.next_u64(), "the randomness goes on");
         assert!(since_1970() > date, "the thread is on a real machine again");

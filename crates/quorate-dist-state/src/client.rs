@@ -237,7 +237,8 @@ mod tests {
 
     #[test]
     fn clients_cannot_command_the_state_machine_of_the_program() {
-        let (name, command) = ("stock".to_owned(), Bytes::new());
+        let name = "stock".to_owned();
+        let command = Bytes::new();
         let op = Op::StateMachine(StateMachineOp::Apply { name, command });
         let txn = Op::Txn { conditions: vec![], then: vec![op.clone()], otherwise: vec![] };
         for op in [op, txn] {

@@ -180,7 +180,8 @@ impl Limits {
     /// The TTL for a session that requested `ttl_ms`.
     pub(crate) const fn granted_ttl_ms(&self, ttl_ms: u64) -> u64 {
         // Not `clamp`, because it panics if the minimum is above the maximum.
-        let (min, max) = (self.session_ttl_ms_min, self.session_ttl_ms_max);
+        let min = self.session_ttl_ms_min;
+        let max = self.session_ttl_ms_max;
         if ttl_ms > max {
             max
         } else if ttl_ms < min {

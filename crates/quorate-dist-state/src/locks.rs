@@ -96,7 +96,8 @@ impl LockImage {
         &'a self,
         before: &'a Self,
     ) -> impl Iterator<Item = &'a (Bytes, FencingToken)> {
-        let (mut old, mut new) = (before.places.iter().peekable(), self.places.iter().peekable());
+        let mut old = before.places.iter().peekable();
+        let mut new = self.places.iter().peekable();
         std::iter::from_fn(move || {
             loop {
                 let next = old.peek().into_iter().chain(new.peek()).map(|(key, _)| *key).min()?;
@@ -501,7 +502,8 @@ impl Locks {
             });
         if let Some(place) = self.places.get_mut(&(name.clone(), ticket)) {
             self.sum = self.sum.wrapping_sub(place_digest(name, ticket, place));
-            (place.ttl_ms, place.until) = (ttl_ms, until);
+            place.ttl_ms = ttl_ms;
+            place.until = until;
             self.sum = self.sum.wrapping_add(place_digest(name, ticket, place));
             self.changed.push((name.clone(), ticket));
         }

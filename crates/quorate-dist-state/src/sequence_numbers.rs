@@ -96,7 +96,8 @@ mod tests {
     #[test]
     fn a_write_failed_only_if_no_attempt_may_have_taken_effect() {
         let numbers = SequenceNumbers::default();
-        let (late, lost) = (Some(UnknownOutcome::Deadline), Some(UnknownOutcome::ForwardLost));
+        let late = Some(UnknownOutcome::Deadline);
+        let lost = Some(UnknownOutcome::ForwardLost);
         assert_eq!([numbers.next(), numbers.next()], [1, 2]);
         numbers.begin(1, 0);
         assert_eq!(numbers.end(1, None), None);

@@ -102,7 +102,8 @@ mod tests {
         for (n, id) in ids.iter().enumerate() {
             configuration.members.get_mut(id).unwrap().priority = [200, 100, 50][n];
         }
-        let (config, mut rng) = (Config::lan(), Rng::seeded(1));
+        let config = Config::lan();
+        let mut rng = Rng::seeded(1);
         let mut window = |n: usize, priority, lost| {
             let eagerness = eagerness(&ids[n], priority, &configuration, lost);
             let drawn: Vec<u128> =

@@ -129,7 +129,8 @@ impl Voter {
         if term > self.term() && !excused && self.has_live_leader(now, &from, log) {
             return;
         }
-        let (before, mine) = (self.ballot.clone(), self.voting_tip(log));
+        let before = self.ballot.clone();
+        let mine = self.voting_tip(log);
         self.raise_term(now, SeenTerm(term), out);
         let request = Request { candidate: &from, term, tip };
         // If the term already has a leader, no other candidate can win it.

@@ -226,7 +226,8 @@ impl RollbackCheck {
             RollbackCheckInput::Received { from, disk, message } => match message {
                 RollbackCheckMessage::Ask { boot } => {
                     let promised = self.memory.of(&from, disk);
-                    let (tip, configuration) = (log.tip(), log.configuration().clone());
+                    let tip = log.tip();
+                    let configuration = log.configuration().clone();
                     let message = RollbackCheckMessage::Tell { boot, promised, tip, configuration };
                     out.push(RollbackCheckOutput::Send { to: from, message });
                 }
@@ -320,7 +321,8 @@ impl RollbackCheck {
         out.push(RollbackCheckOutput::SetBack { witness, leaves: true });
         self.stage = Stage::RolledBack;
         self.unanswered.clear();
-        (self.all_until, self.silent_until) = (None, None);
+        self.all_until = None;
+        self.silent_until = None;
     }
 
     /// Reports a restored disk that must stay in use, because the other voters need this node for a

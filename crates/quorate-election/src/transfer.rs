@@ -61,7 +61,8 @@ impl Voter {
             return out.push(Output::Event(Event::NotHandedOver { to, told: false }));
         }
         let until = now + self.config.election_max;
-        let (term, tell_at) = (self.term(), None);
+        let term = self.term();
+        let tell_at = None;
         self.transfer = Some(Transfer { to: to.clone(), term, until, tell_at, told: false });
         out.push(Output::Event(Event::HandingOver { to }));
     }
@@ -87,12 +88,14 @@ impl Voter {
         log: &dyn LogView,
         out: &mut Outbox<Output>,
     ) {
-        let (term, leads) = (self.term(), self.role() == Role::Leader);
+        let term = self.term();
+        let leads = self.role() == Role::Leader;
         let Some(transfer) = self.transfer.as_mut().filter(|transfer| now >= transfer.due()) else {
             return;
         };
         if now >= transfer.until {
-            let (to, told) = (transfer.to.clone(), transfer.told);
+            let to = transfer.to.clone();
+            let told = transfer.told;
             self.transfer = None;
             return out.push(Output::Event(Event::NotHandedOver { to, told }));
         }
@@ -112,7 +115,8 @@ impl Voter {
     pub(crate) fn end_transfer(&mut self, leader: &NodeId, out: &mut Outbox<Output>) {
         let term = self.term();
         let Some(transfer) = self.transfer.take_if(|transfer| transfer.term < term) else { return };
-        let (to, told) = (transfer.to, transfer.told);
+        let to = transfer.to;
+        let told = transfer.told;
         let event = if to == *leader {
             Event::HandedOver { to, term }
         } else {
@@ -137,7 +141,8 @@ impl Voter {
         }
         let willing = self.eagerness(log) != Eagerness::Reluctant;
         if self.role() == Role::Follower && willing && self.may_campaign(log) {
-            let (min, max) = (self.config.election_min, self.config.election_max);
+            let min = self.config.election_min;
+            let max = self.config.election_max;
             let wait = self.rng.duration(min, max);
             self.become_follower(Timer::drawn(now, wait), out);
             self.become_candidate(now, true, log, out);

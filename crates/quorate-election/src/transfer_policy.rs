@@ -137,7 +137,8 @@ mod tests {
     fn only_a_voter_that_stays_better_becomes_the_target() {
         let config = Config { stabilisation: Duration::from_secs(5), ..Config::lan() };
         let own = LeaderHealth { priority: 100, unfit: false };
-        let (b, c) = (id("b"), id("c"));
+        let b = id("b");
+        let c = id("c");
         let mut preference = TransferPolicy::default();
         let at = Instant::from_millis;
         preference.begin(at(0), &config);
@@ -163,7 +164,8 @@ mod tests {
     fn an_unstable_voter_does_not_delay_an_equal_stable_one() {
         let config = Config { stabilisation: Duration::from_secs(5), ..Config::lan() };
         let own = LeaderHealth { priority: 100, unfit: false };
-        let (b, c) = ((id("b"), 200), (id("c"), 200));
+        let b = (id("b"), 200);
+        let c = (id("c"), 200);
         let mut preference = TransferPolicy::default();
         preference.begin(Instant::ZERO, &config);
         let given: Vec<_> = (0..60_u64)
@@ -181,7 +183,8 @@ mod tests {
     fn leadership_waits_for_the_best_available_voter() {
         let config = Config { stabilisation: Duration::from_secs(1), ..Config::lan() };
         let own = LeaderHealth { priority: 50, unfit: false };
-        let (b, c) = ((id("b"), 100), (id("c"), 200));
+        let b = (id("b"), 100);
+        let c = (id("c"), 200);
         let mut preference = TransferPolicy::default();
         preference.begin(Instant::ZERO, &config);
         let mut look =
@@ -214,8 +217,10 @@ mod tests {
     fn a_leader_pauses_longer_after_each_reverted_transfer() {
         let config = Config { stabilisation: Duration::from_secs(1), ..Config::lan() };
         let own = LeaderHealth { priority: 100, unfit: false };
-        let (b, mut preference) = (id("b"), TransferPolicy::default());
-        let (mut now, mut gaps) = (0_u64, Vec::new());
+        let b = id("b");
+        let mut preference = TransferPolicy::default();
+        let mut now = 0_u64;
+        let mut gaps = Vec::new();
         for _ in 0..4 {
             let began = now;
             preference.begin(Instant::from_millis(now), &config);
@@ -234,7 +239,8 @@ mod tests {
     #[test]
     fn priority_0_and_unhealthy_leaders_transfer_at_once() {
         let config = Config::lan();
-        let (b, mut preference) = (id("b"), TransferPolicy::default());
+        let b = id("b");
+        let mut preference = TransferPolicy::default();
         for own in [
             LeaderHealth { priority: 0, unfit: false },
             LeaderHealth { priority: 200, unfit: true },

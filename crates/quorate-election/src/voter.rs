@@ -231,7 +231,9 @@ impl Voter {
         // A candidate's own vote counts only once it is durable. After a crash it could otherwise
         // vote for another candidate of the term.
         if self.is_durable() && self.ballot.vote.as_ref() == Some(&self.me) {
-            let (voter, term, tip) = (self.me.clone(), self.term(), log.tip());
+            let voter = self.me.clone();
+            let term = self.term();
+            let tip = log.tip();
             self.count(
                 now,
                 VoteCertificate { candidate: voter.clone(), voter, term, tip },
@@ -258,7 +260,8 @@ impl Voter {
 
     fn wake_follower(&mut self, now: Instant, log: &dyn LogView, out: &mut Outbox<Output>) {
         let eagerness = self.eagerness(log);
-        let (config, rng) = (&self.config, &mut self.rng);
+        let config = &self.config;
+        let rng = &mut self.rng;
         self.timer.draw_with(|| draw(eagerness, config, rng));
         if now >= self.timer.due(&self.config) {
             self.campaign(now, log, out);
@@ -348,7 +351,8 @@ impl Voter {
 
     /// How long a candidate waits for replies after `since`.
     fn candidate_timer(&mut self, since: Instant) -> Timer {
-        let (min, max) = (self.config.election_min, self.config.election_max);
+        let min = self.config.election_min;
+        let max = self.config.election_max;
         Timer::drawn(since, self.rng.duration(min, max))
     }
 
@@ -402,7 +406,8 @@ impl Voter {
     /// Sends the request of the current role to every voter that has not granted it.
     fn request_votes(&self, log: &dyn LogView, out: &mut Outbox<Output>) {
         let has_answered = |id| self.votes.as_ref().is_some_and(|votes| votes.has(id));
-        let (term, tip) = (self.term(), log.tip());
+        let term = self.term();
+        let tip = log.tip();
         let at_once = self.campaigns_at_once() || mutant!("always-stands-at-once");
         for to in log.configuration().voters().filter(|id| **id != self.me) {
             let message = match &self.state {

@@ -114,7 +114,8 @@ impl EtcdLocks {
             self.call("/etcdserverpb.Lease/LeaseGrant", LeaseGrant { ttl }).await?;
         let put = Put { key: name.into(), value: owner.into(), lease: lease.id };
         let range = Range { key: name.into(), ..Range::default() };
-        let (put, range) = (Request::Put(put), Request::Range(range));
+        let put = Request::Put(put);
+        let range = Request::Range(range);
         // After an unknown outcome the lease expires, with its key if there is one.
         let answer =
             self.txn_once(txn(Compare::created(name.as_bytes(), 0), put, Some(range))).await?;
@@ -169,7 +170,8 @@ impl EtcdLocks {
         wait: Duration,
     ) -> Result<Option<u64>, Unanswered> {
         let start_revision = number(seen).saturating_add(1);
-        let (key, range_end) = (prefix.into(), after(prefix.as_bytes()));
+        let key = prefix.into();
+        let range_end = after(prefix.as_bytes());
         let create = Some(WatchCreate { key, range_end, start_revision });
         // The first answer only confirms the watch.
         let (mut answer, mut answers): (Watched, _) =

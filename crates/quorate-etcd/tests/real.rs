@@ -66,7 +66,8 @@ async fn start(directory: &Path, count: usize) -> Option<(Vec<Server>, EtcdLocks
     let peers: Vec<String> = names.iter().map(|_| format!("http://{}", free_address())).collect();
     let cluster: Vec<String> =
         names.iter().zip(&peers).map(|(name, peer)| format!("{name}={peer}")).collect();
-    let (mut servers, mut clients) = (Vec::new(), Vec::new());
+    let mut servers = Vec::new();
+    let mut clients = Vec::new();
     for (name, peer) in names.iter().zip(&peers) {
         let address = free_address();
         let client = format!("http://{address}");
@@ -209,7 +210,8 @@ async fn no_call_fails_because_one_of_three_servers_is_dead() {
     for number in 0..20 {
         // It begins with the dead server.
         let locks = EtcdLocks::connect(&urls).expect("three addresses");
-        let (name, key) = (format!("lock {number}"), format!("key {number}"));
+        let name = format!("lock {number}");
+        let key = format!("key {number}");
         let ticket = locks.try_lock(&name, "a", TTL).await.expect("an answer");
         assert_eq!(locks.extend(&name, ticket.expect("a free lock")).await, Ok(true));
         assert_eq!(locks.compare_and_swap(&key, 0, Vec::new()).await, Ok(true));

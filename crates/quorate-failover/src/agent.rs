@@ -232,7 +232,8 @@ impl Agent {
         sent: Instant,
         reply: Reply<Option<FencingToken>>,
     ) {
-        let (interval, retry) = (self.config.policy.health_check_interval, self.step_time());
+        let interval = self.config.policy.health_check_interval;
+        let retry = self.step_time();
         let held = |ticket, interval| {
             let retry = if mutant!("extension-without-retry") { interval } else { retry };
             let lease =
@@ -374,9 +375,11 @@ impl Agent {
 
     /// When this node may become primary, without regard to its rank (rule R1).
     fn allowed_from(&self) -> Option<Instant> {
-        let (free, record) = (self.free_since?, &self.view.as_ref()?.record);
+        let free = self.free_since?;
+        let record = &self.view.as_ref()?.record;
         let me = Some(self.me());
-        let (lease, order) = (self.config.policy.lease(), record.order.as_ref());
+        let lease = self.config.policy.lease();
+        let order = record.order.as_ref();
         if order.is_some_and(|order| Some(&order.to) == me) {
             return Some(free);
         }
@@ -415,7 +418,8 @@ impl Agent {
     /// [`take`](Self::take), releases the lock.
     fn confirm(&mut self, now: Instant, out: &mut Outbox<Output>) {
         let Phase::Confirming { held, is_recorded } = &self.phase else { return };
-        let (ticket, until) = (held.ticket, self.until(held));
+        let ticket = held.ticket;
+        let until = self.until(held);
         let is_recorded = *is_recorded
             || self.view.as_ref().is_some_and(|view| view.record.epoch() == ticket)
             || mutant!("act-before-record");
@@ -501,13 +505,15 @@ impl Agent {
     }
 
     fn changed_record(&self, now: Instant, view: &View) -> Option<Record> {
-        let (policy, me) = (&self.config.policy, self.me());
+        let policy = &self.config.policy;
+        let me = self.me();
         let mut record = view.record.clone();
         if let Phase::Confirming { held, is_recorded: false } = &self.phase {
             record.begin(me, held.ticket, view.wall_ms, self.gap(now, &view.record));
             return Some(record);
         }
-        let (priority, later) = (self.config.priority, LaterFields::new());
+        let priority = self.config.priority;
+        let later = LaterFields::new();
         let own = Candidate { priority, mode: policy.mode(), later };
         let is_home = self.config.role == FailoverRole::Primary && record.home.is_none();
         let is_known = record.candidates.get(me) == Some(&own) && !is_home;
@@ -538,7 +544,8 @@ impl Agent {
 
     /// The order that this agent gives by itself (rules R3 and R4).
     fn own_order(&self, now: Instant, view: &View) -> Option<Order> {
-        let (policy, record) = (&self.config.policy, &view.record);
+        let policy = &self.config.policy;
+        let record = &view.record;
         if !self.is_automatic(record) {
             return None;
         }
@@ -558,7 +565,8 @@ impl Agent {
             }
             (self.me().clone(), ChangeKind::Failback, "the home was ready again")
         };
-        let (reason, later) = (reason.to_owned(), LaterFields::new());
+        let reason = reason.to_owned();
+        let later = LaterFields::new();
         Some(Order { to, kind, reason, is_automatic: true, id: view.version, later })
     }
 }

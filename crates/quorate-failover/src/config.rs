@@ -138,7 +138,8 @@ impl FailoverPolicy {
     /// [`PolicyError`].
     pub fn check_with_elections(&self, election_timeout_max: Duration) -> Result<(), PolicyError> {
         self.check()?;
-        let (tolerated, needed) = (self.tolerated_silence(), election_timeout_max * 5 / 4);
+        let tolerated = self.tolerated_silence();
+        let needed = election_timeout_max * 5 / 4;
         if tolerated >= needed {
             return Ok(());
         }

@@ -122,7 +122,8 @@ impl Record {
 
     /// Orders a move to `to`. It replaces an earlier order. `version` is the version of this record.
     pub fn order(&mut self, version: u64, to: NodeId, kind: ChangeKind, reason: &str) {
-        let (reason, later) = (reason.chars().take(REASON_MAX).collect(), LaterFields::new());
+        let reason = reason.chars().take(REASON_MAX).collect();
+        let later = LaterFields::new();
         self.order = Some(Order { to, kind, reason, is_automatic: false, id: version, later });
     }
 

@@ -111,7 +111,8 @@ impl Agent {
 
     /// State, whether an operator must act, and the reason.
     fn without_primary(&self, now: Instant, view: &View) -> (FailoverState, bool, String) {
-        let (record, lease) = (&view.record, self.config().policy.lease());
+        let record = &view.record;
+        let lease = self.config().policy.lease();
         let is_long = |since: Option<Instant>| since.is_some_and(|since| now.since(since) > lease);
         let Some(best) = view.ranking().into_iter().next() else {
             let state = if is_long(self.deserted_since) {

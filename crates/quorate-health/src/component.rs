@@ -147,8 +147,8 @@ impl Component {
         self.heard_at = now;
         self.detail = detail;
         self.no_result.clear();
-        let (is_success, is_failure) =
-            (status == HealthStatus::Healthy, status == HealthStatus::Unhealthy);
+        let is_success = status == HealthStatus::Healthy;
+        let is_failure = status == HealthStatus::Unhealthy;
         self.successes_in_a_row =
             if is_success { self.successes_in_a_row.saturating_add(1) } else { 0 };
         self.failures_in_a_row = match is_failure {

@@ -126,7 +126,8 @@ impl Monitor {
         change: impl FnOnce(&mut Component) -> T,
     ) -> Option<T> {
         let component = self.components.get_mut(name)?;
-        let (status, deadline) = (component.status, component.deadline());
+        let status = component.status;
+        let deadline = component.deadline();
         let result = change(component);
         if component.status != status {
             let (component, status, detail) =

@@ -94,7 +94,8 @@ mod tests {
 
     #[test]
     fn the_time_to_start_doubles_up_to_two_minutes_until_a_recovery_helps() {
-        let (mut limit, mut now) = (RecoveryLimit::default(), Instant::ZERO);
+        let mut limit = RecoveryLimit::default();
+        let mut now = Instant::ZERO;
         let mut time = |limit: &mut RecoveryLimit| {
             now += WINDOW;
             limit.begin(now, 1);

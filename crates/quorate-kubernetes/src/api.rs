@@ -119,7 +119,8 @@ impl Api {
         let request = request.map_err(|error| Unanswered::Refused(describe(&error)))?;
         let deadline = BootClock.now() + RESPONSE_WITHIN;
         loop {
-            let (not_before, now) = (*self.not_before.lock(), BootClock.now());
+            let not_before = *self.not_before.lock();
+            let now = BootClock.now();
             if not_before > now {
                 if not_before >= deadline {
                     let why = "the Kubernetes API server is throttling requests (429)";

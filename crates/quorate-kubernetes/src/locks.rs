@@ -85,7 +85,8 @@ impl KubernetesLocks {
 
     async fn wait(&self, prefix: &str, seen: u64, wait: Duration) -> Result<u64, Unanswered> {
         self.watches.get_or_init(|| {
-            let (mut tasks, shared) = (JoinSet::new(), self.shared.clone());
+            let mut tasks = JoinSet::new();
+            let shared = self.shared.clone();
             tasks.spawn(async move {
                 let Shared { api, leases, records, .. } = &*shared;
                 tokio::join!(leases.follow::<Lease>(api), records.follow::<ConfigMap>(api));
@@ -93,12 +94,15 @@ impl KubernetesLocks {
             tasks
         });
         let Shared { leases, records, .. } = &*self.shared;
-        let (prefix, end) = (objects::encode(prefix), BootClock.now() + wait);
+        let prefix = objects::encode(prefix);
+        let end = BootClock.now() + wait;
         loop {
-            let (lease_changed, record_changed) = (leases.next_change(), records.next_change());
+            let lease_changed = leases.next_change();
+            let record_changed = records.next_change();
             let ((holders, expiry), (versions, _)) =
                 (leases.state_of(&prefix)?, records.state_of(&prefix)?);
-            let (state, now) = ((holders ^ versions.rotate_left(1)).max(1), BootClock.now());
+            let state = (holders ^ versions.rotate_left(1)).max(1);
+            let now = BootClock.now();
             if state != seen || now >= end {
                 return Ok(state);
             }
@@ -237,7 +241,8 @@ impl LockService for KubernetesLocks {
         value: Vec<u8>,
     ) -> Asked<'a, bool> {
         within(async move {
-            let (api, name) = (&self.shared.api, object_name(key)?);
+            let api = &self.shared.api;
+            let name = object_name(key)?;
             // A conflict need not mean a new version: a controller may only have added a label.
             loop {
                 let mut record: ConfigMap = api.get(&name).await?.unwrap_or_else(|| blank(&name));

@@ -58,7 +58,8 @@ impl Observable for ConfigMap {
 impl Observed {
     /// Notes a version of an object, and returns when it expires. A stale version only postpones the expiry.
     pub(crate) fn saw(&self, object: &impl Observable) -> Option<Instant> {
-        let ((number, ttl), resource_version) = (object.summary(), object.resource_version());
+        let (number, ttl) = object.summary();
+        let resource_version = object.resource_version();
         let mut expires = ttl.map(|ttl| BootClock.now() + ttl);
         self.0.send_if_modified(|objects| match objects.by_name.get(&object.name_any()) {
             Some(known) if known.resource_version == resource_version => {
@@ -87,13 +88,15 @@ impl Observed {
 
     /// A hash of the records or holders below the encoded `prefix`, and when the first of them expires.
     pub(crate) fn state_of(&self, prefix: &str) -> Result<(u64, Option<Instant>), Unanswered> {
-        let (objects, now) = (self.0.borrow(), BootClock.now());
+        let objects = self.0.borrow();
+        let now = BootClock.now();
         objects.problem.clone().map_or(Ok(()), Err)?;
         let below = objects
             .by_name
             .range(prefix.to_owned()..)
             .take_while(|(name, _)| name.starts_with(prefix));
-        let (mut hash, mut first) = (DefaultHasher::new(), None);
+        let mut hash = DefaultHasher::new();
+        let mut first = None;
         for (name, seen) in below.filter(|(_, seen)| seen.expires.is_none_or(|at| at > now)) {
             (name, seen.number).hash(&mut hash);
             first = first.into_iter().chain(seen.expires).min();

@@ -37,10 +37,8 @@ fn assert_refused<T: std::fmt::Debug>(result: &Result<T, Unanswered>, text: &str
 async fn the_suite_passes_with_the_shipped_permissions_and_errors_name_their_cause() {
     let Some(mut server) = kubernetes() else { return };
     apply_rbac(&server, RBAC);
-    let (one, other) = (
-        connect(&server, "quorate", "default").await,
-        connect(&server, "quorate", "default").await,
-    );
+    let one = connect(&server, "quorate", "default").await;
+    let other = connect(&server, "quorate", "default").await;
     let allowed = async {
         while one.holder("x").await.is_err() {
             sleep(Duration::from_millis(20)).await;

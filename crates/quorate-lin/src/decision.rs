@@ -83,7 +83,8 @@ impl<M: Model> Decision<M> {
 
     /// Restarts the search for a shorter prefix, unless the first impossible operation is known.
     fn narrow(&mut self, model: &M, mut range: ViolationRange) -> Option<Outcome> {
-        let (legal, illegal) = (range.legal.blocked, range.illegal);
+        let legal = range.legal.blocked;
+        let illegal = range.illegal;
         if legal == illegal {
             return Some(Outcome::Illegal(range.legal));
         }

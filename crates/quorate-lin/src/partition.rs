@@ -149,7 +149,8 @@ fn twins<M: Model>(
         known.push(output);
         let before = if *reads { None } else { last.insert(input, op) };
         let can_swap = |twin: &u32| {
-            let (one, other) = (known[*twin as usize].as_ref(), output.as_ref());
+            let one = known[*twin as usize].as_ref();
+            let other = output.as_ref();
             model.can_replace(one, other) && model.can_replace(other, one)
         };
         twins.push(before.filter(can_swap));

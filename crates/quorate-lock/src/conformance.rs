@@ -169,7 +169,8 @@ async fn names(Pair { one, other }: Pair<'_>, prefix: &str) -> Result<(), String
     let with_nul = |error| format!("a name may contain NUL: {error}");
     let mut held = Vec::new();
     for end in ["", "a", "\0a", "\0b"] {
-        let (name, key) = (format!("{prefix}/lock{end}"), format!("{prefix}/record{end}"));
+        let name = format!("{prefix}/lock{end}");
+        let key = format!("{prefix}/record{end}");
         let token = acquire(one, &name, LONG_TTL).await.map_err(with_nul)?;
         let is_new = held.iter().all(|(_, earlier)| *earlier != token);
         let is_created = ok(one.compare_and_swap(&key, 0, end.into()).await).map_err(with_nul)?;

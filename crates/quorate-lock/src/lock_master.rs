@@ -27,7 +27,8 @@ impl LockMaster {
     /// Lets the node `me` compete for the lock `name`, which is the same on all nodes of a cluster.
     pub fn new(store: impl LockService + 'static, name: impl AsRef<str>, me: NodeId) -> Self {
         let (sender, nomination) = watch::channel(None);
-        let (name, problem) = (format!("\0quorate/master/{}", name.as_ref()), Arc::default());
+        let name = format!("\0quorate/master/{}", name.as_ref());
+        let problem = Arc::default();
         let candidate = Candidate { store, name, me, held: None, problem: Arc::clone(&problem) };
         let task: BoxFuture<'static, ()> = Box::pin(candidate.run(sender));
         Self { task: Some(task).into(), nomination, problem }

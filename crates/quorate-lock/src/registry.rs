@@ -40,7 +40,8 @@ impl<S: LockService> PeerSource for Registry<S> {
     fn peers<'a>(&'a self, me: &'a NodeId, address: &'a str) -> Asked<'a, Vec<String>> {
         Box::pin(async move {
             let (record, version) = self.store.get(&self.addresses).await?.unwrap_or_default();
-            let (record, own) = (String::from_utf8_lossy(&record), format!("{me} {address}"));
+            let record = String::from_utf8_lossy(&record);
+            let own = format!("{me} {address}");
             let others = record.lines().filter_map(|line| line.split_once(' '));
             let others: Vec<_> =
                 others.filter(|(id, _)| *id != me.as_str()).take(NODES_MAX).collect();

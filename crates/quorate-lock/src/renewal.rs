@@ -69,7 +69,8 @@ pub(crate) async fn renew_aligned<F>(
     let period = u64::try_from((lease.ttl() / 3).as_nanos()).ok().filter(|_| is_aligned);
     let mut has_warned = false;
     loop {
-        let (now, due) = (BootClock.now(), lease.renew_at());
+        let now = BootClock.now();
+        let due = lease.renew_at();
         let early = period.and_then(|period| due.as_nanos().checked_rem(period)).unwrap_or(0);
         let aligned = Instant::from_nanos(due.as_nanos() - early);
         sleep(if aligned > now { aligned } else { due }.since(now)).await;
@@ -106,7 +107,8 @@ pub async fn repeat<T, F>(patience: Duration, request: impl Fn() -> F) -> Result
 where
     F: Future<Output = Result<T, Unanswered>>,
 {
-    let (deadline, mut pause) = (BootClock.now() + patience, PAUSE_MIN);
+    let deadline = BootClock.now() + patience;
+    let mut pause = PAUSE_MIN;
     loop {
         match request().await {
             Err(Unanswered::Unknown(error)) if BootClock.now() + pause < deadline => {

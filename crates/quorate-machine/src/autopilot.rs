@@ -165,7 +165,8 @@ impl Autopilot {
 
     /// Updates since when members have been healthy or unreachable.
     fn observe(&mut self, now: Instant, members: Members<'_>) {
-        let (mut well, mut gone) = (BTreeMap::new(), BTreeMap::new());
+        let mut well = BTreeMap::new();
+        let mut gone = BTreeMap::new();
         for id in members.configuration().ids().filter(|id| *id != members.me()) {
             let state = members.gossiped(id).map(|member| member.state);
             if !members.connected().contains_key(id) && !state.is_some_and(State::is_live) {
@@ -187,7 +188,8 @@ impl Autopilot {
                 well.insert(id.clone(), since);
             }
         }
-        (self.well, self.gone) = (well, gone);
+        self.well = well;
+        self.gone = gone;
     }
 
     fn repairs(&self, members: Members<'_>) -> impl Iterator<Item = Change> {
@@ -261,7 +263,8 @@ fn newcomers(members: Members<'_>) -> impl Iterator<Item = Change> {
             MemberKind::Witness if wants_witness(members.configuration()) => MemberKind::Witness,
             MemberKind::Witness => return None,
         };
-        let (priority, address) = (tags.priority, info.address.clone());
+        let priority = tags.priority;
+        let address = info.address.clone();
         let member = Member { kind, priority, address, disk };
         Some(Change::Add { id: id.clone(), member })
     })

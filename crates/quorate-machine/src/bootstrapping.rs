@@ -42,7 +42,8 @@ impl Bootstrapping {
         seed: u64,
         now: Instant,
     ) -> (Self, Option<BootstrapProposal>) {
-        let (cluster, has_log) = (raft.cluster(), !raft.configuration().is_empty());
+        let cluster = raft.cluster();
+        let has_log = !raft.configuration().is_empty();
         // A crash may have interrupted a bootstrap between the cluster's record and its first
         // entry.
         let pledged = recovered.pledge.accepted.as_ref().map(|(_, proposal)| proposal.clone());

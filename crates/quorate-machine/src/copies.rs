@@ -34,7 +34,8 @@ pub(crate) fn write_status(raft: &RaftReplica, at: LogId) -> WriteStatus {
 
 /// The answer to a committed write, with the nodes that hold it.
 pub(crate) fn confirmed(raft: &RaftReplica, at: LogId, reply: Reply) -> Answer {
-    let (reached, acked) = (ConsistencyLevel::Quorum, known_holders(raft, at.index));
+    let reached = ConsistencyLevel::Quorum;
+    let acked = known_holders(raft, at.index);
     Answer::Written { reply, at, reached, acked }
 }
 

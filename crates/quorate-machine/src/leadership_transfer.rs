@@ -123,7 +123,8 @@ impl LeadershipTransfer {
     pub(crate) fn begin(&mut self, now: Instant, config: &election::Config) {
         self.transfer_policy.begin(now, config);
         self.standings = Standings::default();
-        (self.commit_before, self.commit_earlier) = (NOT_CHECKED, NOT_CHECKED);
+        self.commit_before = NOT_CHECKED;
+        self.commit_earlier = NOT_CHECKED;
         self.check_at = now + config.election_min / 2;
     }
 
@@ -204,7 +205,8 @@ impl LeadershipTransfer {
         let latency = &mut self.follower_latency;
         // Keep the delays while the own disk hangs: it may be as slow as theirs.
         if !hangs && now >= latency.since + raft.config().election_max * 2 {
-            (latency.longest, latency.since) = ([Duration::ZERO, latency.longest[0]], now);
+            latency.longest = [Duration::ZERO, latency.longest[0]];
+            latency.since = now;
         }
         latency.longest[0] = latency.longest[0].max(wait);
     }
@@ -294,7 +296,8 @@ impl LeadershipTransfer {
         peers: &Peers,
     ) -> Option<Answer> {
         if to.as_ref() == Some(raft.me()) {
-            let (leader, term) = (raft.me().clone(), raft.voter().term());
+            let leader = raft.me().clone();
+            let term = raft.voter().term();
             return Some(Answer::HandedOver { leader, term });
         }
         let current = self.target(raft).cloned();

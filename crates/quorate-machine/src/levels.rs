@@ -214,7 +214,8 @@ impl Levels {
         {
             // The request may have been answered or may have expired.
             let Some(open) = pending.remove(number) else { continue };
-            let (reply, reached) = (Reply::Pending, ConsistencyLevel::Eventual);
+            let reply = Reply::Pending;
+            let reached = ConsistencyLevel::Eventual;
             let acked = copies::known_holders(turn.raft, at.index);
             turn.reply(open.origin, Answer::Written { reply, at, reached, acked });
         }
@@ -250,8 +251,8 @@ impl Levels {
             }
             self.strong.remove(&(index, number));
             let Some(open) = pending.remove(number) else { continue };
-            let (reached, acked) =
-                (ConsistencyLevel::Strong, copies::known_holders(turn.raft, index));
+            let reached = ConsistencyLevel::Strong;
+            let acked = copies::known_holders(turn.raft, index);
             let answer = match open.stage {
                 Stage::Applied { at, reply } => Answer::Written { reply, at, reached, acked },
                 Stage::Awaiting { at: log_id, .. } => Answer::Status(WriteStatus {

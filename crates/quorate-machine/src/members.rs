@@ -226,8 +226,8 @@ impl<'a> Members<'a> {
         if next.has_quorum(is_reached) {
             return Ok(());
         }
-        let (after, count) =
-            (next.without_outgoing(), |n: usize| u32::try_from(n).unwrap_or(u32::MAX));
+        let after = next.without_outgoing();
+        let count = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
         let reachable = count(after.voters().filter(|id| is_reached(id)).count());
         let voters = count(after.voters().count());
         Err(ChangeRefused::WouldLoseQuorum { reachable, voters })

@@ -232,7 +232,8 @@ impl Peers {
             self.announced_change = Some(raft.log().configuration_changes());
             for (id, member) in &configuration.members {
                 if id != raft.me() && !member.address.is_empty() {
-                    let (id, address) = (id.clone(), member.address.clone());
+                    let id = id.clone();
+                    let address = member.address.clone();
                     self.step(now, membership::Input::Known { id, address });
                 }
             }
@@ -285,7 +286,8 @@ impl Peers {
                 && (!is_ephemeral(tags) || mutant!("seeds-create-ephemeral"))
                 && (id == raft.me() || raft.connected().contains_key(id))
             {
-                let (priority, address) = (tags.priority, member.info.address.clone());
+                let priority = tags.priority;
+                let address = member.info.address.clone();
                 let disk = raft.connected().get(id).copied().unwrap_or_else(|| raft.disk());
                 let candidate = Candidate { priority, address, disk, kind: tags.kind };
                 discovery.candidates.insert(id.clone(), candidate);
@@ -323,7 +325,8 @@ impl Peers {
         for (id, address) in &streams {
             let revived = revived.contains(id) && !raft.connected().contains_key(id);
             if revived || self.streams.get(id) != Some(address) {
-                let (peer, address) = (id.clone(), address.clone());
+                let peer = id.clone();
+                let address = address.clone();
                 out.push(Effect::Connect { peer, address });
             }
         }

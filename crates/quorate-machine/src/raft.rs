@@ -71,7 +71,8 @@ impl RaftReplica {
             applier.install(snapshot)?;
         }
         let config = setup.election.clone();
-        let (ballot, rng) = (recovered.ballot.clone(), Rng::stream(seed, "election"));
+        let ballot = recovered.ballot.clone();
+        let rng = Rng::stream(seed, "election");
         let mut voter = Voter::new(me.clone(), config.clone(), ballot, rng, now);
         let replicator = Replicator::new(me.clone(), setup.replication.clone(), recovered, now)
             .on_disk(setup.disk);
@@ -247,7 +248,8 @@ impl RaftReplica {
     /// Proposes a command for which no client waits. Returns whether it could be encoded.
     pub(crate) fn propose_unasked(&mut self, now: Instant, command: &Command) -> bool {
         let Ok(bytes) = quorate_wire::encode(command) else { return false };
-        let (id, command) = (UNASKED, bytes.into());
+        let id = UNASKED;
+        let command = bytes.into();
         self.replicate(now, replication::Input::Propose { id, command });
         true
     }
@@ -414,7 +416,8 @@ impl RaftReplica {
     /// Checks that this program could apply the uncommitted entries too. Otherwise the node would start and then stop, while a
     /// rollback moves on to the next node.
     pub(crate) fn check_tail(&self) -> Result<(), NodeError> {
-        let (applied, tip) = (self.applier().applied().index, self.log().tip().index);
+        let applied = self.applier().applied().index;
+        let tip = self.log().tip().index;
         if self.is_witness() || applied >= tip || mutant!("starts-on-unreadable-tail") {
             return Ok(());
         }

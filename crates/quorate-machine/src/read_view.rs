@@ -18,7 +18,8 @@ pub struct ReadView {
 
 impl ReadView {
     pub(crate) fn new(raft: &RaftReplica, freshness: Freshness, limits: Limits) -> Self {
-        let (applier, log) = (raft.applier(), raft.log());
+        let applier = raft.applier();
+        let log = raft.log();
         let keys = match mutant!("view-published-before-commit") {
             true => applier
                 .ahead(log.entries(applier.applied().index.next()..=log.tip().index))
@@ -63,7 +64,8 @@ pub(crate) struct Freshness {
 impl Freshness {
     /// `None` if the state must not be read at all.
     pub(crate) fn of(raft: &RaftReplica, confirmed: Option<(Instant, Revision)>) -> Option<Self> {
-        let (applier, replicator) = (raft.applier(), raft.replicator());
+        let applier = raft.applier();
+        let replicator = raft.replicator();
         let is_applied = raft.has_state() && applier.applied().index >= raft.log().commit();
         let leased = replicator.lease_renews_at().filter(|_| is_applied);
         let here = applier.store().revision();

@@ -239,7 +239,8 @@ impl Requests {
                 turn.reply(origin, Answer::Status(status));
             }
             Request::Replicas => {
-                let (leader, replicas) = (turn.raft.me().clone(), turn.raft.replicas(turn.now));
+                let leader = turn.raft.me().clone();
+                let replicas = turn.raft.replicas(turn.now);
                 turn.reply(origin, Answer::Replicas { leader, replicas });
             }
             Request::Rejected { settled } => {
@@ -395,7 +396,8 @@ impl Requests {
     /// Asks the leader for a membership change. The log shows the result, so no request waits for the
     /// answer.
     pub(crate) fn ask_for(&mut self, leader: NodeId, change: Change, out: &mut Outbox<Effect>) {
-        let (id, request) = (self.forwards.next_number(), Request::Change(change));
+        let id = self.forwards.next_number();
+        let request = Request::Change(change);
         let wait_ms = u32::try_from(VOTE_MOVES_MAX.as_millis()).unwrap_or(u32::MAX);
         let message = PeerMessage::Forward { id, wait_ms, request };
         out.push(Effect::Send { to: leader, lane: FORWARD_LANE, message });

@@ -78,7 +78,8 @@ impl RolledBackWrites {
         if self.undecided.is_empty() {
             return;
         }
-        let (store, applied) = (raft.applier().store(), raft.applier().applied());
+        let store = raft.applier().store();
+        let applied = raft.applier().applied();
         let is_decided = |at: &LogId| {
             // The last entry of a batch is decided last.
             let last = self.batches.get(at).and_then(|entries| entries.last());
@@ -101,7 +102,8 @@ impl RolledBackWrites {
         raft: &mut RaftReplica,
         out: &mut Outbox<Effect>,
     ) -> Option<usize> {
-        let (store, applied) = (raft.applier().store(), raft.applier().applied());
+        let store = raft.applier().store();
+        let applied = raft.applier().applied();
         let entries = self.batches.get_mut(&at)?;
         entries.retain(|entry| store.outcome_of(entry.id, applied) != CommandOutcome::Applied);
         let writes = entries.len();

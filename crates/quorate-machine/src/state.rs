@@ -221,7 +221,8 @@ impl State {
 
     /// The answer to `query` after all entries in `log`, also those that are not committed.
     pub(crate) fn find_ahead(&self, query: &Query, log: &Log) -> Answer {
-        let (applied, tip) = (self.applier.applied().index, log.tip().index);
+        let applied = self.applier.applied().index;
+        let tip = log.tip().index;
         if tip.0 - applied.0 > DIRTY_MAX {
             return Answer::Failed(Failure::Overloaded);
         }

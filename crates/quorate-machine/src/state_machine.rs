@@ -35,7 +35,8 @@ impl NamedStateMachine {
     /// the state in the cluster does.
     pub fn new(name: impl AsRef<str>, state: impl StateMachine) -> Self {
         let state: Arc<dyn Erased> = Arc::new(EncodedStateMachine::new(state));
-        let (name, first) = (name.as_ref().into(), Arc::clone(&state));
+        let name = name.as_ref().into();
+        let first = Arc::clone(&state);
         Self { name, state, first, version: 1, supervision: Arc::default() }
     }
 
@@ -144,7 +145,8 @@ impl NamedStateMachine {
     }
 
     fn check_version(&self, version: u32) -> Result<(), RestoreError> {
-        let (name, supported) = (&self.name, self.supported_version());
+        let name = &self.name;
+        let supported = self.supported_version();
         if version <= supported {
             return Ok(());
         }

@@ -341,7 +341,9 @@ pub(crate) fn status_of(
     format_3_waits_for: Vec<NodeId>,
     open: usize,
 ) -> NodeStatus {
-    let (log, voter, replicator) = (raft.log(), raft.voter(), raft.replicator());
+    let log = raft.log();
+    let voter = raft.voter();
+    let replicator = raft.replicator();
     let another_disk = raft.on_another_disk();
     let has_none = log.configuration().is_empty() || another_disk.contains_key(raft.me());
     NodeStatus {

@@ -85,10 +85,8 @@ mod tests {
             LimitUsage::of(&store).iter().filter_map(LimitUsage::problem).map(|it| it.0).collect()
         });
         let titles: Vec<String> = titles.collect();
-        let (close, reached) = (
-            "The number of sessions is close to its limit",
-            "The number of sessions has reached its limit",
-        );
+        let close = "The number of sessions is close to its limit";
+        let reached = "The number of sessions has reached its limit";
         assert_eq!(titles[6..], ["", close, close, reached, reached]);
     }
 }

@@ -34,7 +34,8 @@ impl<'a> Votes<'a> {
     /// Whether the configuration has taken this node's vote away, and it still votes or leads until
     /// the change is complete.
     pub(crate) fn is_given_away(self) -> bool {
-        let (configuration, me) = (self.raft.configuration(), self.raft.me());
+        let configuration = self.raft.configuration();
+        let me = self.raft.me();
         let is_left_out = configuration.members.get(me).is_some_and(|me| !me.kind.votes());
         is_left_out && (configuration.votes(me) || self.raft.is_leading())
     }
@@ -50,7 +51,8 @@ impl<'a> Votes<'a> {
 
     /// Whether a change of the voters is under way that needs this node.
     fn are_needed_for_change(self) -> bool {
-        let (configuration, me) = (self.raft.configuration(), self.raft.me());
+        let configuration = self.raft.configuration();
+        let me = self.raft.me();
         let others = |id: &NodeId| id != me && self.raft.reaches(id);
         configuration.is_joint()
             && configuration.votes(me)
@@ -87,7 +89,8 @@ impl<'a> Votes<'a> {
     /// Members that could take over this leader's vote: the replicas if it is the only voter, and
     /// if it stops, the only other voter. The lowest name comes last.
     pub(crate) fn successors(self) -> impl Iterator<Item = (&'a NodeId, &'a Member)> {
-        let (configuration, me) = (self.raft.configuration(), self.raft.me());
+        let configuration = self.raft.configuration();
+        let me = self.raft.me();
         let leads = self.raft.is_leading();
         let is_alone = leads && configuration.voters().eq([me]);
         let shares = leads && self.is_stopping && self.are_two();

@@ -58,7 +58,8 @@ impl Admission {
             Body::Announce { cluster, .. } | Body::Welcome { cluster, .. } => cluster,
             _ => ClusterId::NONE,
         };
-        let (our_hash, their_hash) = (node.own().cluster, packet.cluster);
+        let our_hash = node.own().cluster;
+        let their_hash = packet.cluster;
         if (our_hash != 0 && their_hash != 0 && our_hash != their_hash) || node.is_foreign(theirs) {
             node.counters.foreign_cluster += 1;
             seeds.foreign_at(from.0, node.now());

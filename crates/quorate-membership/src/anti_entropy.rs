@@ -48,7 +48,8 @@ impl AntiEntropy {
         }
         node.counters.views_differ += 1;
         self.weight = (self.weight + 1).min(WEIGHT_MAX);
-        let (now, pause) = (node.now(), node.config().probe_interval);
+        let now = node.now();
+        let pause = node.config().probe_interval;
         let since = *self.differs_since.get_or_insert(now);
         // Updates under way make views differ for a moment. Wait for two probe intervals.
         let settled = urgent || now.since(since) >= pause * 2;
@@ -102,7 +103,8 @@ impl AntiEntropy {
         by_part.sort_unstable();
         let mut left = 0;
         let mut page = node.packet(Body::Page { left });
-        let (mut pages, empty) = (0, page.bytes());
+        let mut pages = 0;
+        let empty = page.bytes();
         let mut bytes = empty;
         for (part, id) in by_part {
             let Some(update) = node.update(&id) else { continue };

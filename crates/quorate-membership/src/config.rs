@@ -191,11 +191,13 @@ impl Config {
         if pause_tolerance < least {
             return Err(ConfigError::ToleranceTooShort { pause_tolerance, least });
         }
-        let (announce_min, announce_max) = (self.announce_min, self.announce_max);
+        let announce_min = self.announce_min;
+        let announce_max = self.announce_max;
         if announce_max < announce_min {
             return Err(ConfigError::Backoff { announce_min, announce_max });
         }
-        let (tombstone_horizon, least) = (self.tombstone_horizon, pause_tolerance * 20);
+        let tombstone_horizon = self.tombstone_horizon;
+        let least = pause_tolerance * 20;
         if tombstone_horizon < least {
             return Err(ConfigError::HorizonTooShort { tombstone_horizon, least });
         }

@@ -54,7 +54,8 @@ impl Conflicts {
             // The newcomer repeats its announce while it waits. Only the latest announce is
             // answered.
             if let Some(announce) = announce {
-                (newcomer.at, newcomer.announce) = (at, announce);
+                newcomer.at = at;
+                newcomer.announce = announce;
             }
             return true;
         }
@@ -70,7 +71,8 @@ impl Conflicts {
         if self.0.len() >= CONFLICTS_MAX || self.0.contains_key(id) {
             return true;
         }
-        let (holder_address, holder_boot) = (holder.info.address.clone(), holder.incarnation.boot);
+        let holder_address = holder.info.address.clone();
+        let holder_boot = holder.incarnation.boot;
         node.counters.vetted += 1;
         let announce = announce.unwrap_or_default();
         let newcomer = Newcomer { update: update.clone(), at, announce };

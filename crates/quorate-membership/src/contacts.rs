@@ -20,7 +20,8 @@ impl Contacts {
         let known: BTreeSet<SocketAddr> =
             live.flat_map(|(_, peer)| node.names.addresses(&peer.info.address)).collect();
         self.rounds = self.rounds.wrapping_add(1);
-        let (seq, channel) = (node.seq(), node.config().channel_for(self.rounds));
+        let seq = node.seq();
+        let channel = node.config().channel_for(self.rounds);
         self.seq = Some(seq);
         for address in addresses.into_iter().filter(|it| !known.contains(it)).take(ROUND_MAX) {
             node.announce((address, channel), seq);

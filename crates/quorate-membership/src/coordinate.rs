@@ -58,7 +58,8 @@ impl Coordinate {
         let rtt = i64::try_from(rtt.as_micros()).unwrap_or(i64::MAX).clamp(1, i64::from(FAR));
         let plane = self.plane(other);
         let expected = plane + i64::from(self.height) + i64::from(other.height);
-        let (own, theirs) = (i64::from(self.error.max(1)), i64::from(other.error.max(1)));
+        let own = i64::from(self.error.max(1));
+        let theirs = i64::from(other.error.max(1));
         // This node's share of the total error, in thousandths.
         let weight = 1_000 * own / (own + theirs);
         let wrong = (1_000 * (expected - rtt).abs() / rtt).min(1_000);
@@ -140,7 +141,8 @@ mod tests {
         let mut rng = Rng::seeded(3);
         let mut nodes = [Coordinate::default(); 12];
         for _ in 0..6_000 {
-            let (a, b) = (rng.index(12), rng.index(12));
+            let a = rng.index(12);
+            let b = rng.index(12);
             // One pair is never measured.
             if a == b || (a.min(b), a.max(b)) == (0, 11) {
                 continue;

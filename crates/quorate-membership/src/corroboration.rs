@@ -57,8 +57,11 @@ impl Inquiries {
             return None;
         }
         node.counters.inquiries += 1;
-        let (seq, since) = (node.seq(), node.now());
-        let (target, asked, silent) = (id.clone(), Vec::new(), Vec::new());
+        let seq = node.seq();
+        let since = node.now();
+        let target = id.clone();
+        let asked = Vec::new();
+        let silent = Vec::new();
         self.0.insert(seq, Inquiry { target, incarnation, asked, silent, rounds: 0, since });
         self.ask_observers(seq, node)
     }
@@ -163,10 +166,12 @@ impl Inquiries {
 impl Inquiry {
     fn next_observers(&self, node: &Node) -> Vec<NodeId> {
         let position = mix(text_hash(self.target.as_str()) ^ self.incarnation.boot.0);
-        let (view, me) = (&node.view, &node.own().me);
+        let view = &node.view;
+        let me = &node.own().me;
         let wanted = node.config().observers;
         let mut zones: Vec<&str> = Vec::new();
-        let (mut first, mut second) = (Vec::new(), Vec::new());
+        let mut first = Vec::new();
+        let mut second = Vec::new();
         for id in view.members_after(position, me).take(CANDIDATES_MAX) {
             let Some(peer) = view.get(id) else { continue };
             let known = *id == self.target || id == me || self.asked.contains(id);

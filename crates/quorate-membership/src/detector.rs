@@ -126,7 +126,9 @@ impl Detector {
 
     /// Stores a newer update about another member, and gossips it if `disseminate`.
     fn apply(&mut self, update: Update, disseminate: bool, node: &mut Node) {
-        let (id, state, incarnation) = (update.id.clone(), update.state, update.info.incarnation);
+        let id = update.id.clone();
+        let state = update.state;
+        let incarnation = update.info.incarnation;
         node.counters.learned += 1;
         let before = node.view.get(&id).map(Before::of);
         let was_live = node.view.is_live(&id);

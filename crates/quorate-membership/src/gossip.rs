@@ -49,7 +49,8 @@ pub(crate) fn broadcast(payload: Vec<u8>, node: &mut Node) {
         node.counters.broadcasts_dropped += 1;
         return;
     }
-    let (from, boot) = (node.own().me.clone(), node.own().incarnation.boot);
+    let from = node.own().me.clone();
+    let boot = node.own().incarnation.boot;
     let number = node.broadcasts.next_number();
     forward(Broadcast { from, boot, number, payload }, node);
 }
@@ -72,7 +73,8 @@ pub(crate) fn receive(broadcasts: Vec<Broadcast>, node: &mut Node) {
             continue;
         }
         if node.broadcasts.is_new(&broadcast) {
-            let (from, payload) = (broadcast.from.clone(), broadcast.payload.clone());
+            let from = broadcast.from.clone();
+            let payload = broadcast.payload.clone();
             node.report(Event::Broadcast { from, payload });
             forward(broadcast, node);
         }

@@ -54,7 +54,8 @@ impl Health {
 
     /// This node was paused. The packets it missed say nothing about other members.
     pub(crate) fn stalled(&mut self, now: Instant) {
-        (self.heard_at, self.stalled_at) = (None, Some(now));
+        self.heard_at = None;
+        self.stalled_at = Some(now);
         self.worse();
     }
 

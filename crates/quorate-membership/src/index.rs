@@ -91,7 +91,8 @@ mod tests {
         // Only 40 different hashes, so that many collide.
         let hashes: Vec<u64> = (0..200).map(|_| rng.below(40)).collect();
         let hash_of = |slot: usize| hashes[slot];
-        let (mut index, mut expected) = (Index::default(), BTreeSet::new());
+        let mut index = Index::default();
+        let mut expected = BTreeSet::new();
         for _ in 0..20_000 {
             let slot = rng.index(hashes.len());
             if expected.remove(&slot) {

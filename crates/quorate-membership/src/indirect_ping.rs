@@ -93,7 +93,8 @@ impl IndirectPings {
 
 impl IndirectPing {
     fn set_timer(&self, own: u32, timeouts: u32, node: &mut Node) {
-        let (floor, ceiling) = (node.config().probe_timeout, node.config().probe_interval);
+        let floor = node.config().probe_timeout;
+        let ceiling = node.config().probe_interval;
         let link = node.view.get(&self.target).map(|peer| peer.link).unwrap_or_default();
         node.set_timer(Timer::IndirectPing(own), link.timeout(floor, ceiling) * timeouts);
     }

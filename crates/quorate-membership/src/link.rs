@@ -51,7 +51,8 @@ impl Link {
         self.late = late;
         let rtt = u32::try_from(rtt.as_micros()).unwrap_or(u32::MAX / 8).clamp(1, u32::MAX / 8);
         if self.smooth == 0 {
-            (self.smooth, self.spread) = (rtt, rtt / 2);
+            self.smooth = rtt;
+            self.spread = rtt / 2;
             return;
         }
         self.spread = self.spread / 4 * 3 + self.smooth.abs_diff(rtt) / 4;
@@ -124,7 +125,8 @@ mod tests {
             link.pinged(true);
         }
         assert!(link.loss() < 1_000, "{}", link.loss());
-        let (floor, ceiling) = (Duration::from_millis(5), Duration::from_millis(500));
+        let floor = Duration::from_millis(5);
+        let ceiling = Duration::from_millis(500);
         assert!(link.timeout(floor, ceiling) < Duration::from_millis(60));
         assert_eq!(link.timeout(ceiling, ceiling), ceiling);
     }

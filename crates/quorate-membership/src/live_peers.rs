@@ -110,7 +110,8 @@ mod tests {
     fn each_member_has_one_turn_per_round() {
         let mut rng = Rng::seeded(1);
         for _ in 0..300 {
-            let (mut live_peers, mut view) = (LivePeers::default(), View::new());
+            let mut live_peers = LivePeers::default();
+            let mut view = View::new();
             let ids: Vec<_> = (0..rng.index(12)).map(|n| NodeId::new(&n.to_string())).collect();
             for id in ids.iter().flatten() {
                 view.store(Instant::ZERO, alive(id));
@@ -142,7 +143,8 @@ mod tests {
     }
 
     fn alive(id: &NodeId) -> Update {
-        let (tags, protocol) = (Tags::default(), Protocol::SUPPORTED);
+        let tags = Tags::default();
+        let protocol = Protocol::SUPPORTED;
         let incarnation = Incarnation::first(BootEpoch(1));
         let info = Info { incarnation, address: String::new(), tags, protocol }.into();
         Update { id: id.clone(), state: State::Alive, gone_secs: 0, accusation: None, info }

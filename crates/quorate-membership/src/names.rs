@@ -103,7 +103,8 @@ mod tests {
 
     #[test]
     fn failed_lookups_are_retried_with_backoff() {
-        let (every, soon) = (Duration::from_secs(10), Duration::from_secs(1));
+        let every = Duration::from_secs(10);
+        let soon = Duration::from_secs(1);
         let mut names = Names::new(every, soon, 8);
         let asked_at = |names: &mut Names, from: u64, to: u64| -> Vec<u64> {
             let asks = |second: &u64| {

@@ -156,7 +156,8 @@ impl Node {
         self.own.incarnation = incarnation;
         self.own.cluster = cluster_hash_of(tags.cluster);
         self.own.is_leaving = state == State::Left;
-        let (address, protocol) = (self.config.address.clone(), Protocol::advertised());
+        let address = self.config.address.clone();
+        let protocol = Protocol::advertised();
         let info = Arc::new(Info { incarnation, address, tags, protocol });
         let id = self.own.me.clone();
         self.view.store(self.now, Update { id, state, gone_secs: 0, accusation: None, info });
@@ -274,7 +275,8 @@ impl Node {
     /// Asks the node at `to` to let this node join.
     pub(crate) fn announce(&mut self, to: Route, seq: u32) {
         let Identity { me, instance, seeds, .. } = &self.own;
-        let (me, cluster) = (me.clone(), self.info().tags.cluster);
+        let me = me.clone();
+        let cluster = self.info().tags.cluster;
         let body = Body::Announce { seq, instance: *instance, seeds: *seeds, cluster };
         self.send(to, body, &[me]);
     }
@@ -283,7 +285,8 @@ impl Node {
     pub(crate) fn welcome(&mut self, to: Route, seq: u32, mut first: Vec<NodeId>) {
         first.insert(0, self.own.me.clone());
         first.dedup();
-        let (seeds, cluster) = (self.own.seeds, self.info().tags.cluster);
+        let seeds = self.own.seeds;
+        let cluster = self.info().tags.cluster;
         self.send(to, Body::Welcome { seq, seeds, cluster }, &first);
     }
 

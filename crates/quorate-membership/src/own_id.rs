@@ -27,7 +27,8 @@ impl OwnId {
     /// Handles an update about this node itself. Returns `true` if the sender should receive a
     /// correction.
     pub(crate) fn merge(&mut self, from: SocketAddr, update: &Update, node: &mut Node) -> bool {
-        let (theirs, own) = (update.info.incarnation, node.info());
+        let theirs = update.info.incarnation;
+        let own = node.info();
         let boot = own.incarnation.boot;
         if theirs.boot > boot {
             if !is_predecessor(update, node) {
@@ -35,7 +36,8 @@ impl OwnId {
                 return false;
             }
             // Continue with a higher boot epoch, so that the other members accept this node.
-            let (next, tags) = (theirs.boot.next(), own.tags.clone());
+            let next = theirs.boot.next();
+            let tags = own.tags.clone();
             node.publish(State::Alive, Incarnation::first(next), tags);
             node.report(Event::ClockBehind { behind: boot, boot: next });
             return true;
@@ -69,7 +71,8 @@ impl OwnId {
         seeds: &mut SeedList,
         node: &mut Node,
     ) {
-        let (boot, own) = (packet.incarnation.boot, node.own().incarnation.boot);
+        let boot = packet.incarnation.boot;
+        let own = node.own().incarnation.boot;
         match packet.body {
             Body::Announce { seq, instance, .. } if instance == node.own().instance => {
                 return seeds.answered(seq, &packet.from, from, node);

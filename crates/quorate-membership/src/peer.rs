@@ -126,7 +126,8 @@ impl Peer {
                 failure.notified_at = None;
             }
         }
-        (self.state, self.corroborated) = (state, corroborated);
+        self.state = state;
+        self.corroborated = corroborated;
         self.incarnation = info.incarnation;
         self.info = if mutant!("old-tags-kept") {
             Arc::new(Info { tags: self.info.tags.clone(), ..(*info).clone() })
@@ -195,13 +196,15 @@ impl Peer {
     /// The time for the member to refute its suspicion begins.
     pub(crate) fn suspect(&mut self, now: Instant) {
         let failure = self.failure();
-        (failure.suspected_at, failure.confirmations) = (now, 0);
+        failure.suspected_at = now;
+        failure.confirmations = 0;
     }
 
     /// Restarts the time to refute after a pause of this node.
     pub(crate) fn suspect_again(&mut self, now: Instant) {
         let failure = self.failure();
-        (failure.suspected_at, failure.failed_at) = (now, None);
+        failure.suspected_at = now;
+        failure.failed_at = None;
     }
 
     /// Another node reported the suspected member dead.

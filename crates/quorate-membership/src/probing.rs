@@ -107,7 +107,8 @@ impl Probing {
 
     /// The next reachable member in hash order. O(1) while the set of live members does not change.
     fn successor(&mut self, inquiries: &Inquiries, node: &Node) -> Option<NodeId> {
-        let (view, me) = (&node.view, &node.own().me);
+        let view = &node.view;
+        let me = &node.own().me;
         let version = view.version();
         if let Some((at, id)) = &self.successor
             && *at == version
@@ -187,7 +188,8 @@ impl Probing {
         let timeouts = (node.config().probe_timeout, node.config().probe_interval);
         let Some((number, sent_at)) = self.probe_of(seq) else {
             // An answer to a failed probe measures the link, so that the next probe waits longer.
-            let (now, peer) = (node.now(), node.view.get_mut(sender)?);
+            let now = node.now();
+            let peer = node.view.get_mut(sender)?;
             let rtt = now.since(peer.take_overdue(seq)?);
             peer.measured(rtt, timeouts, false, None);
             return None;

@@ -92,7 +92,8 @@ impl Reconnects {
     /// Starts to announce to a dead member. It may live on the other side of a partition.
     pub(crate) fn start(&mut self, id: &NodeId, node: &mut Node) {
         let Some(peer) = node.view.get(id) else { return };
-        let (address, wait) = (peer.info.address.clone(), node.config().announce_min);
+        let address = peer.info.address.clone();
+        let wait = node.config().announce_min;
         let known = self.peers.get(id).is_some_and(|reconnect| reconnect.known);
         self.peers.insert(id.clone(), Reconnect { address, wait, asked: 0, known });
         let wait = node.jittered(wait.max(pause(node)));

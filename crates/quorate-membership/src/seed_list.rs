@@ -98,7 +98,8 @@ impl SeedList {
         for (address, name) in wanted {
             self.addresses.entry(address).or_insert_with(|| {
                 node.set_timer(Timer::Seed(address), Duration::ZERO);
-                let (name, wait) = (name.clone(), node.config().announce_min);
+                let name = name.clone();
+                let wait = node.config().announce_min;
                 SeedAddress { name, seq: None, asked: 0, answered: None, wait, foreign_at: None }
             });
         }
@@ -106,7 +107,9 @@ impl SeedList {
 
     /// Contacts the seed at `address`, unless it answered recently.
     pub(crate) fn check(&mut self, address: SocketAddr, node: &mut Node) {
-        let (now, every, seq) = (node.now(), check_interval(node), node.seq());
+        let now = node.now();
+        let every = check_interval(node);
+        let seq = node.seq();
         let Some(seed) = self.addresses.get_mut(&address) else { return };
         if seed.answered(now, every / 2).is_some() {
             node.set_timer(Timer::Seed(address), every / 2);
@@ -157,7 +160,8 @@ impl SeedList {
     pub(crate) fn answered_at(&mut self, address: SocketAddr, id: &NodeId, node: &mut Node) {
         let Some(seed) = self.addresses.get_mut(&address) else { return };
         seed.answered = Some((id.clone(), node.now()));
-        (seed.wait, seed.foreign_at) = (node.config().announce_min, None);
+        seed.wait = node.config().announce_min;
+        seed.foreign_at = None;
         if seed.seq.take().is_some() {
             self.waits = self.addresses.values().any(|seed| seed.seq.is_some());
         }
@@ -220,7 +224,8 @@ impl SeedList {
 /// the probes suffice.
 fn check_interval(node: &Node) -> Duration {
     let live = u32::try_from(node.view.live()).unwrap_or(u32::MAX);
-    let (config, round) = (node.config(), node.config().probe_interval.saturating_mul(live));
+    let config = node.config();
+    let round = node.config().probe_interval.saturating_mul(live);
     round.min(config.announce_max / 2).max(config.announce_min * 2)
 }
 

@@ -83,7 +83,8 @@ impl Suspicion {
     /// members die at once, views differ for this reason, so only a few suspects are asked about.
     /// Returns whether members were asked.
     fn confirm_death(&mut self, id: &NodeId, differs: Option<Instant>, node: &mut Node) -> bool {
-        let (now, window) = (node.now(), node.config().probe_timeout * 2);
+        let now = node.now();
+        let window = node.config().probe_timeout * 2;
         let differs = differs.is_some_and(|at| now.since(at) >= window);
         let behind = differs || node.health.silence(now) >= suspicion_time(node) / 2;
         let Some(peer) = node.view.get_mut(id).filter(|peer| peer.needs_confirmation()) else {

@@ -67,7 +67,8 @@ impl Quota {
         }
         let (at, count) = self.since.entry(author).or_insert((now, 0));
         if now.since(*at) >= self.period {
-            (*at, *count) = (now, 0);
+            *at = now;
+            *count = 0;
         }
         *count += 1;
         *count <= most

@@ -150,7 +150,8 @@ impl View {
             state == State::Suspect && accusation.is_some_and(|accusation| accusation.corroborated);
         self.uncount(&id);
         let slot = self.slot(&id);
-        let (hash, incarnation) = (text_hash(id.as_str()), info.incarnation);
+        let hash = text_hash(id.as_str());
+        let incarnation = info.incarnation;
         match slot.and_then(|slot| self.entries[slot].as_mut()) {
             None => {
                 let peer = Peer::new(state, corroborated, info, now);
@@ -201,8 +202,9 @@ impl View {
 
     fn uncount(&mut self, id: &NodeId) {
         let Some(peer) = self.get(id) else { return };
-        let (live, incarnation, at) =
-            (peer.state.is_live(), peer.info.incarnation, peer.collect_at());
+        let live = peer.state.is_live();
+        let incarnation = peer.info.incarnation;
+        let at = peer.collect_at();
         if live {
             let hash = text_hash(id.as_str());
             self.order.remove(&(hash, id.clone()));
@@ -235,7 +237,8 @@ impl View {
         // towards the accuser's limit.
         let accusation = (peer.state == State::Suspect)
             .then_some(Accusation { by: 0, corroborated: peer.corroborated });
-        let (state, info) = (peer.state, peer.info.clone());
+        let state = peer.state;
+        let info = peer.info.clone();
         Some(Update { id: id.clone(), state, gone_secs, accusation, info })
     }
 }
@@ -303,9 +306,11 @@ mod tests {
                 _ => {
                     let state = [State::Alive, State::Suspect, State::Dead][rng.index(3)];
                     let incarnation = Incarnation::first(BootEpoch(step));
-                    let (tags, protocol) = (Tags::default(), Protocol::SUPPORTED);
+                    let tags = Tags::default();
+                    let protocol = Protocol::SUPPORTED;
                     let info = Info { incarnation, address: String::new(), tags, protocol }.into();
-                    let (gone_secs, accusation) = (0, None);
+                    let gone_secs = 0;
+                    let accusation = None;
                     view.store(now, Update { id: id.clone(), state, gone_secs, accusation, info });
                     if !state.is_live() {
                         view.set_tombstone(&id, now + Duration::from_millis(rng.below(50)));

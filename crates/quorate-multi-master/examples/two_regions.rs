@@ -43,7 +43,9 @@ impl Cluster {
             ids.iter().map(|_| mpsc::channel::<(NodeId, Bytes)>(10_000)).unzip();
         let mut masters = Vec::new();
         for (me, mut received) in ids.iter().cloned().zip(received) {
-            let (ids_of, queues, is_cut) = (ids.clone(), queues.clone(), Arc::clone(&is_cut));
+            let ids_of = ids.clone();
+            let queues = queues.clone();
+            let is_cut = Arc::clone(&is_cut);
             let from = me.clone();
             let send = move |to: &NodeId, bytes| {
                 let is_lost = is_cut.load(Ordering::Relaxed) && region(to) != region(&from);
@@ -130,7 +132,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
     }
     let before = cluster.masters[0].0.count("visits");
     cluster.cut().await;
-    let (east, west) = (&cluster.masters[0].0, &cluster.masters[4].0);
+    let east = &cluster.masters[0].0;
+    let west = &cluster.masters[4].0;
     let mut conflicts = east.conflicts();
     let (at_east, at_west) = tokio::join!(write(east), write(west));
     at_east.and(at_west)?;

@@ -210,7 +210,8 @@ impl MultiMaster {
                 (Key::Counter(name, self.actor), Value::Sum(sum.ok_or(WriteError::Overflow)?))
             }
         };
-        let (name, max) = (key.name().len(), NAME_BYTES_MAX);
+        let name = key.name().len();
+        let max = NAME_BYTES_MAX;
         if name == 0 || name > max {
             return Err(WriteError::Name { bytes: name, max });
         }
@@ -317,7 +318,8 @@ impl MultiMaster {
                 let nothing = VersionVector::default();
                 let known = peer.had.as_ref().filter(|_| !complete).unwrap_or(&nothing);
                 let part = self.store.part(after.as_ref(), known, self.part_bytes);
-                let (seen, stamp) = (self.store.seen().clone(), self.store.rank());
+                let seen = self.store.seen().clone();
+                let stamp = self.store.rank();
                 let received = Received { cells: part.cells, seen, stamp };
                 let forgotten = self.store.forgotten().clone();
                 let body = Body::Part { request, received, next: part.next, forgotten };
@@ -376,7 +378,8 @@ impl MultiMaster {
         if id.number != next && !mutant!("merged-gap-raises-seen") {
             return self.look_for_missing(now + MISSING_AFTER);
         }
-        let (seen, stamp) = ([id].into_iter().collect(), self.store.rank());
+        let seen = [id].into_iter().collect();
+        let stamp = self.store.rank();
         self.change(Change::Merge(Received { cells: vec![(key, cell)], seen, stamp }), out);
         self.changed(now, Some(from));
     }
@@ -412,7 +415,8 @@ impl MultiMaster {
         let mut peers = self.peers.iter_mut();
         let Some((from, peer)) = peers.find(|(_, peer)| can_help(peer)) else { return };
         self.count += 1;
-        let (request, complete) = (self.count, peer.shows_old_copy(store));
+        let request = self.count;
+        let complete = peer.shows_old_copy(store);
         let (after, seen) = match self.interrupted.take() {
             Some(begun) if begun.complete == complete && peer.has(begun.seen.as_ref()) => {
                 (begun.after, begun.seen)
@@ -441,13 +445,15 @@ impl MultiMaster {
             send(out, &pull.from, peer.lane.send(body));
         }
         received.seen = pull.seen.unwrap_or(received.seen);
-        let (seen, after) = (received.seen.clone(), pull.after.take());
+        let seen = received.seen.clone();
+        let after = pull.after.take();
         let is_copy = pull.complete && !self.store.seen().is_empty();
         if pull.complete && after.is_none() && until.is_none() {
             // Release 29345a6 reads this change, but not `ReplaceRange`.
             self.change(Change::Replace { received, forgotten, actor: self.actor }, out);
         } else if pull.complete {
-            let (until, actor) = (until.clone(), self.actor);
+            let until = until.clone();
+            let actor = self.actor;
             self.change(Change::ReplaceRange { after, until, received, forgotten, actor }, out);
         } else {
             if until.is_some() {

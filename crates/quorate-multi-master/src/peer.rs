@@ -69,7 +69,8 @@ impl Peer {
         if !self.is_open() {
             return None;
         }
-        let (seen, forgotten) = (store.seen(), &store.forgotten().writes);
+        let seen = store.seen();
+        let forgotten = &store.forgotten().writes;
         let body = Body::Have {
             seen: seen.above(&self.told.0),
             forgotten: forgotten.above(&self.told.1),

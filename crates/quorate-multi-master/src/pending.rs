@@ -57,7 +57,8 @@ impl PendingWrites {
         self.writes.retain(|number, write| {
             let is_pending = write.deadline > now;
             if !is_pending {
-                let (disks, needed) = (disks(*number, acked), write.needed);
+                let disks = disks(*number, acked);
+                let needed = write.needed;
                 let outcome = Err(WriteError::Indeterminate { disks, needed });
                 out.push(Output::Answer { id: write.id, outcome });
             }

@@ -216,7 +216,8 @@ impl Store {
             id.number += 1;
             (key, cell.adopt(id))
         });
-        let (cells, stamp) = (adopted.collect(), self.latest.rank);
+        let cells = adopted.collect();
+        let stamp = self.latest.rank;
         Change::Merge(Received { cells, seen: [id].into_iter().collect(), stamp })
     }
 
@@ -229,7 +230,8 @@ impl Store {
         bytes_max: usize,
     ) -> Part {
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
-        let (mut cells, mut bytes) = (Vec::new(), 0);
+        let mut cells = Vec::new();
+        let mut bytes = 0;
         let rest = self.cells.range::<_, Key>((from, Bound::Unbounded));
         for (visited, (key, cell)) in rest.enumerate() {
             if !known.covers(cell.id) {

@@ -199,7 +199,8 @@ impl KeyOwner {
     ) -> io::Result<Option<u64>> {
         let began = BootClock::new().now();
         self.tried = value.clone();
-        let (key, expected) = (self.key.clone(), Expected::Revision(Revision(expected)));
+        let key = self.key.clone();
+        let expected = Expected::Revision(Revision(expected));
         let op = Op::CompareAndSwap { key, expected, new: Some(value) };
         let ran = client.write(Command { tag: None, op }).await.map_err(io::Error::other)?;
         match ran.reply {

@@ -67,7 +67,8 @@ pub(crate) struct Borrower {
 
 impl Borrower {
     pub(crate) fn new(caller: Caller) -> Self {
-        let (turn, orphaned) = (Arc::new(Semaphore::new(1)), Arc::default());
+        let turn = Arc::new(Semaphore::new(1));
+        let orphaned = Arc::default();
         Self { caller, turn, orphaned, wind_down: watch::channel(false).1 }
     }
 

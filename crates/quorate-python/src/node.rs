@@ -49,7 +49,8 @@ impl Node {
     }
 
     fn ready(&self, wait: f64) -> Result<Call, Raise> {
-        let (node, wait) = (self.node.get()?.clone(), seconds(wait));
+        let node = self.node.get()?.clone();
+        let wait = seconds(wait);
         Ok(Call::new(async move {
             let end = Instant::now() + wait;
             while let Err(why) = node.readiness() {
@@ -67,7 +68,8 @@ impl Node {
 
     fn info(&self) -> Outcome {
         let node = self.node.get()?;
-        let (cluster, nodes) = (node.cluster().info(), node.status().nodes());
+        let cluster = node.cluster().info();
+        let nodes = node.status().nodes();
         let address = node.address();
         Value::json(
             &json!({ "node_id": node.id(), "address": address, "nodes": nodes, "cluster": cluster }),
@@ -80,7 +82,8 @@ impl Node {
     }
 
     fn replication(&self) -> Result<Call, Raise> {
-        let (replication, wait) = (self.node.get()?.replication(), self.timeout);
+        let replication = self.node.get()?.replication();
+        let wait = self.timeout;
         Ok(Call::new(async move { Value::json(&replication.status(wait).await?) }))
     }
 
@@ -91,7 +94,8 @@ impl Node {
             .map_err(|error| Raise("ConfigError", error.to_string()))?;
         let node = self.node.get()?.clone();
         Ok(Call::with_events(None, move |caller| {
-            let (checker, repairer) = (Borrower::new(caller.clone()), Borrower::new(caller));
+            let checker = Borrower::new(caller.clone());
+            let repairer = Borrower::new(caller);
             let check = Check::call(name.as_str(), kind, move || checker.clone().ask("check"));
             let check = check.every(seconds(every)).timeout(seconds(timeout));
             let check = if critical { check.critical() } else { check };
@@ -110,7 +114,8 @@ impl Node {
     }
 
     fn as_primary(&self, max_stall: Option<f64>) -> Result<Call, Raise> {
-        let (failover, wait) = (self.node.get()?.failover(), self.timeout);
+        let failover = self.node.get()?.failover();
+        let wait = self.timeout;
         Ok(Borrower::offer(
             "the primary role".to_owned(),
             max_stall.map(seconds),

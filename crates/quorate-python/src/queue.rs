@@ -134,11 +134,13 @@ impl Call {
 #[pymethods]
 impl Call {
     fn start(&self, queue: &Queue, id: u64) -> Result<(), Raise> {
-        let (parts, runtime) = (self.0.get()?, &Process::current().runtime);
+        let parts = self.0.get()?;
+        let runtime = &Process::current().runtime;
         let begin = lock(&parts.begin).take().expect("a call starts only once");
         let caller = Caller { mailbox: queue.0.get()?.clone(), id };
         let _inside = runtime.enter();
-        let (future, reply) = (begin(caller.clone()), Reply(Some(caller)));
+        let future = begin(caller.clone());
+        let reply = Reply(Some(caller));
         let task = runtime.spawn(async move { reply.send(future.await) });
         parts.task.get_or_init(|| task.abort_handle());
         Ok(())

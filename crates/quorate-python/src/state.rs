@@ -95,7 +95,8 @@ impl State {
     }
 
     fn set(&self, key: &[u8], value: &[u8]) -> Result<Call, Raise> {
-        let (key, value) = (copy(key), copy(value));
+        let key = copy(key);
+        let value = copy(value);
         either!(self, state => Call::new(async move { Ok(state.set(key, value).await.map(|_| Value::NONE)?) }))
     }
 
@@ -111,7 +112,9 @@ impl State {
         expected: Option<&[u8]>,
         new: Option<&[u8]>,
     ) -> Result<Call, Raise> {
-        let (key, expected, new) = (copy(key), expected.map(copy), new.map(copy));
+        let key = copy(key);
+        let expected = expected.map(copy);
+        let new = new.map(copy);
         either!(self, state => Call::new(async move {
             let swap = state.compare_and_swap(key, expected, new).await?;
             let current = Value::bytes(swap.current.map(|item| item.value));
@@ -149,7 +152,8 @@ impl State {
     ) -> Result<Call, Raise> {
         let what = format!("the lock {name:?}");
         either!(self, state => Call::with_events(None, move |caller| async move {
-            let (borrower, timeout) = (Borrower::new(caller.clone()), state.timeout());
+            let borrower = Borrower::new(caller.clone());
+            let timeout = state.timeout();
             let held = async {
                 let lock = state.within(seconds(wait)).lock(name, seconds(ttl)).await?;
                 lock.run(|lock| borrower.lend(lock, None, timeout)).await.ok_or(LockError::Lost)
@@ -163,11 +167,13 @@ impl State {
     }
 
     fn job(&self, settings: JobSettings, max_stall: Option<f64>) -> Result<Call, Raise> {
-        let (what, max_stall) = (format!("the job {:?}", settings.name), max_stall.map(seconds));
+        let what = format!("the job {:?}", settings.name);
+        let max_stall = max_stall.map(seconds);
         let jobs = self.0.get()?.1.running.clone();
         jobs.send_modify(|longest| *longest = seconds(settings.finish_within).max(*longest));
         either!(self, state => Borrower::offer(what, max_stall, move |borrower| {
-            let (running, job) = (jobs.subscribe(), job(state.clone(), settings.clone(), borrower));
+            let running = jobs.subscribe();
+            let job = job(state.clone(), settings.clone(), borrower);
             async move { (job.await, running).0 }
         }))
     }
@@ -227,7 +233,8 @@ where
     let JobSettings { name, every, cron, zone, takeover, .. } = settings;
     let job = state.job(name).takeover(seconds(takeover)).finish_within(NEVER);
     let job = every.into_iter().fold(job, |job, every| job.every(seconds(every)));
-    let (job, timeout) = (job.until(borrower.winds_down()), state.timeout());
+    let job = job.until(borrower.winds_down());
+    let timeout = state.timeout();
     if let Some(cron) = cron {
         let work = |run: quorate_lock::Run<_>| {
             let due = run.due().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64();

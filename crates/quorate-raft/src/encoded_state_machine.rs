@@ -174,7 +174,8 @@ impl<S: StateMachine> quorate_core::RawStateMachine for EncodedStateMachine<S> {
     fn restore(&mut self, snapshot: &[u8]) -> Result<(), RestoreError> {
         let restored = Self::decode_state(snapshot)?;
         self.check_loss(snapshot, || Self::encode_state(&restored))?;
-        (self.state, self.version) = (restored.state, restored.version);
+        self.state = restored.state;
+        self.version = restored.version;
         Ok(())
     }
 
@@ -188,7 +189,8 @@ struct Culprit(&'static str, Applied);
 
 impl Drop for Culprit {
     fn drop(&mut self) {
-        let (name, index) = (self.0, self.1.id.index.0);
+        let name = self.0;
+        let index = self.1.id.index.0;
         tracing::error!(
             "the state machine `{name}` panicked at log index {index}: deploy a build that fixes this"
         );

@@ -12,7 +12,8 @@ pub fn lost_field(stored: &[u8], recoded: &[u8], exempt: &[String]) -> Option<St
     if stored == recoded {
         return None;
     }
-    let (mut kept, mut lost) = (BTreeSet::new(), None);
+    let mut kept = BTreeSet::new();
+    let mut lost = None;
     visit(&parse(recoded)?, "", &[], &mut |path, _| kept.extend([path.to_owned()]));
     visit(&parse(stored)?, "", exempt, &mut |path, value| {
         if lost.is_none() && !is_empty(value) && !kept.contains(path) {

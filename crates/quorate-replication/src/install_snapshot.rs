@@ -111,7 +111,8 @@ impl Replicator {
 
     fn begin_at(&mut self, snapshot: Snapshot, out: &mut Outbox<Output>) {
         self.log.install(snapshot.clone());
-        (self.tip_seen, self.marker_seen) = (self.now, self.now);
+        self.tip_seen = self.now;
+        self.marker_seen = self.now;
         self.commit_persisted(snapshot.last.index);
         self.snapshot_asked = false;
         out.push(Output::Persist(Record::Snapshot(snapshot.clone())));

@@ -42,7 +42,8 @@ impl Replicator {
     #[must_use]
     pub fn replicas_at(&self, now: Instant, applied: LogIndex) -> Vec<Replica> {
         let Some(leading) = &self.leading else { return Vec::new() };
-        let (tip, commit) = (self.log.tip().index, self.log.commit());
+        let tip = self.log.tip().index;
+        let commit = self.log.commit();
         let none = AppendTimes::default();
         let itself = Replica {
             id: self.me.clone(),
@@ -84,7 +85,8 @@ impl Replicator {
         target: LogIndex,
         append_times: &AppendTimes,
     ) -> Position {
-        let (log, index) = (&self.log, index.min(target));
+        let log = &self.log;
+        let index = index.min(target);
         let entries = target.0 - index.0;
         if entries == 0 {
             return Position { index, lag: Lag::default() };

@@ -240,7 +240,8 @@ impl Replicator {
     }
 
     pub(crate) fn read(&mut self, id: ReadId, out: &mut Outbox<Output>) {
-        let (limit, commit) = (self.config.waiting_reads, self.log.commit());
+        let limit = self.config.waiting_reads;
+        let commit = self.log.commit();
         let has_room = |reads| reads < limit && !buggify("too many reads wait");
         let Some(leading) = self.leading.as_mut().filter(|it| has_room(it.reads.len())) else {
             out.push(Output::ReadRefused { id });
@@ -261,7 +262,8 @@ impl Replicator {
     #[must_use]
     pub fn quorum_lag(&self, now: Instant) -> Duration {
         let Some(leading) = &self.leading else { return Duration::ZERO };
-        let (tip, witness_limit) = (self.log.tip().index, self.witness_limit());
+        let tip = self.log.tip().index;
+        let witness_limit = self.witness_limit();
         let held = |id: &NodeId| match leading.peers.iter().find(|peer| peer.id == *id) {
             _ if *id == self.me => tip,
             // This witness waits for this node.
@@ -475,7 +477,8 @@ impl Replicator {
         for peer in &leading.peers {
             if peer.probed < round.seq && self.log.configuration().votes(&peer.id) {
                 let message = Message::Probe { term, seq: round.seq };
-                let (to, lane) = (peer.id.clone(), Lane::Urgent);
+                let to = peer.id.clone();
+                let lane = Lane::Urgent;
                 out.push(Output::Send { to, lane, message, overtakes: true });
             }
         }

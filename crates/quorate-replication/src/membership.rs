@@ -187,7 +187,8 @@ impl Replicator {
 
     /// Forgets removed peers that know of their removal.
     pub(crate) fn drop_removed_peers(&mut self) {
-        let (now, config) = (self.now, &self.config);
+        let now = self.now;
+        let config = &self.config;
         let Some(leading) = &mut self.leading else { return };
         let dismissed = leading.peers.iter().filter(|peer| peer.can_be_dropped(now, config));
         if let Some(attempt) = dismissed.map(Peer::next_attempt).max() {

@@ -413,7 +413,8 @@ impl Peer {
 
     fn stream_from(&mut self, next: LogIndex) {
         self.start_over(Mode::Streaming);
-        (self.next, self.streamed_from) = (next, next);
+        self.next = next;
+        self.streamed_from = next;
         self.ask_at = None;
     }
 
@@ -490,7 +491,8 @@ impl Peer {
     }
 
     fn send_entries(&mut self, context: SendContext<'_>, out: &mut Outbox<Output>) {
-        let (log, config) = (context.log, context.config);
+        let log = context.log;
+        let config = context.config;
         let tip = self.send_limit(context);
         while self.next <= tip
             && self.inflight.len() < config.inflight_messages
@@ -535,7 +537,9 @@ impl Peer {
         entries: Vec<Entry>,
         out: &mut Outbox<Output>,
     ) {
-        let (term, commit, attempt) = (context.term, context.log.commit(), self.attempt);
+        let term = context.term;
+        let commit = context.log.commit();
+        let attempt = self.attempt;
         let message = Message::Append { term, prev, commit, attempt, entries };
         out.push(Output::Send { to: self.id.clone(), lane, message, overtakes: true });
     }
@@ -578,7 +582,8 @@ impl Peer {
                 offset: offset as u64,
                 data: transfer.snapshot.read(offset..end),
             };
-            let (to, lane) = (self.id.clone(), Lane::Snapshot);
+            let to = self.id.clone();
+            let lane = Lane::Snapshot;
             out.push(Output::Send { to, lane, message, overtakes: true });
             transfer.next = (end < total && !asks).then_some(end);
             transfer.is_asked = asks;

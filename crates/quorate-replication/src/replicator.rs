@@ -332,7 +332,8 @@ impl Replicator {
             Message::Probe { term, seq } => {
                 out.push(Output::LeaderHeard { leader: from.clone(), term });
                 let message = Message::ProbeReply { term, seq };
-                let (to, lane) = (from.clone(), Lane::Urgent);
+                let to = from.clone();
+                let lane = Lane::Urgent;
                 out.push(Output::Send { to, lane, message, overtakes: true });
             }
             Message::SnapshotChunk { term, attempt, head, offset, data } => {

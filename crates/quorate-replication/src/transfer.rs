@@ -33,7 +33,8 @@ impl Replicator {
 
     /// Reports once that the target has the whole log and that all of it is committed.
     pub(crate) fn check_transfer_target(&mut self, out: &mut Outbox<Output>) {
-        let (tip, commit) = (self.log.tip().index, self.log.commit());
+        let tip = self.log.tip().index;
+        let commit = self.log.commit();
         let Some(leading) = &mut self.leading else { return };
         let Some((target, false)) = &leading.transfer_target else { return };
         let target = target.clone();

@@ -197,13 +197,16 @@ impl Replicator {
     /// Marks data voters that lag, and those that keep up again, with a new configuration. Not
     /// during a leadership transfer, since the target would lack that entry.
     pub(crate) fn mark_lagging_voters(&mut self) {
-        let (now, patience) = (self.now, self.config.single_copy_after);
+        let now = self.now;
+        let patience = self.config.single_copy_after;
         if self.sync_check_at().is_none_or(|due| due > now) {
             return;
         }
-        let (configuration, log) = (self.log.configuration(), &self.log);
+        let configuration = self.log.configuration();
+        let log = &self.log;
         let Some(leading) = &mut self.leading else { return };
-        let (peers, sync_monitor) = (&leading.peers, &mut leading.sync_monitor);
+        let peers = &leading.peers;
+        let sync_monitor = &mut leading.sync_monitor;
         sync_monitor.next_check_at = now + patience / 2;
         sync_monitor.history.retain(|id, _| configuration.member(id).is_some());
         let was_in_sync = |id: &NodeId| configuration.kind(id) == Some(MemberKind::Voter);

@@ -212,7 +212,8 @@ impl Clients {
     /// Sends a request beside the client's current operation.
     fn send_side_request(&mut self, op: &KvOperation, cx: &mut Context<KvRequest>) {
         let session = self.clients[usize::from(op.client)].session.map(|session| session.id);
-        let (ids, mut least) = (&self.settings.ids, self.revision);
+        let ids = &self.settings.ids;
+        let mut least = self.revision;
         let request = match op.act {
             Act::ReadBounded => {
                 let (request, seen) = self.bounded_read(op.key, cx.time());
@@ -314,7 +315,8 @@ impl Clients {
             tries: 0,
             unknown_outcome: false,
         };
-        let (op, first) = (current.op.clone(), current.tag);
+        let op = current.op.clone();
+        let first = current.tag;
         client.now = Some(current);
         self.try_now(number, cx);
         if let Some(first) = first.filter(|_| Self::has_second(&op)) {
@@ -417,7 +419,8 @@ impl Clients {
         let command = command_digest(&current.request);
         let strong =
             matches!(current.request, Request::Write { level: ConsistencyLevel::Strong, .. });
-        let (tag, revision) = (current.tag, self.revision);
+        let tag = current.tag;
+        let revision = self.revision;
         let tried = Try { client: number, tag, revision, command, strong };
         self.tries.insert(current.id, tried);
         cx.ask(client.favourite, current.id, request);
@@ -543,7 +546,9 @@ impl Clients {
             return Ok(());
         }
         if let Answer::Written { reply, at, acked, .. } = &answer {
-            let (at, command, holders) = (*at, tried.command, acked.clone());
+            let at = *at;
+            let command = tried.command;
+            let holders = acked.clone();
             self.acknowledged.push(Acknowledged { at, command, holders });
             self.check_same_answer(tried.tag, reply)?;
         }
@@ -582,7 +587,8 @@ impl Clients {
 
     /// Clients that write with level eventual sometimes read a node's rolled-back writes.
     fn read_rolled_back(&mut self, cx: &mut Context<KvRequest>) {
-        let (seat, id) = (self.some_seat(cx), self.next_id);
+        let seat = self.some_seat(cx);
+        let id = self.next_id;
         self.next_id += 1;
         let what = (Act::QueryOutcome, Vec::new());
         let request = Request::Rejected { settled: None };
@@ -597,7 +603,8 @@ impl Clients {
             cx.mark("a rolled-back write was submitted again");
             let tag = Some(tag.unwrap_or_else(|| Tag::of_rolled_back(entry.id)));
             for _ in 0..=cx.rng().below(2) {
-                let (seat, id) = (self.some_seat(cx), self.next_id);
+                let seat = self.some_seat(cx);
+                let id = self.next_id;
                 self.next_id += 1;
                 let command = Command { tag, op: op.clone() };
                 let request = Request::Write { command, level: ConsistencyLevel::Quorum };

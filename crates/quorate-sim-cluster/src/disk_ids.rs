@@ -74,7 +74,8 @@ impl DiskIds {
             None if self.is_copy(seat) => _ = self.replace(seat),
             Some(name) if name != self.of(seat) => {
                 let disk = &mut self.0.borrow_mut()[seat.index()];
-                (disk.name, disk.is_copy) = (name, false);
+                disk.name = name;
+                disk.is_copy = false;
             }
             Some(_) | None => {}
         }

@@ -78,7 +78,8 @@ mod tests {
         failovers.stepped(Seat(2), true, Term(4));
         let target = Target::Leader;
         failovers.struck(&Fault::Pause { target, lasting: 9 }, Some(Seat(2)), 30);
-        let (disk, down) = (DiskLoss::All, 1);
+        let disk = DiskLoss::All;
+        let down = 1;
         failovers.struck(&Fault::Crash { target, disk, down }, Some(Seat(2)), 31);
         failovers.acknowledged(LogId::new(5, 4), 40);
         assert_eq!(failovers.times, [15, 10]);

@@ -256,7 +256,8 @@ impl LockClients {
                 step => step,
             };
         }
-        let (step, is_new) = (client.step, client.step != before);
+        let step = client.step;
+        let is_new = client.step != before;
         if is_new {
             client.tries = 0;
         }
@@ -335,7 +336,8 @@ impl LockClient {
         let (name, ticket, call) = self.held();
         let op = match self.step {
             Step::Acquire => {
-                let (owner, ttl_ms) = (self.owner.clone(), self.ttl / MILLISECOND);
+                let owner = self.owner.clone();
+                let ttl_ms = self.ttl / MILLISECOND;
                 let waited = (now - self.began) / MILLISECOND;
                 let wait_ms = u64::from(self.op.wait_ms).saturating_sub(waited);
                 Op::Lock(match call {

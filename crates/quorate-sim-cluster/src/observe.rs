@@ -15,7 +15,8 @@ use crate::program::NodeProgram;
 
 /// The visible state of a node.
 pub(crate) fn observe(program: &NodeProgram) -> Observation {
-    let (machine, voter) = (&program.machine, program.machine.voter());
+    let machine = &program.machine;
+    let voter = program.machine.voter();
     let role = match voter.role() {
         Role::Leader => "leader",
         Role::Candidate => "candidate",

@@ -241,7 +241,8 @@ impl NodeProgram {
                 NodeEffect::Send { to, lane, message } => {
                     let Some(to) = self.settings.seat(&to) else { continue };
                     self.track_sent(to, &message);
-                    let (cluster, disk) = (self.cluster, self.disk);
+                    let cluster = self.cluster;
+                    let disk = self.disk;
                     out.send(to, lane, copies(&message), |bytes| {
                         let encoded =
                             encode_frame(FrameKind::Message, cluster, &(disk, &message), bytes);
@@ -482,7 +483,8 @@ impl NodeProgram {
         let configuration = self.machine.log().configuration();
         let mut halves = std::iter::once(&configuration.members).chain(&configuration.outgoing);
         let confirmed = halves.all(|half| {
-            let (mut voters, mut confirmed) = (0, 0);
+            let mut voters = 0;
+            let mut confirmed = 0;
             for (id, _) in half.iter().filter(|(_, member)| member.kind.votes()) {
                 let at = self.reads.confirmed.get(id);
                 voters += 1;
@@ -551,7 +553,8 @@ impl Program for NodeProgram {
     type Answer = Answer;
 
     fn input(&mut self, now: Instant, input: Input<'_, KvRequest>, out: &mut Effects<Answer>) {
-        (self.now, self.has_turned) = (now, true);
+        self.now = now;
+        self.has_turned = true;
         if self.is_outdated() {
             return;
         }
@@ -659,7 +662,8 @@ impl Program for NodeProgram {
     }
 
     fn wake(&mut self, now: Instant, out: &mut Effects<Answer>) {
-        (self.now, self.has_turned) = (now, true);
+        self.now = now;
+        self.has_turned = true;
         if self.is_outdated() {
             return;
         }

@@ -60,7 +60,9 @@ impl Releases {
     /// Upgrades all nodes at once, without a restart.
     pub(crate) fn upgrade_all(&self) {
         for seat in self.seats.borrow_mut().iter_mut() {
-            (seat.runs, seat.next, seat.newest) = (TODAY, TODAY, TODAY);
+            seat.runs = TODAY;
+            seat.next = TODAY;
+            seat.newest = TODAY;
         }
     }
 

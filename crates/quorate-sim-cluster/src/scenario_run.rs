@@ -20,7 +20,8 @@ pub(crate) struct ScenarioRun {
 impl ScenarioRun {
     pub(crate) fn of(plan: &Plan<KvOperation>, profile: &Profile) -> Self {
         let (outcome, trace) = trace_plan(plan, profile);
-        let (mut begun, mut ended) = (BTreeMap::new(), Vec::new());
+        let mut begun = BTreeMap::new();
+        let mut ended = Vec::new();
         for event in trace.iter().take_while(|event| event.at < plan.calm_at) {
             match &event.what {
                 TraceKind::Began { operation, .. } => _ = begun.insert(*operation, event.at),

@@ -252,7 +252,8 @@ fn formation(script: &mut Script) {
 fn leader_crash(script: &mut Script) {
     for n in 1..=12 {
         let at = n * 5 * SECOND + script.jitter();
-        let (disk, down) = (script.power_loss(), script.rng.between(SECOND / 2, 3 * SECOND));
+        let disk = script.power_loss();
+        let down = script.rng.between(SECOND / 2, 3 * SECOND);
         script.at(at, Fault::Crash { target: Target::Leader, disk, down });
     }
     script.calm_at(70 * SECOND);
@@ -360,7 +361,8 @@ fn disaster(script: &mut Script) {
     seats.truncate(seats.len() / 2 + 1);
     for (n, seat) in seats.into_iter().enumerate() {
         let at = 25 * SECOND + n as u64 * SECOND;
-        let (target, disk) = (Target::Seat(seat), script.power_loss());
+        let target = Target::Seat(seat);
+        let disk = script.power_loss();
         script.at(at, Fault::Crash { target, disk, down: 8 * SECOND });
     }
     script.calm_at(45 * SECOND);

@@ -74,7 +74,8 @@ impl Clients {
         second.tries_left -= 1;
         let id = self.next_id();
         let command = command_digest(&second.request);
-        let (tag, revision) = (Some(second.tag), self.revision);
+        let tag = Some(second.tag);
+        let revision = self.revision;
         self.add_try(id, Try { client, tag, revision, command, strong: false });
         let wait = Duration::from_millis(second.wait_ms.into());
         let seat = self.some_seat(cx);

@@ -183,7 +183,8 @@ impl Cluster {
         let Some((seat, _)) = led else {
             return Violation::new("E8", "there is no leader at the end of the calm phase");
         };
-        let (priority, best) = (self.priority(*seat).unwrap_or(0), self.best(final_checks));
+        let priority = self.priority(*seat).unwrap_or(0);
+        let best = self.best(final_checks);
         let invariant = if priority == 0 { "E7" } else { "E9" };
         let message = format!(
             "{seat} keeps leadership with priority {priority}, although another node has {best}"
@@ -258,9 +259,11 @@ impl World for Cluster {
     const OPERATIONS: &'static [&'static str] = KINDS;
 
     fn boot(&mut self, boot: Boot, out: &mut Effects<Answer>) -> Result<NodeProgram, BootRefused> {
-        let (seat, is_harmed) = (boot.seat, self.checks.atlas.is_harmed(boot.seat));
+        let seat = boot.seat;
+        let is_harmed = self.checks.atlas.is_harmed(boot.seat);
         let disk_ids = &self.settings.disk_ids;
-        let (before, was_copy) = (disk_ids.of(seat), disk_ids.is_copy(seat));
+        let before = disk_ids.of(seat);
+        let was_copy = disk_ids.is_copy(seat);
         let booted = NodeProgram::boot(&boot, Rc::clone(&self.settings), out);
         let (program, recovered) = booted.map_err(|refused| match refused {
             BootRefused::Damaged(reason) if !is_harmed && !was_copy => BootRefused::Never(format!(

@@ -47,7 +47,8 @@ impl Clients {
         };
         let (call, request) = match number % 6 {
             3 => {
-                let (name, owner) = (number.to_string().into(), "client".into());
+                let name = number.to_string().into();
+                let owner = "client".into();
                 (
                     Call::Lock(self.highest_token),
                     write(Op::Lock(LockOp::Acquire { name, owner, ttl_ms: 1_000, wait_ms: 0 })),

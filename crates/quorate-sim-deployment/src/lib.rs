@@ -74,7 +74,8 @@ pub fn run(seed: u64) -> Run {
     let mut world = World::new(seed);
     let violation =
         steps::play(&mut world, seed).and_then(|()| world.clients.check_history()).err();
-    let (calls, longest_pause) = (world.clients.succeeded, world.longest_pause);
+    let calls = world.clients.succeeded;
+    let longest_pause = world.longest_pause;
     Run { violation, pods: world.pods.len(), timeline: world.timeline, calls, longest_pause }
 }
 

@@ -102,10 +102,12 @@ fn shuffled(world: &mut World) -> Vec<usize> {
 
 /// Replaces missing pods, and waits until writes succeed and the members and voters follow the pods.
 fn settle(world: &mut World, count: usize) -> Checked {
-    let (since, odd) = (world.now, count.min(world.template.max_voters));
+    let since = world.now;
+    let odd = count.min(world.template.max_voters);
     let voters = if count == 2 { 1..=2 } else { odd - (1 - odd % 2)..=odd - (1 - odd % 2) };
     let is_settled = |world: &World| {
-        let (members, pods) = (world.configuration(), world.replicas());
+        let members = world.configuration();
+        let pods = world.replicas();
         !members.is_joint()
             && members.members.len() == count
             && pods.iter().all(|pod| members.member(&world.pods[*pod].id).is_some())
@@ -155,7 +157,8 @@ fn migrate(world: &mut World) -> Checked {
 
 /// Replaces all pods, within the limits of a rolling update.
 fn roll_out(world: &mut World, surge: usize, unavailable: usize) -> Checked {
-    let (mut old, end) = (shuffled(world), world.now + seconds(120));
+    let mut old = shuffled(world);
+    let end = world.now + seconds(120);
     let count = old.len();
     // Pods of two releases may differ in their settings.
     world.template.max_voters = [3, 5][world.rng.index(2)];
@@ -270,7 +273,8 @@ fn bad_release(world: &mut World) -> Checked {
 fn evict(world: &mut World) -> Checked {
     let count = [2, 3, 4, 6][world.rng.index(4)];
     scale(world, count)?;
-    let (pods, kept) = (shuffled(world), world.rng.index(2));
+    let pods = shuffled(world);
+    let kept = world.rng.index(2);
     // Without a ready pod, no client can write.
     world.is_disturbed |= kept == 0;
     for pod in &pods[kept..] {
@@ -284,7 +288,8 @@ fn successor_stops(world: &mut World) -> Checked {
     scale(world, 1)?;
     let voter = world.replicas()[0];
     scale(world, 2)?;
-    (world.at_joint, world.is_disturbed) = (Some(AtJoint::DeleteSuccessors), true);
+    world.at_joint = Some(AtJoint::DeleteSuccessors);
+    world.is_disturbed = true;
     world.delete(voter)?;
     wait(world, seconds(1), seconds(3))
 }
@@ -339,7 +344,8 @@ fn long_partition(world: &mut World) -> Checked {
 fn lose_majority(world: &mut World) -> Checked {
     let count = [3, 5][world.rng.index(2)];
     scale(world, count)?;
-    let (pods, lost_at) = (shuffled(world), world.now);
+    let pods = shuffled(world);
+    let lost_at = world.now;
     let voters: Vec<usize> =
         pods.into_iter().filter(|pod| world.configuration().votes(&world.pods[*pod].id)).collect();
     voters[..=voters.len() / 2].iter().for_each(|pod| world.destroy(*pod));

@@ -278,8 +278,8 @@ impl World {
                 let Some(pod) = pods.into_iter().find(|pod| self.pods[*pod].is_ready()) else {
                     return Ok(());
                 };
-                let ((number, request), deadline) =
-                    (self.clients.next(), self.now + Duration::from_secs(1));
+                let (number, request) = self.clients.next();
+                let deadline = self.now + Duration::from_secs(1);
                 self.input(pod, NodeInput::Request { id: RequestId(number), deadline, request })
             }
         }
@@ -293,7 +293,8 @@ impl World {
 
     fn sync(&mut self, pod: usize) -> Checked {
         let Some(process) = &mut self.pods[pod].process else { return Ok(()) };
-        let (records, journal) = (std::mem::take(&mut process.unsynced), &mut process.journal);
+        let records = std::mem::take(&mut process.unsynced);
+        let journal = &mut process.journal;
         let Some((token, _)) = records.last() else { return Ok(()) };
         let mut written = records
             .iter()
@@ -332,11 +333,9 @@ impl World {
             let other = &self.pods[to];
             let is_silent =
                 other.is_silent || other.is_partitioned != self.pods[pod].is_partitioned;
-            let (peer, start, disk) = (
-                other.id.clone(),
-                other.starts,
-                other.process.as_ref().map(|process| process.disk),
-            );
+            let peer = other.id.clone();
+            let start = other.starts;
+            let disk = other.process.as_ref().map(|process| process.disk);
             let Some(link) =
                 self.pods[pod].process.as_mut().and_then(|process| process.links.get_mut(&to))
             else {
@@ -344,7 +343,8 @@ impl World {
             };
             let input = match (link.to_start, disk.filter(|_| works)) {
                 (None, Some(disk)) => {
-                    (link.to_start, link.worked_at) = (Some(start), self.now);
+                    link.to_start = Some(start);
+                    link.worked_at = self.now;
                     NodeInput::PeerConnected { peer, disk }
                 }
                 (Some(open), Some(_)) if open == start => {
@@ -366,7 +366,8 @@ impl World {
     fn shut_down(&mut self, pod: usize) -> Checked {
         let is_ephemeral = self.pods[pod].template.is_ephemeral;
         let Some(process) = &mut self.pods[pod].process else { return Ok(()) };
-        let (now, machine) = (self.now, &process.machine);
+        let now = self.now;
+        let machine = &process.machine;
         match process.phase {
             Phase::Draining { until, timeout } if now >= until => {
                 process.phase = Phase::Leaving { timeout };
@@ -420,7 +421,9 @@ impl World {
 
     fn perform(&mut self, pod: usize, effect: Effect) -> Checked {
         let (soon, Pod { id, address, starts, .. }) = (self.now + self.latency(), &self.pods[pod]);
-        let (from, address, start) = (id.clone(), *address, *starts);
+        let from = id.clone();
+        let address = *address;
+        let start = *starts;
         let Some(process) = &mut self.pods[pod].process else { return Ok(()) };
         let own = |input| Event::Input(pod, start, Box::new(input));
         match effect {
@@ -429,7 +432,8 @@ impl World {
                 self.schedule(soon, Event::Sync(pod));
             }
             Effect::Send { to, message, .. } => {
-                let (to, disk) = (Pod::named(&to), process.disk);
+                let to = Pod::named(&to);
+                let disk = process.disk;
                 let Some(link) = process.links.get_mut(&to) else { return Ok(()) };
                 link.arrives_at = link.arrives_at.max(soon);
                 if let (Some(start), at) = (link.to_start, link.arrives_at)

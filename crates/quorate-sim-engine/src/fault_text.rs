@@ -217,7 +217,8 @@ mod tests {
         let crash = Fault::Crash { target, disk: DiskLoss::All, down: 1_500_000_000 };
         let said = describe_fault(&crash, Some(Seat(2)), all);
         assert_eq!(said, "n2 crashes for 1.50 s, its disk loses all unsynced writes");
-        let (from, to) = (SeatSet::only(Seat(1)), all);
+        let from = SeatSet::only(Seat(1));
+        let to = all;
         let loss = Fault::Loss { from, to, chance: 12_500, lasting: 1 };
         assert_eq!(describe_fault(&loss, None, all), "1.25 % of the messages from n1 are lost");
     }

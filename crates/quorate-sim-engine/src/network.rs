@@ -192,7 +192,8 @@ impl Network {
 
     fn each(&mut self, from: SeatSet, to: SeatSet, mut change: impl FnMut(&mut Link)) {
         for (place, link) in self.links.iter_mut().enumerate() {
-            let (sender, target) = (place / self.nodes, place % self.nodes);
+            let sender = place / self.nodes;
+            let target = place % self.nodes;
             if from.contains(Seat(sender as u8)) && to.contains(Seat(target as u8)) {
                 change(link);
             }

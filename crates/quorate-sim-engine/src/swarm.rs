@@ -165,7 +165,8 @@ impl Draw {
                 Fault::Crash { target: self.target(), disk: self.disk_loss(), down: self.down() }
             }
             FaultKind::Cut => {
-                let (target, point) = (self.target(), self.cut_point());
+                let target = self.target();
+                let point = self.cut_point();
                 Fault::Cut { target, point, disk: self.disk_loss(), down: self.down() }
             }
             FaultKind::Pause => Fault::Pause { target: self.target(), lasting: self.lasting() },
@@ -263,7 +264,8 @@ impl Draw {
         {
             for seat in self.subset().iter() {
                 let at = at + self.rng.below(lasting / 2 + 1);
-                let (target, way) = (Target::Seat(seat), self.way());
+                let target = Target::Seat(seat);
+                let way = self.way();
                 let fault = Fault::Clog { target, way, lasting: self.lasting() };
                 faults.push(PlannedFault { at, fault });
             }
@@ -319,7 +321,8 @@ impl Draw {
 
     /// All links, the links of one node, or those between two random sets.
     fn link(&mut self) -> (SeatSet, SeatSet) {
-        let (all, one) = (SeatSet::first(self.nodes), SeatSet::only(self.seat()));
+        let all = SeatSet::first(self.nodes);
+        let one = SeatSet::only(self.seat());
         match self.rng.below(5) {
             0 | 1 => (all, all),
             2 => (one, all),

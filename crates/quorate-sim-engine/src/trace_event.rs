@@ -205,7 +205,8 @@ pub fn to_ndjson(trace: &[TraceEvent]) -> String {
 
 impl fmt::Display for TraceEvent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (seconds, micros) = (self.at / 1_000_000_000, self.at % 1_000_000_000 / 1_000);
+        let seconds = self.at / 1_000_000_000;
+        let micros = self.at % 1_000_000_000 / 1_000;
         write!(f, "{seconds:>4}.{micros:06} {}", self.what)
     }
 }

@@ -125,7 +125,8 @@ impl Beliefs {
     }
 
     fn is_wrong(&self, observer: u32, about: u32) -> bool {
-        let (o, a) = (observer as usize, about as usize);
+        let o = observer as usize;
+        let a = about as usize;
         if o == a || !self.runs[o] || self.clusters[o] != self.clusters[a] {
             return false;
         }

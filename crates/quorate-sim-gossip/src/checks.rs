@@ -134,7 +134,8 @@ impl Checks {
         };
         view.insert(about, Some(LastRecord { held, suspected_at }));
         let Some(before) = before else { return Ok(()) };
-        let (was, is) = (incarnation(before.held), incarnation(held));
+        let was = incarnation(before.held);
+        let is = incarnation(held);
         let who = || {
             format!(
                 "n{observer:04} saw n{about:04} as {:?} with incarnation {was:?}",

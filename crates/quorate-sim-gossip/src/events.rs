@@ -69,7 +69,9 @@ impl PacketsInFlight {
         let Incoming { from, over, bytes } = incoming;
         if let Some(slot) = self.free.pop() {
             let packet = &mut self.slots[slot as usize];
-            (packet.from, packet.to, packet.over) = (from, to, over);
+            packet.from = from;
+            packet.to = to;
+            packet.over = over;
             packet.bytes.clear();
             packet.bytes.extend_from_slice(bytes);
             return slot;

@@ -191,8 +191,11 @@ impl StepOutput {
         self.sends.clear();
         self.news.clear();
         self.touched.clear();
-        (self.renamed, self.refused, self.gone) = (0, 0, false);
-        (self.busy_nanos, self.calls) = (0, 0);
+        self.renamed = 0;
+        self.refused = 0;
+        self.gone = false;
+        self.busy_nanos = 0;
+        self.calls = 0;
     }
 }
 

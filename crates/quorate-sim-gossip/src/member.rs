@@ -72,7 +72,8 @@ impl Gossiper for Member {
             seeds: seeds.iter().map(SocketAddr::to_string).collect(),
             ..setting.config.clone()
         };
-        let (id, instance) = (id_of(node), rng.next_u64());
+        let id = id_of(node);
+        let instance = rng.next_u64();
         let machine =
             Membership::new(id, BootEpoch(boot), instance, config, Tags::default(), rng, now);
         Self { machine, out: Outbox::new() }
@@ -85,7 +86,8 @@ impl Gossiper for Member {
         let name = name_of(first, now);
         for (node, member) in nodes.iter().enumerate() {
             let info = member.machine.own().clone().into();
-            let (id, state) = (id_of(node as u32), State::Alive);
+            let id = id_of(node as u32);
+            let state = State::Alive;
             let update = Update { id, state, gone_secs: 0, accusation: None, info };
             match pages.last_mut().filter(|page| page.updates.len() < PAGE) {
                 Some(page) => page.updates.push(update),

@@ -327,7 +327,8 @@ fn storm<G: Gossiper>(sim: &mut MembershipSim<G>, time: Duration, rng: &mut Rng)
     sim.set_links(calm);
     // A node that started while all its seed nodes were down stays alone until its next
     // announcement.
-    let (start, alone_max) = (sim.now(), Scenario::Islands.bound(sim.nodes()));
+    let start = sim.now();
+    let alone_max = Scenario::Islands.bound(sim.nodes());
     while any_is_alone(sim) {
         if sim.now().since(start) >= alone_max {
             return Ok(Figures::default());

@@ -247,7 +247,8 @@ impl<G: Gossiper> MembershipSim<G> {
         let seat = &mut self.seats[node as usize];
         let Some((how, _)) = seat.stall.filter(|(_, until)| *until <= now) else { return false };
         seat.stall = None;
-        let (inbox, outbox) = (std::mem::take(&mut seat.inbox), std::mem::take(&mut seat.outbox));
+        let inbox = std::mem::take(&mut seat.inbox);
+        let outbox = std::mem::take(&mut seat.outbox);
         for slot in outbox {
             let packet = self.packets.take(slot);
             self.dispatch(node, packet.to, packet.incoming());
@@ -338,7 +339,8 @@ impl<G: Gossiper> MembershipSim<G> {
     }
 
     fn declared_dead(&mut self, observer: u32, about: u32) {
-        let (own, other) = (&self.seats[observer as usize], &self.seats[about as usize]);
+        let own = &self.seats[observer as usize];
+        let other = &self.seats[about as usize];
         // The observer still knew the previous incarnation, which did end.
         let held = own.node.as_ref().and_then(|node| node.held(about));
         if held.is_some_and(|held| held.boot < other.boot) {

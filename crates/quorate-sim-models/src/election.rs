@@ -94,7 +94,8 @@ impl Election {
 
 impl History {
     fn sent(&mut self, seat: u8, message: &Message, to: u8) -> Result<(), Violation> {
-        let (at, term) = (usize::from(seat), message.term());
+        let at = usize::from(seat);
+        let term = message.term();
         self.sent_terms[at] = self.sent_terms[at].max(term.0 as u8);
         if !matches!(message, Message::VoteReply { granted: true, .. }) {
             return Ok(());

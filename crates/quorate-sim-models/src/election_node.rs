@@ -92,10 +92,12 @@ impl ElectionNodes {
 
     fn boot(&self, seat: u8, disk: Ballot, now: Instant) -> ElectionNode {
         let me = self.ids[usize::from(seat)].clone();
-        let (config, members) = (self.config.clone(), self.configuration.clone());
+        let config = self.config.clone();
+        let members = self.configuration.clone();
         let rng = Rng::seeded(u64::from(seat));
         let solo = StandaloneElection::new(me, config, members, disk.clone(), rng, now);
-        let (token, writing) = (Token(0), VecDeque::new());
+        let token = Token(0);
+        let writing = VecDeque::new();
         ElectionNode { seat, solo, now, disk, writing, token, hold: PersistBarrier::new(token) }
     }
 
@@ -106,7 +108,8 @@ impl ElectionNodes {
         event: NodeEvent,
         facts: &mut Vec<Fact>,
     ) -> Vec<Effect> {
-        let (mut effects, mut out) = (Vec::new(), Outbox::new());
+        let mut effects = Vec::new();
+        let mut out = Outbox::new();
         match event {
             NodeEvent::Wake => {
                 node.now = node.solo.deadline().unwrap_or(node.now).max(node.now);

@@ -42,7 +42,9 @@ impl<M: Debug> Packets<M> {
     {
         let Packet { from, to, message } = self.get(number);
         let place = |seat: u8| order[usize::from(seat)];
-        let (from, to, message) = (place(*from), place(*to), message.clone());
+        let from = place(*from);
+        let to = place(*to);
+        let message = message.clone();
         self.number(from, to, message)
     }
 

@@ -105,7 +105,8 @@ impl Replication {
         let at = usize::from(seat);
         let before = state.seats[at];
         let step = self.memory.step(before, node_step);
-        let (was, is) = (self.memory.view(before), self.memory.view(step.state));
+        let was = self.memory.view(before);
+        let is = self.memory.view(step.state);
         if is.term > Term(u64::from(self.bounds.terms)) {
             return None;
         }
@@ -232,7 +233,8 @@ impl Replication {
 
     /// R1: two logs that share an entry are equal up to that entry.
     fn logs_match(&self, one: u32, other: u32) -> bool {
-        let (one, other) = (&self.memory.view(one).log, &self.memory.view(other).log);
+        let one = &self.memory.view(one).log;
+        let other = &self.memory.view(other).log;
         let shared = one.iter().zip(other).rposition(|(one, other)| one.0 == other.0);
         shared.is_none_or(|last| one[..=last] == other[..=last])
     }
@@ -319,7 +321,8 @@ impl SmallWorld for Replication {
         }
         for seat in 0..self.bounds.nodes {
             let rest = self.memory.view(state.seats[usize::from(seat)]);
-            let (writing, is_leading) = (rest.writing, rest.is_leading);
+            let writing = rest.writing;
+            let is_leading = rest.is_leading;
             for records in 1..=writing {
                 self.add_event(state, seat, NodeEvent::Sync(records), out);
             }

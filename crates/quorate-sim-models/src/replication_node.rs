@@ -124,7 +124,8 @@ impl ReplicationNodes {
     ) -> ReplicationNode {
         let me = &self.ids[usize::from(seat)];
         let rng = Rng::seeded(u64::from(seat));
-        let (config, ballot) = (self.election.clone(), disk.ballot.clone());
+        let config = self.election.clone();
+        let ballot = disk.ballot.clone();
         let voter = Voter::new(me.clone(), config, ballot, rng, voter_now);
         let replicator = Replicator::new(me.clone(), self.replication.clone(), &disk, log_now);
         let consensus = Consensus::new(Elected(voter), replicator);

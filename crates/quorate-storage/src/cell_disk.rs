@@ -199,7 +199,8 @@ impl Store {
     fn take_over(&mut self) -> Result<(), CellError> {
         let place = self.cell.place();
         let found = self.cell.read().map_err(|source| CellError::Unreadable { place, source })?;
-        (self.version, self.count) = (0, 0);
+        self.version = 0;
+        self.count = 0;
         self.files.clear();
         if let Some((version, value)) = found {
             self.version = version;
@@ -276,7 +277,8 @@ impl Store {
     /// Writes `files` to the cell. Owner and count make every value unique, so a read can prove
     /// that the swap happened.
     fn put(&mut self, files: Vec<u8>) -> io::Result<()> {
-        let (size, most) = (FIXED + files.len(), self.room.min(CellDisk::BYTES_MAX));
+        let size = FIXED + files.len();
+        let most = self.room.min(CellDisk::BYTES_MAX);
         if size > most {
             let place = self.cell.place();
             let text =

@@ -126,7 +126,8 @@ impl Replay {
             }
         } else {
             self.entries.clear();
-            (self.unseen, self.state.tip) = (index, index);
+            self.unseen = index;
+            self.state.tip = index;
         }
         self.state.cover(mark.last);
         Ok(())
@@ -135,7 +136,8 @@ impl Replay {
     /// The recovered state, with the newest snapshot.
     pub(crate) fn into_recovered(self, snapshot: Option<Snapshot>) -> Recovered {
         let Checkpoint { identity, ballot, pledge, commit, .. } = self.state;
-        let (entries, rejected) = (self.entries, Vec::new());
+        let entries = self.entries;
+        let rejected = Vec::new();
         Recovered { identity, ballot, pledge, snapshot, commit, entries, rejected }
     }
 

@@ -83,7 +83,8 @@ mod tests {
 
     #[test]
     fn entries_without_payload_shrink_to_a_third() {
-        let (mut rng, mut time) = (Rng::seeded(1), ClusterTime(30 * 86_400_000_000));
+        let mut rng = Rng::seeded(1);
+        let mut time = ClusterTime(30 * 86_400_000_000);
         let entries: Vec<Entry> = (1..10_000)
             .map(|index| {
                 time.0 += rng.below(20_000);

@@ -20,7 +20,8 @@ pub(crate) fn reads(version: u32) -> bool {
 impl Journal {
     /// Begins a segment of a newer format if `record` needs it.
     pub(crate) fn switch_format(&mut self, record: &Record) -> Result<(), WriteError> {
-        let (before, needed) = (self.format, record.format());
+        let before = self.format;
+        let needed = record.format();
         if needed <= before || needed > newest_format() || mutant!("journal-keeps-format") {
             return Ok(());
         }

@@ -248,7 +248,8 @@ impl Journal {
 
     /// Refuses entries that leave a gap or overwrite committed entries.
     fn check_place(&self, entries: &[quorate_core::Entry]) -> Result<(), WriteError> {
-        let (tip, commit) = (self.terms.tip(), self.state.commit);
+        let tip = self.terms.tip();
+        let commit = self.state.commit;
         let first = first_of_consecutive(entries);
         let fits = first.is_some_and(|first| {
             first <= tip.next() && first > self.terms.base().index.max(commit.min(tip))

@@ -173,7 +173,8 @@ impl Inventory {
         &self,
         disk: &mut dyn Disk,
     ) -> io::Result<(Vec<RolledBackEntries>, Vec<String>)> {
-        let (mut all, mut unreadable) = (Vec::new(), Vec::new());
+        let mut all = Vec::new();
+        let mut unreadable = Vec::new();
         for at in &self.rejected {
             match rejected::read(disk, *at)? {
                 Some(rejected) => all.push(rejected),
@@ -301,7 +302,9 @@ impl Segment {
         replay: &mut Replay,
         records: &mut u64,
     ) -> Result<(usize, u64, LogIndex), OpenError> {
-        let (mut at, mut counter, mut highest) = (self.start, self.head.base, LogIndex::ZERO);
+        let mut at = self.start;
+        let mut counter = self.head.base;
+        let mut highest = LogIndex::ZERO;
         while let Some(frame) =
             frame::read(self.bytes.get(at..).unwrap_or(&[]), self.position(counter))
         {
@@ -486,11 +489,14 @@ impl LiveSegments {
 
     /// Appends the valid frames of the last segment to `content`, as frames of `generation`.
     fn copy_frames(&self, generation: u64, content: &mut Vec<u8>) {
-        let (mut at, mut counter) = (self.last.start, self.last.head.base);
+        let mut at = self.last.start;
+        let mut counter = self.last.head.base;
         while at < self.end
             && let Some(frame) = frame::read(&self.last.bytes[at..], self.last.position(counter))
         {
-            let (kind, body, size) = (frame.kind, frame.body.len(), frame.size());
+            let kind = frame.kind;
+            let body = frame.body.len();
+            let size = frame.size();
             let start = content.len();
             content.extend_from_slice(&self.last.bytes[at..at + size]);
             let position = Position { generation, counter };

@@ -34,7 +34,8 @@ impl Journal {
         snapshot: &Snapshot,
     ) -> Result<(), WriteError> {
         self.sync()?;
-        let (last, tip) = (snapshot.last, self.terms.tip());
+        let last = snapshot.last;
+        let tip = self.terms.tip();
         // The new snapshot file must not overwrite the one that the old state needs.
         if last.index <= tip {
             return Err(WriteError::Misplaced {

@@ -197,7 +197,8 @@ struct Decoded<'a> {
 
 fn decode_head(bytes: &[u8]) -> Option<Decoded<'_>> {
     let fixed = bytes.get(..FIXED)?;
-    let (meta, state) = (u32_at(fixed, 12) as usize, usize::try_from(number(fixed, 16)).ok()?);
+    let meta = u32_at(fixed, 12) as usize;
+    let state = usize::try_from(number(fixed, 16)).ok()?;
     let sums_at = FIXED.checked_add(meta)?;
     let state_at = sums_at.checked_add(state.div_ceil(CHUNK).checked_mul(4)?)?;
     let head = bytes.get(..state_at)?;

@@ -92,7 +92,8 @@ mod tests {
         #[test]
         fn the_terms_agree_with_a_plain_list_of_entries(seed in any::<u64>()) {
             let mut rng = Rng::seeded(seed);
-            let (mut terms, mut base) = (Terms::default(), LogId::ZERO);
+            let mut terms = Terms::default();
+            let mut base = LogId::ZERO;
             let mut naive: Vec<LogId> = Vec::new();
             for term in 1..20 {
                 if rng.chance(600_000) {

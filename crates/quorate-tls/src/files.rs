@@ -169,7 +169,8 @@ mod tests {
     #[test]
     fn c2_changed_files_count_and_broken_ones_change_nothing() {
         let directory = tempfile::tempdir().unwrap();
-        let (first, second) = (directory.path().join("1"), directory.path().join("2"));
+        let first = directory.path().join("1");
+        let second = directory.path().join("2");
         let authority = Authority::create();
         for version in [&first, &second] {
             fs::create_dir(version).unwrap();

@@ -76,7 +76,8 @@ fn of_certificate(why: &Refused) -> Option<&'static str> {
 /// known.
 pub(crate) fn of_content(bytes: &[u8], wanted: &str) -> Option<&'static str> {
     let has = |wanted: &str| bytes.windows(wanted.len()).any(|part| part == wanted.as_bytes());
-    let (has_certificate, has_key) = (has("BEGIN CERTIFICATE"), has("PRIVATE KEY-----"));
+    let has_certificate = has("BEGIN CERTIFICATE");
+    let has_key = has("PRIVATE KEY-----");
     Some(if bytes.starts_with(&DER) && is_pkcs12(bytes) {
         "it is in PKCS#12 format. Convert it with `openssl pkcs12 -nodes -in FILE -out NEW`, and name the \
          new file for the certificate and for the private key"
@@ -162,7 +163,8 @@ TA==";
             (
                 "another key",
                 |it, at| {
-                    let (old, new) = (fs::read(it.issue(at).key).unwrap(), it.issue(at));
+                    let old = fs::read(it.issue(at).key).unwrap();
+                    let new = it.issue(at);
                     fs::write(&new.key, old).unwrap();
                     new
                 },
@@ -256,7 +258,8 @@ TA==";
                 "swapped",
                 |it, at| {
                     let files = it.issue(at);
-                    let (cert, key) = (files.key.clone(), files.cert.clone());
+                    let cert = files.key.clone();
+                    let key = files.cert.clone();
                     Certificates { cert, key, ..files }
                 },
                 "exchange",

@@ -22,7 +22,8 @@ fn of(certificate: &CertificateDer<'_>) -> Option<Validity> {
     let certificate = ParsedCertificate::try_from(certificate).ok()?;
     let algorithms = provider().signature_verification_algorithms.all;
     let limit_at = |seconds| {
-        let (roots, time) = (RootCertStore::empty(), Duration::from_secs(seconds));
+        let roots = RootCertStore::empty();
+        let time = Duration::from_secs(seconds);
         let time = UnixTime::since_unix_epoch(time);
         match verify_server_cert_signed_by_trust_anchor(&certificate, &roots, &[], time, algorithms)
         {
@@ -48,7 +49,8 @@ mod tests {
     fn the_limits_of_a_certificate_are_those_that_its_authority_wrote() {
         let directory = tempfile::tempdir().unwrap();
         let at = Duration::from_secs;
-        let (from, until) = (at(1_700_000_000), at(4_000_000_000));
+        let from = at(1_700_000_000);
+        let until = at(4_000_000_000);
         let files = Authority::create().issue_for(directory.path(), from, until);
         let expected = Some(Validity { from, until });
         assert_eq!(ServerTls::load(&files.cert, &files.key).unwrap().validity(), expected);

@@ -210,7 +210,8 @@ mod tests {
 
     #[tokio::test]
     async fn c1_only_a_certificate_of_the_authority_makes_a_peer() {
-        let (ours, theirs) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let ours = tempfile::tempdir().unwrap();
+        let theirs = tempfile::tempdir().unwrap();
         let authority = Authority::create();
         let a = node(&authority, ours.path());
         let b = node(&authority, ours.path());
@@ -218,7 +219,8 @@ mod tests {
 
         let (accepted, dialled) = pair().await;
         let (accepted, dialled) = tokio::join!(a.accept(accepted), b.connect(dialled));
-        let (mut accepted, mut dialled) = (accepted.unwrap(), dialled.unwrap());
+        let mut accepted = accepted.unwrap();
+        let mut dialled = dialled.unwrap();
         assert!(accepted.is_peer() && dialled.is_peer());
         dialled.write_all(b"hello").await.unwrap();
         dialled.flush().await.unwrap();
@@ -244,9 +246,12 @@ mod tests {
 
     #[test]
     fn a_certificate_that_other_nodes_would_refuse_is_an_error_at_the_start() {
-        let (ours, theirs) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-        let (own, other) = (Authority::create(), Authority::create());
-        let (own, other) = (own.issue(ours.path()), other.issue(theirs.path()));
+        let ours = tempfile::tempdir().unwrap();
+        let theirs = tempfile::tempdir().unwrap();
+        let own = Authority::create();
+        let other = Authority::create();
+        let own = own.issue(ours.path());
+        let other = other.issue(theirs.path());
         let refused = |ca, cert, key| PeerTls::load(ca, cert, key).unwrap_err().to_string();
         let error = refused(&other.ca, &own.cert, &own.key);
         assert!(error.contains("node.pem") && error.contains("the CA that signed it"), "{error}");

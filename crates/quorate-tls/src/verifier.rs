@@ -36,7 +36,8 @@ impl ServerCertVerifier for SignedBy {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         let certificate = ParsedCertificate::try_from(certificate)?;
-        let (roots, algorithms) = (&self.authorities, self.algorithms.all);
+        let roots = &self.authorities;
+        let algorithms = self.algorithms.all;
         verify_server_cert_signed_by_trust_anchor(
             &certificate,
             roots,

@@ -27,8 +27,8 @@ impl RuntimeThread {
         if crate::simulated::SimulatedHost::current().is_some() {
             return Ok(None);
         }
-        let ((stop, stopped), (started, start)) =
-            (oneshot::channel(), crossbeam_channel::bounded(1));
+        let (stop, stopped) = oneshot::channel();
+        let (started, start) = crossbeam_channel::bounded(1);
         // A runtime must not be dropped inside another one, so it never leaves its thread.
         let run = move || match Builder::new_current_thread().enable_all().build() {
             Ok(runtime) => {

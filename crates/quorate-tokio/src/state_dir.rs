@@ -137,7 +137,8 @@ mod tests {
     #[test]
     fn t11_a_crash_at_any_moment_leaves_the_old_value_or_the_new_one() {
         for (seed, mode) in (0..400).zip(CrashMode::ALL.into_iter().cycle()) {
-            let (disk, mut rng) = (SimDisk::new(), Rng::seeded(seed));
+            let disk = SimDisk::new();
+            let mut rng = Rng::seeded(seed);
             let mut state = StateDir::on(disk.attach());
             let old = value(seed % 40);
             state.write("peers", &value(49)).unwrap();

@@ -258,14 +258,17 @@ impl<F: Fn(Result<Token, StorageError>)> Drop for Report<F> {
 
 impl<F: Fn(Result<Token, StorageError>)> Worker<F> {
     fn new(journal: Journal, durability: Durability, gauges: Arc<Gauges>, on_done: F) -> Self {
-        let (now, report) = (BootClock.now(), Report(on_done));
+        let now = BootClock.now();
+        let report = Report(on_done);
         Self { journal, durability, synced: now, background_work_at: now, gauges, report }
     }
 
     fn run(mut self, jobs: &Receiver<Job>) -> Journal {
-        let (mut is_marked, mut pauses) = (true, false);
+        let mut is_marked = true;
+        let mut pauses = false;
         loop {
-            let (late, busy) = (self.journal.is_unsynced(), self.journal.has_background_work());
+            let late = self.journal.is_unsynced();
+            let busy = self.journal.has_background_work();
             let next = if busy {
                 jobs.recv_timeout(if pauses { Duration::ZERO } else { PAUSE })
             } else if late {
@@ -630,11 +633,13 @@ mod tests {
         let ballot = || job(Record::Ballot(Ballot { term: Term(1), vote: None }));
         let (queue, jobs) = crossbeam_channel::unbounded();
 
-        let (began, patience) = (BootClock.now(), Duration::from_millis(50));
+        let began = BootClock.now();
+        let patience = Duration::from_millis(50);
         assert_eq!(worker.write(commit(), &jobs, patience).records, 1);
         assert!(BootClock.now() - began >= patience);
 
-        let (began, patience) = (BootClock.now(), Duration::from_secs(60));
+        let began = BootClock.now();
+        let patience = Duration::from_secs(60);
         assert_eq!(worker.write(ballot(), &jobs, patience).records, 1);
         queue.send(commit()).unwrap();
         assert_eq!(worker.write(ballot(), &jobs, patience).records, 2);

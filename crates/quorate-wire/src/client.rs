@@ -165,16 +165,19 @@ impl ClientAdmission<'_> {
         if self.token.is_some_and(|token| *token != hello.token) {
             return Err(ClientRefusal::WrongToken);
         }
-        let (ours, theirs) = (self.versions, hello.versions);
+        let ours = self.versions;
+        let theirs = hello.versions;
         let version = ours.common(theirs).ok_or(ClientRefusal::NoCommonVersion { ours, theirs })?;
         if self.cluster_name != hello.cluster_name {
-            let (ours, theirs) = (shorten(self.cluster_name), shorten(&hello.cluster_name));
+            let ours = shorten(self.cluster_name);
+            let theirs = shorten(&hello.cluster_name);
             return Err(ClientRefusal::ForeignName { ours, theirs });
         }
         if self.cluster == ClusterId::NONE {
             return Err(ClientRefusal::NoCluster);
         }
-        let (node, cluster) = (self.node.clone(), self.cluster);
+        let node = self.node.clone();
+        let cluster = self.cluster;
         let welcome = ClientWelcome { version, node, cluster, more: Bytes::new() };
         hello.confirm(&welcome).map(|()| welcome)
     }
@@ -192,7 +195,8 @@ impl ClientHello {
             let ours = Versions { min: welcome.version, max: welcome.version };
             return Err(ClientRefusal::NoCommonVersion { ours, theirs: self.versions });
         }
-        let (ours, theirs) = (welcome.cluster, self.cluster);
+        let ours = welcome.cluster;
+        let theirs = self.cluster;
         if ours == ClusterId::NONE {
             return Err(ClientRefusal::NoCluster);
         }
@@ -227,7 +231,8 @@ impl PartialEq for ClientToken {
     fn eq(&self, other: &Self) -> bool {
         // Compares all bytes. With an early exit, the time would reveal the number of correct first
         // bytes.
-        let (ours, theirs) = (bare(&self.0), bare(&other.0));
+        let ours = bare(&self.0);
+        let theirs = bare(&other.0);
         let bytes = ours.bytes().zip(theirs.bytes());
         let differ = bytes.fold(0, |differ, (ours, theirs)| black_box(differ | (ours ^ theirs)));
         ours.len() == theirs.len() && differ == 0

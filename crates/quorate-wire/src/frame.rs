@@ -378,9 +378,12 @@ pub(crate) fn verify(
     versions: Versions,
 ) -> Result<FrameHeader, FrameError> {
     let mut header = &frame[MAGIC.len()..HEADER_BYTES];
-    let (version, kind, features) = (header.get_u8(), header.get_u8(), header.get_u16_le());
-    let (theirs, _length, crc) =
-        (ClusterTag(header.get_u64_le()), header.get_u32_le(), header.get_u32_le());
+    let version = header.get_u8();
+    let kind = header.get_u8();
+    let features = header.get_u16_le();
+    let theirs = ClusterTag(header.get_u64_le());
+    let _length = header.get_u32_le();
+    let crc = header.get_u32_le();
     if crc != checksum(frame) {
         return Err(FrameError::BadChecksum);
     }

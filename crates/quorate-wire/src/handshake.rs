@@ -186,7 +186,8 @@ pub fn negotiate(ours: &Hello, theirs: &Hello) -> Result<Welcome, Refusal> {
         .ok_or(Refusal::NoCommonVersion { ours: ours.versions, theirs: theirs.versions })?;
     is_wanted(ours, theirs)?;
     if ours.cluster_name != theirs.cluster_name {
-        let (ours, theirs) = (shorten(&ours.cluster_name), shorten(&theirs.cluster_name));
+        let ours = shorten(&ours.cluster_name);
+        let theirs = shorten(&theirs.cluster_name);
         return Err(Refusal::ForeignName { ours, theirs });
     }
     same_cluster(ours.cluster, theirs.cluster)?;

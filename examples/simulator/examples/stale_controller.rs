@@ -31,7 +31,8 @@ pub(crate) struct Machine {
 impl Machine {
     fn act(&mut self, token: u64) {
         if token > self.newest {
-            (self.newest, self.late) = (token, 0);
+            self.newest = token;
+            self.late = 0;
         }
         self.late += u32::from(token < self.newest);
     }

@@ -36,7 +36,8 @@ impl DatagramFaults {
         let lost = rng.chance(self.loss_millionths);
         let twice = rng.chance(self.twice_millionths);
         let mut delay = || rng.duration(self.delay_min, self.delay_max);
-        let (first, second) = (delay(), delay());
+        let first = delay();
+        let second = delay();
         [(!lost).then_some(first), (!lost && twice).then_some(second)]
     }
 }

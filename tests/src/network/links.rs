@@ -115,7 +115,8 @@ impl Links {
         *count += 1;
         drop(state);
         for delay in copies.into_iter().flatten() {
-            let (bytes, by) = (bytes.to_vec(), Arc::clone(by));
+            let bytes = bytes.to_vec();
+            let by = Arc::clone(by);
             tokio::spawn(async move {
                 tokio::time::sleep(delay).await;
                 // After an error the datagram is lost, as on a real network.

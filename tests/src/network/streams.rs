@@ -27,7 +27,8 @@ pub(super) async fn listen(
     loop {
         tokio::select! {
             accepted = listener.accept() => if let Ok((stream, _)) = accepted {
-                let (links, node) = (Arc::clone(&links), node.clone());
+                let links = Arc::clone(&links);
+                let node = node.clone();
                 streams.spawn(async move {
                     // An error closes the stream, which both sides notice.
                     let _ = forward(&links, &node, bound, stream).await;
@@ -60,7 +61,8 @@ async fn forward(
     let mut dialled = TcpStream::connect(bound).await?;
     dialled.set_nodelay(true)?;
     dialled.write_all(&received).await?;
-    let (ours, theirs) = (dialler.into_split(), dialled.into_split());
+    let ours = dialler.into_split();
+    let theirs = dialled.into_split();
     tokio::try_join!(
         copy_direction(links, &from, node, ours.0, theirs.1),
         copy_direction(links, &from, node, theirs.0, ours.1),

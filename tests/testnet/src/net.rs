@@ -191,8 +191,8 @@ impl<W: World> Net<W> {
 /// Completes the writes of `node` up to `number`. A crash or a later write may have done so already.
 fn sync<W: World>(world: &mut W, node: usize, number: u64) {
     let host = &mut world.net().hosts[node];
-    let (records, held) =
-        (take_up_to(&mut host.writes, number), take_up_to(&mut host.held, number));
+    let records = take_up_to(&mut host.writes, number);
+    let held = take_up_to(&mut host.held, number);
     held.into_iter().for_each(|action| action(world));
     if !records.is_empty() {
         world.durable(node, records);

@@ -34,7 +34,8 @@ pub trait World: Sized + 'static {
         node: usize,
         step: impl FnOnce(&mut Self::Machine, Instant, &mut Outbox<Output<Self>>),
     ) {
-        let (net, mut out) = (self.net(), Outbox::new());
+        let net = self.net();
+        let mut out = Outbox::new();
         let Some(machine) = &mut net.hosts[node].machine else { return };
         step(machine, net.now, &mut out);
         net.set_timer(node);

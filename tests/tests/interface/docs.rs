@@ -29,7 +29,8 @@ fn rows(page: &str, heading: &str) -> Vec<String> {
 
 /// Fails unless `page` has a row for each name in the code, and no other.
 fn compare(page: &str, rows: Vec<String>, code: impl Iterator<Item = String>) {
-    let (rows, code) = (BTreeSet::from_iter(rows), BTreeSet::from_iter(code));
+    let rows = BTreeSet::from_iter(rows);
+    let code = BTreeSet::from_iter(code);
     assert!(!code.is_empty(), "found no names in the code to compare with {page}");
     let missing = code.difference(&rows).map(|name| format!("{page} lacks `{name}`: add a row"));
     let gone = rows.difference(&code);

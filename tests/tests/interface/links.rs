@@ -44,7 +44,8 @@ fn anchors(page: &Path) -> Vec<String> {
 
 #[test]
 fn every_link_leads_to_a_file_and_its_heading() {
-    let (mut broken, mut checked) = (Vec::new(), 0);
+    let mut broken = Vec::new();
+    let mut checked = 0;
     for page in files(root(), &[".md"]) {
         for link in links(&page).iter().filter(|link| !link.contains("://")) {
             let (file, anchor) = link.split_once('#').unwrap_or((link, ""));

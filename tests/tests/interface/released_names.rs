@@ -124,7 +124,8 @@ fn variants_keep_their_names() {
         matches!(message, PeerMessage::Muster(_) | PeerMessage::Election(Message::StandNow { .. }))
     };
     let is_old_event = |event: &NodeEvent| matches!(event, NodeEvent::SetBack { .. });
-    let (term, tip) = (quorate_core::Term(1), LogId::ZERO);
+    let term = quorate_core::Term(1);
+    let tip = LogId::ZERO;
     assert!(is_old_message(&PeerMessage::Election(Message::StandNow { term, tip })));
     assert!(!is_old_event(&NodeEvent::QuorumLost));
     let record = Record::Settled(LogId::ZERO);

@@ -23,7 +23,8 @@ fn a_backup_under_load_restores_a_state_that_existed() {
     let (mut cluster, leader) = three_nodes(&[]);
     let directory = tempfile::tempdir().expect("a directory");
     let file = directory.path().join("quorate.backup").display().to_string();
-    let (confirmed, is_over) = (AtomicU64::new(0), AtomicBool::new(false));
+    let confirmed = AtomicU64::new(0);
+    let is_over = AtomicBool::new(false);
     let writer = cluster.client(leader);
     let before = thread::scope(|scope| {
         let _stop = SetOnDrop(&is_over);

@@ -27,7 +27,8 @@ fn probes_answer_before_the_node_has_started() {
     flags.extend(arbiter.map(str::to_owned));
     let log = cluster.data_dir(0).with_extension("log");
     let start = || Daemon::start(&binary(), &flags, &log, None).expect("the process starts");
-    let (mut node, client) = (start(), cluster.client(0));
+    let mut node = start();
+    let client = cluster.client(0);
     let answer = wait_until(PATIENCE, || {
         // It gives up after some seconds, perhaps before this test has asked it.
         if !node.is_running() {

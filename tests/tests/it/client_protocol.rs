@@ -78,7 +78,8 @@ impl Ledger {
     async fn make_once(self: Arc<Self>, client: Client) {
         let session = client.session(Duration::from_secs(600)).await.expect("opened");
         while !self.stop.load(Ordering::Relaxed) {
-            let (key, seq) = (self.key(), session.next_seq());
+            let key = self.key();
+            let seq = session.next_seq();
             let new = Some("v".into());
             let op =
                 Op::CompareAndSwap { key: key.clone().into(), expected: Expected::Absent, new };
@@ -93,7 +94,8 @@ impl Ledger {
 }
 
 async fn keys(client: &Client) -> BTreeSet<String> {
-    let (mut keys, mut after) = (BTreeSet::new(), None);
+    let mut keys = BTreeSet::new();
+    let mut after = None;
     loop {
         let page = client.range("key-", after.clone(), 1_000).await.expect("read");
         after = page.items.last().map(|(key, _)| key.clone());
@@ -126,8 +128,8 @@ async fn no_write_is_lost_or_misreported_when_the_leader_is_killed() {
         writer.await.expect("no panic");
     }
     let there = keys(&client(&cluster).await.within(PATIENCE)).await;
-    let (ok, failed) =
-        (ledger.ok.lock().expect("no panic"), ledger.failed.lock().expect("no panic"));
+    let ok = ledger.ok.lock().expect("no panic");
+    let failed = ledger.failed.lock().expect("no panic");
     let lost: Vec<_> = ok.difference(&there).collect();
     assert!(lost.is_empty(), "acknowledged and lost: {lost:?}");
     let wrong: Vec<_> = failed.intersection(&there).collect();
@@ -160,7 +162,8 @@ async fn a_client_keeps_its_place_in_the_queue_of_a_lock_when_its_node_stops() {
         wait_until(PATIENCE, is_met).unwrap_or_else(|| panic!("{path}\n{}", cluster.logs()));
     };
     until("/v1/status", "format", 4);
-    let (stopping, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    let stopping = (leader + 1) % 3;
+    let other = (leader + 2) % 3;
     let lock = |client: Client| async move { client.within(PATIENCE).lock("l", PATIENCE).await };
     let held = lock(client_of(&cluster, [leader]).await).await.expect("it is free");
     let moving = client_at(&cluster, stopping, &[stopping, other]).await;

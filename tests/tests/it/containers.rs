@@ -193,7 +193,8 @@ fn the_pod_for_offline_commands_has_the_volume_of_a_node() {
         serde_saphyr::from_str(&deploy("kubernetes-offline.yaml")).expect("it is YAML");
     let nodes: Vec<Value> =
         serde_saphyr::from_multiple(&deploy("kubernetes.yaml")).expect("it is YAML");
-    let (pod, set) = (&pod["spec"], &nodes[2]["spec"]);
+    let pod = &pod["spec"];
+    let set = &nodes[2]["spec"];
     let node = &set["template"]["spec"];
     assert_eq!(pod["securityContext"], node["securityContext"]);
     for part in ["image", "volumeMounts", "securityContext"] {
@@ -274,8 +275,8 @@ fn process_1_reaps_what_a_check_leaves_behind() {
         file("id")
     );
     let check = format!("orphans=exec:{orphan}?every=100ms&timeout=60s");
-    let (api, cluster) =
-        (format!("127.0.0.1:{}", free_port()), format!("127.0.0.1:{}", free_port()));
+    let api = format!("127.0.0.1:{}", free_port());
+    let cluster = format!("127.0.0.1:{}", free_port());
     let program = binary().display().to_string();
     let node = [&program, "--node-id", "n1", "--data-dir", &file("data"), "--check", &check];
     let ports = ["--bind", &cluster, "--api-bind", &api];

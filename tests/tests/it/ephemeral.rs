@@ -33,7 +33,8 @@ impl Deployment {
     }
 
     fn start_at(&mut self, port: u16) -> Pod {
-        let (api, directory) = (format!("127.0.0.1:{}", free_port()), self.directory.path());
+        let api = format!("127.0.0.1:{}", free_port());
+        let directory = self.directory.path();
         self.seeds.push(format!("127.0.0.1:{port}"));
         let flags = format!(
             "--ephemeral --preset wan --leave-timeout {} --stabilisation 1s --bind 127.0.0.1:{port} \
@@ -110,8 +111,8 @@ impl Pod {
 
     /// Takes a lock, and returns its fencing token.
     fn token(&self, lock: &str) -> u64 {
-        let (path, body) =
-            (format!("/v1/locks/{lock}/acquire"), json!({ "owner": "test", "ttl_ms": 60_000 }));
+        let path = format!("/v1/locks/{lock}/acquire");
+        let body = json!({ "owner": "test", "ttl_ms": 60_000 });
         let acquire = || {
             self.client
                 .call("POST", &path, Some(&body))
@@ -219,7 +220,8 @@ fn the_status_leads_through_a_live_recovery() {
 
 #[test]
 fn the_default_directory_is_private_and_a_prepared_one_is_refused() {
-    let (mut deployment, ports) = (Deployment::new(), [free_port(), free_port()]);
+    let mut deployment = Deployment::new();
+    let ports = [free_port(), free_port()];
     let [own, planted] =
         ports.map(|port| deployment.directory.path().join(format!("quorate-quorate-{port}")));
     let pod = deployment.start_at(ports[0]);

@@ -67,7 +67,8 @@ impl Exercise {
 
 /// The output of `quoratectl` on `n1`, as it is on a machine with the usual port and directory.
 fn run(cluster: &Cluster, arguments: &[String]) -> String {
-    let (api, directory) = (cluster.api_address(0), cluster.data_dir(0).display().to_string());
+    let api = cluster.api_address(0);
+    let directory = cluster.data_dir(0).display().to_string();
     let usual = "/var/lib/quorate/data";
     let mut quoratectl = Command::new(binary().with_file_name("quoratectl"));
     quoratectl.args(arguments.iter().map(|argument| argument.replace(usual, &directory)));

@@ -166,7 +166,8 @@ fn a_disk_that_is_full_at_the_first_start_is_not_reported_as_damage() {
 /// Starts a node on a full disk, and returns its error output.
 fn refused_as_full(disk: &SmallDisk) -> String {
     let data = disk.path().join("n1").display().to_string();
-    let (api, bind) = (format!("127.0.0.1:{}", free_port()), format!("127.0.0.1:{}", free_port()));
+    let api = format!("127.0.0.1:{}", free_port());
+    let bind = format!("127.0.0.1:{}", free_port());
     let flags = ["--data-dir", &data, "--bind", &bind, "--api-bind", &api];
     let output = run_to_end(&flags, &[]).expect("quorated exits");
     let message = String::from_utf8_lossy(&output.stderr).into_owned();

@@ -241,7 +241,8 @@ fn an_oversized_body_is_refused_and_keeps_the_connection() {
         assert_eq!(reply.problem(), failed(413, "too_large"), "{method}");
     }
     // The largest key and value are accepted, also with binary content.
-    let (key, value) = ("%2F".repeat(4 << 10), vec![0xFF; 1 << 20]);
+    let key = "%2F".repeat(4 << 10);
+    let value = vec![0xFF; 1 << 20];
     let target = format!("/v1/kv/{key}");
     let reply = wire.call("PUT", &target, raw, &value).expect("an answer");
     assert_eq!(reply.status, 200, "{:?}", reply.json());
@@ -457,7 +458,8 @@ fn an_answer_has_all_changes_up_to_its_revision() {
     std::thread::scope(|scope| {
         let stop = SetOnDrop(&is_over);
         let write = |key: String| {
-            let (mut wire, mut revisions) = (wire(&cluster), Vec::new());
+            let mut wire = wire(&cluster);
+            let mut revisions = Vec::new();
             while !is_over.load(Relaxed) {
                 let put = wire.call("PUT", &format!("/v1/kv/{key}"), "", br#"{"value":"v"}"#);
                 let put = put.expect("an answer").json();
@@ -560,7 +562,8 @@ fn leader_changes_between_two_scrapes_are_counted() {
 fn events(wire: &mut RawHttp, path: &str, enough: impl Fn(&Value) -> bool) -> Vec<String> {
     wire.ask("GET", path, "", b"").expect("sent");
     assert_eq!(wire.receive_head().expect("an answer").status, 200);
-    let (mut ids, begun) = (Vec::new(), now());
+    let mut ids = Vec::new();
+    let begun = now();
     // Keep-alive comments never end, so the loop needs a deadline.
     while now() - begun < PATIENCE {
         let line = wire.line().expect("the stream continues");
@@ -578,7 +581,8 @@ fn events(wire: &mut RawHttp, path: &str, enough: impl Fn(&Value) -> bool) -> Ve
 
 #[test]
 fn requests_need_the_token_that_permits_them() {
-    let (all, read) = ("a token for everything", "a token for reading");
+    let all = "a token for everything";
+    let read = "a token for reading";
     let directory = tempfile::tempdir().expect("a directory");
     let file = directory.path().join("q.toml");
     let text = format!("[api]\ntoken = '{all}'\nread_token = '{read}'\n");
@@ -661,7 +665,8 @@ fn a_watch_at_a_node_that_is_cut_off_ends_so_that_the_client_asks_another_one() 
 #[test]
 fn events_are_streamed_and_can_be_resumed_after_any_event() {
     let (cluster, node) = three_nodes(&[]);
-    let (connect, client) = (|| wire_to(&cluster, node), cluster.client(node));
+    let connect = || wire_to(&cluster, node);
+    let client = cluster.client(node);
     // Transfers leadership to another node and back, so that this node reports a new leadership.
     let begin_to_lead = || {
         for to in [(node + 1) % 3, node] {
@@ -689,7 +694,8 @@ fn events_are_streamed_and_can_be_resumed_after_any_event() {
 #[test]
 fn can_stop_needs_a_remaining_quorum_and_read_only_needs_data() {
     let (mut cluster, leader) = three_nodes(&[]);
-    let (dead, asked) = ((leader + 1) % 3, cluster.client((leader + 2) % 3));
+    let dead = (leader + 1) % 3;
+    let asked = cluster.client((leader + 2) % 3);
     let ids = [leader, dead].map(|node| cluster.id(node).to_owned());
     let wait = |node: &str, wanted: &dyn Fn(&Value) -> bool| {
         let response = wait_until(PATIENCE, || {

@@ -48,7 +48,8 @@ fn start(arguments: &[&str], log: &Path) -> Daemon {
 #[test]
 fn a_locked_command_outlives_its_node_and_is_stopped_with_its_lock_held() {
     let (mut cluster, leader) = three_nodes(&[]);
-    let (asked, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    let asked = (leader + 1) % 3;
+    let other = (leader + 2) % 3;
     let directory = tempfile::tempdir().expect("a directory");
     let file = |name: &str| directory.path().join(name).display().to_string();
     // The command ends only after a signal and the file `end`.
@@ -239,7 +240,8 @@ fn a_command_that_lost_its_lock_has_failed_even_if_nobody_reads_messages() {
     let (mut cluster, api) = one_node();
     let directory = tempfile::tempdir().expect("a directory");
     let file = |name: &str| directory.path().join(name);
-    let (told, runs) = (file("told"), file("runs"));
+    let told = file("told");
+    let runs = file("runs");
     let script = format!(
         "exec 2>/dev/null; trap 'touch {}; exit 0' TERM; touch {}; while true; do sleep 0.1; done",
         told.display(),

@@ -238,7 +238,8 @@ fn two_nodes_are_restarted_one_after_the_other_under_load() {
         let clients = [0, 1].map(|node| cluster.client(node).within(Duration::from_secs(2)));
         let load = Load::start(&clients, 4, 7);
         for _ in 0..2 {
-            let (stops, stays) = (voter, 1 - voter);
+            let stops = voter;
+            let stays = 1 - voter;
             wait_for(&cluster, stops, &[(&ids[stops], "voter"), (&ids[stays], standby)]);
             terminate(&mut cluster, stops);
             let stopped = now();
@@ -269,7 +270,8 @@ const VOTERS: [(&str, &str); 3] = [("n1", "voter"), ("n2", "voter"), ("n3", "vot
 /// Waits until `node` is a voter again, with another disk than `before`.
 #[track_caller]
 fn wait_votes_with_new_disk(cluster: &Cluster, leader: usize, node: usize, before: &str) {
-    let (client, id) = (cluster.client(leader), cluster.id(node));
+    let client = cluster.client(leader);
+    let id = cluster.id(node);
     cluster.until(|| disk(&client, id).filter(|disk| disk != before));
     wait_for(cluster, leader, &VOTERS);
     wait_for(cluster, node, &VOTERS);
@@ -284,7 +286,8 @@ fn a_node_that_lost_its_disk_rejoins_and_votes_with_the_new_disk() {
     let client = cluster.client(leader);
     client.put_with_retry("k", "kept");
     wait_for(&cluster, leader, &VOTERS);
-    let (wiped, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    let wiped = (leader + 1) % 3;
+    let other = (leader + 2) % 3;
     let id = cluster.id(wiped).to_owned();
     let before = disk(&client, &id).expect("the configuration names the disks");
     cluster.kill(wiped);
@@ -338,7 +341,8 @@ fn a_node_restored_from_an_old_copy_returns_as_a_learner_and_votes_later() {
     let (mut cluster, leader) = three_nodes(&["--stabilisation", "300ms"]);
     let client = cluster.client(leader);
     wait_for(&cluster, leader, &VOTERS);
-    let (back, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    let back = (leader + 1) % 3;
+    let other = (leader + 2) % 3;
     let id = cluster.id(back).to_owned();
     let before = disk(&client, &id).expect("the configuration names the disks");
     put(&cluster, &client, "k1");
@@ -368,7 +372,8 @@ fn a_node_with_a_damaged_journal_sets_it_aside_and_copies_the_data_again() {
     let (mut cluster, leader) = three_nodes(&["--stabilisation", "300ms"]);
     let client = cluster.client(leader);
     wait_for(&cluster, leader, &VOTERS);
-    let (damaged, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    let damaged = (leader + 1) % 3;
+    let other = (leader + 2) % 3;
     let id = cluster.id(damaged).to_owned();
     let before = disk(&client, &id).expect("the configuration names the disks");
     for n in 0..20 {

@@ -58,7 +58,8 @@ fn write_all(client: &Client) {
 fn five_masters_are_equal_soon_after_a_partition() {
     let cluster = five_masters();
     cluster.network().split(&[&["n1", "n2", "n3"], &["n4", "n5"]]);
-    let (east, west) = (cluster.client(0), cluster.client(4));
+    let east = cluster.client(0);
+    let west = cluster.client(4);
     // The smaller side notices that it has no majority.
     cluster.until(|| {
         let (status, answer) = add(&west.clone().within(Duration::from_millis(200)), "quorum")?;
@@ -88,7 +89,8 @@ fn five_masters_are_equal_soon_after_a_partition() {
 #[test]
 fn registers_and_sets_are_written_and_read_by_http() {
     let cluster = five_masters();
-    let (first, last) = (cluster.client(0), cluster.client(4));
+    let first = cluster.client(0);
+    let last = cluster.client(4);
     let post = |path: &str, body: Value| {
         first.call_with_retry("POST", &format!("/v1/merged/{path}"), Some(&body))
     };
@@ -112,7 +114,8 @@ fn registers_and_sets_are_written_and_read_by_http() {
 #[test]
 fn a_removed_node_refuses_writes_and_says_why() {
     let cluster = five_masters();
-    let (member, removed) = (cluster.client(0), cluster.client(4));
+    let member = cluster.client(0);
+    let removed = cluster.client(4);
     member.retry_until_done("DELETE", "/v1/members/n5");
     cluster.until(|| {
         let (status, answer) = add(&removed, "eventual")?;

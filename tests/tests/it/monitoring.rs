@@ -32,7 +32,8 @@ fn queries_name_only_metrics_and_labels_that_nodes_export() {
     runtime.spawn(client.job("j").cron("0 0 0 1 1 * 2999", "UTC").run(|_| async { Ok(()) }));
 
     let queries: Vec<Query> = alerts().into_iter().chain(panels()).chain(variables()).collect();
-    let (mut exported, mut problems) = (Exported::default(), Vec::new());
+    let mut exported = Exported::default();
+    let mut problems = Vec::new();
     wait_until(PATIENCE, || {
         exported.scrape(&cluster);
         problems = queries.iter().flat_map(|query| query.problems(&exported)).collect();
@@ -144,7 +145,8 @@ pub(crate) struct Query {
 impl Query {
     fn new(expr: &Value, mut labels: Vec<String>) -> Self {
         let expr = expr.as_str().expect("a query");
-        let (mut selectors, mut rest) = (Vec::new(), expr);
+        let mut selectors = Vec::new();
+        let mut rest = expr;
         while let Some(at) = rest.find(|it: char| it.is_alphanumeric() || it == '[') {
             let (word, after) = split_word(&rest[at..]);
             rest = after.trim_start();
@@ -165,7 +167,8 @@ impl Query {
     }
 
     fn problems(&self, exported: &Exported) -> Vec<String> {
-        let (mut missing, mut known) = (Vec::new(), BTreeSet::new());
+        let mut missing = Vec::new();
+        let mut known = BTreeSet::new();
         for (metric, filter) in &self.selectors {
             let Some(labels) = exported.0.get(metric) else {
                 missing.push(format!("the metric {metric}"));

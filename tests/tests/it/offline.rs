@@ -125,7 +125,8 @@ fn a_recovered_node_and_its_old_cluster_refuse_each_other() {
 fn accepted(cluster: &Cluster, node: usize, proposal: &BootstrapProposal) {
     let id = NodeId::new(cluster.id(node)).expect("a valid node id");
     let disk = proposal.configuration.disk(&id).expect("it is named");
-    let (boot, lease) = (BootEpoch(1), LeaseTiming::NONE);
+    let boot = BootEpoch(1);
+    let lease = LeaseTiming::NONE;
     let identity = Identity { node: id.clone(), cluster: ClusterId::NONE, boot, disk, lease };
     let proposer = NodeId::new("n3").expect("a valid node id");
     let ballot = BootstrapBallot { round: 1, priority: 100, proposer: Some(proposer) };
@@ -169,7 +170,8 @@ fn a_bootstrap_that_waits_for_a_lost_node_can_be_aborted_and_repeated() {
         cluster.kill(node);
     }
     for node in there {
-        let (directory, name) = (directory(&cluster, node), cluster.id(node).to_owned());
+        let directory = directory(&cluster, node);
+        let name = cluster.id(node).to_owned();
         let (code, message) =
             ctl(&["bootstrap", "abort", "--data-dir", &directory, "--confirm", &name]);
         assert_eq!(code, 0, "{message}");

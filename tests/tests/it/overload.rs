@@ -225,7 +225,8 @@ fn open_requests_are_answered_before_the_node_stops() {
     let last = std::thread::scope(|scope| {
         let writers: Vec<_> = (0..16)
             .map(|writer| {
-                let (client, done) = (cluster.client(0), &done);
+                let client = cluster.client(0);
+                let done = &done;
                 scope.spawn(move || {
                     loop {
                         match client.put(&format!("{writer}"), "v") {

@@ -71,7 +71,8 @@ fn a_node_names_the_parent_that_it_may_not_enter() {
     if chown(&parent, Some(NOBODY), None).is_err() {
         return skip("a_node_names_the_parent_that_it_may_not_enter", "needs root");
     }
-    let (bind, api) = (format!("127.0.0.1:{}", free_port()), format!("127.0.0.1:{}", free_port()));
+    let bind = format!("127.0.0.1:{}", free_port());
+    let api = format!("127.0.0.1:{}", free_port());
     // Without the right of root to use the files of others.
     let mut node = Command::new("setpriv");
     node.args(["--bounding-set=-all", "--inh-caps=-all"]).arg(binary()).arg("--data-dir").arg(data);

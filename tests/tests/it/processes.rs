@@ -259,7 +259,8 @@ fn a_used_port_and_a_locked_or_foreign_data_directory_are_refused() {
     let taken = holder.local_addr().expect("the socket is bound").to_string();
     let directory = tempfile::tempdir().expect("a directory");
     let data = directory.path().join("data").display().to_string();
-    let (api, bind) = (format!("127.0.0.1:{}", free_port()), format!("127.0.0.1:{}", free_port()));
+    let api = format!("127.0.0.1:{}", free_port());
+    let bind = format!("127.0.0.1:{}", free_port());
     assert_refused(&["--data-dir", &data, "--bind", &taken, "--api-bind", &api], &[], 69, "in use");
 
     let mut cluster = prepared(ClusterOptions::of(1));
@@ -431,7 +432,8 @@ fn the_http_api_answers_as_documented() {
             (&3.into(), Some("strong")),
             "{written}"
         );
-        let (term, index) = (&written["log_id"]["term"], &written["log_id"]["index"]);
+        let term = &written["log_id"]["term"];
+        let index = &written["log_id"]["index"];
         let (_, response) = get(&format!("/v1/writes/{term}-{index}?level=strong&wait_ms=500"));
         assert_eq!(
             (response["state"].as_str(), &response["missing"][0]),

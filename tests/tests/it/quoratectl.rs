@@ -307,7 +307,8 @@ fn of_many_members_status_lists_those_with_problems() {
     let operator = Operator { api: listener.local_addr().expect("an address").to_string() };
     std::thread::spawn(move || {
         for (answer, connection) in answers.into_iter().zip(listener.incoming()) {
-            let (mut connection, body) = (connection.expect("a connection"), answer.to_string());
+            let mut connection = connection.expect("a connection");
+            let body = answer.to_string();
             let head = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", body.len());
             // The request fits into one packet.
             assert!(connection.read(&mut [0; 4096]).is_ok_and(|bytes| bytes > 0));
@@ -390,7 +391,8 @@ fn keys_are_read_and_written_and_a_locked_command_runs_once() {
     assert_eq!(operator.ask(&["kv", "get", "a/b c"]), ("ü\n".to_owned(), Some(0)));
     assert_eq!(operator.ask(&["kv", "list", "a/"]), ("a/b c\tü\n".to_owned(), Some(0)));
     assert_eq!(operator.ask(&["kv", "put", "a/b c"]).1, Some(64));
-    let (program, api) = (binary().with_file_name("quoratectl"), &operator.api);
+    let program = binary().with_file_name("quoratectl");
+    let api = &operator.api;
     let piped = format!("seq 50000 | {} --api {api} kv put 'a/b c' --stdin", program.display());
     assert!(Command::new("sh").args(["-c", &piped]).status().expect("sh runs").success());
     assert!(operator.ask(&["kv", "get", "a/b c"]).0.ends_with("\n49999\n50000\n\n"));
@@ -413,8 +415,9 @@ fn quoratectl_takes_its_variables_as_platforms_provide_them() {
     proxy.set_nonblocking(true).expect("a listener");
     let proxy_url = format!("http://{}", proxy.local_addr().expect("an address"));
     let api = cluster.api_address(0);
-    let (line, quoted, marked) =
-        (format!("{api}\n"), format!("'{api}'"), format!("\u{feff}{api}\r\n"));
+    let line = format!("{api}\n");
+    let quoted = format!("'{api}'");
+    let marked = format!("\u{feff}{api}\r\n");
     let ask = |variable: &str, text: &str| {
         let mut quoratectl = Command::new(binary().with_file_name("quoratectl"));
         quoratectl.args(["members"]).env("QUORATE_API", api).env(variable, text);

@@ -130,7 +130,8 @@ fn nodes_without_a_valid_certificate_are_refused_and_both_sides_say_why() {
 fn operators_reach_an_api_with_tls() {
     let directory = tempfile::tempdir().expect("a directory");
     let files = Authority::create().issue(directory.path());
-    let (cert, key) = (files.cert.display(), files.key.display());
+    let cert = files.cert.display();
+    let key = files.key.display();
     let file = directory.path().join("api.toml");
     fs::write(&file, format!("[api]\ntls_cert = '{cert}'\ntls_key = '{key}'\n")).expect("a file");
     let flags = vec!["--config".to_owned(), file.display().to_string()];

@@ -56,7 +56,8 @@ fn a_node_names_the_path_that_it_cannot_use_and_starts_later() {
     let name = "a_node_names_the_path_that_it_cannot_use_and_starts_later";
     for trouble in Trouble::ALL {
         let directory = tempfile::tempdir().expect("a directory");
-        let (mut base, mut disk) = (directory.path().join("disk"), None);
+        let mut base = directory.path().join("disk");
+        let mut disk = None;
         if matches!(trouble, Trouble::ReadOnly | Trouble::Full) {
             match SmallDisk::mount(100_000) {
                 Ok(small) => (base, disk) = (small.path().clone(), Some(small)),

@@ -52,7 +52,8 @@ impl Place {
     /// `None` if the system permits no small disk.
     fn new(end: End) -> Option<Self> {
         let directory = tempfile::tempdir().expect("a directory");
-        let (mut path, mut disk) = (directory.path().join("place"), None);
+        let mut path = directory.path().join("place");
+        let mut disk = None;
         match end {
             End::Killed(_) => fs::create_dir(&path).expect("a directory"),
             End::NoFolder => {}
@@ -148,7 +149,8 @@ fn a_backup_to_standard_output_is_whole_or_fails() {
 
 /// Starts a node on `data`, which must refuse it.
 fn refused(data: &str) -> Ended {
-    let (bind, api) = (format!("127.0.0.1:{}", free_port()), format!("127.0.0.1:{}", free_port()));
+    let bind = format!("127.0.0.1:{}", free_port());
+    let api = format!("127.0.0.1:{}", free_port());
     let flags = ["--data-dir", data, "--bind", &bind, "--api-bind", &api, "--enable", "state"];
     let output = run_to_end(&flags, &[]).expect("it exits");
     (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())

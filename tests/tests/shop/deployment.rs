@@ -30,7 +30,8 @@ pub(crate) fn the_shop_survives_a_rollout_with_kubernetes_discovery() {
     );
 
     let service = Mutex::new(pods.iter().map(|pod| pod.client.clone()).collect::<Vec<_>>());
-    let (endpoints, is_over) = (|| service.lock().expect("no panic"), AtomicBool::new(false));
+    let endpoints = || service.lock().expect("no panic");
+    let is_over = AtomicBool::new(false);
     let statuses = thread::scope(|scope| {
         let buyer = scope.spawn(|| {
             let buy = |n: usize| {
@@ -80,7 +81,8 @@ fn manifests_pass_a_server_side_dry_run(server: &Server) {
                     .find_map(|line| line.strip_prefix(name))
                     .expect("a Kubernetes object")
             };
-            let (version, kind) = (field("apiVersion: "), field("kind: ").to_lowercase());
+            let version = field("apiVersion: ");
+            let kind = field("kind: ").to_lowercase();
             let group = if version == "v1" { "api" } else { "apis" };
             let path = format!(
                 "/{group}/{version}/namespaces/default/{kind}s?dryRun=All&fieldValidation=Strict"

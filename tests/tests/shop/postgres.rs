@@ -40,10 +40,8 @@ pub(super) fn the_shop_oversells_nothing_while_processes_and_the_database_fail()
     let Some(mut database) = postgres() else { return };
     start_postgres(&mut database);
     let addresses = [(); 3].map(|()| format!("127.0.0.1:{}", free_port()));
-    let (url, logs) = (
-        format!("DATABASE_URL=postgresql://postgres@127.0.0.1:{}/postgres", database.port),
-        tempfile::tempdir().expect("a directory"),
-    );
+    let url = format!("DATABASE_URL=postgresql://postgres@127.0.0.1:{}/postgres", database.port);
+    let logs = tempfile::tempdir().expect("a directory");
     let client = |index: usize| {
         Client::new(&addresses[index])
             .within(Duration::from_secs(2))
@@ -80,11 +78,13 @@ pub(super) fn the_shop_oversells_nothing_while_processes_and_the_database_fail()
         Some(200)
     );
 
-    let (history, sold, is_over) =
-        (Mutex::new(History::new()), AtomicU32::new(0), AtomicBool::new(false));
+    let history = Mutex::new(History::new());
+    let sold = AtomicU32::new(0);
+    let is_over = AtomicBool::new(false);
     // Returns whether the product is sold out.
     let buy = |buyer: usize| {
-        let (client, record) = (client(buyer % 3), || history.lock().expect("no panic"));
+        let client = client(buyer % 3);
+        let record = || history.lock().expect("no panic");
         if wait_until(Duration::from_secs(1), || client.probe("/products").then_some(())).is_none()
         {
             return false;

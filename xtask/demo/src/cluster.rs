@@ -86,7 +86,8 @@ impl Cluster {
     pub(crate) async fn ready(&self, client: &Client) -> Result<(), String> {
         for Member { id, process, .. } in &self.nodes {
             let Some(process) = process else { continue };
-            let (key, process) = (node::ready(id), process.id().to_string());
+            let key = node::ready(id);
+            let process = process.id().to_string();
             until(id, async || read(client, &key).await.filter(|ready| *ready == process)).await?;
         }
         Ok(())

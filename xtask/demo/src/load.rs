@@ -104,7 +104,8 @@ impl Load {
 
 /// The keys below [`ONCE`] that exist.
 async fn written_once(reader: &Client) -> Result<BTreeSet<String>, ReadError> {
-    let (mut found, mut last) = (BTreeSet::new(), None);
+    let mut found = BTreeSet::new();
+    let mut last = None;
     loop {
         let page = reader.range(ONCE, last, 1_000).await?;
         last = page.items.last().map(|(key, _)| key.clone());
@@ -123,7 +124,8 @@ impl Shared {
     /// One operation. Each number chooses the key and the kind, so that all kinds meet on all keys.
     async fn step(&self, client: u64, connection: &Client) {
         let number = self.values.fetch_add(1, Ordering::Relaxed);
-        let (key, value) = (format!("k{}", number % KEYS), format!("v{number}"));
+        let key = format!("k{}", number % KEYS);
+        let value = format!("v{number}");
         // Some swaps succeed, because they expect a recent value.
         let expected = Some(format!("v{}", number.saturating_sub(KEYS)));
         let access = match number / KEYS % 10 {

@@ -93,8 +93,11 @@ async fn start(config: quorate::ConfigBuilder, _: &str) -> Result<Node, Box<dyn 
 
 /// Writes when this node becomes ready, and when it begins to lead.
 async fn report(node: &Node, id: &str) {
-    let (state, begun) = (node.state(), Instant::now());
-    let (mut is_ready, mut leads, mut is_late) = (false, false, false);
+    let state = node.state();
+    let begun = Instant::now();
+    let mut is_ready = false;
+    let mut leads = false;
+    let mut is_late = false;
     loop {
         if !is_ready && node.is_ready() {
             is_ready = state.set(ready(id), std::process::id().to_string()).await.is_ok();

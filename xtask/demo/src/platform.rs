@@ -41,7 +41,8 @@ mod windows {
     }
 
     pub(crate) fn stop_when_asked(node: &quorate::Node) {
-        let (node, runtime) = (node.clone(), tokio::runtime::Handle::current());
+        let node = node.clone();
+        let runtime = tokio::runtime::Handle::current();
         std::thread::spawn(move || {
             // The input ends without a line when the demo exits and keeps its nodes.
             if let Some(Ok(_)) = io::stdin().lines().next() {

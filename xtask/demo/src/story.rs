@@ -59,7 +59,8 @@ pub(crate) async fn show(cluster: &mut Cluster, report: &Report, kills: u32) -> 
         cluster.kill(old);
         let killed = Instant::now();
         let next = cluster.named(&reader, key, &id).await?;
-        let (next, gap) = (&cluster.nodes[next].id, text(killed.elapsed()));
+        let next = &cluster.nodes[next].id;
+        let gap = text(killed.elapsed());
         report.found(&format!("kill -9 {id}, {role}: {next} takes over after {gap}"));
         cluster.start(old)?;
         cluster.ready(&reader).await?;
@@ -69,7 +70,8 @@ pub(crate) async fn show(cluster: &mut Cluster, report: &Report, kills: u32) -> 
     let asked = Instant::now();
     cluster.stop(old)?;
     let next = cluster.named(&reader, PRIMARY, &id).await?;
-    let (next, gap) = (&cluster.nodes[next].id, text(asked.elapsed()));
+    let next = &cluster.nodes[next].id;
+    let gap = text(asked.elapsed());
     report.found(&format!("planned stop of {id}, the primary: {next} takes over after {gap}"));
     cluster.start(old)?;
     cluster.ready(&reader).await?;
@@ -80,7 +82,8 @@ pub(crate) async fn show(cluster: &mut Cluster, report: &Report, kills: u32) -> 
         "{} operations succeeded, {} failed without effect.\nThe outcome of {} is unknown: a node died before it responded",
         counts.ok, counts.failed, counts.unknown
     ));
-    let (there, all) = (checked.once - checked.missing, checked.once);
+    let there = checked.once - checked.missing;
+    let all = checked.once;
     report
         .check(there == all, &format!("{there} of {all} keys that were written once are present"));
     match checked.verdict {

@@ -109,7 +109,8 @@ impl RaftLogStorage<Types> for LogStore {
 
     async fn get_log_state(&mut self) -> io::Result<LogState<Types>> {
         let log = self.0.lock();
-        let (purged, last) = (log.log_state().purged(), log.log_state().last());
+        let purged = log.log_state().purged();
+        let last = log.log_state().last();
         let [last_purged_log_id, last_log_id] = [purged, last].map(|id| id.copied().map(log_id));
         Ok(LogState { last_purged_log_id, last_log_id })
     }

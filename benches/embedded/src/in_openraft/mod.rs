@@ -55,7 +55,8 @@ impl Openraft {
         // Without snapshots the log keeps all entries, and a restarted node applies them again.
         let config = Config { snapshot_policy: SnapshotPolicy::Never, ..Config::default() };
         let config = Arc::new(config.validate()?);
-        let (log, pairs) = (LogStore::open(directory)?, Pairs::default());
+        let log = LogStore::open(directory)?;
+        let pairs = Pairs::default();
         let raft = Raft::new(number as u64, config, Transport, log, pairs.clone()).await?;
         transport::listen(ports[number], raft.clone()).await?;
         if number == 0 && !raft.is_initialized().await? {

@@ -23,7 +23,8 @@ pub(crate) fn run(setting: &Setting) -> Tally {
         .build();
     sim.set_message_latency_curve(f64::from(LATENCY_RANGE) * std::f64::consts::LN_2);
     for me in 0..NODES {
-        let (setting, counters) = (*setting, Arc::clone(&counters));
+        let setting = *setting;
+        let counters = Arc::clone(&counters);
         sim.host(name(me), move || {
             let node = Node::new(Arc::clone(&counters));
             async move { Ok(host(me, node, setting).await?) }

@@ -72,8 +72,8 @@ impl Tally {
 
     /// The share of lost messages.
     pub(crate) fn loss(&self) -> f64 {
-        let (sent, heard) =
-            (self.pings + self.pings_received, self.pings_received + self.pongs_received);
+        let sent = self.pings + self.pings_received;
+        let heard = self.pings_received + self.pongs_received;
         1.0 - heard as f64 / sent as f64
     }
 }
@@ -182,7 +182,8 @@ impl Message {
 pub(crate) fn without_simulator(setting: &Setting) -> Tally {
     let counters = Arc::new(Counters::default());
     let mut node = Node::new(Arc::clone(&counters));
-    let (mut there, mut back) = (Vec::new(), Vec::new());
+    let mut there = Vec::new();
+    let mut back = Vec::new();
     for _ in 0..setting.times * u32::from(NODES) {
         node.wake();
         for _ in 1..NODES {

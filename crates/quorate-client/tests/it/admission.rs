@@ -68,7 +68,8 @@ async fn a4_a_node_without_a_cluster_refuses_clients() {
 async fn a_wrong_cluster_name_is_reported_at_once() {
     let (node, _data_dir) = node(|config| config.cluster_name("theirs")).await;
     let refused = Client::connect([node.address().to_string()]).await.expect_err("another name");
-    let (ours, theirs) = ("theirs".to_owned(), "quorate".to_owned());
+    let ours = "theirs".to_owned();
+    let theirs = "quorate".to_owned();
     let foreign = ClientRefusal::ForeignName { ours, theirs };
     assert_eq!(refused.why, DialError::Refused(foreign));
     node.shutdown().await;

@@ -34,7 +34,8 @@ async fn until(is_met: impl Fn() -> bool) {
 #[tokio::test]
 async fn a_client_is_a_lock_service() {
     let (node, _data_dir) = node(|config| config).await;
-    let (one, other) = (client(&node).await, client(&node).await);
+    let one = client(&node).await;
+    let other = client(&node).await;
     assert_eq!(quorate_lock::check_lock_service_pair(&one, &other, "suite").await, Ok(()));
 }
 
@@ -46,7 +47,8 @@ async fn a_waiting_client_gets_the_lock_when_its_holder_releases_it() {
     let refused = client.clone().within(Duration::ZERO).lock("x", TTL).await;
     assert!(matches!(refused, Err(LockError::Held { .. })), "{refused:?}");
     assert_eq!(client.acquire_lock("x", TTL, Duration::ZERO).await, Ok(None));
-    let (waiting, first) = (client.clone(), lock.token());
+    let waiting = client.clone();
+    let first = lock.token();
     let waiting = tokio::spawn(async move { waiting.lock("x", TTL).await });
     // The waiter has its place in the queue.
     until(|| node.lock_stats().waiters > 0).await;
@@ -63,7 +65,8 @@ async fn a_waiting_client_gets_the_lock_when_its_holder_releases_it() {
 #[test]
 fn the_turn_of_a_client_that_died_is_not_extended() {
     let runtime = || tokio::runtime::Runtime::new().expect("a runtime");
-    let (main, dying) = (runtime(), runtime());
+    let main = runtime();
+    let dying = runtime();
     let (node, _data_dir) = main.block_on(node(|config| config));
     let client = main.block_on(client(&node));
     let held = main.block_on(client.lock("x", TTL)).expect("it is free");
@@ -185,7 +188,8 @@ async fn respond(connection: &mut RawConnection, found: Found) {
 #[test]
 fn a_client_that_leaves_a_node_ends_its_wait_there_and_continues_under_a_new_number() {
     without_stalls(async {
-        let (node, ticket) = (Node::listen().await, FencingToken(5));
+        let node = Node::listen().await;
+        let ticket = FencingToken(5);
         let (client, mut partitioned) = connected_pair(&node).await;
         let locking = tokio::spawn(async move { client.lock("x", TTL * 10).await });
         let first = reply(&mut partitioned, LockReply::Acquired { ticket, holds: false }).await;
@@ -211,7 +215,8 @@ fn a_client_that_leaves_a_node_ends_its_wait_there_and_continues_under_a_new_num
 #[test]
 fn a_client_that_moves_to_an_earlier_release_asks_how_long_its_lock_lasts() {
     without_stalls(async {
-        let (node, ticket) = (Node::listen().await, FencingToken(3));
+        let node = Node::listen().await;
+        let ticket = FencingToken(3);
         let (client, mut lost) = connected_pair(&node).await;
         let locking =
             tokio::spawn(async move { client.owner("job-7").lock("x", WAIT_MAX * 60).await });
@@ -222,7 +227,8 @@ fn a_client_that_moves_to_an_earlier_release_asks_how_long_its_lock_lasts() {
         assert!(matches!(acquire, LockOp::Acquire { .. }), "{acquire:?}");
         respond(&mut older, Found::Ticket(TicketState::Holds)).await;
         reply(&mut older, LockReply::Extended { extended: true }).await;
-        let (name, owner) = ("x".into(), "job-7".into());
+        let name = "x".into();
+        let owner = "job-7".into();
         let lock = LockInfo { name, owner, ticket, expires_in_ms: 60_000, waiters: 0 };
         respond(&mut older, Found::Locks { locks: vec![lock], more: false }).await;
         reply(&mut older, LockReply::Extended { extended: true }).await;
@@ -237,7 +243,8 @@ async fn a_node_waits_for_a_lock_on_behalf_of_clients_of_version_3() {
     let (node, _data_dir) = node(|config| config).await;
     let holder = client(&node).await.lock("x", TTL).await.expect("it is free");
     let wait = async |owner: &str, call: u64, ahead: usize| {
-        let (name, owner) = ("x".to_owned(), owner.to_owned());
+        let name = "x".to_owned();
+        let owner = owner.to_owned();
         let lock = WaitCall::LockCall { name, owner, call, ttl_ms: 600_000, wait_ms: 60_000 };
         let mut connection = connect_raw(node.address()).await;
         let call = ClientCall::Wait(lock);
@@ -246,7 +253,8 @@ async fn a_node_waits_for_a_lock_on_behalf_of_clients_of_version_3() {
         connection
     };
     // The first one gets its turn after its connection has closed.
-    let (lost, mut second) = (wait("lost", 0, 0).await, wait("second", 256, 1).await);
+    let lost = wait("lost", 0, 0).await;
+    let mut second = wait("second", 256, 1).await;
     drop(lost);
     until(|| node.transport_stats().clients <= 2).await;
     node.state().set("k", "v").await.expect("the node has ended the wait by now");

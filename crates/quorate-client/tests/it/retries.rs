@@ -168,7 +168,8 @@ fn answers_may_arrive_in_any_order() {
             let client = client.clone();
             tokio::spawn(async move { client.range(key, None, 1).await })
         };
-        let (a, b) = (get("a"), get("b"));
+        let a = get("a");
+        let b = get("b");
         let mut calls = [
             connection.next_call().await.expect("a read"),
             connection.next_call().await.expect("a read"),

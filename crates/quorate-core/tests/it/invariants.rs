@@ -95,7 +95,9 @@ proptest! {
             if term == 1 {
                 counted.insert(id(voter), tip <= log.tip);
             }
-            let (voter, term, candidate) = (id(voter), Term(term), id(0));
+            let voter = id(voter);
+            let term = Term(term);
+            let candidate = id(0);
             votes_counted.grant(VoteCertificate { voter, term, candidate, tip });
         }
         let enough = log.configuration.has_quorum(|id| counted.get(id) == Some(&true))
@@ -117,8 +119,11 @@ proptest! {
 
     #[test]
     fn q5_effects_pass_in_order_once_their_record_is_durable(script in prop::collection::vec(0..3_u8, 0..40)) {
-        let (mut barrier, mut issued, mut durable) = (PersistBarrier::new(Token(0)), 0, 0);
-        let (mut pushed, mut passed) = (0, Vec::new());
+        let mut barrier = PersistBarrier::new(Token(0));
+        let mut issued = 0;
+        let mut durable = 0;
+        let mut pushed = 0;
+        let mut passed = Vec::new();
         let mut tokens = Vec::new();
         for step in script {
             match step {

@@ -20,7 +20,9 @@ pub async fn try_lock(
     ttl: Duration,
 ) -> Result<Option<FencingToken>, Unanswered> {
     loop {
-        let (name, owner, ttl_ms) = (bytes(name), bytes(owner), millis(ttl));
+        let name = bytes(name);
+        let owner = bytes(owner);
+        let ttl_ms = millis(ttl);
         let op = LockOp::Acquire { name: name.clone(), owner, ttl_ms, wait_ms: 0 };
         let ticket = match run(state, op).await? {
             LockReply::Acquired { ticket, holds: true } => return Ok(Some(ticket)),

@@ -45,7 +45,8 @@ impl Changes {
                 tokio::time::sleep(RETRY).await;
             }
             let item = source.next_change().await?;
-            let (has_failed, seen) = (item.is_err(), source.position());
+            let has_failed = item.is_err();
+            let seen = source.position();
             Some(((item, seen), (source, has_failed)))
         });
         Self { items: items.fuse().boxed(), seen: since }

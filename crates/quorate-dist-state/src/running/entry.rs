@@ -67,7 +67,8 @@ impl<L: Link> Session<L> {
         key: impl IntoKey<M> + Send,
         value: impl Into<Bytes> + Send,
     ) -> Result<Entry, L::WriteError> {
-        let (sent, key) = (BootClock.now(), key.into_key());
+        let sent = BootClock.now();
+        let key = key.into_key();
         let op = Op::Keep { session: self.id, key: key.clone(), value: value.into() };
         let reply = self.state.run(op).await?;
         let Reply::Set { .. } = reply else { return Err(unexpected(&reply)) };

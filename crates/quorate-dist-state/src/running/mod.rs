@@ -300,7 +300,8 @@ impl<L: Link> State<L> {
         &self,
         prefix: Bytes,
     ) -> Result<(Listing, Vec<(Option<Bytes>, Revision)>), L::ReadError> {
-        let (mut pages, mut all) = (Vec::new(), Vec::new());
+        let mut pages = Vec::new();
+        let mut all = Vec::new();
         loop {
             let after = all.last().map(|(key, _): &(Bytes, Item)| key.clone());
             let query =

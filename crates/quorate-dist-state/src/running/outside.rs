@@ -165,8 +165,8 @@ impl OutsideStore {
         name: &str,
         outside: FencingToken,
     ) -> Result<Option<FencingToken>, Unanswered> {
-        let (me, renew_at) =
-            (format!("{:x}/{outside}", self.instance), BootClock.now() + PROXY_TTL / 3);
+        let me = format!("{:x}/{outside}", self.instance);
+        let renew_at = BootClock.now() + PROXY_TTL / 3;
         let holds = async || {
             let holder = self.store.holder(name).await?;
             Ok::<_, Unanswered>(holder.is_some_and(|(_, ticket)| ticket == outside))

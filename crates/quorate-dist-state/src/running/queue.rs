@@ -113,7 +113,8 @@ pub async fn take_lock_for<L: LockQueue>(
 ///
 /// Safe.
 pub async fn poll_turn(link: &impl Link, place: &QueuePlace, wait: Duration) -> Turn {
-    let (end, mut seen) = (BootClock.now() + wait, 0);
+    let end = BootClock.now() + wait;
+    let mut seen = 0;
     loop {
         let query = Query::Ticket { name: place.name.clone().into(), ticket: place.ticket };
         let left = end.since(BootClock.now()).max(READ_WITHIN);

@@ -23,7 +23,8 @@ impl<L: Link> State<L> {
 
     /// Borrows a session for this one write.
     pub(super) async fn write_in_session(&self, op: Op, span: &Span) -> Result<Ran, L::WriteError> {
-        let (sent, pools) = (BootClock.now(), self.link.pools());
+        let sent = BootClock.now();
+        let pools = self.link.pools();
         let deadline = sent + self.wait;
         let mut session = match pools.and_then(|pools| pools.take_session(sent)) {
             Some(session) => session,
@@ -72,7 +73,9 @@ impl<L: Link> State<L> {
         deadline: Instant,
         span: &Span,
     ) -> Result<Ran, L::WriteError> {
-        let (mut unknown, mut pause, mut attempts) = (None, PAUSE_MIN, 0_u32);
+        let mut unknown = None;
+        let mut pause = PAUSE_MIN;
+        let mut attempts = 0_u32;
         loop {
             attempts += 1;
             span.record("attempts", attempts);

@@ -161,7 +161,8 @@ impl<L: Link> Runner<L> {
     ///
     /// Dropping the future aborts the tasks, and leaves the node running. A shutdown that has begun is not undone.
     pub async fn run_until_signal(self) -> Result<(), RunnerError> {
-        let (link, first) = (self.link.clone(), self.link.stop_signal()?);
+        let link = self.link.clone();
+        let first = self.link.stop_signal()?;
         let (sender, requested) = oneshot::channel::<()>();
         let signals = async {
             first.await;

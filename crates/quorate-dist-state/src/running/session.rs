@@ -25,7 +25,8 @@ pub struct Session<L> {
 
 impl<L: Link> Session<L> {
     pub(super) fn new(state: State<L>, id: SessionId, ttl: Duration) -> Self {
-        let (numbers, renewal) = (SequenceNumbers::default(), OnceLock::new());
+        let numbers = SequenceNumbers::default();
+        let renewal = OnceLock::new();
         Self {
             state,
             id,

@@ -118,7 +118,8 @@ impl<L: LockQueue> Waiter<L> {
         if taken.call == 0 || caller.is_closed() {
             return Ok(taken);
         }
-        (self.call, self.unextended) = (0, None);
+        self.call = 0;
+        self.unextended = None;
         self.wait(Instant::ZERO, caller).await
     }
 
@@ -174,7 +175,8 @@ impl<L: LockQueue> Waiter<L> {
                 LockError::Failed(Failure::OlderRelease)
                     if self.call != 0 && self.places.is_empty() && left > GRACE =>
                 {
-                    (self.call, self.in_doubt) = (0, false);
+                    self.call = 0;
+                    self.in_doubt = false;
                     continue;
                 }
                 LockError::Failed(Failure::Stopping | Failure::Rejected(_)) => false,
@@ -190,8 +192,10 @@ impl<L: LockQueue> Waiter<L> {
     }
 
     fn acquire(&self, wait: Duration) -> LockOp {
-        let (name, owner) = (self.name.clone().into(), self.owner.clone());
-        let (ttl_ms, wait_ms) = (millis(self.ttl), millis(wait));
+        let name = self.name.clone().into();
+        let owner = self.owner.clone();
+        let ttl_ms = millis(self.ttl);
+        let wait_ms = millis(wait);
         match self.call {
             0 => LockOp::Acquire { name, owner, ttl_ms, wait_ms },
             call => LockOp::AcquireCall { name, owner, call, ttl_ms, wait_ms },

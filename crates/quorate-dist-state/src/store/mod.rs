@@ -565,7 +565,8 @@ impl Store {
             Duration::from_millis(ttl_ms) <= available_since(used_at)
                 || mutant!("sessions-end-after-outage")
         };
-        let (mut ending, mut keys) = (Vec::new(), 0);
+        let mut ending = Vec::new();
+        let mut keys = 0;
         for id in self.sessions.due(now).filter(had_time) {
             keys += self.session_keys.of(id).count();
             if ending.len() == EXPIRE_MAX || keys > SESSION_KEYS_MAX {
@@ -659,7 +660,8 @@ impl Store {
         locks: LockImage,
         state_machine: Option<StateMachineRecord>,
     ) -> Result<Self, RestoreError> {
-        let (calls, session_keys) = (CallImage::default(), SessionKeysImage::default());
+        let calls = CallImage::default();
+        let session_keys = SessionKeysImage::default();
         let parts = ImageParts { format: 3, locks, calls, session_keys, state_machine };
         Self::restore_parts(image, parts)
     }
@@ -671,7 +673,8 @@ impl Store {
     /// [`RestoreError`] if one of them is damaged or inconsistent.
     pub fn restore_parts(image: Image, parts: ImageParts) -> Result<Self, RestoreError> {
         image.check()?;
-        let (expected, expected_past) = (image.digest, image.past_digest);
+        let expected = image.digest;
+        let expected_past = image.past_digest;
         let ImageParts { format, locks, calls, session_keys, state_machine } = parts;
         let mut store = Self {
             locks: Locks::restore(locks, calls),

@@ -60,8 +60,9 @@ impl Store {
     #[must_use]
     pub fn from_rows(limits: Limits, revision: Revision, rows: Rows) -> Self {
         let mut store = Self { format: 4, ..Self::new(limits) };
-        let (mut items, mut sessions, mut answers) =
-            (OrdMap::new(), OrdMap::new(), AnswerMap::new());
+        let mut items = OrdMap::new();
+        let mut sessions = OrdMap::new();
+        let mut answers = AnswerMap::new();
         for (key, (item, session)) in rows.keys {
             items.insert(Key::from(&*key), item.into());
             session.into_iter().for_each(|session| store.session_keys.insert(&key, session));

@@ -115,7 +115,8 @@ proptest! {
             for (at, command) in script {
                 reference.apply(at, &command);
                 store.apply(at, command);
-                let (state, digest) = (format!("{reference:?}"), store.digest());
+                let state = format!("{reference:?}");
+                let digest = store.digest();
                 prop_assert_eq!(*digest_of.entry(state.clone()).or_insert(digest), digest);
                 prop_assert_eq!(state_of.entry(digest).or_insert_with(|| state.clone()), &state);
             }
@@ -276,7 +277,8 @@ proptest! {
     fn k8_the_revision_counts_the_changes(script in script()) {
         let mut store = Store::new(limits());
         for (at, command) in script {
-            let (before, revision) = (all(&store), store.revision());
+            let before = all(&store);
+            let revision = store.revision();
             store.apply(at, command);
             let after = all(&store);
             let next = if after == before { revision } else { revision.next() };

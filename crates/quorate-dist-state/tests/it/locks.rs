@@ -42,7 +42,8 @@ impl Locks {
     }
 
     fn acquire(&mut self, owner: &'static str, name: &'static str, wait_ms: u64) -> LockReply {
-        let (name, owner) = (Bytes::from(name), Bytes::from(owner));
+        let name = Bytes::from(name);
+        let owner = Bytes::from(owner);
         self.lock(LockOp::Acquire { name, owner, ttl_ms: 1_000, wait_ms })
     }
 
@@ -112,7 +113,9 @@ fn l4_a_lock_lasts_for_its_time_to_live_after_each_extension() {
 #[test]
 fn l8_waiters_get_the_lock_in_the_order_of_their_arrival() {
     let mut locks = Locks::new();
-    let (a, b, c) = (locks.ticket("a", "x"), locks.ticket("b", "x"), locks.ticket("c", "x"));
+    let a = locks.ticket("a", "x");
+    let b = locks.ticket("b", "x");
+    let c = locks.ticket("c", "x");
     assert_eq!(locks.acquire("b", "x", 5), LockReply::Acquired { ticket: b, holds: false });
     assert!(!locks.extend("x", b), "a waiter holds nothing that it could extend");
     assert!(locks.release("x", a));
@@ -249,7 +252,8 @@ pub(crate) fn a_write_under_a_lock_has_no_effect_after_the_lock_was_lost() {
         Reply::Rejected(Rejection::LockLost) => false,
         other => panic!("neither written nor refused: {other:?}"),
     };
-    let (a, b) = (locks.ticket("a", "x"), locks.ticket("b", "x"));
+    let a = locks.ticket("a", "x");
+    let b = locks.ticket("b", "x");
     assert!(wrote(locks.apply(write(a))) && !wrote(locks.apply(write(b))));
     // No `Expire` comes before the write: its own time counts.
     locks.ms += 1_000;
@@ -351,7 +355,8 @@ impl Reference {
         if let Some((ticket, holder, until)) = queue.first()
             && wait == 0
         {
-            let (owner, ticket) = (Bytes::from(*holder), FencingToken(*ticket));
+            let owner = Bytes::from(*holder);
+            let ticket = FencingToken(*ticket);
             return LockReply::Held { owner, ticket, expires_in_ms: until - now };
         }
         if self.would_deadlock(owner, name) {
@@ -390,7 +395,8 @@ proptest! {
     /// L1 to L10 of one store: it does the same as plain queues, also after a restore.
     #[test]
     fn locks_do_the_same_as_plain_queues(steps in steps()) {
-        let (mut locks, mut reference) = (Locks::new(), Reference::default());
+        let mut locks = Locks::new();
+        let mut reference = Reference::default();
         for (pause, step) in steps {
             locks.ms += pause;
             reference.expire_due(locks.ms);
@@ -428,7 +434,8 @@ proptest! {
                 }
                 Step::Restore => {
                     locks.wait(0);
-                    let (image, tickets) = (locks.store.image(), locks.store.lock_image());
+                    let image = locks.store.image();
+                    let tickets = locks.store.lock_image();
                     let restored = Store::restore_with_locks(image, tickets).unwrap();
                     prop_assert_eq!(restored.digest(), locks.store.digest());
                     locks.store = restored;
@@ -452,9 +459,11 @@ fn every_changed_ticket_is_reported_among_many_locks() {
         let all = store.locks_from(&first);
         all.map(|(name, ticket, place)| ((name.clone(), ticket), place.clone())).collect()
     };
-    let (mut locks, mut rng) = (Locks::in_format_4(), quorate_core::Rng::seeded(1));
+    let mut locks = Locks::in_format_4();
+    let mut rng = quorate_core::Rng::seeded(1);
     for _ in 0..5_000 {
-        let (image, before) = (locks.store.lock_image(), tickets(&locks.store));
+        let image = locks.store.lock_image();
+        let before = tickets(&locks.store);
         let name = Bytes::from(format!("lock {}", rng.below(200)));
         let owner = Bytes::from(format!("{name:?} {}", rng.below(3)));
         let holder = locks.store.lock_holder(&name).map(|(ticket, _)| ticket);
@@ -479,7 +488,8 @@ fn every_changed_ticket_is_reported_among_many_locks() {
 fn locks_count_towards_the_size_of_the_state() {
     const MAX: u64 = 100_000;
     let acquire = |number: u8| {
-        let (name, owner) = (Bytes::from(vec![number; 4_096]), Bytes::from(vec![0; 4_096]));
+        let name = Bytes::from(vec![number; 4_096]);
+        let owner = Bytes::from(vec![0; 4_096]);
         Op::Lock(LockOp::Acquire { name, owner, ttl_ms: 1_000, wait_ms: 0 })
     };
     let fill = |locks: &mut Locks| {

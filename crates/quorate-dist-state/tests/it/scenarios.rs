@@ -313,7 +313,8 @@ fn later_commands_do_not_change_an_image_or_a_clone() {
     for n in 0..1_000 {
         log.apply(None, put(&format!("key-{n}"), "old"));
     }
-    let (image, reader) = (log.store.image(), log.store.clone());
+    let image = log.store.image();
+    let reader = log.store.clone();
     for n in 0..1_000 {
         log.apply(None, put(&format!("key-{n}"), "new"));
     }
@@ -331,7 +332,8 @@ fn a_full_store_accepts_only_commands_that_do_not_make_it_larger() {
     log.apply(None, put("b", "1"));
     assert_eq!(log.store.bytes(), MAX);
     let swap = |new| {
-        let (key, expected) = ("c".into(), Expected::Absent);
+        let key = "c".into();
+        let expected = Expected::Absent;
         Op::CompareAndSwap { key, expected, new }
     };
     let full = Err(Rejection::Full { limit: MAX });

@@ -111,7 +111,8 @@ fn a_session_has_a_limited_number_of_keys() {
     assert!(matches!(state.apply(keep(FIRST, "7")), Reply::Set { version: 2, .. }));
     // One entry ends only whole sessions, and not too many keys.
     state.apply(keep(SECOND, "more"));
-    let (now, long_ago) = (ClusterTime(u64::MAX / 2), Duration::from_secs(60));
+    let now = ClusterTime(u64::MAX / 2);
+    let long_ago = Duration::from_secs(60);
     assert_eq!(state.store.sessions_to_end(now, long_ago), (vec![FIRST], true));
 }
 
@@ -132,7 +133,8 @@ pub(crate) fn a_command_of_a_state_machine_runs_only_while_its_lock_is_held() {
     let mut state = with_sessions();
     let begin = StateMachineOp::Begin { name: "shop".to_owned(), state: Bytes::new() };
     state.apply(Op::StateMachine(begin));
-    let (name, owner) = (Bytes::from("x"), Bytes::from("a"));
+    let name = Bytes::from("x");
+    let owner = Bytes::from("a");
     state.apply(Op::Lock(LockOp::Acquire { name: name.clone(), owner, ttl_ms: 500, wait_ms: 0 }));
     let under = |ticket, op| Command { tag: None, op }.under_lock(&name, FencingToken(ticket)).0.op;
     let reply = state.apply(under(4, command("shop")));
@@ -156,7 +158,8 @@ pub(crate) fn a_command_of_a_state_machine_runs_only_while_its_lock_is_held() {
 #[test]
 fn a_command_has_the_same_room_under_a_lock_as_without_one() {
     let mut state = with_sessions();
-    let (name, owner) = (Bytes::from("x"), Bytes::from("a"));
+    let name = Bytes::from("x");
+    let owner = Bytes::from("a");
     state.apply(Op::Lock(LockOp::Acquire { name: name.clone(), owner, ttl_ms: 500, wait_ms: 0 }));
     let mebibyte = || Bytes::from(vec![7; 1 << 20]);
     let swap = |key: &str| Op::CompareAndSwap {
@@ -230,7 +233,8 @@ proptest! {
     /// K9: the store has the keys of a plain map from keys to sessions, also after a restore.
     #[test]
     fn k9_keys_end_with_their_session(ops in prop::collection::vec(op(), 0..40)) {
-        let (mut state, mut keys) = (with_sessions(), Keys::new());
+        let mut state = with_sessions();
+        let mut keys = Keys::new();
         for op in ops {
             if !matches!(state.apply(op.clone()), Reply::Rejected(_)) {
                 write(&mut keys, &op);

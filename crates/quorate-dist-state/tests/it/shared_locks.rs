@@ -21,7 +21,8 @@ impl Locks {
         ttl_ms: u64,
         wait_ms: u64,
     ) -> LockReply {
-        let (name, owner) = (Bytes::from("x"), Bytes::from(owner));
+        let name = Bytes::from("x");
+        let owner = Bytes::from(owner);
         self.lock(LockOp::AcquireCall { name, owner, call, ttl_ms, wait_ms })
     }
 
@@ -89,7 +90,8 @@ fn a_repeated_call_keeps_its_longest_time_to_live() {
 fn the_operations_of_format_3_are_those_of_call_0() {
     let mut locks = Locks::in_format_4();
     let acquire = |ttl_ms| {
-        let (name, owner) = (Bytes::from("x"), Bytes::from("a"));
+        let name = Bytes::from("x");
+        let owner = Bytes::from("a");
         LockOp::Acquire { name, owner, ttl_ms, wait_ms: 0 }
     };
     assert_eq!(locks.acquire_call("a", 1, 1_000, 0), holds(1));
@@ -144,7 +146,8 @@ fn the_number_of_calls_that_share_a_ticket_is_limited() {
     for call in 0..CALLS_MAX as u64 {
         assert_eq!(locks.acquire_call("a", call, 1_000, 0), holds(1));
     }
-    let (name, owner) = (Bytes::from("x"), Bytes::from("a"));
+    let name = Bytes::from("x");
+    let owner = Bytes::from("a");
     let more = LockOp::AcquireCall { name, owner, call: u64::MAX, ttl_ms: 1_000, wait_ms: 0 };
     let refused = Reply::Rejected(Rejection::TooManyLocks { limit: CALLS_MAX as u64 });
     assert_eq!(locks.apply(Op::Lock(more)), refused);
@@ -260,12 +263,14 @@ proptest! {
     /// on the lock at the same time, if each call counts with its own TTL from its command on.
     #[test]
     fn shared_locks_do_the_same_as_a_plain_queue(steps in steps()) {
-        let (mut locks, mut reference) = (Locks::in_format_4(), Reference::default());
+        let mut locks = Locks::in_format_4();
+        let mut reference = Reference::default();
         // Until when each call relies on the lock. Two callers may use one number.
         let mut relies: BTreeMap<(&str, u64), u64> = BTreeMap::new();
         for (pause, step) in steps {
             locks.ms += pause;
-            let (now, index) = (locks.ms, locks.index + 1);
+            let now = locks.ms;
+            let index = locks.index + 1;
             reference.expire_due(now);
             let ticket = |owner| reference.0.iter().find(|it| it.owner == owner).map_or(0, |it| it.ticket);
             match step {

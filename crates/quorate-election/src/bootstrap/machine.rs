@@ -257,9 +257,10 @@ impl Bootstrap {
         if let Some(round) = &self.round {
             return BootstrapStatus::Asking(round.missing());
         }
-        let (heard, listed) =
-            (self.discovery.seeds.iter().flatten().count(), self.discovery.seeds.len());
-        let (seen, min_nodes) = (self.discovery.ranked().len(), self.config.min_nodes);
+        let heard = self.discovery.seeds.iter().flatten().count();
+        let listed = self.discovery.seeds.len();
+        let seen = self.discovery.ranked().len();
+        let min_nodes = self.config.min_nodes;
         if listed == 0 && min_nodes > 1 {
             BootstrapStatus::NoSeeds
         } else if listed > 0 && min_nodes == 1 {
@@ -379,7 +380,8 @@ impl Bootstrap {
         if news && !mutant!("bootstrap-pledge-not-durable") {
             self.persist(out);
         }
-        let (ballot, accepted) = (ballot.clone(), self.pledge.accepted.clone());
+        let ballot = ballot.clone();
+        let accepted = self.pledge.accepted.clone();
         out.push(BootstrapOutput::Send {
             to: from,
             message: Message::Promise { ballot, accepted },
@@ -425,7 +427,8 @@ impl Bootstrap {
     }
 
     fn refuse(&self, to: NodeId, ballot: &BootstrapBallot, out: &mut Outbox<BootstrapOutput>) {
-        let (ballot, promised) = (ballot.clone(), self.pledge.promised.clone());
+        let ballot = ballot.clone();
+        let promised = self.pledge.promised.clone();
         out.push(BootstrapOutput::Send { to, message: Message::Refused { ballot, promised } });
     }
 
@@ -516,7 +519,8 @@ impl Bootstrap {
 
     fn send_request(&self, out: &mut Outbox<BootstrapOutput>) {
         let Some(round) = &self.round else { return };
-        let (ballot, proposal) = (round.ballot.clone(), round.proposal.clone());
+        let ballot = round.ballot.clone();
+        let proposal = round.proposal.clone();
         let message = if !round.is_accepting() {
             Message::Prepare { ballot }
         } else if self.lacks_quorum_of_disks(&proposal) {
@@ -541,7 +545,8 @@ impl Bootstrap {
         if !round.promised(from, accepted) {
             return;
         }
-        let (ballot, proposal) = (round.ballot.clone(), round.proposal.clone());
+        let ballot = round.ballot.clone();
+        let proposal = round.proposal.clone();
         self.send_request(out);
         // If this node has promised a higher ballot meanwhile, this round has ended.
         if !self.lacks_quorum_of_disks(&proposal)
@@ -556,8 +561,9 @@ impl Bootstrap {
         if !round.accepted(from) {
             return;
         }
-        let (ballot, proposal, asked) =
-            (round.ballot.clone(), round.proposal.clone(), round.asked());
+        let ballot = round.ballot.clone();
+        let proposal = round.proposal.clone();
+        let asked = round.asked();
         self.learn(ballot, proposal, out);
         self.send_decision(asked, out);
     }
@@ -575,7 +581,8 @@ impl Bootstrap {
     fn send_decision(&self, nodes: BTreeSet<NodeId>, out: &mut Outbox<BootstrapOutput>) {
         let Some((ballot, proposal)) = &self.chosen else { return };
         for to in nodes.into_iter().filter(|id| *id != self.me) {
-            let (ballot, proposal) = (ballot.clone(), proposal.clone());
+            let ballot = ballot.clone();
+            let proposal = proposal.clone();
             out.push(BootstrapOutput::Send { to, message: Message::Chosen { ballot, proposal } });
         }
     }

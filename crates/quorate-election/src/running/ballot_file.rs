@@ -56,7 +56,8 @@ pub(super) async fn keep(
     while ballots.changed().await.is_ok() {
         let (token, ballot) = ballots.borrow_and_update().clone();
         content.ballot = ballot.clone();
-        let (to, file) = (Arc::clone(&data_dir), content.clone());
+        let to = Arc::clone(&data_dir);
+        let file = content.clone();
         let write = move || {
             let mut data_dir = to.lock().unwrap_or_else(PoisonError::into_inner);
             data_dir.write(BALLOT, &file)

@@ -106,11 +106,13 @@ impl Election {
 
     async fn launch(options: Options) -> Result<Self, StartError> {
         options.config.validate()?;
-        let (me, voters) = (options.me.clone(), options.configuration());
+        let me = options.me.clone();
+        let voters = options.configuration();
         if voters.member(&me).is_none() {
             return Err(StartError::NoVoter { me });
         }
-        let (path, id) = (options.data_dir, me.clone());
+        let path = options.data_dir;
+        let id = me.clone();
         let opened = tokio::task::spawn_blocking(move || ballot_file::open(&path, id)).await;
         let (data_dir, saved) = opened.map_err(std::io::Error::other)??;
         let seed = entropy();
@@ -126,9 +128,11 @@ impl Election {
         for (id, member) in voters.members.iter().filter(|(id, _)| **id != me) {
             transport.set_peer(id.clone(), member.address.clone());
         }
-        let (config, ballot) = (options.config, saved.ballot.clone());
+        let config = options.config;
+        let ballot = saved.ballot.clone();
         let transfer_max = config.election_max * 2;
-        let (rng, now) = (Rng::stream(seed, "election"), BootClock.now());
+        let rng = Rng::stream(seed, "election");
+        let now = BootClock.now();
         let machine = Elector::new(me.clone(), config, voters, ballot.clone(), rng, now);
 
         let (main, inputs, stop) = MainLoop::new(INPUTS_MAX);
@@ -305,19 +309,22 @@ async fn run(
 ) -> End {
     let end = main.run(&mut machine, &mut performer).await.err().unwrap_or(End::Asked);
     if end == End::Asked && machine.leads() {
-        let (now, mut out) = (BootClock.now(), Outbox::new());
+        let now = BootClock.now();
+        let mut out = Outbox::new();
         let is_transferring = machine.transfer_before_stop(now, &mut out);
         for effect in out.drain() {
             // The election ends anyway.
             let _ = performer.perform(now, effect);
         }
-        let (me, mut leader) = (performer.shared.me.clone(), performer.shared.leader.subscribe());
+        let me = performer.shared.me.clone();
+        let mut leader = performer.shared.leader.subscribe();
         let leads = |leader: &Option<Leader>| leader.as_ref().is_some_and(|it| it.node == me);
         let transferred = async {
             let wait = if is_transferring { transfer_max } else { Duration::ZERO };
             let _ = timeout(wait, leader.wait_for(|leader| !leads(leader))).await;
         };
-        let (inputs, pulse) = (&mut main.inputs, Pulse::new());
+        let inputs = &mut main.inputs;
+        let pulse = Pulse::new();
         let _ = drive(&mut machine, &BootClock, inputs, &mut performer, &pulse, transferred).await;
     }
     drop(main.inputs);

@@ -92,7 +92,8 @@ fn run_with_faults(seed: u64) -> BootstrapSimulation {
 
 #[test]
 fn e12_random_faults_lead_to_at_most_one_cluster() {
-    let (mut created_clusters, mut crashes) = (0, 0);
+    let mut created_clusters = 0;
+    let mut crashes = 0;
     for seed in 0..400 {
         println!("seed {seed}");
         let mut simulation = run_with_faults(seed);
@@ -280,7 +281,8 @@ fn peers_do_not_keep_reports_of_a_deleted_cluster_alive() {
 
 /// Runs `bootstrap` until `until` with a fast disk, and returns the messages that it sends.
 fn drive(bootstrap: &mut Bootstrap, until: Instant) -> Vec<(NodeId, BootstrapMessage)> {
-    let (mut out, mut sent) = (Outbox::new(), Vec::new());
+    let mut out = Outbox::new();
+    let mut sent = Vec::new();
     loop {
         for output in out.drain().collect::<Vec<_>>() {
             match output {
@@ -432,7 +434,8 @@ fn a_higher_round_is_always_possible() {
 
 #[test]
 fn a_node_that_only_joins_reports_it() {
-    let (mut bootstrap, mut out) = (new_node(0, BootstrapConfig::new(1)), Outbox::new());
+    let mut bootstrap = new_node(0, BootstrapConfig::new(1));
+    let mut out = Outbox::new();
     bootstrap.handle(Instant::ZERO, BootstrapInput::Saw(discovery_of(1, DiskId::NONE)), &mut out);
     bootstrap.wake(Instant::from_millis(60_000), &mut out);
     assert!(out.is_empty());

@@ -91,7 +91,8 @@ impl BootstrapSimulation {
     pub(crate) fn heal(&mut self) {
         self.net.cut.clear();
         self.net.links = Links::reliable(millis(1)..=millis(8));
-        (self.fault_millis, self.disk_millis) = (0, 5);
+        self.fault_millis = 0;
+        self.disk_millis = 5;
     }
 
     fn fault(&mut self) {
@@ -100,7 +101,8 @@ impl BootstrapSimulation {
         }
         self.net.after(millis(1)..=millis(self.fault_millis * 2), Self::fault);
         let rng = &mut self.net.rng;
-        let (victim, other) = (rng.index(self.nodes.len()), rng.index(self.nodes.len()));
+        let victim = rng.index(self.nodes.len());
+        let other = rng.index(self.nodes.len());
         match rng.below(4) {
             0 => self.crash(victim),
             1 => self.net.cut.clear(),
@@ -120,8 +122,11 @@ impl BootstrapSimulation {
         let seen: Vec<usize> =
             running.filter(|other| self.net.is_connected(node, *other)).collect();
         let candidate = |other: &usize| {
-            let (it, address) = (&self.nodes[*other], format!("n{other}:1"));
-            let (priority, disk, kind) = (it.priority, it.disk(), MemberKind::Voter);
+            let it = &self.nodes[*other];
+            let address = format!("n{other}:1");
+            let priority = it.priority;
+            let disk = it.disk();
+            let kind = MemberKind::Voter;
             (node_id(*other), Candidate { priority, address, disk, kind })
         };
         let cluster_of = |other: &usize| self.nodes[*other].known_cluster;
@@ -135,8 +140,11 @@ impl BootstrapSimulation {
 
     pub(crate) fn start(&mut self, node: usize) {
         if self.net.machine(node).is_none() {
-            let (it, config) = (&mut self.nodes[node], BootstrapConfig::new(self.min_nodes));
-            let (id, rng, now) = (node_id(node), self.net.rng.fork(), self.net.now);
+            let it = &mut self.nodes[node];
+            let config = BootstrapConfig::new(self.min_nodes);
+            let id = node_id(node);
+            let rng = self.net.rng.fork();
+            let now = self.net.now;
             self.net
                 .start(node, Bootstrap::new(id, config, it.promise.clone(), it.formed, rng, now));
             it.known_cluster = it.formed;
@@ -205,7 +213,8 @@ impl World for BootstrapSimulation {
         match output {
             Output::Persist(promise) => self.write(node, Record::Promise(promise)),
             Output::Send { to, message } => self.when_durable(node, move |it| {
-                let (from, to) = (node_id(node), node_index(&to));
+                let from = node_id(node);
+                let to = node_index(&to);
                 it.net.send(node, to, move |it| it.input(to, Input::Received { from, message }));
             }),
             Output::Founded(BootstrapProposal { cluster, configuration }) => {

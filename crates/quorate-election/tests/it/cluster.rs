@@ -80,7 +80,8 @@ impl Cluster {
         let voters = |count: usize| Configuration::of_voters((0..count).map(node_id));
         let mut configuration = voters(members.len());
         for (member, (kind, config)) in configuration.members.values_mut().zip(&members) {
-            (member.kind, member.priority) = (*kind, config.priority);
+            member.kind = *kind;
+            member.priority = config.priority;
         }
         configuration.outgoing =
             (outgoing > 0).then(|| voters(outgoing.min(members.len())).members);
@@ -133,7 +134,9 @@ impl Cluster {
 
     /// Ends all faults.
     pub(crate) fn heal(&mut self) {
-        (self.net.links, self.disk_millis, self.fault_millis) = (Links::reliable(up_to(5)), 5, 0);
+        self.net.links = Links::reliable(up_to(5));
+        self.disk_millis = 5;
+        self.fault_millis = 0;
         self.net.cut.clear();
         (0..self.nodes.len()).for_each(|node| self.start(node));
     }
@@ -149,7 +152,8 @@ impl Cluster {
     /// The leader that a quorum follows, and its term.
     pub(crate) fn leader(&self) -> Option<(usize, Term)> {
         (0..self.nodes.len()).find_map(|node| {
-            let (id, term) = (node_id(node), self.leading_term(node)?);
+            let id = node_id(node);
+            let term = self.leading_term(node)?;
             let follows = |peer: &NodeId| {
                 let peer = self.voter(node_index(peer));
                 peer.is_some_and(|peer| peer.leader() == Some(&id) && peer.term() == term)
@@ -171,7 +175,8 @@ impl Cluster {
             return;
         }
         let Node { config, ballot, entries, highest_sent_term: sent, .. } = &self.nodes[node];
-        let (rng, now) = (self.net.rng.fork(), self.net.now);
+        let rng = self.net.rng.fork();
+        let now = self.net.now;
         let voter = Voter::new(node_id(node), config.clone(), ballot.clone(), rng, now);
         assert!(voter.term() >= *sent, "E5: n{node} sent {sent:?} and restarted with {ballot:?}");
         let log = Log { tip: tip(entries), configuration: self.configuration.clone() };
@@ -185,7 +190,8 @@ impl Cluster {
         }
         self.net.after(up_to(self.fault_millis * 2), Self::fault);
         let rng = &mut self.net.rng;
-        let (victim, receives) = (rng.index(self.nodes.len()), rng.chance(300_000));
+        let victim = rng.index(self.nodes.len());
+        let receives = rng.chance(300_000);
         match rng.below(10) {
             0..=3 => {
                 self.coverage.crashes_before_durable += u64::from(!self.kill(victim).is_empty());
@@ -248,7 +254,8 @@ impl Cluster {
     }
 
     fn send(&mut self, from: usize, to: usize, message: Message) {
-        let (term, sent) = (message.term(), &mut self.nodes[from].highest_sent_term);
+        let term = message.term();
+        let sent = &mut self.nodes[from].highest_sent_term;
         *sent = term.max(*sent);
         match message {
             Message::Vote { .. } | Message::VoteAtOnce { .. } => self.voted(from, term, from),
@@ -276,8 +283,10 @@ impl Cluster {
 
     fn elected(&mut self, leader: usize, term: Term) {
         self.coverage.elections += 1;
-        let (id, node) = (node_id(leader), &mut self.nodes[leader]);
-        (node.elected, node.heard) = ((term, self.net.now), BTreeMap::new());
+        let id = node_id(leader);
+        let node = &mut self.nodes[leader];
+        node.elected = (term, self.net.now);
+        node.heard = BTreeMap::new();
         let first = *self.leaders.entry(term).or_insert(leader);
         assert!(first == leader, "E1: n{first} and {id} lead {term:?}");
         assert!(node.entries.starts_with(&self.committed), "E4: {id} lacks a committed entry");

@@ -88,7 +88,8 @@ fn e9_leadership_moves_to_the_best_voter_by_one_transfer() {
     for _ in 0..200 {
         let mut preference = TransferPolicy::default();
         preference.begin(Instant::ZERO, &config);
-        let (mut handed, mut better_since) = (Vec::new(), None);
+        let mut handed = Vec::new();
+        let mut better_since = None;
         for now in (0..60_000).step_by(75).map(Instant::from_millis) {
             let best = rng.chance(990_000).then(|| (id("b"), [50, 100, 200][rng.index(3)]));
             let best = best.map(|(id, _)| (id, if rng.chance(995_000) { 200 } else { 100 }));

@@ -61,7 +61,8 @@ impl TestNode {
     }
 
     fn advance(&mut self, wait: Duration) -> Vec<RollbackCheckOutput> {
-        let (end, mut out) = (self.now + wait, Outbox::new());
+        let end = self.now + wait;
+        let mut out = Outbox::new();
         self.check.wake(self.now, &self.log, &mut out);
         while let Some(due) = self.check.deadline().filter(|due| *due <= end) {
             assert!(due > self.now, "it makes no progress");
@@ -151,7 +152,8 @@ fn the_check_does_not_wait_for_dead_processes() {
 #[test]
 fn the_newest_log_names_the_members() {
     let mut node = TestNode::new(&["a", "b", "c"]);
-    let (tip, members) = (LogId::new(5, 9), ["a", "d", "e"]);
+    let tip = LogId::new(5, 9);
+    let members = ["a", "d", "e"];
     node.answer_with_members("d", PeerMemory::default(), (tip, &members));
     assert!(node.advance(wait_max()).contains(&RollbackCheckOutput::Over));
 }
@@ -165,7 +167,8 @@ fn a_waiting_node_learns_newer_members() {
     assert!(!asked.contains(&RollbackCheckOutput::Over));
     let asks_b = |output: &RollbackCheckOutput| matches!(output, RollbackCheckOutput::Send { to, message: RollbackCheckMessage::Ask { .. } } if *to == id("b"));
     assert!(asked.iter().any(asks_b), "{asked:?}");
-    let (tip, members) = (LogId::new(5, 9), ["a", "b", "c"]);
+    let tip = LogId::new(5, 9);
+    let members = ["a", "b", "c"];
     let outputs = node.answer_with_members("b", PeerMemory::default(), (tip, &members));
     assert!(outputs.contains(&RollbackCheckOutput::Over));
 }

@@ -87,7 +87,8 @@ fn the_highest_priority_leads_and_can_transfer_leadership() {
             let options = options(at, &voters, data_dir.path()).priority(&id("c"), 200);
             Election::start(options.config(config.clone()))
         };
-        let (a, b) = (begin(&voters[0]).await.unwrap(), begin(&voters[1]).await.unwrap());
+        let a = begin(&voters[0]).await.unwrap();
+        let b = begin(&voters[1]).await.unwrap();
         wait_for_leader(&a, |_| true).await;
         let c = begin(&voters[2]).await.unwrap();
         wait_for_leader(&a, |leader| leader.node == id("c")).await;

@@ -97,7 +97,8 @@ fn a_single_voter_leads_once_its_own_vote_is_durable() {
 #[test]
 fn a_voter_that_hears_its_leader_refuses_other_candidates() {
     let mut script = Script::three(4);
-    let (term, tip) = (Term(9), LogId::new(9, 9));
+    let term = Term(9);
+    let tip = LogId::new(9, 9);
     script.heartbeat("b", 4).until(100);
     script.receive("c", Message::PreVote { term, tip });
     script.receive("c", Message::Vote { term, tip });
@@ -131,7 +132,8 @@ fn a_voter_that_hears_its_leader_refuses_other_candidates() {
 #[test]
 fn a_leader_that_hears_a_quorum_refuses_to_be_replaced() {
     let mut script = elected(5);
-    let (term, tip) = (Term(9), LogId::new(9, 9));
+    let term = Term(9);
+    let tip = LogId::new(9, 9);
     script.receive("c", Message::PreVote { term, tip }).receive("c", Message::Vote { term, tip });
     check(
         &mut script,
@@ -463,7 +465,8 @@ fn only_an_electable_voter_can_be_the_transfer_target() {
     ] {
         let mut script = elected(3);
         let member = script.log.configuration.members.get_mut(&id("b")).expect("b is a member");
-        (member.kind, member.priority) = (kind, priority);
+        member.kind = kind;
+        member.priority = priority;
         script.input(transfer_to(name));
         assert!(script.take().ends_with("did not become leader\n"), "{name} {kind:?} {priority}");
         assert_eq!(script.voter.transfer_target(), None);

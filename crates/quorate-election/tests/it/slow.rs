@@ -70,13 +70,18 @@ impl Cluster {
         voters.members.values_mut().zip(priorities).for_each(|(it, new)| it.priority = *new);
         let mut net = Net::new(Rng::stream(seed, "slow"));
         for node in 0..syncs.len() {
-            let (id, config, voters) = (node_id(node), Config::lan(), voters.clone());
-            let (ballot, rng) = (Ballot::default(), net.rng.fork());
+            let id = node_id(node);
+            let config = Config::lan();
+            let voters = voters.clone();
+            let ballot = Ballot::default();
+            let rng = net.rng.fork();
             net.start(node, StandaloneElection::new(id, config, voters, ballot, rng, net.now));
         }
         let disk =
             |sync: &u32| Disk { sync: MILLISECOND * *sync, is_busy: true, ..Disk::default() };
-        let (disks, arrivals, heard) = (syncs.iter().map(disk).collect(), [].into(), [].into());
+        let disks = syncs.iter().map(disk).collect();
+        let arrivals = [].into();
+        let heard = [].into();
         Self { net, disks, loss: Loss::None, delay: MILLISECOND, deaf: None, arrivals, heard }
     }
 
@@ -264,7 +269,8 @@ fn the_highest_priority_leads_first_on_slow_disks_too() {
 fn a_node_that_receives_nothing_does_not_delay_elections() {
     for seed in 0..20 {
         let mut cluster = Cluster::new(seed, &[2; 3], &[200, 100, 100]);
-        (cluster.deaf, cluster.delay) = (Some(0), MILLISECOND * 60);
+        cluster.deaf = Some(0);
+        cluster.delay = MILLISECOND * 60;
         let time = cluster.run_until_led(10_000);
         assert!(time < 3_000, "seed {seed}: {time} ms");
     }

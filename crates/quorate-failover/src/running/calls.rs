@@ -97,7 +97,8 @@ impl<S: LockService> Group<S> {
     pub(super) async fn look(&self, seen: u64, wait: Duration) -> Result<View, Unanswered> {
         let service = &self.service;
         let seen = service.changed(&self.prefix, seen, wait).await?;
-        let (record, primary) = (self.record(), self.primary());
+        let record = self.record();
+        let primary = self.primary();
         let (record, holder) = tokio::join!(service.get(&record), service.holder(&primary));
         let (record, version) = match record? {
             None => (Record::default(), 0),

@@ -46,7 +46,8 @@ pub struct FailoverOptions {
 
 impl Default for FailoverOptions {
     fn default() -> Self {
-        let (role, policy) = (FailoverRole::default(), FailoverPolicy::default());
+        let role = FailoverRole::default();
+        let policy = FailoverPolicy::default();
         Self { role, priority: 100, policy, group: String::new() }
     }
 }

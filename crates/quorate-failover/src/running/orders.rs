@@ -161,7 +161,8 @@ impl<S: LockService + Clone + 'static> Failover<S> {
         let mut target = to;
         let before = self
             .edit(end, |view, record| {
-                let (primary, ready) = (holder(view), view.ranking());
+                let primary = holder(view);
+                let ready = view.ranking();
                 let best = ready.iter().find(|node| primary.as_ref() != Some(*node));
                 let to = target.clone().or_else(|| best.cloned()).ok_or(MoveError::NoCandidate)?;
                 target = Some(to.clone());
@@ -180,7 +181,8 @@ impl<S: LockService + Clone + 'static> Failover<S> {
             .await?;
         let to = target.ok_or(MoveError::NoCandidate)?;
         let group = self.group().await?;
-        let (mut seen, mut wait) = (0, Duration::ZERO);
+        let mut seen = 0;
+        let mut wait = Duration::ZERO;
         loop {
             let View { record, seen: now, .. } = self.look(&group, end, seen, wait).await?;
             let is_new = |change: &&Change| before.is_none_or(|before| change.epoch > before);
@@ -191,7 +193,8 @@ impl<S: LockService + Clone + 'static> Failover<S> {
             if record.order.is_none() {
                 return Err(MoveError::NotMoved { to, last: record.last_primary().cloned() });
             }
-            (seen, wait) = (now, self.lease / 3);
+            seen = now;
+            wait = self.lease / 3;
         }
     }
 

@@ -241,7 +241,8 @@ impl<S: LockService + Clone + 'static> Task<S> {
                 }
             }
             Output::Release { lock: Lock::Primary, ticket } => {
-                let (group, node) = (self.group.clone(), self.agent.me().clone());
+                let group = self.group.clone();
+                let node = self.agent.me().clone();
                 let keeper = self.finished.take();
                 self.releases.spawn(async move {
                     let answer = group.release(Lock::Primary, &node, lease, ticket).await;
@@ -253,7 +254,8 @@ impl<S: LockService + Clone + 'static> Task<S> {
                 });
             }
             output => {
-                let (group, node) = (self.group.clone(), self.agent.me().clone());
+                let group = self.group.clone();
+                let node = self.agent.me().clone();
                 let is_release = matches!(output, Output::Release { .. });
                 let calls = if is_release { &mut self.releases } else { &mut self.calls };
                 calls.spawn(group.call(node, lease, output));

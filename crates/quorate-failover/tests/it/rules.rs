@@ -72,7 +72,8 @@ impl Script {
                 let is_written = version == self.view.version;
                 let epoch = record.epoch();
                 if is_written {
-                    (self.view.record, self.view.version) = (*record, version + 1);
+                    self.view.record = *record;
+                    self.view.version = version + 1;
                 }
                 Some(Input::Written { epoch, reply: Some(is_written) })
             }

@@ -35,10 +35,13 @@ fn serve(
     name: &str,
     begins: &mpsc::Sender<String>,
 ) -> JoinHandle<()> {
-    let (failover, name, begins) = (failover.clone(), name.to_owned(), begins.clone());
+    let failover = failover.clone();
+    let name = name.to_owned();
+    let begins = begins.clone();
     tokio::spawn(async move {
         let work = |primary: Lock<MemoryLocks>| {
-            let (name, begins) = (name.clone(), begins.clone());
+            let name = name.clone();
+            let begins = begins.clone();
             async move {
                 begins.send(name).await.unwrap();
                 primary.ends().await;
@@ -204,7 +207,8 @@ impl Drop for Dropped {
 #[test]
 fn a_node_that_is_cut_off_drops_its_program_and_another_one_begins() {
     in_simulated_time(async {
-        let (locks, is_cut) = (MemoryLocks::new(), Arc::new(AtomicBool::new(false)));
+        let locks = MemoryLocks::new();
+        let is_cut = Arc::new(AtomicBool::new(false));
         let cut = Cut(locks.clone(), is_cut.clone(), Duration::ZERO);
         let a = start(&cut, "a", FailoverRole::Primary);
         let b = start(&locks, "b", FailoverRole::Secondary);
@@ -214,7 +218,8 @@ fn a_node_that_is_cut_off_drops_its_program_and_another_one_begins() {
         let running = tokio::spawn(async move {
             running
                 .run(|_primary| {
-                    let (alive, begins) = (Dropped(drops.clone()), begins.clone());
+                    let alive = Dropped(drops.clone());
+                    let begins = begins.clone();
                     async move {
                         begins.send(()).await.unwrap();
                         pending::<()>().await;

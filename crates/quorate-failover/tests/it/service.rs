@@ -59,7 +59,8 @@ impl Service {
         }
         self.last.0 += 1;
         self.changes += 1;
-        let (owner, ticket) = (owner.to_owned(), self.last);
+        let owner = owner.to_owned();
+        let ticket = self.last;
         self.locks.insert(name.to_owned(), Held { owner, ticket, ttl, until: self.clock + ttl });
         Some(ticket)
     }
@@ -101,7 +102,8 @@ impl Service {
 
     /// The record, which an agent reads first.
     pub(crate) fn records(&self) -> View {
-        let (record, version) = (self.record.clone(), self.version);
+        let record = self.record.clone();
+        let version = self.version;
         View { seen: self.changes, record, version, ..View::default() }
     }
 

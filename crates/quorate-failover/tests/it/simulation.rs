@@ -47,7 +47,8 @@ pub(crate) fn run_with_faults(seed: u64) {
 }
 
 fn inject(world: &mut World, rng: &mut Rng) {
-    let (node, time) = (rng.index(world.nodes.len()), rng.duration(Duration::ZERO, seconds(5)));
+    let node = rng.index(world.nodes.len());
+    let time = rng.duration(Duration::ZERO, seconds(5));
     match rng.below(15) {
         0 | 1 => {
             world.crash(node);
@@ -92,7 +93,8 @@ fn order(world: &mut World, to: usize, kind: ChangeKind) {
 }
 
 fn heal(world: &mut World) {
-    (world.losses, world.outage_until) = (0, world.net.now);
+    world.losses = 0;
+    world.outage_until = world.net.now;
     world.finishing = Duration::from_millis(200);
     for node in 0..world.nodes.len() {
         world.nodes[node].cut_until = world.net.now;

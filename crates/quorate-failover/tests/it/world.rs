@@ -108,7 +108,9 @@ impl World {
         let service = Service::new(pace() as f64 / 1_000.0, !policy.auto_failover_enabled);
         let mut nodes = Vec::new();
         for (number, role) in roles.iter().enumerate() {
-            let (node, life, policy) = (node_id(number), String::new(), policy.clone());
+            let node = node_id(number);
+            let life = String::new();
+            let policy = policy.clone();
             let config = AgentConfig { node, life, role: *role, priority: 100, policy };
             nodes.push(Node {
                 config,
@@ -182,7 +184,8 @@ impl World {
             return;
         }
         let it = &mut self.nodes[node];
-        (it.life, it.stopped_until) = (it.life + 1, Instant::ZERO);
+        it.life = it.life + 1;
+        it.stopped_until = Instant::ZERO;
         let config = AgentConfig { life: it.life.to_string(), ..it.config.clone() };
         self.net.start(node, Process(Agent::new(config, it.clock.read(self.net.now)), it.clock));
         self.input(node, Input::Wanted(true));
@@ -277,7 +280,8 @@ impl World {
 
     fn send(&mut self, node: usize, output: Output) {
         self.last_call += 1;
-        let (number, mut timeout) = (self.last_call, self.policy.lease() / 2);
+        let number = self.last_call;
+        let mut timeout = self.policy.lease() / 2;
         let unanswered = match output {
             Output::Look { wait, .. } => {
                 timeout += wait;

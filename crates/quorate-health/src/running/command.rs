@@ -133,7 +133,8 @@ mod tests {
         let prints = "yes | head -c 1000000; echo";
         let [from, to] = [&requests, &answers].map(|path| path.display());
         let server = format!("it=$(cat {from}); {prints}; printf %s $it > {to}");
-        let (server, limit) = (Command::new(server), Duration::from_millis(100));
+        let server = Command::new(server);
+        let limit = Duration::from_millis(100);
         let killed = recover(&server, limit, || ready(false)).await.unwrap_err();
         assert!(killed.contains("as in `SERVER &`"), "{killed}");
         recover(&server, limit, || ready(true)).await.unwrap();

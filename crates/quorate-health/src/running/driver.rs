@@ -82,7 +82,8 @@ impl Drop for Driver {
 
 impl Driver {
     pub(super) fn add(self: &Arc<Self>, check: Check) {
-        let (component, settings) = (check.name.clone(), check.settings.clone());
+        let component = check.name.clone();
+        let settings = check.settings.clone();
         let check = Arc::new(RunningCheck { check, busy: Arc::default() });
         let mut state = self.state.lock();
         state.checks.insert(component.clone(), check);
@@ -187,7 +188,8 @@ fn report(driver: &Weak<Driver>, input: Input) {
 
 /// Runs a check in a task of its own, so that a panic or a blocked thread ends only that task.
 async fn examine(running: &RunningCheck) -> Finding {
-    let (busy, checker) = (running.busy.clone(), running.check.checker.clone());
+    let busy = running.busy.clone();
+    let checker = running.check.checker.clone();
     let mut task = tokio::spawn(async move {
         let _busy = busy.lock_owned().await;
         checker.check().await

@@ -34,7 +34,8 @@ impl ProcessGroup {
         let group = guard.id().and_then(|id| id.try_into().ok()).unwrap_or(0);
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut command = join_group(command, group)?.spawn()?;
-        let (output, errors) = (command.stdout.take().into(), command.stderr.take().into());
+        let output = command.stdout.take().into();
+        let errors = command.stderr.take().into();
         Ok(Self { command, guard: Some(guard), survives: false, output, errors })
     }
 

@@ -19,7 +19,8 @@ fn components() -> impl Strategy<Value = BTreeMap<String, ComponentHealth>> {
     let component =
         (0..4_usize, any::<bool>(), any::<bool>()).prop_map(|(status, critical, alive)| {
             let mut component = ComponentHealth::of_node(STATUSES[status], String::new());
-            (component.critical, component.alive) = (critical, alive);
+            component.critical = critical;
+            component.alive = alive;
             component
         });
     proptest::collection::btree_map("[a-z]", component, 0..5)
@@ -41,7 +42,8 @@ proptest! {
             let last = |count, result| {
                 results.len() >= count && results.iter().rev().take(count).all(|it| *it == result)
             };
-            let (status, has_changed) = (world.status(), world.status() != before);
+            let status = world.status();
+            let has_changed = world.status() != before;
             prop_assert!(!has_changed || status != Unhealthy || last(3, Unhealthy), "{results:?}");
             prop_assert!(!has_changed || status != Healthy || last(2, Healthy), "{results:?}");
         }
@@ -65,7 +67,8 @@ proptest! {
         let mut world = World::new(recovering());
         let mut last_result = Instant::ZERO;
         for step in script {
-            let (before, counts) = (world.status(), !world.checks.is_empty());
+            let before = world.status();
+            let counts = !world.checks.is_empty();
             world.apply(step);
             match step {
                 Step::EndCheck(result) if counts && result != Unknown => last_result = world.now,
@@ -150,8 +153,10 @@ proptest! {
 #[test]
 fn a_setting_of_zero_neither_spins_nor_panics() {
     let mut settings = Settings::new(ComponentType::Api);
-    (settings.interval, settings.timeout) = (Duration::ZERO, Duration::ZERO);
-    (settings.unhealthy_after, settings.healthy_after) = (0, 0);
+    settings.interval = Duration::ZERO;
+    settings.timeout = Duration::ZERO;
+    settings.unhealthy_after = 0;
+    settings.healthy_after = 0;
     let mut world = World::new(settings);
     for _ in 0..10 {
         world.check(Healthy);

@@ -112,7 +112,8 @@ fn h8_a_check_ends_with_everything_that_it_started() {
             ("exec 3> PIPE; sleep 1000 &", 60),
             ("exec 3> PIPE; nohup sleep 1000 >&3 2>&1 & exit 2", 60),
         ] {
-            let (directory, health) = (tempfile::tempdir().unwrap(), Health::start());
+            let directory = tempfile::tempdir().unwrap();
+            let health = Health::start();
             let pipe = pipe(&directory, "pipe");
             let check = Check::exec("check", command.replace("PIPE", &pipe));
             health.add(check.timeout(Duration::from_secs(timeout)).every(Duration::from_secs(600)));
@@ -133,8 +134,10 @@ async fn lose(health: &Health, file: &std::path::Path, recovery: String) {
 
 #[tokio::test]
 async fn h8_a_successful_recovery_leaves_its_service_running() {
-    let (directory, health) = (tempfile::tempdir().unwrap(), Health::start());
-    let (requests, answers) = (pipe(&directory, "requests"), pipe(&directory, "answers"));
+    let directory = tempfile::tempdir().unwrap();
+    let health = Health::start();
+    let requests = pipe(&directory, "requests");
+    let answers = pipe(&directory, "answers");
     let started = directory.path().join("started");
     // The service prints more than the buffer of a pipe.
     let service = format!("yes | head -c 1000000; cat < {requests} > {answers}");
@@ -147,7 +150,8 @@ async fn h8_a_successful_recovery_leaves_its_service_running() {
 
 #[tokio::test]
 async fn h8_a_failed_recovery_ends_with_everything_that_it_started() {
-    let (directory, health) = (tempfile::tempdir().unwrap(), Health::start());
+    let directory = tempfile::tempdir().unwrap();
+    let health = Health::start();
     let pipe = pipe(&directory, "pipe");
     let start = format!("exec 3> {pipe}; sleep 1000 & echo no right >&2; exit 1");
     lose(&health, &directory.path().join("service"), start).await;
@@ -161,7 +165,8 @@ async fn h8_a_failed_recovery_ends_with_everything_that_it_started() {
 
 #[tokio::test]
 async fn a_command_repairs_a_component() {
-    let (directory, health) = (tempfile::tempdir().unwrap(), Health::start());
+    let directory = tempfile::tempdir().unwrap();
+    let health = Health::start();
     let file = directory.path().join("running");
     lose(&health, &file, format!("touch {}", file.display())).await;
     until(&health, "service", Healthy).await;

@@ -52,10 +52,12 @@ async fn h7_a_hanging_check_fails_and_delays_no_other() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
 async fn a_check_that_blocks_its_thread_has_one_run() {
     let (release, blocked) = mpsc::channel::<()>();
-    let (blocked, runs) = (Arc::new(Mutex::new(blocked)), Arc::new(AtomicU32::new(0)));
+    let blocked = Arc::new(Mutex::new(blocked));
+    let runs = Arc::new(AtomicU32::new(0));
     let seen = runs.clone();
     let check = move || {
-        let (blocked, runs) = (blocked.clone(), runs.clone());
+        let blocked = blocked.clone();
+        let runs = runs.clone();
         async move {
             runs.fetch_add(1, Ordering::Relaxed);
             // Ends when the sender is dropped.
@@ -89,15 +91,18 @@ async fn a_check_that_panics_fails() {
 
 #[tokio::test(start_paused = true)]
 async fn a_recovery_restarts_what_has_failed() {
-    let (runs, restarts) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU32::new(0)));
-    let (seen, restarted) = (runs.clone(), restarts.clone());
+    let runs = Arc::new(AtomicBool::new(false));
+    let restarts = Arc::new(AtomicU32::new(0));
+    let seen = runs.clone();
+    let restarted = restarts.clone();
     let check = move || {
         let runs = seen.load(Ordering::Relaxed);
         async move { if runs { Ok(()) } else { Err("not running") } }
     };
     // The first restart does not help.
     let restart = move || {
-        let (runs, restarts) = (runs.clone(), restarted.clone());
+        let runs = runs.clone();
+        let restarts = restarted.clone();
         async move { runs.store(restarts.fetch_add(1, Ordering::Relaxed) > 0, Ordering::Relaxed) }
     };
     let health = Health::start();

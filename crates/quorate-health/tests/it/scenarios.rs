@@ -43,7 +43,8 @@ fn failures_count_at_the_pace_of_the_interval() {
 #[test]
 fn a_component_that_would_restart_the_process_has_time_to_start() {
     let mut settings = Settings::new(ComponentType::Service);
-    (settings.alive, settings.interval) = (true, Duration::from_secs(1));
+    settings.alive = true;
+    settings.interval = Duration::from_secs(1);
     let mut world = World::new(settings);
     let fail = |world: &mut World| {
         let began = world.now;
@@ -63,7 +64,8 @@ fn a_component_that_would_restart_the_process_has_time_to_start() {
 fn a_server_that_starts_with_the_node_is_healthy_soon() {
     let mut settings = recovering();
     settings.interval = Duration::from_secs(3_600);
-    let (mut world, mut runs) = (World::new(settings), 0);
+    let mut world = World::new(settings);
+    let mut runs = 0;
     let opens_at = Instant::from_millis(300_000);
     while world.status() != Healthy {
         world.await_check();

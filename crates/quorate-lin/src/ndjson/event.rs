@@ -73,7 +73,9 @@ impl Event {
             None | Some(serde_json::Value::Null) => Ok(None),
             Some(flag) => flag.as_bool().map(Some).ok_or(LineProblem::BadFlag { name }),
         };
-        let (swapped, deleted, released) = (flag("swapped")?, flag("deleted")?, flag("released")?);
+        let swapped = flag("swapped")?;
+        let deleted = flag("deleted")?;
+        let released = flag("released")?;
         Ok(Self { process, kind, op, key, value, swapped, deleted, released })
     }
 }

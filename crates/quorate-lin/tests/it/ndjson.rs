@@ -144,7 +144,8 @@ fn stores_delete_and_append() {
 
 #[test]
 fn a_mutex_uses_processes_and_a_lock_uses_tokens() {
-    let (acquire, release) = (one("acquire", "", ""), one("release", "", ""));
+    let acquire = one("acquire", "", "");
+    let release = one("release", "", "");
     legal("mutex", &(acquire.clone() + &release + &acquire));
     illegal("mutex", &(acquire.clone() + &acquire));
     illegal("mutex", &release);

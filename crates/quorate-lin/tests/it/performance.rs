@@ -45,7 +45,8 @@ fn steps_grow_linearly_with_the_history() {
                 assert_eq!(legal, !stale);
                 steps
             };
-            let (short, long) = (steps(20_000), steps(200_000));
+            let short = steps(20_000);
+            let long = steps(200_000);
             assert!(long < 13 * short, "{short} steps became {long}");
         }
     }
@@ -180,9 +181,12 @@ fn undecided_lists_exactly_the_undecided_keys() {
 /// Clients append one of `values` letters and read the text. Some appends have an unknown outcome;
 /// half of them take effect, at once or later.
 fn appends(seed: u64, values: u64, clients: u64, unknown_percent: u64) -> (Texts, String) {
-    let (mut random, mut history, mut text) = (Random::seeded(seed), Texts::new(), String::new());
+    let mut random = Random::seeded(seed);
+    let mut history = Texts::new();
+    let mut text = String::new();
     let mut calls: Vec<Option<(Pending, Option<String>)>> = (0..clients).map(|_| None).collect();
-    let (mut begun, mut lost) = (0, Vec::<String>::new());
+    let mut begun = 0;
+    let mut lost = Vec::<String>::new();
     while begun < 240 || calls.iter().any(Option::is_some) {
         if random.percent(5) && !lost.is_empty() {
             text += &lost.swap_remove(random.below(lost.len() as u64) as usize);

@@ -53,7 +53,8 @@ impl Calendar {
     ///
     /// The schedule is never due after `now`.
     pub(super) fn announce(&self, job: &str, now: u64) -> Result<(), String> {
-        let (schedule, words) = (&self.name, self.cron.describe());
+        let schedule = &self.name;
+        let words = self.cron.describe();
         let next = self.next(now).and_then(|next| self.at(next));
         let next = next.ok_or_else(|| {
             format!("the schedule `{schedule}` is never due: check its day, month and year")

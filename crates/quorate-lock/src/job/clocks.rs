@@ -49,7 +49,8 @@ impl Clocks {
 
     /// Reads both clocks, and returns by how many milliseconds they have moved apart since the last reading.
     fn drift(&mut self) -> u64 {
-        let (now, wall) = (BootClock.now(), wall_clock());
+        let now = BootClock.now();
+        let wall = wall_clock();
         let (then, wall_then) = std::mem::replace(&mut self.last, (now, wall));
         let drift = wall.abs_diff(wall_then.saturating_add(millis(now.since(then))));
         self.is_trusted &= drift <= millis(MINUTE);

@@ -49,7 +49,8 @@ impl Cron {
             if let Some(due) =
                 record.run.as_ref().map(|run| run.due).filter(|due| *due > record.done)
             {
-                (record.done, record.next) = (due, self.calendar.next(due));
+                record.done = due;
+                record.next = self.calendar.next(due);
             }
         }
         if record.schedule.as_deref() != Some(self.calendar.name()) {
@@ -126,7 +127,8 @@ impl Cron {
         }
         skip(record, (due, to));
         record.done = record.done.max(due);
-        (record.next, record.owed) = (self.calendar.next(record.done), None);
+        record.next = self.calendar.next(record.done);
+        record.owed = None;
         record.missed += missed;
         record.run = Some(OpenRun { due, missed, ..OpenRun::default() });
         Duration::ZERO

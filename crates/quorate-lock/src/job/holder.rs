@@ -92,7 +92,9 @@ impl<S: LockService + Clone + 'static> Offer<S> {
         F: FnMut(Attempt<S>) -> W + Send,
         W: Future<Output = Result<(), String>> + Send,
     {
-        let (instance, mut clocks, mut pause) = (entropy(), Clocks::new(), Duration::ZERO);
+        let instance = entropy();
+        let mut clocks = Clocks::new();
+        let mut pause = Duration::ZERO;
         for number in 0_u64.. {
             let acquire = async {
                 if !pause.is_zero() {
@@ -179,7 +181,9 @@ impl<S: LockService + Clone + 'static> Holder<'_, S> {
     }
 
     async fn watch_commands(&self) -> Result<(), Unanswered> {
-        let (store, key, mut seen) = (&self.offer.store, keys::commands(self.job()), 0);
+        let store = &self.offer.store;
+        let key = keys::commands(self.job());
+        let mut seen = 0;
         loop {
             let now = store.patiently(|| store.service.changed(&key, seen, WATCH_FOR)).await?;
             if std::mem::replace(&mut seen, now) != now {
@@ -254,7 +258,8 @@ impl<S: LockService + Clone + 'static> Holder<'_, S> {
     async fn take_over(&self, clocks: &mut Clocks) -> Result<Option<Ledger<S>>, LedgerError> {
         let Offer { store, rules, .. } = self.offer;
         let stored = Stored::read(store, matches!(rules.schedule, Schedule::Every(_))).await?;
-        let (commands, token) = (self.commands().await?, self.tenancy.lock.token());
+        let commands = self.commands().await?;
+        let token = self.tenancy.lock.token();
         let before = stored.record.clone().unwrap_or_default();
         clocks.take_over();
         if clocks.should_yield(self.job(), rules, &before, commands) {
@@ -283,7 +288,8 @@ impl<S: LockService + Clone + 'static> Holder<'_, S> {
     {
         let Offer { store, rules, node, .. } = self.offer;
         if let (Step::Attempt, Some(run)) = (step, &mut decided.run) {
-            (run.node, run.token) = (node.clone().unwrap_or_default(), self.tenancy.lock.token().0);
+            run.node = node.clone().unwrap_or_default();
+            run.token = self.tenancy.lock.token().0;
             clocks.attempt_begins();
         }
         ledger.change(|record| record.clone_from(&decided)).await?;
@@ -307,7 +313,8 @@ impl<S: LockService + Clone + 'static> Holder<'_, S> {
         } else {
             ending
         };
-        let (before, now) = (ledger.record().await, clocks.read().wall);
+        let before = ledger.record().await;
+        let now = clocks.read().wall;
         ledger.change(|record| rules.end_attempt(record, ending, now)).await?;
         report(self.job(), &before, &ledger.record().await);
         clocks.attempt_ends();
@@ -392,7 +399,8 @@ impl<S: LockService + Clone + 'static> Holder<'_, S> {
 /// Logs what went wrong between two records.
 fn report(job: &str, before: &Record, after: &Record) {
     if after.missed > before.missed {
-        let (missed, first_ms) = (after.missed - before.missed, before.next);
+        let missed = after.missed - before.missed;
+        let first_ms = before.next;
         tracing::warn!(
             job,
             missed,
@@ -403,11 +411,13 @@ fn report(job: &str, before: &Record, after: &Record) {
     let failures = before.run.as_ref().map_or(0, |run| run.failures);
     match (&after.run, after.history.first().filter(|past| Some(*past) != before.history.first())) {
         (Some(run), _) if run.failures > failures => {
-            let (attempt, error) = (run.attempt, run.error.as_deref());
+            let attempt = run.attempt;
+            let error = run.error.as_deref();
             tracing::warn!(job, attempt, error, "a run of the job failed and will be retried");
         }
         (_, Some(past)) if past.outcome == Outcome::GaveUp => {
-            let (attempts, error) = (past.attempts, past.error.as_deref());
+            let attempts = past.attempts;
+            let error = past.error.as_deref();
             tracing::error!(job, attempts, error, "a run of the job failed and was given up");
         }
         (_, Some(past)) if past.outcome != Outcome::Succeeded => {

@@ -47,10 +47,12 @@ impl Stored {
     ) -> Result<Self, LedgerError> {
         let (text, version) = store.read(&keys::record(&store.job)).await?;
         let record = (version > 0).then(|| Record::parse(&text)).transpose()?;
-        let (mut last, mut last_version) = (None, None);
+        let mut last = None;
+        let mut last_version = None;
         if is_periodic {
             let (text, version) = store.read(&keys::last(&store.job)).await?;
-            (last, last_version) = (String::from_utf8_lossy(&text).parse().ok(), Some(version));
+            last = String::from_utf8_lossy(&text).parse().ok();
+            last_version = Some(version);
         }
         Ok(Self { record, last, version, last_version })
     }

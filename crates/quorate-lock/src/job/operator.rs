@@ -57,7 +57,8 @@ impl<S: LockService> Jobs<S> {
     ///
     /// [`JobError::Unanswered`].
     pub async fn list(&self) -> Result<Vec<JobStatus>, JobError> {
-        let (names, mut jobs) = (Vec::from_iter(self.names().await?), Vec::new());
+        let names = Vec::from_iter(self.names().await?);
+        let mut jobs = Vec::new();
         for names in names.chunks(CONCURRENT_READS) {
             jobs.extend(try_join_all(names.iter().map(|name| self.read(name))).await?);
         }
@@ -134,7 +135,8 @@ impl<S: LockService> Jobs<S> {
     /// keep the job's lock for 10 s.
     pub async fn forget(&self, name: &str) -> Result<(), JobError> {
         self.get(name).await?;
-        let (lock, owner) = (keys::lock(name), keys::owner(None, entropy(), 0));
+        let lock = keys::lock(name);
+        let owner = keys::owner(None, entropy(), 0);
         let erase = async {
             let Some(token) = self.service.try_lock(&lock, &owner, FORGET_TTL).await? else {
                 return Err(JobError::Offered(name.to_owned()));
@@ -150,7 +152,8 @@ impl<S: LockService> Jobs<S> {
 
     /// A lock service cannot delete keys. The index comes last, so that a failed call can be repeated.
     async fn erase(&self, name: &str) -> Result<(), JobError> {
-        let (key, empty) = (keys::record(name), format!(r#"{{"done":{}}}"#, wall_clock()));
+        let key = keys::record(name);
+        let empty = format!(r#"{{"done":{}}}"#, wall_clock());
         let version = self.service.get(&key).await?.map_or(0, |(_, version)| version);
         if !self.service.compare_and_swap(&key, version, empty.into_bytes()).await? {
             return Err(JobError::Offered(name.to_owned()));
@@ -175,7 +178,9 @@ impl<S: LockService> Jobs<S> {
 
     /// A record that cannot be read counts as empty, so that the job can still be listed and forgotten.
     async fn read(&self, name: &str) -> Result<JobStatus, Unanswered> {
-        let (lock, record, commands) = (keys::lock(name), keys::record(name), keys::commands(name));
+        let lock = keys::lock(name);
+        let record = keys::record(name);
+        let commands = keys::commands(name);
         let (holder, record, commands) = tokio::try_join!(biased; self.service.holder(&lock), self.service.get(&record), self.service.get(&commands))?;
         let record = record.and_then(|(text, _)| Record::parse(&text).ok()).unwrap_or_default();
         let commands =

@@ -159,8 +159,10 @@ impl Rules {
         }
         match &mut record.run {
             Some(run) if wait.is_zero() || request.is_some() => {
-                (run.running, run.began, run.retry_at, run.request) =
-                    (true, now.wall, None, request);
+                run.running = true;
+                run.began = now.wall;
+                run.retry_at = None;
+                run.request = request;
                 run.attempt = run.attempt.saturating_add(1);
                 if self.is_continuous() {
                     record.gave_up = 0;

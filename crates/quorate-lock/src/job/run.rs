@@ -30,7 +30,9 @@ pub struct Run<S> {
 impl<S> Clone for Run<S> {
     fn clone(&self) -> Self {
         let Self { lock, ledger, job, due, attempt, names } = self;
-        let (lock, ledger, job) = (Arc::clone(lock), Arc::clone(ledger), Arc::clone(job));
+        let lock = Arc::clone(lock);
+        let ledger = Arc::clone(ledger);
+        let job = Arc::clone(job);
         Self { lock, ledger, job, due: *due, attempt: *attempt, names: Arc::clone(names) }
     }
 }
@@ -53,7 +55,8 @@ impl<S> Deref for Run<S> {
 
 impl<S> Run<S> {
     pub(super) fn new(job: Arc<str>, attempt: Attempt<S>) -> (Self, Steps) {
-        let (Attempt { lock, ledger, due, number }, names) = (attempt, Arc::default());
+        let Attempt { lock, ledger, due, number } = attempt;
+        let names = Arc::default();
         (Self { lock, ledger, job, due, attempt: number, names: Arc::clone(&names) }, Steps(names))
     }
 

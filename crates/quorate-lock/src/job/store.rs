@@ -76,7 +76,8 @@ impl Retries<'_> {
         &mut self,
         result: Result<T, Unanswered>,
     ) -> Result<Option<T>, Unanswered> {
-        let (job, now) = (self.job, BootClock.now());
+        let job = self.job;
+        let now = BootClock.now();
         match result {
             Ok(response) => {
                 if self.has_warned {
@@ -91,7 +92,8 @@ impl Retries<'_> {
             }
             Err(error) if now >= self.warn_at => {
                 tracing::warn!(job, %error, "the job cannot use its store; retrying");
-                (self.warn_at, self.has_warned) = (now + WARN_EVERY, true);
+                self.warn_at = now + WARN_EVERY;
+                self.has_warned = true;
             }
             Err(error) => tracing::debug!(job, %error, "a call of the job has failed; retrying"),
         }

@@ -41,7 +41,8 @@ impl<S: LockService + Clone + 'static> Tenancy<S> {
             ttl,
             since: BootClock.now(),
         };
-        let (service, mut seen) = (&store.service, 0);
+        let service = &store.service;
+        let mut seen = 0;
         loop {
             if let Some(tenancy) = claim.clone().try_in_task().await? {
                 return Ok(tenancy);
@@ -114,7 +115,8 @@ impl<S: LockService + Clone + 'static> Claim<S> {
     }
 
     fn hold(&self, token: FencingToken, since: Instant) -> Tenancy<S> {
-        let (service, name) = (self.store.service.clone(), self.name.clone());
+        let service = self.store.service.clone();
+        let name = self.name.clone();
         let (lock, keeper) =
             Lock::new(service.clone(), name.clone(), token, Lease::new(self.ttl, since).until());
         let orders = watch::Sender::new(Order::Hold);

@@ -104,7 +104,8 @@ impl LockService for Connection {
         ttl: Duration,
     ) -> Asked<'a, Option<FencingToken>> {
         Box::pin(async move {
-            let (name, _turn) = (self.name(name)?, self.take_turn().await);
+            let name = self.name(name)?;
+            let _turn = self.take_turn().await;
             if let Some(held) = self.held(&name) {
                 return Ok((held.owner == owner).then_some(held.token));
             }

@@ -15,13 +15,18 @@ fn z3_a_job_runs_once_at_a_time_and_moves_to_another_task() {
     in_simulated_time(async {
         let service = MemoryLocks::new();
         let (begin, mut begun) = mpsc::channel(8);
-        let (running, most) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));
+        let running = Arc::new(AtomicU64::new(0));
+        let most = Arc::new(AtomicU64::new(0));
         let mut nodes = Vec::new();
         for node in 0..3 {
-            let (begin, running, most) = (begin.clone(), running.clone(), most.clone());
+            let begin = begin.clone();
+            let running = running.clone();
+            let most = most.clone();
             let job = Job::new(service.clone(), "count").takeover(Duration::from_millis(500));
             nodes.push(tokio::spawn(job.run(move |lock| {
-                let (begin, running, most) = (begin.clone(), running.clone(), most.clone());
+                let begin = begin.clone();
+                let running = running.clone();
+                let most = most.clone();
                 async move {
                     struct Leaves(Arc<AtomicU64>);
                     impl Drop for Leaves {
@@ -59,7 +64,8 @@ fn a_clock_that_was_ahead_delays_a_job_by_one_period() {
         let (begin, mut begun) = mpsc::channel(8);
         let records = service.clone();
         let job = Job::new(service, "count").every(Duration::from_micros(200_500)).run(move |_| {
-            let (begin, records) = (begin.clone(), records.clone());
+            let begin = begin.clone();
+            let records = records.clone();
             async move {
                 let record = records.get("\0quorate/job/count/last").await.unwrap();
                 begin.send(record.expect("it was written").0).await.unwrap();
@@ -126,7 +132,8 @@ fn a_panic_ends_one_run_and_not_the_job() {
             }
             let job = tokio::spawn(job.run(move |_| {
                 runs += 1;
-                let (begin, run) = (begin.clone(), runs);
+                let begin = begin.clone();
+                let run = runs;
                 async move {
                     assert!(run > 1, "a bug");
                     begin.send(run).await.unwrap();

@@ -17,12 +17,14 @@ fn z5_a_run_is_tried_again_without_its_finished_steps() {
         let done: Arc<Mutex<BTreeMap<String, Vec<u32>>>> = Arc::default();
         let (report, mut reported) = mpsc::channel(64);
         let start = |hangs_at: u32| {
-            let (done, report) = (done.clone(), report.clone());
+            let done = done.clone();
+            let report = report.clone();
             let job = Job::new(service.clone(), "pay").takeover(Duration::from_millis(300));
             // Each second: with a sixth field for seconds.
             let job = job.cron("* * * * * *", "Europe/Berlin").missed(Missed::Once);
             tokio::spawn(job.run(move |run| {
-                let (done, report) = (done.clone(), report.clone());
+                let done = done.clone();
+                let report = report.clone();
                 async move {
                     let attempt = run.attempt();
                     let do_once = |name: &'static str| {

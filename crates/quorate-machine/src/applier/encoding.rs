@@ -129,8 +129,10 @@ pub(super) fn decode(snapshot: &Snapshot) -> Result<Decoded, RestoreError> {
     } else {
         (Limit::Record.decode(&snapshot.state).map_err(unreadable)?, Parts::new())
     };
-    let (mut locks, mut calls) = (LockImage::default(), CallImage::default());
-    let (mut session_keys, mut state_machine) = (SessionKeysImage::default(), None);
+    let mut locks = LockImage::default();
+    let mut calls = CallImage::default();
+    let mut session_keys = SessionKeysImage::default();
+    let mut state_machine = None;
     for (name, bytes) in encoded {
         match name.as_str() {
             LOCKS => locks = Limit::Record.decode(&bytes).map_err(unreadable)?,

@@ -44,7 +44,8 @@ impl StateImage {
             return Err(too_large());
         }
         let Self { last, time, configuration, image, .. } = self;
-        let (image, free) = (AssertUnwindSafe(Some(image)), AssertUnwindSafe(Box::new(free) as _));
+        let image = AssertUnwindSafe(Some(image));
+        let free = AssertUnwindSafe(Box::new(free) as _);
         let state = LazyEncoding { before, image, marks, items_end, after, free };
         let source = SnapshotSource::lazy(last, time, configuration, Arc::new(state));
         let head = SnapshotHead::of_source(&source);
@@ -77,7 +78,8 @@ const MARK_EVERY: usize = 16 << 10;
 
 /// The marks of the items, which begin at `offset`, and the offset of their end.
 fn marks(image: &Image, mut offset: usize) -> Result<(Vec<Mark>, usize), RestoreError> {
-    let (mut marks, mut encoded) = (Vec::<Mark>::new(), Vec::new());
+    let mut marks = Vec::<Mark>::new();
+    let mut encoded = Vec::new();
     for (key, item) in image.items_from(&[]) {
         if marks.last().is_none_or(|mark| offset - mark.offset >= MARK_EVERY) {
             marks.push(Mark { offset, key: (**key).into() });
@@ -143,7 +145,8 @@ mod tests {
     }
 
     fn put(applier: &mut Applier, key: &[u8], length: usize) {
-        let (key, value) = (Bytes::copy_from_slice(key), vec![length as u8; length].into());
+        let key = Bytes::copy_from_slice(key);
+        let value = vec![length as u8; length].into();
         let command = quorate_wire::encode(&Command { tag: None, op: Op::Set { key, value } });
         append(applier, Payload::Command(command.expect("a small command").into()));
     }

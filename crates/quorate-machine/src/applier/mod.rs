@@ -224,9 +224,11 @@ impl Applier {
                         if let Some(op) = command.op.state_machine_op() {
                             self.check_own(op)?;
                         }
-                        let (op, before) = (command.op.clone(), self.store.revision());
+                        let op = command.op.clone();
+                        let before = self.store.revision();
                         let ending = self.store.keys_of_ending(&op);
-                        let (own, mode) = (&mut self.own, &mut self.mode);
+                        let own = &mut self.own;
+                        let mode = &mut self.mode;
                         let reply = self.store.apply_with(at, command, &mut |at, op| {
                             let mut run =
                                 || own.as_mut().map_or_else(Bytes::new, |own| own.run(at, op));

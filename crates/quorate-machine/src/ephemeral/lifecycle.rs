@@ -63,7 +63,8 @@ impl Lifecycle {
 
     /// Whether the cluster no longer needs this node.
     pub(crate) fn has_left(&self, raft: &RaftReplica) -> bool {
-        let (configuration, me) = (raft.configuration(), raft.me());
+        let configuration = raft.configuration();
+        let me = raft.me();
         let loses_vote = configuration.members.get(me).is_none_or(|me| !me.kind.votes());
         match self.removal {
             Removal::NotWanted => false,

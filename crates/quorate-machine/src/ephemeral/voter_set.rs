@@ -40,10 +40,8 @@ pub(crate) fn change(mut seats: Vec<Seat<'_>>, max_voters: usize) -> Option<Chan
     if !must_change && count(|seat| seat.votes && seat.standing == Standing::Away) > 0 {
         return None;
     }
-    let (stable, candidates) = (
-        count(|seat| seat.standing == Standing::Stable),
-        count(|seat| seat.standing <= Standing::CaughtUp),
-    );
+    let stable = count(|seat| seat.standing == Standing::Stable);
+    let candidates = count(|seat| seat.standing <= Standing::CaughtUp);
     // A successor takes a seat at once, but a new seat needs a stable node. Two voters tolerate no failure, so they don't wait.
     let seats_max = stable.max(if voters == 2 { 3 } else { voters }).min(max_voters);
     let size = match candidates.min(seats_max) {

@@ -95,7 +95,8 @@ impl NodeMachine {
         let (bootstrapping, proposal) =
             Bootstrapping::recover(&setup, initial_format, recovered, &raft, seed, now);
         let rng = Rng::stream(seed, "membership");
-        let (boot, instance) = (setup.boot, setup.instance);
+        let boot = setup.boot;
+        let instance = setup.instance;
         let membership =
             Membership::new(setup.me, boot, instance, setup.membership, tags.clone(), rng, now);
         // 48 bits leave room to count and are short on the wire.

@@ -54,7 +54,8 @@ impl DryRuns {
     #[must_use]
     pub fn new(own: NamedStateMachine, seed: u64) -> Self {
         let build = crc32c::crc32c_append(executable_checksum(), own.type_name().as_bytes());
-        let (active, next) = (AtomicU32::new(0), AtomicU64::new(FIRST_ID + (seed >> 16)));
+        let active = AtomicU32::new(0);
+        let next = AtomicU64::new(FIRST_ID + (seed >> 16));
         Self { own, build, active, trusted: Mutex::default(), waiting: Mutex::default(), next }
     }
 
@@ -85,13 +86,14 @@ impl DryRuns {
         peer: &NodeId,
         command: &[u8],
     ) -> oneshot::Receiver<Option<Echo>> {
-        let (id, (answer, answered)) =
-            (self.next.fetch_add(1, Ordering::Relaxed), oneshot::channel());
+        let id = self.next.fetch_add(1, Ordering::Relaxed);
+        let (answer, answered) = oneshot::channel();
         let mut waiting = self.waiting.lock();
         waiting.retain(|_, caller| !caller.is_closed());
         waiting.insert(id, answer);
         drop(waiting);
-        let (name, command) = (self.own.name().to_owned(), [PREFIX, command].concat().into());
+        let name = self.own.name().to_owned();
+        let command = [PREFIX, command].concat().into();
         let command =
             Command { tag: None, op: Op::StateMachine(StateMachineOp::Apply { name, command }) };
         let request = Request::Write { command, level: ConsistencyLevel::Quorum };
@@ -166,7 +168,8 @@ fn executable_checksum() -> u32 {
         // On Linux this is the running program, even if a deployment has replaced its file.
         let file = std::fs::File::open("/proc/self/exe");
         let mut file = file.or_else(|_| std::fs::File::open(std::env::current_exe()?))?;
-        let (mut checksum, mut buffer) = (0, vec![0; 1 << 20]);
+        let mut checksum = 0;
+        let mut buffer = vec![0; 1 << 20];
         while let length @ 1.. = file.read(&mut buffer)? {
             checksum = crc32c::crc32c_append(checksum, &buffer[..length]);
         }

@@ -53,7 +53,8 @@ fn a_stopping_follower_waits_for_the_outcome_of_forwarded_writes() {
     node.handle(NodeInput::Stop);
     assert!(node.node.is_finishing() && node.answers(1).is_empty());
     let reply = Reply::Set { mod_revision: Revision(1), version: 1 };
-    let (at, reached) = (LogId::new(1, 2), ConsistencyLevel::Quorum);
+    let at = LogId::new(1, 2);
+    let reached = ConsistencyLevel::Quorum;
     let written = Answer::Written { reply, at, reached, acked: Vec::new() };
     node.receive("b", PeerMessage::Answer { id: sent, answer: written });
     assert!(matches!(node.answers(1)[..], [Answer::Written { .. }]));

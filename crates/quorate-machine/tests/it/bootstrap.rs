@@ -130,7 +130,8 @@ fn a_bootstrap_interrupted_by_a_crash_is_completed() {
 /// No leader exists yet, so nothing that happens to a member later can delay the format.
 #[test]
 fn x23_a_new_log_starts_in_the_newest_format_that_all_first_members_read() {
-    let (three, four) = (gossip::Protocol::FORMAT_3, gossip::Protocol::FORMAT_4);
+    let three = gossip::Protocol::FORMAT_3;
+    let four = gossip::Protocol::FORMAT_4;
     for (features_of_c, expected) in [
         (Some(three | four), &[Payload::Format3, Payload::Format4][..]),
         (Some(three), &[Payload::Format3]),
@@ -251,8 +252,10 @@ fn a_node_without_a_cluster_keeps_the_machine_contract() {
 fn script(rng: &mut Rng) -> Vec<(Instant, NodeInput)> {
     let mut other =
         GossipPeer::new("b", B, [ClusterId::NONE, ClusterId(3)][rng.index(2)]).membership;
-    let (mut now, mut script) = (Instant::ZERO, Vec::new());
-    let (from, b): (SocketAddr, NodeId) = (B.parse().expect("it is an address"), id("b"));
+    let mut now = Instant::ZERO;
+    let mut script = Vec::new();
+    let from: SocketAddr = B.parse().expect("it is an address");
+    let b: NodeId = id("b");
     while now < Instant::from_millis(30_000) {
         now += Duration::from_millis(rng.below(300));
         let mut out = Outbox::new();

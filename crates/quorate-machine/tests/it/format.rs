@@ -25,7 +25,9 @@ fn data_dir(snapshot: Option<Snapshot>, payloads: &[Payload]) -> Recovered {
         payload: payload.clone(),
     };
     let entries: Vec<Entry> = (first..).zip(payloads).map(entry).collect();
-    let (cluster, boot, lease) = (ClusterId(7), BootEpoch(1), LeaseTiming::NONE);
+    let cluster = ClusterId(7);
+    let boot = BootEpoch(1);
+    let lease = LeaseTiming::NONE;
     Recovered {
         identity: Some(Identity { node: id("a"), cluster, boot, disk: DISK, lease }),
         commit: LogIndex(first + entries.len() as u64 - 1),
@@ -80,7 +82,8 @@ fn x23_a_format_begins_when_every_member_has_shown_that_it_reads_it() {
 
 /// A request for the free lock `x`, at a level that a lock does not wait for.
 fn lock() -> Request {
-    let (name, owner) = (Bytes::from("x"), Bytes::from("a"));
+    let name = Bytes::from("x");
+    let owner = Bytes::from("a");
     let op = Op::Lock(LockOp::Acquire { name, owner, ttl_ms: 60_000, wait_ms: 0 });
     Request::Write { command: Command { tag: None, op }, level: ConsistencyLevel::Strong }
 }

@@ -76,7 +76,8 @@ fn w4_clients() {
     let tag = Tag { session: SessionId(3), seq: 2, acked: 1 };
     let set = Op::Set { key: "k".into(), value: "v".into() };
     let delete = Op::Delete { key: "k".into() };
-    let (strong, quorum) = (ConsistencyLevel::Strong, ConsistencyLevel::Quorum);
+    let strong = ConsistencyLevel::Strong;
+    let quorum = ConsistencyLevel::Quorum;
     let calls = [
         ClientCall::Write { command: Command { tag: None, op: set }, level: None },
         ClientCall::Write { command: Command { tag: Some(tag), op: delete }, level: Some(strong) },
@@ -105,7 +106,8 @@ fn w4_clients() {
 /// Version 4 of the client protocol keeps the messages of version 1, and adds two.
 #[test]
 fn w4_clients_of_version_4() {
-    let (name, ticket) = ("x".to_owned(), FencingToken(7));
+    let name = "x".to_owned();
+    let ticket = FencingToken(7);
     let call = ClientCall::WriteStatus { log_id: TIP };
     check(
         &[
@@ -121,7 +123,8 @@ fn w4_clients_of_version_4() {
 /// The calls that version 2 of the client protocol adds, and their answers.
 #[test]
 fn w4_clients_of_version_2() {
-    let (name, owner) = ("x".to_owned(), "o".to_owned());
+    let name = "x".to_owned();
+    let owner = "o".to_owned();
     let seen = Seen { revision: Revision(7), part: 1 };
     let calls = [
         ClientCall::Wait(WaitCall::Lock { name, owner, ttl_ms: 300, wait_ms: 5 }),
@@ -194,7 +197,8 @@ fn w4_log() {
         state_bytes: 300,
         state_sum: 7,
     };
-    let (term, attempt) = (Term(4), 6);
+    let term = Term(4);
+    let attempt = 6;
     let table = EpochTable { commit: LogIndex(2), ends: vec![LogId::new(1, 4), TIP] };
     let messages = [
         Log::Append { term, prev: TIP, commit: LogIndex(8), attempt, entries },
@@ -212,7 +216,8 @@ fn w4_log() {
 
 #[test]
 fn w4_forwards() {
-    let (key, value) = (Bytes::from_static(b"k"), Bytes::from_static(b"v"));
+    let key = Bytes::from_static(b"k");
+    let value = Bytes::from_static(b"v");
     let tag = Some(Tag { session: SessionId(7), seq: 2, acked: 1 });
     let level = ConsistencyLevel::Quorum;
     let write = |tag, op| Request::Write { command: Command { tag, op }, level };
@@ -286,10 +291,12 @@ fn w4_answers() {
         mod_revision: Revision(300),
         version: 2,
     };
-    let (reached, acked) = (ConsistencyLevel::Quorum, vec![id("a"), id("b")]);
+    let reached = ConsistencyLevel::Quorum;
+    let acked = vec![id("a"), id("b")];
     let written = |reply| Answer::Written { reply, at: TIP, reached, acked: acked.clone() };
     let status = |state, reached| {
-        let (acked, missing) = (vec![id("a")], vec![id("b")]);
+        let acked = vec![id("a")];
+        let missing = vec![id("b")];
         Answer::Status(WriteStatus { log_id: TIP, state, reached, acked, missing })
     };
     let indeterminate = UnknownOutcome::Indeterminate {
@@ -304,7 +311,8 @@ fn w4_answers() {
     let found = |found| Answer::Found { found, revision: Revision(3) };
     let too_large =
         |what| written(Reply::Rejected(Rejection::TooLarge { what, size: 9, limit: 8 }));
-    let (revision, session) = (Revision(3), SessionId(7));
+    let revision = Revision(3);
+    let session = SessionId(7);
     let current = Some(item.clone());
     let answers = vec![
         written(Reply::Set { mod_revision: revision, version: 2 }),
@@ -451,7 +459,8 @@ fn w4_gossip() {
     };
     let update = |state, kind, cluster, extra: &[(&str, &str)]| {
         let extra = extra.iter().map(|(key, value)| ((*key).into(), (*value).into())).collect();
-        let (api_address, zone) = ("b:8080".into(), "z".into());
+        let api_address = "b:8080".into();
+        let zone = "z".into();
         let health = HealthDigest::Degraded;
         let tags =
             Tags { kind, priority: 100, api_address, zone, cluster, health, extra, version: 3 };
@@ -460,8 +469,11 @@ fn w4_gossip() {
         let accusation = (state == State::Suspect).then_some(accusation);
         Update { id: id("b"), state, gone_secs: 60, accusation, info: info.into() }
     };
-    let (target, seq) = (id("b"), 70_000);
-    let (from, boot, payload) = (id("b"), BootEpoch(2), b"hi".to_vec());
+    let target = id("b");
+    let seq = 70_000;
+    let from = id("b");
+    let boot = BootEpoch(2);
+    let payload = b"hi".to_vec();
     let broadcasts = vec![Broadcast { from, boot, number: 4, payload }];
     let updates = vec![
         update(State::Alive, MemberKind::Voter, CLUSTER, &[("x", "y")]),

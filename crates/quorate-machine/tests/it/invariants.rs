@@ -136,9 +136,11 @@ fn s9_votes_and_acknowledgements_from_another_disk_do_not_count() {
     assert_eq!(node.node.voter().role(), Role::Leader);
     // Acknowledgements from another disk do not count either.
     node.run_until(node.now + std::time::Duration::from_millis(5), true);
-    let (term, tip) = (node.node.voter().term(), node.node.log().tip());
+    let term = node.node.voter().term();
+    let tip = node.node.log().tip();
     let appended = |attempt| {
-        let (matched, commit) = (tip.index, LogIndex(1));
+        let matched = tip.index;
+        let commit = LogIndex(1);
         PeerMessage::Replication(Log::Appended { term, attempt, matched, commit })
     };
     for disk in [OTHER_DISK, DISK] {
@@ -216,7 +218,9 @@ fn s9_a_member_is_added_with_the_disk_that_it_runs_on() {
     node.run_two_seconds();
     assert_eq!(node.disk_of_d(), Some(DiskId(2)));
     let term = node.node.voter().term();
-    let (attempt, matched, commit) = (0, LogIndex::ZERO, LogIndex::ZERO);
+    let attempt = 0;
+    let matched = LogIndex::ZERO;
+    let commit = LogIndex::ZERO;
     let message = PeerMessage::Replication(Log::Appended { term, attempt, matched, commit });
     node.handle(NodeInput::Message { from: id("d"), disk: DiskId(3), message });
     node.run_two_seconds();

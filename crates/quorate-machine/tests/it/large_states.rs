@@ -16,7 +16,8 @@ const MIB: usize = 1 << 20;
 
 /// Sets one of 9 keys to a value of 1 MiB.
 fn large_set(number: u8) -> Command {
-    let (key, value) = (format!("k{}", number % 9).into(), vec![number; MIB].into());
+    let key = format!("k{}", number % 9).into();
+    let value = vec![number; MIB].into();
     Command { tag: None, op: Op::Set { key, value } }
 }
 
@@ -49,9 +50,11 @@ impl TestNode {
     /// b sends a large snapshot. Returns the state that the driver must decode.
     fn receive_snapshot(&mut self, snapshot: &Snapshot) -> EncodedState {
         self.effects.clear();
-        let (term, head) = (snapshot.last.term, SnapshotHead::of(snapshot));
+        let term = snapshot.last.term;
+        let head = SnapshotHead::of(snapshot);
         for (number, data) in snapshot.state.chunks(MIB).enumerate() {
-            let (offset, data) = ((number * MIB) as u64, Bytes::copy_from_slice(data));
+            let offset = (number * MIB) as u64;
+            let data = Bytes::copy_from_slice(data);
             let head = head.clone();
             let chunk = Log::SnapshotChunk { term, attempt: 1, head, offset, data };
             self.receive("b", PeerMessage::Replication(chunk));
@@ -82,7 +85,8 @@ fn a_large_state_is_decoded_outside_of_the_loop_and_then_the_log_goes_on() {
     let snapshot = snapshot_of_a_leader();
     let mut node = TestNode::new(&["a", "b", "c"]);
     node.sync();
-    let (term, last) = (snapshot.last.term, snapshot.last);
+    let term = snapshot.last.term;
+    let last = snapshot.last;
     let decoding = node.receive_snapshot(&snapshot);
     // Meanwhile 5 more values of 1 MiB arrive.
     let entries: Vec<Entry> = (1..=5)

@@ -16,7 +16,8 @@ use crate::test_node::{DISK, LATE, TestNode, id, set, set_strong};
 impl TestNode {
     /// `peer` acknowledges the whole log.
     pub(crate) fn holds_all(&mut self, peer: &str) {
-        let (term, matched) = (self.node.voter().term(), self.node.log().tip().index);
+        let term = self.node.voter().term();
+        let matched = self.node.log().tip().index;
         let appended = Log::Appended { term, attempt: 1, matched, commit: LogIndex(1) };
         self.receive(peer, PeerMessage::Replication(appended));
         self.run_until(self.now, true);
@@ -176,7 +177,8 @@ fn x8_a_member_on_another_disk_holds_no_earlier_write() {
 /// `node` is elected with the vote of `voter`.
 pub(crate) fn elect(node: &mut TestNode, voter: &str) {
     node.sync();
-    let (tip, granted) = (LogId::new(0, 1), true);
+    let tip = LogId::new(0, 1);
+    let granted = true;
     while node.node.voter().role() != quorate_election::Role::Leader {
         node.run_until(node.now + Duration::from_millis(10), true);
         let term = node.node.voter().term();
@@ -203,11 +205,13 @@ fn a_new_leader_serves_its_forwarded_requests_that_the_old_one_refused() {
         let (sent, _) = node.forwards("b")[0];
         elect(&mut node, "c");
         // `b` had held the request during a leadership transfer.
-        let (id, answer) = (sent, Answer::Failed(Failure::NotLeading));
+        let id = sent;
+        let answer = Answer::Failed(Failure::NotLeading);
         node.receive("b", PeerMessage::Answer { id, answer });
         for attempt in [0, 1] {
             node.run_until(node.now, true);
-            let (term, matched) = (node.node.voter().term(), node.node.log().tip().index);
+            let term = node.node.voter().term();
+            let matched = node.node.log().tip().index;
             let appended = Log::Appended { term, attempt, matched, commit: LogIndex(1) };
             node.receive("c", PeerMessage::Replication(appended));
         }

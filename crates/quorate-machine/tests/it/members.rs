@@ -58,7 +58,8 @@ impl Scene {
         let mut configuration = Configuration::of_voters(members.iter().map(|(name, _)| id(name)));
         for (name, kind) in members {
             let member = configuration.members.get_mut(&id(name)).expect("it is one of them");
-            (member.kind, member.disk) = (*kind, if *name == "a" { DISK } else { FIRST });
+            member.kind = *kind;
+            member.disk = if *name == "a" { DISK } else { FIRST };
         }
         let mut setup = TestNode::setup_of(configuration);
         setup.autopilot = Some(autopilot);
@@ -84,7 +85,9 @@ impl Scene {
             tags.extra.insert("state_machine".to_owned(), self.state_machine.to_owned());
         }
         self.boots += 1;
-        let (boot, rng, now) = (BootEpoch(self.boots), Rng::seeded(self.boots), self.node.now);
+        let boot = BootEpoch(self.boots);
+        let rng = Rng::seeded(self.boots);
+        let now = self.node.now;
         let membership = Membership::new(id(name), boot, self.boots, config, tags, rng, now);
         let address = address.parse().expect("it is an address");
         self.others.push(Other { name, disk, address, membership });
@@ -152,7 +155,8 @@ impl Scene {
     /// The reply of `to`: it grants every vote and acknowledges all entries.
     fn answer(&mut self, to: &str, message: PeerMessage) {
         let Some(other) = self.others.iter().find(|other| other.name == to) else { return };
-        let (disk, tip) = (other.disk, self.node.node.log().tip());
+        let disk = other.disk;
+        let tip = self.node.node.log().tip();
         let granted = true;
         let answer = match message {
             PeerMessage::Election(Vote::PreVote { term, .. }) => {

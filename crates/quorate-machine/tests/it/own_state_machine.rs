@@ -79,13 +79,16 @@ fn a_node_with_another_state_machine_does_not_join() {
         scene.start(name, FIRST, MemberKind::Voter);
         scene.run(10);
         assert_eq!(scene.node.node.log().configuration().member(&id(name)), None);
-        let (kind, priority) = (MemberKind::Learner, Member::PRIORITY_DEFAULT);
+        let kind = MemberKind::Learner;
+        let priority = Member::PRIORITY_DEFAULT;
         let member = Member { kind, priority, address: String::new(), disk: DiskId::NONE };
         let add = Request::Change(Change::Add { id: id(name), member });
         scene.node.ask(1, in_seconds(&scene, 5), add);
         scene.run(1);
-        let (theirs, ours) = (theirs.to_owned(), "stock".to_owned());
-        let (peer, named) = (id(name), theirs.clone());
+        let theirs = theirs.to_owned();
+        let ours = "stock".to_owned();
+        let peer = id(name);
+        let named = theirs.clone();
         let event = NodeEvent::OtherStateMachine { peer, theirs: named, ours: ours.clone() };
         assert_eq!(scene.events.iter().filter(|it| **it == event).count(), 1);
         let refused = ChangeRefused::OtherStateMachine { id: id(name), theirs, ours };
@@ -129,7 +132,8 @@ fn a_snapshot_contains_the_state_as_it_was() {
     let restart = |own| {
         let recovered = Recovered { snapshot: Some(snapshot.clone()), ..Recovered::default() };
         let setup = TestNode::setup_without_cluster(1, &[]);
-        let (now, out) = (node.now, &mut Outbox::new());
+        let now = node.now;
+        let out = &mut Outbox::new();
         NodeMachine::with_state_machine(setup, own, &recovered, 1, now, out)
     };
     let restored = restart(Some(stock())).expect("it starts");

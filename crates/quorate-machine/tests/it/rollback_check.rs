@@ -21,7 +21,8 @@ fn restarted_with(disk: DiskId) -> TestNode {
     configuration.members.values_mut().for_each(|member| member.disk = disk);
     let payload = Payload::Configuration(configuration);
     let first = Entry { id: LogId::new(0, 1), time: ClusterTime::ZERO, payload };
-    let (boot, lease) = (BootEpoch(1), LeaseTiming::NONE);
+    let boot = BootEpoch(1);
+    let lease = LeaseTiming::NONE;
     let recovered = Recovered {
         identity: Some(Identity { node: id("a"), cluster: ClusterId(7), boot, disk: DISK, lease }),
         ballot: Ballot { term: Term(3), vote: None },
@@ -44,7 +45,9 @@ impl TestNode {
         let entry =
             Entry { id: LogId::new(3, index), time: ClusterTime::ZERO, payload: Payload::Noop };
         let prev = LogId::new(if index == 2 { 0 } else { 3 }, index - 1);
-        let (term, commit, entries) = (Term(3), LogIndex(1), vec![entry]);
+        let term = Term(3);
+        let commit = LogIndex(1);
+        let entries = vec![entry];
         let append = Log::Append { term, prev, commit, attempt: 1, entries };
         self.effects.clear();
         self.receive("b", PeerMessage::Replication(append));
@@ -59,7 +62,8 @@ impl TestNode {
     }
 
     fn receive_memory(&mut self, from: &str, promised: PeerMemory) {
-        let (boot, tip) = (BootEpoch(1), LogId::ZERO);
+        let boot = BootEpoch(1);
+        let tip = LogId::ZERO;
         let configuration = Configuration::default();
         let message = RollbackCheckMessage::Tell { boot, promised, tip, configuration };
         self.receive(from, PeerMessage::Muster(message));

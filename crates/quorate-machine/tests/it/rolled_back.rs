@@ -101,7 +101,8 @@ fn r11_a_write_that_is_committed_after_all_is_not_reported_as_lost() {
     let term = Term(2);
     node.receive("b", PeerMessage::Election(Vote::Heartbeat { term, held: LogIndex::ZERO }));
     let noop = Entry { id: LogId::new(2, 2), time: ClusterTime(1 << 40), payload: Payload::Noop };
-    let (prev, commit) = (LogId::new(0, 1), LogIndex(1));
+    let prev = LogId::new(0, 1);
+    let commit = LogIndex(1);
     let append = Log::Append { term, prev, commit, attempt: 0, entries: vec![noop] };
     node.receive("b", PeerMessage::Replication(append));
     node.sync();
@@ -153,7 +154,9 @@ fn dropping_the_oldest_rolled_back_writes_raises_an_event() {
 impl TestNode {
     /// `b` leads in `term` and has one entry after the first, which is never committed.
     fn led_by_b_alone(&mut self, term: u64, payload: Payload) {
-        let (prev, commit, term) = (LogId::new(0, 1), LogIndex(1), Term(term));
+        let prev = LogId::new(0, 1);
+        let commit = LogIndex(1);
+        let term = Term(term);
         self.receive("b", PeerMessage::Election(Vote::Heartbeat { term, held: LogIndex::ZERO }));
         let id = LogId { term, index: LogIndex(2) };
         let entries = vec![Entry { id, time: ClusterTime(1 << 40), payload }];

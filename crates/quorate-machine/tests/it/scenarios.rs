@@ -58,7 +58,8 @@ pub(crate) fn leader_of_three(replication: Config) -> TestNode {
     while node.node.voter().role() != Role::Leader {
         node.run_until(Instant::from_millis(end), true);
         let term = node.node.voter().term();
-        let (tip, granted) = (LogId::new(0, 1), true);
+        let tip = LogId::new(0, 1);
+        let granted = true;
         let reply = Vote::PreVoteReply { term, asked: term, granted, tip };
         node.receive("b", PeerMessage::Election(reply));
         node.sync();
@@ -84,7 +85,8 @@ fn a_leader_with_too_many_reads_refuses_further_ones() {
 /// The leader of three begins to transfer leadership to `b`, which has the whole log.
 fn start_transfer(node: &mut TestNode) {
     node.handle(NodeInput::PeerConnected { peer: id("b"), disk: DiskId::NONE });
-    let (term, matched) = (node.node.voter().term(), node.node.log().tip().index);
+    let term = node.node.voter().term();
+    let matched = node.node.log().tip().index;
     let appended = Log::Appended { term, attempt: 1, matched, commit: matched };
     node.receive("b", PeerMessage::Replication(appended));
     let end = node.now;
@@ -103,7 +105,8 @@ fn start_transfer(node: &mut TestNode) {
 fn a_write_during_a_transfer_is_forwarded_to_the_new_leader() {
     let mut node = leader_of_three(Config::default());
     start_transfer(&mut node);
-    let (term, tip) = (node.node.voter().term().next(), node.node.log().tip());
+    let term = node.node.voter().term().next();
+    let tip = node.node.log().tip();
     node.ask(2, LATE, set("k", "v"));
     node.receive("b", PeerMessage::Election(Vote::VoteAtOnce { term, tip }));
     node.sync();
@@ -136,7 +139,8 @@ fn a_write_during_a_failed_transfer_is_served_afterwards() {
 fn a_stopping_leader_transfers_its_leadership_first() {
     let mut node = leader_of_three(Config::default());
     start_transfer(&mut node);
-    let (term, tip) = (node.node.voter().term().next(), node.node.log().tip());
+    let term = node.node.voter().term().next();
+    let tip = node.node.log().tip();
     node.handle(NodeInput::Stop);
     assert!(node.node.is_transferring_leadership());
     node.receive("b", PeerMessage::Election(Vote::VoteAtOnce { term, tip }));
@@ -212,12 +216,14 @@ fn a_stopping_node_accepts_no_leadership() {
     let mut node = TestNode::new(&["a", "b", "c"]);
     node.sync();
     node.handle(NodeInput::PeerConnected { peer: id("b"), disk: DiskId::NONE });
-    let (term, tip) = (Term(1), LogId::new(0, 1));
+    let term = Term(1);
+    let tip = LogId::new(0, 1);
     node.follow("b", term);
     node.handle(NodeInput::Stop);
     node.receive("b", PeerMessage::Election(Vote::StandNow { term, tip }));
     node.sync();
-    let (term, granted) = (Term(2), true);
+    let term = Term(2);
+    let granted = true;
     node.receive("b", PeerMessage::Election(Vote::VoteReply { term, granted, tip }));
     assert_ne!(node.node.voter().role(), Role::Leader);
 }
@@ -228,7 +234,8 @@ fn a_stopping_node_accepts_no_leadership() {
 fn a_request_waits_for_the_end_of_its_own_transfer() {
     let mut node = leader_of_three(Config::default());
     start_transfer(&mut node);
-    let (term, tip) = (node.node.voter().term().next(), node.node.log().tip());
+    let term = node.node.voter().term().next();
+    let tip = node.node.log().tip();
     node.receive("c", PeerMessage::Election(Vote::VoteAtOnce { term, tip }));
     node.sync();
     node.ask(2, LATE, Request::HandOver { to: Some(id("b")) });

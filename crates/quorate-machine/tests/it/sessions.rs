@@ -77,7 +77,9 @@ fn after_terms(terms: &[(u64, u64)]) -> TestNode {
         payload,
     };
     let entries: Vec<Entry> = (1..).zip(log).map(entry).collect();
-    let (cluster, boot, lease) = (ClusterId(7), BootEpoch(1), LeaseTiming::NONE);
+    let cluster = ClusterId(7);
+    let boot = BootEpoch(1);
+    let lease = LeaseTiming::NONE;
     let recovered = Recovered {
         identity: Some(Identity { node: id("a"), cluster, boot, disk: DISK, lease }),
         ballot: Ballot { term: Term(terms.len() as u64), ..Ballot::default() },

@@ -68,7 +68,8 @@ impl Cluster {
         let mut configuration = Configuration::of_voters(NAMES.map(id));
         for (place, name) in NAMES.into_iter().enumerate() {
             let member = configuration.members.get_mut(&id(name)).expect("it is a member");
-            (member.priority, member.disk) = (configured[place], disk(place));
+            member.priority = configured[place];
+            member.disk = disk(place);
             member.kind = kinds[place];
         }
         let mut cluster = Self {
@@ -84,14 +85,17 @@ impl Cluster {
         };
         for (place, name) in NAMES.into_iter().enumerate() {
             let mut setup = TestNode::setup_without_cluster(3, &[]);
-            (setup.me, setup.disk, setup.instance) = (id(name), disk(place), place as u64);
+            setup.me = id(name);
+            setup.disk = disk(place);
+            setup.instance = place as u64;
             setup.membership = membership(&format!("10.0.0.{place}:7946"));
             setup.election.priority = own[place];
             setup.tags.kind = kinds[place];
             setup.replication = config.clone();
             let configuration = configuration.clone();
             setup.founders = Some(BootstrapProposal { cluster: ClusterId(7), configuration });
-            let (mut out, seed) = (Outbox::new(), place as u64 + 1);
+            let mut out = Outbox::new();
+            let seed = place as u64 + 1;
             let node = NodeMachine::new(setup, &Recovered::default(), seed, cluster.now, &mut out)
                 .expect("an empty disk fits");
             cluster.nodes.push(node);
@@ -154,7 +158,8 @@ impl Cluster {
                     self.next += 1;
                     self.asked.insert(self.next, self.now);
                     let deadline = self.now + Duration::from_secs(5);
-                    let (id, request) = (RequestId(self.next), set("k", "v"));
+                    let id = RequestId(self.next);
+                    let request = set("k", "v");
                     self.handle(place, NodeInput::Request { id, deadline, request });
                 }
                 while self.nodes[place].deadline().is_some_and(|due| due <= self.now) {

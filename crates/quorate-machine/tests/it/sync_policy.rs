@@ -33,7 +33,8 @@ impl TestNode {
     fn append(&mut self, term: u64, prev: LogId, payload: Payload) {
         let id = LogId::new(term, prev.index.0 + 1);
         let entries = vec![Entry { id, time: ClusterTime::ZERO, payload }];
-        let (term, commit) = (Term(term), prev.index);
+        let term = Term(term);
+        let commit = prev.index;
         let append = Log::Append { term, prev, commit, attempt: 1, entries };
         self.receive("b", PeerMessage::Replication(append));
         self.sync();

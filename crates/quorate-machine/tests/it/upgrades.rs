@@ -89,7 +89,8 @@ fn store(node: &mut TestNode, disk: &mut Recovered) {
 fn an_older_build_does_not_start_on_an_uncommitted_finalization() {
     let (mut node, mut disk) = upgraded_program();
     let starts = |disk: &Recovered| {
-        let (setup, out) = (TestNode::setup_without_cluster(1, &[]), &mut Outbox::new());
+        let setup = TestNode::setup_without_cluster(1, &[]);
+        let out = &mut Outbox::new();
         NodeMachine::with_state_machine(setup, shop::<1>(), disk, 1, LATE, out).map(drop)
     };
     assert_eq!(starts(&disk), Ok(()));

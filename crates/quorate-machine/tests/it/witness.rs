@@ -140,7 +140,9 @@ fn x13_a_data_directory_belongs_either_to_a_witness_or_to_a_data_node() {
     let names = with(Payload::Withheld);
     assert_eq!(start(MemberKind::Witness, &names), None);
     assert_eq!(start(MemberKind::Voter, &names), Some(NodeError::OfWitness));
-    let (last, time, state) = (LogId::new(1, 2), ClusterTime::ZERO, Bytes::new());
+    let last = LogId::new(1, 2);
+    let time = ClusterTime::ZERO;
+    let state = Bytes::new();
     let snapshot = Snapshot { last, time, configuration: members(), state };
     let head = Recovered { snapshot: Some(snapshot), ..Recovered::default() };
     assert_eq!(start(MemberKind::Witness, &head), None);

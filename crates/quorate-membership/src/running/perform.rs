@@ -134,7 +134,8 @@ impl Performer {
     }
 
     fn resolve(&self, name: String) {
-        let (resolver, shared) = (self.resolver.clone(), self.shared.clone());
+        let resolver = self.resolver.clone();
+        let shared = self.shared.clone();
         tokio::spawn(async move {
             let addresses = resolver.resolve(&name).await.unwrap_or_else(|error| {
                 tracing::debug!(%name, %error, "a name could not be resolved");

@@ -44,7 +44,8 @@ impl SavedState {
     /// The state of a node without a data directory.
     pub(super) fn none(id: Option<NodeId>) -> Self {
         let id = id.unwrap_or_else(random_id);
-        let (peers, damaged) = (Peers::new(), Vec::new());
+        let peers = Peers::new();
+        let damaged = Vec::new();
         Self { id, boot: boot_by_clock(), peers, damaged, directory: None }
     }
 
@@ -100,8 +101,8 @@ pub(super) async fn save_peers(directory: StateDir, mut peers: watch::Receiver<P
         let ended = peers.changed().await.is_err();
         let known = peers.borrow_and_update().clone();
         if known != written {
-            let (to, file) =
-                (directory.clone(), PeersFile { version: VERSION, peers: known.clone() });
+            let to = directory.clone();
+            let file = PeersFile { version: VERSION, peers: known.clone() };
             let write = move || {
                 let mut directory = to.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
                 directory.write(PEERS, &file)

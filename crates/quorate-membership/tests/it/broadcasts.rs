@@ -59,7 +59,8 @@ fn updates_and_broadcasts_do_not_starve_each_other() {
     net.run_for(5_000).unwrap();
     assert!(net.is_converged(), "{}", net.show());
     let heard = net.events.iter().filter(|(_, _, event)| matches!(event, Event::Broadcast { .. }));
-    let (heard, expected) = (heard.count(), 30 * 10 * 29);
+    let heard = heard.count();
+    let expected = 30 * 10 * 29;
     assert!(heard * 100 >= expected * 99, "{heard} of {expected}");
 }
 

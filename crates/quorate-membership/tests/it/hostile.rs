@@ -95,7 +95,8 @@ fn coordinates() -> impl Strategy<Value = Coordinate> {
 }
 
 fn bodies() -> impl Strategy<Value = Body> {
-    let (seq, seeds) = (|| any::<u32>(), || 0..3_u64);
+    let seq = || any::<u32>();
+    let seeds = || 0..3_u64;
     prop_oneof![
         (seq(), 0..3_u64, seeds()).prop_map(|(seq, instance, seeds)| Body::Announce {
             cluster: ClusterId::NONE,
@@ -200,7 +201,8 @@ pub(crate) fn node(config: Config) -> Membership {
 
 /// The cluster name hash of [`node`], read from its first packet.
 fn own_name() -> u32 {
-    let (mut node, mut out) = (node(Config::lan()), Outbox::new());
+    let mut node = node(Config::lan());
+    let mut out = Outbox::new();
     node.wake(Instant::ZERO, &mut out);
     let sent = out.drain().find_map(|output| match output {
         Output::Send { packet, .. } => Some(packet.name),
@@ -223,7 +225,8 @@ proptest! {
         // violation.
         let config = Config { members_max: NAMES.len(), ..Config::lan() };
         let suspicion = config.pause_tolerance;
-        let (mut node, mut out) = (node(config), Outbox::new());
+        let mut node = node(config);
+        let mut out = Outbox::new();
         let mut before: BTreeMap<NodeId, (State, Incarnation)> = BTreeMap::new();
         let mut suspected: BTreeMap<(NodeId, Incarnation), Instant> = BTreeMap::new();
         for (now, input) in script {
@@ -260,7 +263,8 @@ fn check(
     prop_assert!(node.members().count() <= NAMES.len(), "memory");
     let mut seen = BTreeMap::new();
     for (id, member) in node.members() {
-        let (state, incarnation) = (member.state, member.info.incarnation);
+        let state = member.state;
+        let incarnation = member.info.incarnation;
         if state == State::Suspect {
             suspected.entry((id.clone(), incarnation)).or_insert(now);
         }
@@ -290,7 +294,8 @@ fn m5_a_rejection_fits_for_any_cluster_name() {
         address: address_of(0).to_string(),
         ..Config::lan()
     };
-    let (rng, now) = (Rng::seeded(1), Instant::ZERO);
+    let rng = Rng::seeded(1);
+    let now = Instant::ZERO;
     let mut node = Membership::new(id("a"), BootEpoch(1), 1, config, Tags::default(), rng, now);
     let out = receive_packet(&mut node, now, packet("b", announce(1, 1), Vec::new()));
     let [Output::Send { packet, .. }, Output::Event(_)] = out.as_slice() else { panic!("{out:?}") };
@@ -313,7 +318,8 @@ pub(crate) fn packet(from: &str, body: Body, updates: Vec<Update>) -> Packet {
 
 #[test]
 fn a_flood_of_members_uses_bounded_memory() {
-    let (mut node, mut out) = (node(Config { members_max: 100, ..Config::lan() }), Outbox::new());
+    let mut node = node(Config { members_max: 100, ..Config::lan() });
+    let mut out = Outbox::new();
     for round in 0..2_000_u64 {
         let updates = (0..10).map(|index| {
             let state =
@@ -361,7 +367,8 @@ pub(crate) fn receive_packet(node: &mut Membership, now: Instant, packet: Packet
 
 #[test]
 fn a_pull_returns_all_of_many_small_members() {
-    let (mut node, now) = (node(Config::lan()), Instant::ZERO);
+    let mut node = node(Config::lan());
+    let now = Instant::ZERO;
     for index in 0..500 {
         let update = small_update(&format!("{index}"), State::Alive);
         receive_packet(&mut node, now, packet("b", gossip(), vec![update]));
@@ -378,7 +385,8 @@ fn a_pull_returns_all_of_many_small_members() {
 
 #[test]
 fn forgotten_members_free_their_memory() {
-    let (mut node, mut out) = (node(Config { members_max: 20, ..Config::lan() }), Outbox::new());
+    let mut node = node(Config { members_max: 20, ..Config::lan() });
+    let mut out = Outbox::new();
     for name in ["b", "c", "d", "e", "f", "g", "h", "i"] {
         let alive = vec![small_update(name, State::Alive)];
         receive_packet(&mut node, Instant::ZERO, packet("b", gossip(), alive));
@@ -406,7 +414,8 @@ fn extreme_periods_are_a_configuration_error() {
         Config { probe_timeout: Duration::MAX, ..Config::lan() },
         Config { announce_min: Duration::MAX, announce_max: Duration::MAX, ..Config::lan() },
     ] {
-        let (name, address) = ("test".to_owned(), address_of(0).to_string());
+        let name = "test".to_owned();
+        let address = address_of(0).to_string();
         let config = Config { cluster_name: name, address, ..config };
         assert!(config.validate().is_err(), "{config:?}");
     }

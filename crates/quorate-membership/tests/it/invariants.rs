@@ -37,7 +37,8 @@ pub(crate) fn random_faults(seed: u64) -> Result<EventCounts, String> {
             net.show()
         )));
     }
-    let (mut counts, events) = (EventCounts::default(), &net.events);
+    let mut counts = EventCounts::default();
+    let events = &net.events;
     for (_, _, event) in events {
         match event {
             Event::Unreachable { .. } => counts.unreachable += 1,
@@ -228,7 +229,8 @@ fn m5_every_packet_fits_into_a_datagram() {
 #[test]
 fn m6_every_live_node_detects_a_crash_within_three_seconds() {
     for count in [2, 3, 5, 10, 30] {
-        let (mut soft, mut hard) = (Vec::new(), Vec::new());
+        let mut soft = Vec::new();
+        let mut hard = Vec::new();
         for seed in 0..30 {
             let mut net = Net::joined(seed, LinkQuality::GOOD, Config::lan(), count);
             let moment = net.sim.rng.below(1_000);

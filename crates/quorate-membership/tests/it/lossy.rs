@@ -14,7 +14,8 @@ pub(crate) fn loss_only(seed: u64) -> Result<(), String> {
     let sum = |count: fn(&quorate_membership::Counters) -> u64| -> u64 {
         net.running().iter().map(|by| count(net.node(by.as_str()).counters())).sum()
     };
-    let (failed, accused) = (sum(|c| c.probes_failed), sum(|c| c.accusations));
+    let failed = sum(|c| c.probes_failed);
+    let accused = sum(|c| c.accusations);
     if failed == 0 || accused * 5 > failed {
         return Err(format!("{failed} probes failed, {accused} accusations"));
     }

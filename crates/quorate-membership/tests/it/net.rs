@@ -108,7 +108,9 @@ impl Net {
     }
 
     pub(crate) fn add_with(&mut self, name: &str, address: SocketAddr, config: Config, tags: Tags) {
-        let (id, seen, suspected) = (id(name), BTreeMap::new(), BTreeMap::new());
+        let id = id(name);
+        let seen = BTreeMap::new();
+        let suspected = BTreeMap::new();
         self.nodes.push(Node {
             name: id.clone(),
             address,
@@ -128,17 +130,24 @@ impl Net {
             Config { address: address.to_string(), ..self.nodes[self.index(of)].config.clone() };
         self.add_with(name, address, config, Tags::default());
         let node = self.nodes.last_mut().expect("it was just added");
-        (node.id, node.boot) = (id(of), 0);
+        node.id = id(of);
+        node.boot = 0;
         self.start(name);
     }
 
     /// Starts a node, or restarts it with a higher boot epoch.
     pub(crate) fn start(&mut self, name: &str) {
-        let (index, now, rng) = (self.index(name), self.sim.now, self.sim.rng.fork());
-        let (node, instance) = (&mut self.nodes[index], self.sim.rng.next_u64());
+        let index = self.index(name);
+        let now = self.sim.now;
+        let rng = self.sim.rng.fork();
+        let node = &mut self.nodes[index];
+        let instance = self.sim.rng.next_u64();
         node.boot += 1;
-        (node.seen, node.suspected) = (BTreeMap::new(), BTreeMap::new());
-        let (boot, config, tags) = (BootEpoch(node.boot), node.config.clone(), node.tags.clone());
+        node.seen = BTreeMap::new();
+        node.suspected = BTreeMap::new();
+        let boot = BootEpoch(node.boot);
+        let config = node.config.clone();
+        let tags = node.tags.clone();
         self.sim
             .start(index, Membership::new(node.id.clone(), boot, instance, config, tags, rng, now));
     }
@@ -150,7 +159,8 @@ impl Net {
     /// Moves a crashed node to an unused address.
     pub(crate) fn relocate(&mut self, name: &str) {
         self.moves += 1;
-        let (index, address) = (self.index(name), address_of(1_000 + self.moves));
+        let index = self.index(name);
+        let address = address_of(1_000 + self.moves);
         (self.nodes[index].address, self.nodes[index].config.address) =
             (address, address.to_string());
     }
@@ -252,7 +262,8 @@ impl Net {
         let fits = bytes <= Packet::BYTES_MAX && bytes == counted;
         assert!(fits, "M5: {bytes} bytes, counted as {counted}: {packet:?}");
         self.bytes += bytes as u64;
-        let (rng, received) = (&mut self.sim.rng, Input::Received { from, over, packet });
+        let rng = &mut self.sim.rng;
+        let received = Input::Received { from, over, packet };
         if rng.chance(self.links.replays) {
             let delay = Duration::from_millis(rng.below(120_000));
             let anybody = self.nodes[rng.index(self.nodes.len())].address;
@@ -293,7 +304,8 @@ impl World for Net {
 
     fn carry_out(&mut self, index: usize, output: Output) {
         let Node { name: by, address, boot, .. } = &self.nodes[index];
-        let (by, boot) = (by.clone(), *boot);
+        let by = by.clone();
+        let boot = *boot;
         match output {
             Output::Send { to, over, packet } => self.send(*address, to, over, packet),
             Output::Resolve { name } => {
@@ -323,7 +335,8 @@ impl World for Net {
         let Node { name, config, seen, suspected, .. } = &mut self.nodes[index];
         let before = std::mem::take(seen);
         for (id, member) in self.sim.machine(index).expect("it has taken a step").members() {
-            let (state, new) = (member.state, member.info.incarnation);
+            let state = member.state;
+            let new = member.info.incarnation;
             seen.insert(id.clone(), (state, new));
             if state == State::Suspect {
                 suspected.entry((id.clone(), new)).or_insert(self.sim.now);

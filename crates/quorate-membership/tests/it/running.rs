@@ -30,7 +30,8 @@ fn id(name: &str) -> NodeId {
 
 fn options(name: &str) -> Options {
     // Timeouts that tolerate a machine busy with other tests.
-    let (pause_tolerance, leave_timeout) = (Duration::from_secs(2), Duration::from_secs(30));
+    let pause_tolerance = Duration::from_secs(2);
+    let leave_timeout = Duration::from_secs(30);
     let pace = Config { pause_tolerance, leave_timeout, ..Config::local() };
     Options::new("test").id(id(name)).bind(own_address()).pace(pace)
 }
@@ -131,7 +132,8 @@ fn a_crashed_node_is_unreachable_first_and_then_dead() {
 fn a_node_can_leave_and_join_again_at_the_same_port() {
     without_stalls(async {
         let [a, b, c] = three(|options| options).await;
-        let (port, events) = (c.local_addr(), c.events());
+        let port = c.local_addr();
+        let events = c.events();
         assert_eq!(patiently(c.leave()).await, Ok(()));
         for node in [&a, &b] {
             sees(node, "c", State::Left).await;
@@ -153,7 +155,8 @@ fn a_node_can_leave_and_join_again_at_the_same_port() {
 #[tokio::test]
 async fn dropping_the_last_handle_ends_the_membership() {
     let a = start(options("a")).await;
-    let (other, port) = (a.clone(), a.local_addr());
+    let other = a.clone();
+    let port = a.local_addr();
     drop(a);
     assert_eq!(other.members().alive().count(), 1);
     let mut events = other.events();

@@ -21,7 +21,8 @@ fn check(script: &mut Script, expected: &Expect) {
 fn a_new_node_announces_itself_to_its_seed_and_requests_the_view() {
     let mut script = Script::new(&["10.0.0.1:7946"]);
     script.until(0);
-    let (seq, alive) = (script.seq(1), update_of("b", State::Alive, 1, 0));
+    let seq = script.seq(1);
+    let alive = update_of("b", State::Alive, 1, 0);
     let mut welcome = script.packet("b", welcome(seq), &[alive]);
     welcome.view = 1;
     script.receive("b", welcome);
@@ -65,7 +66,8 @@ fn lists_are_compared_when_their_names_have_addresses() {
         let announce = Body::Announce { seq: 1, instance: 1, seeds: 7, cluster: ClusterId::NONE };
         script.receive_from("b", announce, &[]);
         let is_reported = script.take().contains("seed lists differ: b");
-        let (name, addresses) = ("b.example:7946".to_owned(), vec![address_of(2)]);
+        let name = "b.example:7946".to_owned();
+        let addresses = vec![address_of(2)];
         script.input(Input::Resolved { name, addresses });
         is_reported
     };
@@ -293,7 +295,8 @@ fn a_duplicate_id_is_reported_despite_a_flood_of_other_warnings() {
     script.input(Input::SetTags(Tags { cluster: ClusterId(5), ..Tags::default() }));
     for index in 0..200 {
         let mut foreign = script.packet("c", gossip(), &[]);
-        (foreign.from, foreign.cluster) = (id(&format!("x{index}")), 6);
+        foreign.from = id(&format!("x{index}"));
+        foreign.cluster = 6;
         script.receive("c", foreign);
     }
     script.take();
@@ -471,7 +474,10 @@ fn packets_of_other_clusters_are_rejected() {
     let foreign =
         Packet { name: 1, ..script.packet("c", announce(1, 1), std::slice::from_ref(&other)) };
     script.receive("c", foreign.clone()).receive("c", foreign);
-    let (seq, instance, seeds, cluster) = (1, 1, 0, ClusterId(6));
+    let seq = 1;
+    let instance = 1;
+    let seeds = 0;
+    let cluster = ClusterId(6);
     let body = Body::Announce { seq, instance, seeds, cluster };
     let foreign = Packet { cluster: 6, ..script.packet("c", body, &[other]) };
     script.receive("c", foreign.clone()).receive("c", foreign);
@@ -545,7 +551,8 @@ fn a_node_with_the_same_id_in_another_cluster_is_no_duplicate() {
     let mut other = update_of("a", State::Alive, 9, 0);
     Arc::make_mut(&mut other.info).tags.cluster = ClusterId(6);
     let mut foreign = script.packet("a", announce(1, 1), std::slice::from_ref(&other));
-    (foreign.cluster, foreign.incarnation) = (6, other.info.incarnation);
+    foreign.cluster = 6;
+    foreign.incarnation = other.info.incarnation;
     script.receive("g", foreign);
     // A node without a cluster may know members of both clusters.
     script.receive_from("b", gossip(), &[other]);

@@ -35,10 +35,13 @@ impl Script {
             seeds: seeds.iter().map(|seed| (*seed).to_owned()).collect(),
             ..Config::lan()
         };
-        let (boot, rng) = (BootEpoch(2), Rng::seeded(1));
+        let boot = BootEpoch(2);
+        let rng = Rng::seeded(1);
         let tags = Tags::default();
         let node = Membership::new(id("a"), boot, 7, config, tags, rng, Instant::ZERO);
-        let (out, seqs, text) = (Outbox::new(), Vec::new(), String::new());
+        let out = Outbox::new();
+        let seqs = Vec::new();
+        let text = String::new();
         Self {
             node,
             now: Instant::ZERO,

@@ -108,13 +108,15 @@ fn unreadable(why: DecodeError) -> StartError {
 }
 
 fn restore(snapshot: Option<Snapshot>, entries: Vec<Entry>) -> Result<(Store, Tail), StartError> {
-    let (mut store, mut tail) = (Store::default(), Tail::default());
+    let mut store = Store::default();
+    let mut tail = Tail::default();
     if let Some(snapshot) = snapshot {
         let (format, state): (u32, Store) = decode(&snapshot.state).map_err(unreadable)?;
         if format != FORMAT {
             return Err(StartError::Unreadable(format!("its format is {format}")));
         }
-        (store, tail.last) = (state, snapshot.last.index);
+        store = state;
+        tail.last = snapshot.last.index;
     }
     let covered = tail.last;
     for entry in entries.into_iter().filter(|entry| entry.id.index > covered) {
@@ -163,7 +165,8 @@ impl Recorder {
         self.changed += bytes.len();
         self.tail.push(change);
         self.is_snapshot_due |= matches!(change, Change::ReplaceRange { until: None, .. });
-        let (id, time) = (self.id(), ClusterTime::ZERO);
+        let id = self.id();
+        let time = ClusterTime::ZERO;
         let entry = Entry { id, time, payload: Payload::Command(bytes) };
         self.submit(Record::Entries(vec![entry])).map_err(|error| error.to_string())
     }
@@ -189,7 +192,8 @@ impl Recorder {
             || self.changed >= self.snapshot.max(SNAPSHOT_BYTES_MIN)
         {
             let (encoded, encoding) = oneshot::channel();
-            let (store, last) = (store.clone(), self.id());
+            let store = store.clone();
+            let last = self.id();
             // Encoding all data here would silence the whole node for seconds.
             tokio::spawn(quorate_tokio::blocking(move || {
                 if let Some(snapshot) = encode_snapshot(store, last) {
@@ -249,7 +253,8 @@ fn encode_snapshot(store: Store, last: LogId) -> Option<Snapshot> {
     let mut state = Vec::with_capacity(store.size_bytes());
     match encode_into(&(FORMAT, store), &mut state) {
         Ok(()) => {
-            let (time, configuration) = (ClusterTime::ZERO, Configuration::default());
+            let time = ClusterTime::ZERO;
+            let configuration = Configuration::default();
             Some(Snapshot { last, time, configuration, state: state.into() })
         }
         Err(error) => {

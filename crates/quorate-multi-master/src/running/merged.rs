@@ -138,7 +138,8 @@ impl Merged {
         let id = RequestId(self.shared.requests.fetch_add(1, Ordering::Relaxed));
         let (reply, answer) = oneshot::channel();
         let _waiting = self.shared.outlet.replies.insert(id, reply).ok_or(WriteError::Ended)?;
-        let (level, within) = (self.level, self.within);
+        let level = self.level;
+        let within = self.within;
         let input = Input::Write { id, write, level, wall: wall(), within };
         let asked = async {
             // An error means that the master has ended, and the answer tells so.

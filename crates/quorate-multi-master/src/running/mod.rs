@@ -118,7 +118,8 @@ fn run(
         turns: watch::Sender::new(()),
         ended: Ended::new(),
     });
-    let (released, broken) = (Arc::clone(&shared), failed.clone());
+    let released = Arc::clone(&shared);
+    let broken = failed.clone();
     let storage = StorageThread::start(journal, Durability::Fsync, move |done| match done {
         Ok(token) => released.outlet.release(token),
         Err(error) => drop(broken.try_send(End::Disk(error.to_string()))),

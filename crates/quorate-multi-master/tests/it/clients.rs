@@ -149,7 +149,8 @@ fn g7_each_side_of_a_cut_learns_which_value_was_lost() {
         assert_eq!(conflict.lost, Value::Bytes("first".into()));
     }
     choose_mutant(Some("merged-conflict-not-reported"));
-    let (silent, reached) = (run().is_empty(), mutant_reached());
+    let silent = run().is_empty();
+    let reached = mutant_reached();
     choose_mutant(None);
     assert!(silent && reached > 0, "this test does not find the seeded bug");
 }

@@ -71,7 +71,10 @@ impl Faults {
     /// Draws half of the kinds of faults.
     pub(crate) fn mixed(rng: &mut Rng) -> Self {
         let mut draw = |rate| if rng.chance(500_000) { rate } else { 0 };
-        let (cut, crash, wipe, restore) = (draw(10_000), draw(4_000), draw(2_000), draw(2_000));
+        let cut = draw(10_000);
+        let crash = draw(4_000);
+        let wipe = draw(2_000);
+        let restore = draw(2_000);
         Self { cut, crash, wipe, restore, drop: draw(5_000), damage: 0, clocks: draw(1) == 1 }
     }
 }
@@ -101,7 +104,8 @@ impl Cluster {
         let ids = (0..nodes).map(|n| NodeId::new(&format!("n{n}")).unwrap());
         let node = |id| {
             let wall_offset = if faults.clocks { [0, HOUR, 2 * HOUR][rng.index(3)] } else { HOUR };
-            let (disk, held) = (Store::default(), VecDeque::new());
+            let disk = Store::default();
+            let held = VecDeque::new();
             Node {
                 id,
                 machine: None,
@@ -150,7 +154,8 @@ impl Cluster {
     /// Starts the process of `node` on its disk.
     pub(crate) fn start(&mut self, node: usize) {
         self.lives += 1;
-        let (now, actor) = (self.now(), Actor(self.lives.wrapping_mul(0x9e37_79b9_7f4a_7c15)));
+        let now = self.now();
+        let actor = Actor(self.lives.wrapping_mul(0x9e37_79b9_7f4a_7c15));
         let it = &mut self.nodes[node];
         it.actor = actor;
         it.machine =
@@ -238,7 +243,8 @@ impl Cluster {
         self.requests += 1;
         let id = RequestId(self.requests);
         let before = self.number(node);
-        let (wall, within) = (self.wall(node), Duration::from_secs(2));
+        let wall = self.wall(node);
+        let within = Duration::from_secs(2);
         self.input(node, Input::Write { id, write, level, wall, within });
         if self.number(node) > before {
             // Higher numbers belong to older writes that the master has numbered again.
@@ -329,8 +335,8 @@ impl Cluster {
             if step % 500 == 0 {
                 self.check_seen();
             }
-            let (node, other) =
-                (self.rng.index(self.nodes.len()), self.rng.index(self.nodes.len()));
+            let node = self.rng.index(self.nodes.len());
+            let other = self.rng.index(self.nodes.len());
             match self.rng.below(100) {
                 0..15 => self.random_write(node),
                 15..20 => {

@@ -21,7 +21,9 @@ fn run(seed: u64, faults: impl FnOnce(&mut Rng) -> Faults) -> Cluster {
 
 /// Old copies of disks return all the time, while clocks are wrong by hours.
 const fn old_copies(rng: &mut Rng) -> Faults {
-    let (cut, wipe, drop) = (rng.below(20_000) as u32, rng.below(3_000) as u32, 0);
+    let cut = rng.below(20_000) as u32;
+    let wipe = rng.below(3_000) as u32;
+    let drop = 0;
     Faults { cut, crash: 1_000, wipe, restore: 15_000, drop, damage: 0, clocks: true }
 }
 
@@ -36,7 +38,8 @@ fn g2_a_master_has_what_it_claims_to_have_although_messages_are_lost() {
 
 #[test]
 fn g3_all_masters_are_equal_after_the_last_fault() {
-    let (mut confirmed, mut conflicts) = (0, 0);
+    let mut confirmed = 0;
+    let mut conflicts = 0;
     let runs = seeds(300).count();
     for seed in seeds(300) {
         println!("seed {seed}");

@@ -62,8 +62,8 @@ async fn masters_take_writes_while_others_are_away_and_converge() {
     for master in [&a, &b, &c] {
         until(master, reaches_all).await;
     }
-    let (quorum, strong) =
-        (a.at_level(ConsistencyLevel::Quorum), a.at_level(ConsistencyLevel::Strong));
+    let quorum = a.at_level(ConsistencyLevel::Quorum);
+    let strong = a.at_level(ConsistencyLevel::Strong);
     strong.add("visits", 2).await.unwrap();
     assert_eq!((b.count("visits"), c.count("visits")), (2, 2));
 
@@ -108,7 +108,8 @@ async fn masters_take_writes_while_others_are_away_and_converge() {
 /// Two masters over a network of the caller. The messages stay in memory.
 async fn pair(folder: &Path) -> [(Merged, Arc<Link>); 2] {
     let names = ["a", "b"].map(|name| NodeId::new(name).unwrap());
-    let (mut pair, mut queues) = (Vec::new(), Vec::new());
+    let mut pair = Vec::new();
+    let mut queues = Vec::new();
     for name in &names {
         let (queue, sent) = mpsc::unbounded_channel();
         let send = move |_: &NodeId, bytes: Bytes| drop(queue.send(bytes));
@@ -119,7 +120,8 @@ async fn pair(folder: &Path) -> [(Merged, Arc<Link>); 2] {
         queues.push(sent);
     }
     for (at, mut sent) in queues.into_iter().enumerate() {
-        let (from, link) = (names[at].clone(), Arc::clone(&pair[1 - at].1));
+        let from = names[at].clone();
+        let link = Arc::clone(&pair[1 - at].1);
         tokio::spawn(async move {
             while let Some(bytes) = sent.recv().await {
                 link.received(from.clone(), &bytes, MemoryPermit::default()).await;
@@ -146,7 +148,8 @@ async fn a_conflict_is_reported_over_a_network_of_the_caller() {
     until(&b, |b| !reaches_all(b)).await;
     a.set("k", "first").await.unwrap();
     b.set("k", "second").await.unwrap();
-    let (mut at_a, mut at_b) = (a.conflicts(), b.conflicts());
+    let mut at_a = a.conflicts();
+    let mut at_b = b.conflicts();
     connect().await;
     let conflict = patiently(async {
         tokio::select! { conflict = at_a.recv() => conflict, conflict = at_b.recv() => conflict }
@@ -228,7 +231,8 @@ fn files_of(directory: &Path, prefix: &str) -> usize {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_master_continues_with_the_readable_part_of_a_damaged_journal() {
     let folder = tempfile::tempdir().unwrap();
-    let (masters, directory) = (addresses(1), folder.path().join("m0"));
+    let masters = addresses(1);
+    let directory = folder.path().join("m0");
     let master = start(&masters, 0, folder.path()).await;
     for (name, value) in [("first", "a value"), ("second", "a damaged value"), ("third", "a value")]
     {
@@ -251,7 +255,8 @@ async fn a_master_continues_with_the_readable_part_of_a_damaged_journal() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_master_continues_with_the_readable_part_of_a_damaged_snapshot() {
     let folder = tempfile::tempdir().unwrap();
-    let (masters, directory) = (addresses(1), folder.path().join("m0"));
+    let masters = addresses(1);
+    let directory = folder.path().join("m0");
     let master = start(&masters, 0, folder.path()).await;
     for n in 0..6 {
         let value = [format!("value {n}").into_bytes(), vec![0; 900_000]].concat();
@@ -300,12 +305,15 @@ fn unreadable_for_29345a6(directory: &Path) -> usize {
 
 /// Gives the stopped master `m0` two values of `bytes`. A master that lacks its forgotten deletion copies all data.
 fn write_data_with_a_forgotten_deletion(directory: &Path, bytes: usize) {
-    let (me, now, mut out) = (NodeId::new("m0").expect("an id"), Instant::ZERO, Outbox::new());
+    let me = NodeId::new("m0").expect("an id");
+    let now = Instant::ZERO;
+    let mut out = Outbox::new();
     let mut master = MultiMaster::new(me.clone(), Actor(7), Store::default(), now);
     master.handle(now, Input::Masters([me].into()), &mut out);
     let set = |name: &str| Write::Set { name: name.into(), value: vec![7; bytes].into() };
     for write in [set("stays"), set("stays too"), Write::Delete { name: "goes".into() }] {
-        let (id, level) = (RequestId(1), ConsistencyLevel::Eventual);
+        let id = RequestId(1);
+        let level = ConsistencyLevel::Eventual;
         master.handle(now, Input::Write { id, write, level, wall: 0, within: PATIENCE }, &mut out);
     }
     master.wake(now + PATIENCE, &mut out);
@@ -328,7 +336,8 @@ async fn a_master_can_be_downgraded_after_it_copied_all_data() {
     // A copy comes in parts of 256 KiB.
     for (bytes, has_parts) in [(10, false), (300_000, true)] {
         let folder = tempfile::tempdir().unwrap();
-        let (masters, directory) = (addresses(2), folder.path().join("m1"));
+        let masters = addresses(2);
+        let directory = folder.path().join("m1");
         patiently(start(&masters, 0, folder.path()).await.stop()).await;
         write_data_with_a_forgotten_deletion(&folder.path().join("m0"), bytes);
         let _a = start(&masters, 0, folder.path()).await;
@@ -351,7 +360,8 @@ async fn a_master_can_be_downgraded_after_it_copied_all_data() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_master_can_be_downgraded_after_a_crash_during_a_copy_and_one_more_start() {
     let folder = tempfile::tempdir().unwrap();
-    let (masters, directory) = (addresses(1), folder.path().join("m0"));
+    let masters = addresses(1);
+    let directory = folder.path().join("m0");
     let master = start(&masters, 0, folder.path()).await;
     master.set("stays", "value").await.unwrap();
     patiently(master.stop()).await;

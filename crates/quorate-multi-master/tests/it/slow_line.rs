@@ -38,7 +38,8 @@ impl Pair {
         let mut pair = Self { ends: [end("a", 1), end("b", 2)], now, bytes_per_second };
         pair.give(0, Some(Input::Masters([pair.ends[0].id.clone()].into())));
         for (n, bytes) in values.iter().enumerate() {
-            let (name, value) = (format!("k{n}").into(), Bytes::from(vec![7; *bytes]));
+            let name = format!("k{n}").into();
+            let value = Bytes::from(vec![7; *bytes]);
             pair.give(
                 0,
                 Some(Input::Write {

@@ -33,7 +33,8 @@ mod unix {
 
     /// The owner of a file and the user of this process, if they differ.
     pub(crate) fn other_owner(file: &Metadata) -> Option<(u32, u32)> {
-        let (owner, me) = (file.uid(), rustix::process::geteuid().as_raw());
+        let owner = file.uid();
+        let me = rustix::process::geteuid().as_raw();
         (owner != me).then_some((owner, me))
     }
 }

@@ -24,7 +24,9 @@ pub(crate) async fn extend_start() {
 /// `systemctl start` ends once the node is ready, or after [`READY_WAIT`]: a node of a new cluster waits for the
 /// others, which the same person may start next.
 pub(crate) async fn report(node: Node) {
-    let (started, mut is_started, mut told) = (Instant::now(), false, String::new());
+    let started = Instant::now();
+    let mut is_started = false;
+    let mut told = String::new();
     loop {
         let readiness = node.readiness();
         let state = match &readiness {

@@ -46,7 +46,8 @@ impl Session {
         runtime.spawn(async move {
             let servers = servers(&config);
             for number in 1.. {
-                let (mut pause, mut warned) = (PAUSE_MIN, None);
+                let mut pause = PAUSE_MIN;
+                let mut warned = None;
                 let (client, mut connection) = loop {
                     let error = match connect(&servers, &tls).await {
                         Ok(connected) => break connected,

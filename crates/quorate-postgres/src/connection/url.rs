@@ -132,7 +132,8 @@ fn url_pairs(url: &str) -> Result<Vec<(String, String)>, String> {
         })
         .map(|(host, port)| (host.trim_matches(['[', ']']), port))
         .unzip();
-    let (hosts, ports) = (hosts.join(","), ports.join(","));
+    let hosts = hosts.join(",");
+    let ports = ports.join(",");
     let database = database.strip_prefix('/').unwrap_or(database);
     let mut pairs = vec![
         ("user", user),
@@ -165,8 +166,8 @@ fn keyword_pairs(mut text: &str) -> Option<Vec<(String, String)>> {
         let (name, rest) =
             text.split_once('=').filter(|(name, _)| !name.trim().contains(char::is_whitespace))?;
         let quoted = rest.trim_start().strip_prefix('\'');
-        let (mut chars, mut value) =
-            (quoted.unwrap_or_else(|| rest.trim_start()).chars(), String::new());
+        let mut chars = quoted.unwrap_or_else(|| rest.trim_start()).chars();
+        let mut value = String::new();
         loop {
             match (chars.next(), quoted) {
                 (Some('\\'), _) => value.push(chars.next()?),
@@ -197,7 +198,8 @@ fn password_in(file: &str, options: &Options) -> Option<String> {
         first("user"),
     ];
     file.lines().find_map(|line| {
-        let (mut fields, mut chars) = (vec![String::new()], line.chars());
+        let mut fields = vec![String::new()];
+        let mut chars = line.chars();
         while let Some(next) = chars.next() {
             match next {
                 ':' => fields.push(String::new()),

@@ -124,7 +124,8 @@ impl PostgresLocks {
     }
 
     pub(crate) fn new(database: &Database) -> Self {
-        let (connection, background) = (database.connection(), database.connection());
+        let connection = database.connection();
+        let background = database.connection();
         let table = Arc::new(Table {
             connection,
             background,
@@ -158,7 +159,8 @@ impl PostgresLocks {
                 "PostgreSQL cannot store an owner with a NUL byte in its name",
             ));
         }
-        let (key, ttl_ms) = (stored(name), number(millis(ttl)));
+        let key = stored(name);
+        let ttl_ms = number(millis(ttl));
         let (held, is_new) = loop {
             let (token, beat) =
                 self.table.silence.expired(&key).map(|it| (it.token, it.beat)).unzip();
@@ -191,8 +193,8 @@ impl PostgresLocks {
             .await
             .map_err(|error| Fault::new(Kind::Unknown, error.to_string()))?;
         let store = String::from_utf8_lossy(&store).into_owned();
-        let (token, patience) =
-            (number(held.token.0), number(millis((held.ttl / 5).min(CLAIM_MAX))));
+        let token = number(held.token.0);
+        let patience = number(millis((held.ttl / 5).min(CLAIM_MAX)));
         let params = [param(&name), param(&token), param(&store), param(&patience)];
         match self.table.background.run("CALL quorate_claim_first($1, $2, $3, $4)", &params).await {
             Ok(_) => Ok(()),
@@ -230,7 +232,8 @@ impl PostgresLocks {
     /// Releases a lock. Returns whether `token` held it.
     pub(crate) async fn unlock(&self, name: &str, token: FencingToken) -> Result<bool, Fault> {
         let owner = self.table.own.lock().get(&token).map(|own| own.owner.clone());
-        let (name, stored_token) = (stored(name), number(token.0));
+        let name = stored(name);
+        let stored_token = number(token.0);
         let params = [param(&name), param(&stored_token), param(&owner)];
         let row = self.table.connection.call("CALL quorate_release($1, $2, $3)", &params).await?;
         self.table.own.lock().remove(&token);
@@ -257,7 +260,8 @@ impl PostgresLocks {
         prefix: &str,
         after: &str,
     ) -> Result<(Vec<(String, Held)>, bool), Fault> {
-        let (prefix, mut after) = (stored(prefix), stored(after));
+        let prefix = stored(prefix);
+        let mut after = stored(after);
         let end = prefix_end(&prefix);
         loop {
             let rows = self
@@ -283,7 +287,8 @@ impl PostgresLocks {
     }
 
     pub(crate) async fn swap(&self, key: &str, version: u64, value: &[u8]) -> Result<bool, Fault> {
-        let (key, version) = (stored(key), number(version));
+        let key = stored(key);
+        let version = number(version);
         let params = [param(&key), param(&version), param(&value)];
         let row = self.table.connection.call("CALL quorate_swap($1, $2, $3)", &params).await?;
         self.wake_waiters();

@@ -28,7 +28,8 @@ struct Seen {
 impl Silence {
     /// Notes a heartbeat that was just read. Returns how much of its TTL is left.
     pub(super) fn observe(&self, name: &str, beat: Beat) -> Duration {
-        let (now, (all, prune_at)) = (BootClock.now(), &mut *self.0.lock());
+        let now = BootClock.now();
+        let (all, prune_at) = &mut *self.0.lock();
         if now >= *prune_at {
             all.retain(|_, seen| now.since(seen.last) < seen.beat.ttl + FORGET_AFTER);
             *prune_at = now + FORGET_AFTER;

@@ -70,7 +70,8 @@ impl Batch {
     pub(super) fn apply(&mut self, command: &Command) -> Reply {
         // The index becomes the ID of a new session. JSON numbers hold 53 bits.
         let at = Applied { id: LogId::new(0, entropy() >> 12), time: ClusterTime::ZERO };
-        let (before, ending) = (self.store.revision(), self.store.keys_of_ending(&command.op));
+        let before = self.store.revision();
+        let ending = self.store.keys_of_ending(&command.op);
         self.used.add(command);
         let reply = self.store.apply(at, command.clone());
         if let (Op::OpenSession { .. }, Reply::Session { session, .. }) = (&command.op, &reply) {
@@ -105,8 +106,10 @@ impl Batch {
         }
         let (read_keys, read_revisions): (Vec<_>, Vec<_>) =
             self.read.iter().map(|(key, revision)| (&key[..], *revision)).collect();
-        let (mut ids, mut versions, mut ttls, mut data) =
-            (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+        let mut ids = Vec::new();
+        let mut versions = Vec::new();
+        let mut ttls = Vec::new();
+        let mut data = Vec::new();
         for (id, version) in &self.sessions {
             let row = self.store.session_row(*id);
             let encoded = row.as_ref().map(quorate_wire::encode).transpose();

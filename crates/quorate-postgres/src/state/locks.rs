@@ -96,7 +96,8 @@ impl Shared {
             (Some(owner), number) => format!("{owner}{CALL}{number:x}"),
             (None, number) => format!("{number:x}"),
         };
-        let (ttl_ms, wait_ms) = (millis(call.ttl), millis(call.wait));
+        let ttl_ms = millis(call.ttl);
+        let wait_ms = millis(call.wait);
         let op = LockOp::Acquire {
             name: call.name.clone().into(),
             owner: owner.clone().into(),
@@ -104,8 +105,11 @@ impl Shared {
             wait_ms,
         };
         limits().check(&Op::Lock(op)).map_err(|why| LockError::Failed(Failure::Rejected(why)))?;
-        let (shared, (mut caller, mut result)) = (Arc::clone(self), oneshot::channel());
-        let (waited, name, is_own) = (call.wait, call.name.clone(), call.call != 0);
+        let shared = Arc::clone(self);
+        let (mut caller, mut result) = oneshot::channel();
+        let waited = call.wait;
+        let name = call.name.clone();
+        let is_own = call.call != 0;
         let (delivered, was_delivered) = oneshot::channel::<()>();
         self.runtime.spawn(async move {
             let taken = shared.wait_for_lock(&call, &owner, &mut caller).await;
@@ -127,7 +131,9 @@ impl Shared {
         owner: &str,
         caller: &mut oneshot::Sender<T>,
     ) -> Result<TakenLock, LockError> {
-        let (began, mut seen, mut may_hold) = (Instant::now(), 0, false);
+        let began = Instant::now();
+        let mut seen = 0;
+        let mut may_hold = false;
         loop {
             let attempt = timeout(
                 call.wait.saturating_sub(began.elapsed()).max(ATTEMPT_MAX),

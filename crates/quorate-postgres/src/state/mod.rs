@@ -47,10 +47,11 @@ struct Shared {
 
 impl Postgres {
     pub(crate) async fn connect(database: Database) -> Result<State, Unanswered> {
-        let (locks, reader) =
-            (PostgresLocks::new(&database).ready().await?, Arc::new(database.connection()));
-        let (runtime, writer, (watches, requests)) =
-            (database.runtime.clone(), Writer::start(&database), mpsc::channel(WATCHES_MAX));
+        let locks = PostgresLocks::new(&database).ready().await?;
+        let reader = Arc::new(database.connection());
+        let runtime = database.runtime.clone();
+        let writer = Writer::start(&database);
+        let (watches, requests) = mpsc::channel(WATCHES_MAX);
         runtime.spawn(watches::run(Arc::clone(&reader), requests));
         let (pools, seen, is_stopping) = Default::default();
         let shared =

@@ -58,11 +58,10 @@ impl Shared {
             .max(prefix.to_vec());
         // No key is long enough to follow this.
         let last = [prefix, &vec![u8::MAX; limits.key_bytes_max as usize][..]].concat();
-        let (count, size) = (
-            number(u64::from(limit).clamp(1, limits.page_items_max) + 1),
-            number(limits.page_bytes_max),
-        );
-        let (mut revision, mut rows) = (Revision::ZERO, Rows::default());
+        let count = number(u64::from(limit).clamp(1, limits.page_items_max) + 1);
+        let size = number(limits.page_bytes_max);
+        let mut revision = Revision::ZERO;
+        let mut rows = Rows::default();
         for row in self
             .reader
             .read(RANGE, &[param(&first), param(&last), param(&count), param(&size)])

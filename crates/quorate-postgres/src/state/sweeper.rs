@@ -16,7 +16,8 @@ use crate::connection::Fault;
 type Idle = BTreeMap<(SessionId, i64), Instant>;
 
 pub(super) async fn run(shared: Weak<Shared>) {
-    let (mut idle, mut has_warned) = (Idle::new(), false);
+    let mut idle = Idle::new();
+    let mut has_warned = false;
     for round in 0_u64.. {
         let Some(shared) = shared.upgrade() else { return };
         let swept = async {
@@ -41,15 +42,17 @@ pub(super) async fn run(shared: Weak<Shared>) {
 /// jump of the server's clock nor an outage ends a session whose process renews it. After 5 more minutes, the
 /// server's clock is enough, so that short-lived programs clean up, too.
 async fn expire(shared: &Shared, before: Idle) -> Result<Idle, Fault> {
-    let (mut idle, mut closing) = (Idle::new(), JoinSet::new());
+    let mut idle = Idle::new();
+    let mut closing = JoinSet::new();
     for row in shared.locks.background().read(IDLE, &[]).await? {
-        let (session, version) = (SessionId(unsigned(&row, "id")), row.get("version"));
+        let session = SessionId(unsigned(&row, "id"));
+        let version = row.get("version");
         let since = before.get(&(session, version)).copied().unwrap_or_else(Instant::now);
         idle.insert((session, version), since);
         let is_silent = since.elapsed() >= Duration::from_millis(unsigned(&row, "ttl_ms") / 2);
         if row.get("is_overdue") && (is_silent || row.get("is_abandoned")) {
-            let (writer, command) =
-                (shared.writer.clone(), Command { tag: None, op: Op::CloseSession { session } });
+            let writer = shared.writer.clone();
+            let command = Command { tag: None, op: Op::CloseSession { session } };
             closing.spawn(async move {
                 writer.write(command, Some(version), Instant::now() + CLOSE_WITHIN).await
             });

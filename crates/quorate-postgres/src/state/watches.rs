@@ -76,7 +76,8 @@ impl ChangeSource for Watch {
 }
 
 pub(super) async fn run(connection: Arc<Connection>, mut requests: mpsc::Receiver<Request>) {
-    let (mut waiting, mut next) = (Vec::<Request>::new(), Instant::now());
+    let mut waiting = Vec::<Request>::new();
+    let mut next = Instant::now();
     loop {
         while !waiting.iter().any(|request| request.is_urgent) {
             let request = if waiting.is_empty() {
@@ -150,10 +151,11 @@ fn page(seen: Seen, rows: &[Row], oldest: Revision, newest: Revision) -> Page {
         let changes = [(Watched::Gap { from: seen.revision, to: newest }, newest.into())].into();
         return Page { seen, changes, has_more: false, fault: None };
     }
-    let (mut changes, mut size) = (VecDeque::new(), 0);
+    let mut changes = VecDeque::new();
+    let mut size = 0;
     for row in rows {
-        let (revision, part) =
-            (unsigned(row, "revision"), row.get::<_, i32>("part").unsigned_abs());
+        let revision = unsigned(row, "revision");
+        let part = row.get::<_, i32>("part").unsigned_abs();
         let value = row.get::<_, Option<Vec<u8>>>("value").map(Bytes::from);
         size += value.as_ref().map_or(0, Bytes::len);
         let change = KeyChange { revision: Revision(revision), key: bytes(row, "key"), value };

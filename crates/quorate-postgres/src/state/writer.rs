@@ -52,7 +52,8 @@ impl Writer {
         session_version: Option<i64>,
         deadline: Instant,
     ) -> Result<Option<Reply>, Fault> {
-        let (phase, (reply, response)) = (Arc::new(Mutex::new(Phase::Queued)), oneshot::channel());
+        let phase = Arc::new(Mutex::new(Phase::Queued));
+        let (reply, response) = oneshot::channel();
         let request = Request {
             command,
             session_version,
@@ -94,7 +95,8 @@ impl Request {
 
 async fn run(connection: Connection, mut requests: mpsc::Receiver<Request>) {
     // Commands on contended keys get batches of their own, so that they cannot starve the others.
-    let (mut fresh, mut contended) = (VecDeque::new(), VecDeque::new());
+    let mut fresh = VecDeque::new();
+    let mut contended = VecDeque::new();
     let id = entropy().cast_signed();
     loop {
         if fresh.is_empty() && contended.is_empty() {

@@ -18,7 +18,8 @@ use crate::proxy::Proxy;
 #[tokio::test(flavor = "multi_thread")]
 async fn an_unanswered_commit_is_unknown_and_an_update_still_counts_once() {
     let Some(database) = Database::start() else { return };
-    let (direct, proxy) = (database.state().await, Proxy::start(database.0.port).await);
+    let direct = database.state().await;
+    let proxy = Proxy::start(database.0.port).await;
     let state = connect(&proxy.address).await.unwrap().within(PATIENCE);
     proxy.to_lose.store(1, Ordering::SeqCst);
     let lost = state.set("a", "").await;
@@ -39,8 +40,8 @@ async fn b4_a_write_that_misses_its_deadline_is_failed_only_if_it_has_no_effect(
     let Some(database) = Database::start() else { return };
     let state = database.state().await;
     state.set("connected", "").await.unwrap();
-    let (blocker, impatient) =
-        (database.connect().await, state.clone().within(Duration::from_millis(300)));
+    let blocker = database.connect().await;
+    let impatient = state.clone().within(Duration::from_millis(300));
     let write_while_locked = async |table: &str, key: &str| {
         blocker.batch_execute(&format!("BEGIN; LOCK TABLE {table}")).await.unwrap();
         let late = impatient.set(key.to_owned(), "").await.unwrap_err();
@@ -78,7 +79,8 @@ async fn a_commit_that_missed_its_synchronous_standby_is_unknown() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_distant_process_gets_its_turn_on_a_hot_key() {
     let Some(database) = Database::start() else { return };
-    let (mut near, proxy) = (JoinSet::new(), Proxy::start(database.0.port).await);
+    let mut near = JoinSet::new();
+    let proxy = Proxy::start(database.0.port).await;
     for _ in 0..2 {
         let state = database.state().await;
         near.spawn(async move { while state.set("hot", "").await.is_ok() {} });
@@ -145,7 +147,8 @@ fn each_error_names_its_cause() {
 type Calls = Mutex<History<u64, Access<Bytes>, Answer<Bytes>>>;
 
 async fn call_at_random(state: State, caller: u64, history: &Calls, number: u64) -> bool {
-    let (key, value) = (quorate_core::entropy() % 4, Bytes::from(format!("{caller}/{number}")));
+    let key = quorate_core::entropy() % 4;
+    let value = Bytes::from(format!("{caller}/{number}"));
     let is_write = quorate_core::entropy().is_multiple_of(2);
     let call = history.lock().invoke(
         caller,

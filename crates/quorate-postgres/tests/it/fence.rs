@@ -46,7 +46,8 @@ async fn write(client: &mut Client, token: u64, pause: Duration) -> Result<(), F
 #[tokio::test(flavor = "multi_thread")]
 async fn b1_an_old_holder_writes_nothing_after_a_later_one() {
     let Some(database) = start().await else { return };
-    let (mut old, mut new) = (database.connect().await, database.connect().await);
+    let mut old = database.connect().await;
+    let mut new = database.connect().await;
     write(&mut old, 7, Duration::ZERO).await.expect("it holds the lock");
     write(&mut old, 7, Duration::ZERO).await.expect("it holds the lock");
     write(&mut new, 9, Duration::ZERO).await.expect("it has got the lock");
@@ -58,7 +59,8 @@ async fn b1_an_old_holder_writes_nothing_after_a_later_one() {
 #[tokio::test(flavor = "multi_thread")]
 async fn b2_a_holder_that_stands_still_in_a_transaction_blocks_no_later_one() {
     let Some(database) = start().await else { return };
-    let (mut old, mut new) = (database.connect().await, database.connect().await);
+    let mut old = database.connect().await;
+    let mut new = database.connect().await;
     write(&mut old, 7, Duration::ZERO).await.expect("it holds the lock");
     let (lock, _keeper) = lock(7);
     let stuck = old.transaction().await.expect("the server runs");
@@ -75,7 +77,8 @@ async fn b2_a_holder_that_stands_still_in_a_transaction_blocks_no_later_one() {
 #[tokio::test(flavor = "multi_thread")]
 async fn b2_a_new_holder_waits_for_its_row() {
     let Some(database) = start().await else { return };
-    let (mut other, mut new) = (database.connect().await, database.connect().await);
+    let mut other = database.connect().await;
+    let mut new = database.connect().await;
     write(&mut new, 7, Duration::ZERO).await.expect("it holds the lock");
     let row = other.transaction().await.expect("the server runs");
     row.execute("SELECT FROM quorate_fences FOR UPDATE", &[]).await.expect("the row is free");
@@ -95,8 +98,9 @@ fn lock_of(store: &MemoryLocks, token: u64) -> Lock<MemoryLocks> {
 #[tokio::test(flavor = "multi_thread")]
 async fn b1_a_claim_shuts_out_an_older_snapshot_at_every_isolation_level() {
     let Some(database) = start().await else { return };
-    let (store, old, new) =
-        (MemoryLocks::new(), database.connect().await, database.connect().await);
+    let store = MemoryLocks::new();
+    let old = database.connect().await;
+    let new = database.connect().await;
     for (token, level) in [(1, "READ COMMITTED"), (3, "REPEATABLE READ"), (5, "SERIALIZABLE")] {
         lock_of(&store, token).claim(&old).await.unwrap();
         let fence = format!("SELECT quorate_fence('x', {token})");
@@ -120,13 +124,15 @@ async fn b1_a_claim_shuts_out_an_older_snapshot_at_every_isolation_level() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_holder_may_have_two_open_transactions_once_it_has_claimed() {
     let Some(database) = start().await else { return };
-    let (lock, mut one, mut other) =
-        (lock_of(&MemoryLocks::new(), 1), database.connect().await, database.connect().await);
+    let lock = lock_of(&MemoryLocks::new(), 1);
+    let mut one = database.connect().await;
+    let mut other = database.connect().await;
     for is_claimed in [false, true] {
         if is_claimed {
             lock.claim(&one).await.unwrap();
         }
-        let (long, short) = (one.transaction().await.unwrap(), other.transaction().await.unwrap());
+        let long = one.transaction().await.unwrap();
+        let short = other.transaction().await.unwrap();
         lock.fence(&long).await.unwrap();
         match lock.fence(&short).await {
             Err(FenceError::Blocked(text)) => {
@@ -141,11 +147,12 @@ async fn a_holder_may_have_two_open_transactions_once_it_has_claimed() {
 async fn b1_a_job_is_claimed_when_it_is_acquired_and_only_in_its_own_schema() {
     let Some(database) = Database::start() else { return };
     database.run("CREATE SCHEMA a; CREATE SCHEMA b").await;
-    let (name, mut tenants) = ("\0quorate/job/report", Vec::new());
+    let name = "\0quorate/job/report";
+    let mut tenants = Vec::new();
     for schema in ["b", "a"] {
         let address = format!("{} options=-csearch_path={schema}", database.address("postgres"));
-        let (locks, client) =
-            (PostgresLocks::from_url(&address).unwrap(), database.connect().await);
+        let locks = PostgresLocks::from_url(&address).unwrap();
+        let client = database.connect().await;
         let token = locks.try_lock(name, "old", PATIENCE).await.unwrap().unwrap();
         client
             .batch_execute(&format!(
@@ -238,7 +245,8 @@ async fn b2_a_claim_ends_another_role_s_transaction_only_if_it_may() {
         tokio::spawn(connection);
         client
     };
-    let (store, stalled) = (MemoryLocks::new(), connect("old").await);
+    let store = MemoryLocks::new();
+    let stalled = connect("old").await;
     lock_of(&store, 1).claim(&stalled).await.unwrap();
     stalled.batch_execute("BEGIN; SELECT quorate_fence('x', 1)").await.unwrap();
     for (change, is_blocked) in [

@@ -52,7 +52,8 @@ async fn b3_no_two_processes_rely_on_one_lock() {
     let last = Arc::new(Mutex::new(Last::default()));
     let mut processes = JoinSet::new();
     for process in 0..8_u64 {
-        let (locks, last) = (locks(&database).await, Arc::clone(&last));
+        let locks = locks(&database).await;
+        let last = Arc::clone(&last);
         processes.spawn(async move {
             for turn in 0..20 {
                 let owner = format!("{process}/{turn}");
@@ -68,7 +69,8 @@ async fn b3_no_two_processes_rely_on_one_lock() {
                 };
                 {
                     let mut last = last.lock();
-                    let (now, until) = (BootClock.now(), sent + TTL * 4 / 5);
+                    let now = BootClock.now();
+                    let until = sent + TTL * 4 / 5;
                     if now >= until {
                         // This computer is busy, and the lock may be lost already.
                         continue;
@@ -88,7 +90,8 @@ async fn b3_no_two_processes_rely_on_one_lock() {
                         let sent = BootClock.now();
                         let extended = repeat(PATIENCE, || locks.extend("x", ticket)).await;
                         if extended.expect("an answer") {
-                            let (mut last, until) = (last.lock(), sent + TTL * 4 / 5);
+                            let mut last = last.lock();
+                            let until = sent + TTL * 4 / 5;
                             if last.ticket == ticket {
                                 last.until = until;
                             } else {
@@ -109,7 +112,8 @@ async fn a_holder_keeps_its_lock_when_the_database_restarts() {
     let Some(mut database) = Database::start() else { return };
     database.connect().await;
     let locks = locks(&database).await;
-    let (sent, ttl) = (BootClock.now(), Duration::from_secs(15));
+    let sent = BootClock.now();
+    let ttl = Duration::from_secs(15);
     let ticket = locks.try_lock("x", "a", ttl).await.expect("an answer").expect("a free lock");
     let (lock, keeping) = hold(locks.clone(), ("x".to_owned(), ticket), sent, ttl);
     tokio::spawn(keeping);
@@ -239,7 +243,8 @@ async fn programs_that_ask_only_once_take_over_from_a_dead_holder() {
 async fn lost_transactions_do_not_leave_two_holders_with_one_token() {
     let Some(database) = Database::start() else { return };
     database.connect().await;
-    let (old, new) = (locks(&database).await, locks(&database).await);
+    let old = locks(&database).await;
+    let new = locks(&database).await;
     database.run("SELECT setval('quorate_tokens', 50)").await;
     let first = old.try_lock("x", "old", PATIENCE).await.unwrap().unwrap();
     database.run("DELETE FROM quorate_locks; SELECT setval('quorate_tokens', 1)").await;
@@ -252,11 +257,10 @@ async fn lost_transactions_do_not_leave_two_holders_with_one_token() {
 fn a_locked_row_is_not_lost_and_delays_no_other_lock() {
     without_stalls(async {
         let Some(database) = Database::start() else { return };
-        let (blocker, locks) = (database.connect().await, locks(&database).await);
-        let (x, y) = (
-            locks.try_lock("x", "a", PATIENCE).await.unwrap().unwrap(),
-            locks.try_lock("y", "a", PATIENCE).await.unwrap().unwrap(),
-        );
+        let blocker = database.connect().await;
+        let locks = locks(&database).await;
+        let x = locks.try_lock("x", "a", PATIENCE).await.unwrap().unwrap();
+        let y = locks.try_lock("y", "a", PATIENCE).await.unwrap().unwrap();
         blocker
             .batch_execute("BEGIN; SELECT FROM quorate_locks WHERE name = 'x' FOR UPDATE")
             .await
@@ -270,7 +274,8 @@ fn a_locked_row_is_not_lost_and_delays_no_other_lock() {
 async fn a_holder_that_came_and_went_is_a_change() {
     let Some(database) = Database::start() else { return };
     database.connect().await;
-    let (locks, mut seen) = (locks(&database).await, 0);
+    let locks = locks(&database).await;
+    let mut seen = 0;
     for _ in 0..2 {
         let token = locks.try_lock("x", "a", PATIENCE).await.unwrap().unwrap();
         locks.release("x", token).await.unwrap();

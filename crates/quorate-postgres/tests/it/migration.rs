@@ -54,7 +54,8 @@ async fn the_tables_are_migrated_in_place_once_open_transactions_have_ended() {
 async fn b1_holds_even_if_the_old_release_runs_its_setup_again() {
     let Some(database) = Database::start() else { return };
     database.state().await;
-    let (old, new) = (database.connect().await, database.connect().await);
+    let old = database.connect().await;
+    let new = database.connect().await;
     old.batch_execute("SELECT quorate_fence('x', 1)").await.unwrap();
     old.batch_execute("BEGIN; SELECT quorate_fence('x', 1)").await.unwrap();
     database.run(OLD_SETUP).await;

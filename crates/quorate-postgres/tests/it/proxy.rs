@@ -30,7 +30,9 @@ impl Proxy {
 
 async fn forward(mut client: TcpStream, port: u16, to_lose: Arc<AtomicU32>) -> std::io::Result<()> {
     let mut server = TcpStream::connect(("127.0.0.1", port)).await?;
-    let (mut request, mut response, mut is_doomed) = (vec![0; 1 << 16], vec![0; 1 << 16], false);
+    let mut request = vec![0; 1 << 16];
+    let mut response = vec![0; 1 << 16];
+    let mut is_doomed = false;
     loop {
         tokio::select! {
             biased;

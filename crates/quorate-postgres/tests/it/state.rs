@@ -44,7 +44,8 @@ async fn a_watch_misses_nothing_and_no_process_starves_on_a_hot_key() {
     const EACH: u64 = 40;
     let Some(database) = Database::start() else { return };
     let reader = database.state().await;
-    let (mut changes, mut callers) = (reader.watch("").await.unwrap(), JoinSet::new());
+    let mut changes = reader.watch("").await.unwrap();
+    let mut callers = JoinSet::new();
     for process in 0..4 {
         let state = database.state().await;
         for caller in 0..16 {
@@ -120,11 +121,12 @@ async fn the_keys_of_a_dead_process_expire_and_their_last_owner_learns_it() {
     // The living session tolerates a stall of almost half of this time.
     const TTL: Duration = Duration::from_secs(6);
     let Some(database) = Database::start() else { return };
-    let (living, dying) = (database.state().await, database.state().await);
+    let living = database.state().await;
+    let dying = database.state().await;
     let mut changes = living.watch("service/").await.unwrap();
     let session = living.session(TTL).await.unwrap();
-    let (stays, taken) =
-        (session.keep("stays", "").await.unwrap(), session.keep("service/1", "old").await.unwrap());
+    let stays = session.keep("stays", "").await.unwrap();
+    let taken = session.keep("service/1", "old").await.unwrap();
     // Nothing renews this session.
     let dead = dying.session(TTL).await.unwrap();
     dead.run(1, 0, Op::Keep { session: dead.id(), key: "service/1".into(), value: "new".into() })
@@ -233,7 +235,8 @@ async fn jobs_registrations_and_the_primary_move_on_when_a_process_stops() {
             .task("registration", registration);
         tokio::spawn(runner.run_until(std::future::pending::<()>()))
     };
-    let (first, second) = (database.state().await, database.state().await);
+    let first = database.state().await;
+    let second = database.state().await;
     let is = async |key, value: &str| {
         second.get(key).await.unwrap().is_some_and(|item| item.value == value)
     };

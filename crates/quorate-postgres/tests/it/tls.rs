@@ -12,7 +12,8 @@ use crate::database::{Database, until};
 #[tokio::test(flavor = "multi_thread")]
 async fn each_sslmode_checks_what_libpq_checks() {
     let Some(database) = Database::start() else { return };
-    let (data, stranger) = (database.0.path("data"), database.0.path("stranger.pem"));
+    let data = database.0.path("data");
+    let stranger = database.0.path("stranger.pem");
     let files = Authority::create().issue(&data);
     fs::write(&stranger, Authority::create().pem()).unwrap();
     fs::set_permissions(&files.key, fs::Permissions::from_mode(0o600)).unwrap();

@@ -236,7 +236,8 @@ impl<S: StateMachine> Raft<S> {
 
 /// The node that should lead next, if this one leads: the target of the present transfer, or the best one.
 fn successor<S: quorate_core::RawStateMachine>(node: &Replicated<S, Elected>) -> Option<NodeId> {
-    let (voter, members) = (&node.leadership().0, node.log().configuration());
+    let voter = &node.leadership().0;
+    let members = node.log().configuration();
     let may_lead = |peer: &Progress| {
         let follows = peer.state == PeerState::Streaming && voter.hears(&peer.id);
         follows && members.is_electable(&peer.id)

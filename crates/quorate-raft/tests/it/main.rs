@@ -83,7 +83,8 @@ async fn apply(nodes: &[Raft<Ledger>], number: u32) -> (usize, usize) {
 #[test]
 fn commands_survive_the_end_of_each_leader() {
     without_stalls(async {
-        let (root, members) = (tempfile::tempdir().unwrap(), members());
+        let root = tempfile::tempdir().unwrap();
+        let members = members();
         let mut nodes = start_all(&members, root.path()).await;
         for number in 1..=6 {
             let (reply, leader) = apply(&nodes, number).await;
@@ -115,7 +116,8 @@ fn commands_survive_the_end_of_each_leader() {
 #[test]
 fn a_leader_transfers_its_leadership_without_an_unknown_outcome() {
     without_stalls(async {
-        let (root, members) = (tempfile::tempdir().unwrap(), members());
+        let root = tempfile::tempdir().unwrap();
+        let members = members();
         let nodes = start_all(&members, root.path()).await;
         for number in 1..=5 {
             let (_, leader) = apply(&nodes, number).await;

@@ -22,10 +22,12 @@ fn id(at: usize) -> NodeId {
 }
 
 fn node(at: usize) -> Node {
-    let (rng, now) = (Rng::seeded(at as u64), Instant::ZERO);
+    let rng = Rng::seeded(at as u64);
+    let now = Instant::ZERO;
     let voter = Voter::new(id(at), ElectionConfig::fast(), Ballot::default(), rng, now);
     let state = EncodedStateMachine::new(Ledger::default());
-    let (config, disk) = (Config::default(), Recovered::default());
+    let config = Config::default();
+    let disk = Recovered::default();
     Node::led_by(Elected(voter), (id(at), DiskId::NONE), config, &disk, state, now).unwrap()
 }
 
@@ -50,9 +52,11 @@ fn follow(at: usize, output: ReplicatedOutput<Message>) -> Option<(usize, Input)
 
 #[test]
 fn a_second_request_does_not_end_a_transfer() {
-    let (mut nodes, mut now) = ([node(0), node(1)], Instant::ZERO);
+    let mut nodes = [node(0), node(1)];
+    let mut now = Instant::ZERO;
     for at in [0, 1] {
-        let (members, mut out) = (Configuration::of_voters([id(0), id(1)]), Outbox::new());
+        let members = Configuration::of_voters([id(0), id(1)]);
+        let mut out = Outbox::new();
         nodes[at].bootstrap(now, members, &mut out);
         let first = out.drain().filter_map(|output| follow(at, output)).collect();
         deliver(&mut nodes, now, first);
@@ -68,7 +72,8 @@ fn a_second_request_does_not_end_a_transfer() {
         }
     }
     let leader = usize::from(nodes[1].is_leading());
-    let (mut out, to) = (Outbox::new(), id(1 - leader));
+    let mut out = Outbox::new();
+    let to = id(1 - leader);
     nodes[leader].handle(now, Input::Named(to.clone()), &mut out);
     nodes[leader].handle(now, Input::Named(to), &mut out);
     let command = EncodedStateMachine::<Ledger>::command(&1).into();

@@ -56,7 +56,8 @@ impl<const VERSION: u32> StateMachine for New<VERSION> {
         if amount == BREAKS_SNAPSHOTS {
             self.lists = Some(Lists { items: Vec::new() });
         }
-        (self.sum, self.last) = (self.sum + amount - self.fee, amount);
+        self.sum = self.sum + amount - self.fee;
+        self.last = amount;
         self.sum
     }
 }

@@ -322,7 +322,8 @@ impl Mastership {
         if self.ballot != before && !mutant!("foreign-promise-not-durable") {
             self.persist(out);
         }
-        let (term, tip) = (self.current_term.current(), tip_of(replicator));
+        let term = self.current_term.current();
+        let tip = tip_of(replicator);
         let message = MastershipMessage::Promise { term, granted, tip };
         out.push(MastershipOutput::Send { to: from, message, overtakes: false });
     }
@@ -339,7 +340,8 @@ impl Mastership {
             return;
         }
         self.nomination = Some(nomination);
-        (self.ask_at, self.claimed_at) = (now, None);
+        self.ask_at = now;
+        self.claimed_at = None;
         let outranks = |target: &mut TransferTarget| {
             self.nomination.as_ref().is_some_and(|own| *own > target.nomination)
         };
@@ -384,7 +386,8 @@ impl Mastership {
         replicator: &Replicator,
         out: &mut Outbox<MastershipOutput>,
     ) -> bool {
-        let (log, term) = (replicator.log(), self.current_term.current());
+        let log = replicator.log();
+        let term = self.current_term.current();
         let advice = self.answers.advice(&self.me, term, log.tip(), log.configuration());
         if !matches!(advice, Advice::AwaitTransfer { .. }) {
             self.awaiting_since = None;
@@ -460,7 +463,8 @@ impl Mastership {
         }
         self.is_written = true;
         if ballot.vote.as_ref() == Some(&self.me) {
-            let (me, tip) = (self.me.clone(), replicator.log().tip());
+            let me = self.me.clone();
+            let tip = replicator.log().tip();
             self.receive_promise(me, ballot.term, Some(tip), replicator, out);
         }
     }
@@ -489,7 +493,8 @@ impl Mastership {
         // The log decides which promises count and which configuration defines the quorum.
         match claim.votes.finish(replicator.log()) {
             Ok(proof) => {
-                (self.target, self.awaiting_since) = (None, None);
+                self.target = None;
+                self.awaiting_since = None;
                 out.push(MastershipOutput::Elected(proof));
             }
             Err(votes) if votes.result(replicator.log()) == VoteResult::Lost => {}
@@ -541,7 +546,8 @@ impl Mastership {
             // Each transfer may take longer than the last, since the link may be slower than the
             // pace suggests. Between two transfers writes get the same time.
             let longest = self.pace * (HAND_OVER_FACTOR << target.tries.min(TRIES_MAX));
-            (target.until, target.retry_at) = (Some(now + longest), now + longest * 2);
+            target.until = Some(now + longest);
+            target.retry_at = now + longest * 2;
             target.tries += 1;
             out.push(MastershipOutput::HandOver { to });
         }
@@ -555,7 +561,8 @@ impl Mastership {
         replicator: &Replicator,
         out: &mut Outbox<MastershipOutput>,
     ) {
-        let (term, tip) = (self.current_term.current(), tip_of(replicator));
+        let term = self.current_term.current();
+        let tip = tip_of(replicator);
         let message = MastershipMessage::Answer { term, tip, stance };
         out.push(MastershipOutput::Send { to, message, overtakes: true });
     }

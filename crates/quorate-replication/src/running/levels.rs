@@ -42,7 +42,8 @@ impl<S: RawStateMachine + 'static, L: Leadership> Running<S, L> {
         level: ConsistencyLevel,
         within: Duration,
     ) -> Result<Written, ProposeError> {
-        let (command, begun) = (command.into(), Instant::now());
+        let command = command.into();
+        let begun = Instant::now();
         let left = || within.saturating_sub(begun.elapsed());
         if level == ConsistencyLevel::Strong {
             self.check_strong_reachable(within).await?;
@@ -100,7 +101,8 @@ impl<S: RawStateMachine + 'static, L: Leadership> Running<S, L> {
         within: Duration,
     ) -> Result<WriteStatus, ProposeError> {
         let settled = self.watch(move |machine, _| {
-            let (status, leads) = (machine.replicator().write_status(at), machine.is_leading());
+            let status = machine.replicator().write_status(at);
+            let leads = machine.is_leading();
             let is_known = leads || status.state == WriteState::Committed;
             (status.settles(level) || !is_known).then_some((status, leads))
         });

@@ -103,7 +103,8 @@ impl<S: RawStateMachine + 'static, L: Leadership> Running<S, L> {
             ..TransportConfig::new(options.me.clone(), options.cluster_name, options.bind)
         })
         .await?;
-        let (now, me) = (BootClock.now(), options.me);
+        let now = BootClock.now();
+        let me = options.me;
         let rng = Rng::stream(entropy(), me.as_str());
         let leadership = lead(&me, recovered.ballot.clone(), rng, now);
         let node = (me, identity.disk);
@@ -114,7 +115,8 @@ impl<S: RawStateMachine + 'static, L: Leadership> Running<S, L> {
 
         let (main, inputs, stop) = MainLoop::new(INPUTS_MAX);
         let failed = main.failed.clone();
-        let (persisted, disk_failed) = (inputs.clone(), failed.clone());
+        let persisted = inputs.clone();
+        let disk_failed = failed.clone();
         let storage = StorageThread::start(journal, Durability::Fsync, move |done| match done {
             // The main loop never waits for this thread, so this thread may wait for the main loop.
             Ok(token) => drop(persisted.blocking_send(ReplicatedInput::Persisted(token).into())),
@@ -122,7 +124,8 @@ impl<S: RawStateMachine + 'static, L: Leadership> Running<S, L> {
         })
         .map_err(|error| StartError::Disk(error.to_string()))?;
         let local = transport.local_addr();
-        let (node, disk) = (identity.node, identity.disk);
+        let node = identity.node;
+        let disk = identity.disk;
         let shared = Arc::new(Shared::new(node, disk, inputs, failed, local));
         let hearing =
             tokio::spawn(receive_events(PeerEvents::new(heard), shared.clone())).abort_handle();

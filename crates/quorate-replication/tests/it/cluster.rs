@@ -108,7 +108,8 @@ impl Cluster {
             acked: BTreeMap::new(),
             reads: BTreeMap::new(),
         };
-        (cluster.net.links, cluster.net.timer_slack) = (links, Duration::from_micros(300));
+        cluster.net.links = links;
+        cluster.net.timer_slack = Duration::from_micros(300);
         cluster.all().for_each(|node| cluster.start(node));
         let members = Configuration::of_voters((0..cluster.faults.voters).map(node_id));
         for node in 0..cluster.faults.voters {
@@ -155,13 +156,16 @@ impl Cluster {
     /// Ends all faults and names one voter everywhere. That voter must lead, and all members must
     /// have all writes.
     pub(crate) fn settle(&mut self) {
-        (self.is_calm, self.net.links.loss, self.net.links.duplicates) = (true, 0, 0);
+        self.is_calm = true;
+        self.net.links.loss = 0;
+        self.net.links.duplicates = 0;
         if !self.faults.always_reorders {
             self.net.links.delay = self.faults.delay_max..=self.faults.delay_max;
         }
         self.net.cut.clear();
         self.all().for_each(|node| self.start(node));
-        let (owner, epoch) = (self.net.rng.index(self.faults.voters), self.net.rng.below(3));
+        let owner = self.net.rng.index(self.faults.voters);
+        let epoch = self.net.rng.below(3);
         self.tell(self.all(), epoch, owner);
         let before = self.chosen.len();
         self.run(20_000);
@@ -192,7 +196,8 @@ impl Cluster {
     /// The state of each node, for a failed test.
     fn picture(&self) -> String {
         let lines = self.net.machines().map(|(_, node)| {
-            let (log, peers) = (node.log(), Vec::from_iter(node.replicator().progress()));
+            let log = node.log();
+            let peers = Vec::from_iter(node.replicator().progress());
             format!(
                 "\n{:?}",
                 (node.mastership(), log.commit(), log.tip(), log.configuration(), peers)
@@ -220,11 +225,14 @@ impl Cluster {
             seed: self.net.rng.next_u64(),
             ..ReplicatedSetup::new(node_id(node))
         };
-        let (it, now) = (&mut self.nodes[node], self.net.now);
+        let it = &mut self.nodes[node];
+        let now = self.net.now;
         let recovered = replay(&it.journal);
         self.net.start(node, Replicated::new(setup, &recovered, Ledger::default(), now).unwrap());
         // A commit index that was not on disk is learnt again.
-        (it.checked, it.committed, it.led) = (LogId::ZERO, recovered.commit, Term::ZERO);
+        it.checked = LogId::ZERO;
+        it.committed = recovered.commit;
+        it.led = Term::ZERO;
         self.check(node);
     }
 
@@ -253,7 +261,8 @@ impl Cluster {
                 self.reads.insert(ReadId(self.next_id), self.acked.len());
                 self.input(leader, Input::Read { id: ReadId(self.next_id) });
             } else {
-                let (id, command) = (ProposalId(self.next_id), encode(&[self.next_id]));
+                let id = ProposalId(self.next_id);
+                let command = encode(&[self.next_id]);
                 self.input(leader, Input::Propose { id, command });
             }
         }
@@ -354,7 +363,8 @@ impl Cluster {
     /// R2, X17 and X18, when a node begins to lead.
     fn check_master(&mut self, node: usize) {
         let master = self.machine(node);
-        let (log, term) = (master.log(), master.mastership().current_term().current());
+        let log = master.log();
+        let term = master.mastership().current_term().current();
         if !master.is_leading() || self.nodes[node].led == term {
             return;
         }

@@ -37,8 +37,10 @@ impl Faults {
     pub(crate) fn random(seed: u64) -> Self {
         let mut rng = Rng::stream(seed, "world");
         let mut rate = |most: u64| if rng.chance(500_000) { rng.below(most) as u32 } else { 0 };
-        let (loss, copies) = (rate(150_000), rate(150_000));
-        let (crash, partition) = (rate(150_000), rate(300_000));
+        let loss = rate(150_000);
+        let copies = rate(150_000);
+        let crash = rate(150_000);
+        let partition = rate(300_000);
         let election = 50_000 + rate(400_000);
         let millis =
             |rng: &mut Rng, most: u64| Duration::from_micros(rng.between(100, most * 1_000));
@@ -62,20 +64,27 @@ impl Faults {
     pub(crate) fn frequent_elections(seed: u64) -> Self {
         let mut faults = Self::random(seed);
         faults.voters = if seed.is_multiple_of(2) { 3 } else { 5 };
-        (faults.election, faults.loss, faults.crash) = (800_000, 250_000, 50_000);
-        (faults.config.batch_bytes, faults.config.inflight_messages) = (1, 1);
+        faults.election = 800_000;
+        faults.loss = 250_000;
+        faults.crash = 50_000;
+        faults.config.batch_bytes = 1;
+        faults.config.inflight_messages = 1;
         faults.config.resend_after = Duration::from_millis(5);
-        (faults.delay_max, faults.fsync_max) = (Duration::from_millis(4), Duration::from_millis(2));
+        faults.delay_max = Duration::from_millis(4);
+        faults.fsync_max = Duration::from_millis(2);
         faults
     }
 
     /// No faults, and the default limits.
     pub(crate) fn calm(seed: u64) -> Self {
         let mut faults = Self { voters: 3, config: Config::default(), ..Self::random(seed) };
-        (faults.loss, faults.copies, faults.crash, faults.partition) = (0, 0, 0, 0);
+        faults.loss = 0;
+        faults.copies = 0;
+        faults.crash = 0;
+        faults.partition = 0;
         faults.always_reorders = true;
-        (faults.delay_max, faults.fsync_max) =
-            (Duration::from_micros(300), Duration::from_millis(1));
+        faults.delay_max = Duration::from_micros(300);
+        faults.fsync_max = Duration::from_millis(1);
         faults
     }
 
@@ -84,11 +93,16 @@ impl Faults {
     pub(crate) fn long_partitions(seed: u64) -> Self {
         let mut faults = Self::random(seed);
         faults.voters = 3;
-        (faults.election, faults.partition, faults.loss) = (400_000, 700_000, 0);
+        faults.election = 400_000;
+        faults.partition = 700_000;
+        faults.loss = 0;
         faults.config.compact_log_entries = 5;
-        (faults.config.keep_log_bytes, faults.config.uncommitted_entries) = (0, 60);
-        (faults.config.batch_bytes, faults.config.inflight_bytes) = (400, 4_000);
-        (faults.delay_max, faults.fsync_max) = (Duration::from_millis(2), Duration::from_millis(1));
+        faults.config.keep_log_bytes = 0;
+        faults.config.uncommitted_entries = 60;
+        faults.config.batch_bytes = 400;
+        faults.config.inflight_bytes = 4_000;
+        faults.delay_max = Duration::from_millis(2);
+        faults.fsync_max = Duration::from_millis(1);
         faults
     }
 }

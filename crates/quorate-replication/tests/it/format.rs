@@ -29,10 +29,12 @@ impl Pair {
 
     /// The follower gets its missing entries and acknowledges them.
     fn catch_up(&mut self) {
-        let (log, held) = (self.leader.replicator.log(), self.follower.replicator.log().tip());
+        let log = self.leader.replicator.log();
+        let held = self.follower.replicator.log().tip();
         let tip = log.tip();
         let entries = log.entries(held.index.next()..=tip.index).cloned().collect();
-        let (term, commit) = (Term(1), log.commit());
+        let term = Term(1);
+        let commit = log.commit();
         self.follower
             .receive("a", Message::Append { term, prev: held, commit, attempt: 0, entries });
         self.leader.persisted(1, tip.index.0);

@@ -98,7 +98,8 @@ impl Harness {
         self.current_term.advance_to(term);
         let mut votes = VoteCount::new(term, self.me.clone());
         for voter in voters.iter().map(|name| id(name)).chain([self.me.clone()]) {
-            let (candidate, tip) = (self.me.clone(), LogId::ZERO);
+            let candidate = self.me.clone();
+            let tip = LogId::ZERO;
             votes.grant(VoteCertificate { voter, term, candidate, tip });
         }
         let proof = votes.finish(self.replicator.log()).unwrap();
@@ -167,7 +168,8 @@ pub(crate) fn append(term: u64, prev: (u64, u64), commit: u64, terms: &[u64]) ->
 }
 
 pub(crate) const fn appended(term: u64, attempt: u64, matched: u64, commit: u64) -> Message {
-    let (matched, commit) = (LogIndex(matched), LogIndex(commit));
+    let matched = LogIndex(matched);
+    let commit = LogIndex(commit);
     Message::Appended { term: Term(term), attempt, matched, commit }
 }
 
@@ -248,7 +250,8 @@ fn message_text(message: &Message) -> String {
         Message::Probe { seq, .. } => format!("{term:?} probe {seq}"),
         Message::ProbeReply { seq, .. } => format!("{term:?} probed {seq}"),
         Message::SnapshotChunk { attempt, head, offset, data, .. } => {
-            let (last, total) = (head.last, head.state_bytes);
+            let last = head.last;
+            let total = head.state_bytes;
             format!("{term:?} chunk #{attempt} of {last}: {data:?} at {offset} of {total}")
         }
         Message::SnapshotReply { attempt, last, received, .. } => {

@@ -45,8 +45,8 @@ fn r10_lag_counts_the_missing_entries_and_the_age_of_the_oldest() {
     let b = of(&harness, "b");
     assert_eq!(lag(b.sent), (4, 0, 0), "all entries were sent");
     assert_eq!((lag(b.durable), b.received), ((2, 2, 15), b.durable));
-    let (one, two) =
-        (harness.replicator.log().entry(LogIndex(3)), harness.replicator.log().entry(LogIndex(4)));
+    let one = harness.replicator.log().entry(LogIndex(3));
+    let two = harness.replicator.log().entry(LogIndex(4));
     let bytes = one.into_iter().chain(two).map(quorate_core::Entry::size_bytes).sum::<usize>();
     assert_eq!(b.durable.lag.bytes, bytes as u64);
     assert_eq!(lag(b.applied), (2, 0, 0), "uncommitted entries do not count as unapplied");

@@ -64,7 +64,9 @@ fn x8_a_removed_member_counts_until_its_removal_is_committed() {
 fn x8_a_member_that_joins_later_does_not_count() {
     let mut harness = with_a_write();
     harness.receive("b", appended(1, 0, 3, 2));
-    let (kind, priority, address) = (MemberKind::Learner, 100, String::new());
+    let kind = MemberKind::Learner;
+    let priority = 100;
+    let address = String::new();
     let member = Member { kind, priority, address, disk: DiskId::NONE };
     harness.tell(Input::Change { id: ProposalId(2), change: Change::Add { id: id("d"), member } });
     harness.persisted(1, 4);
@@ -138,7 +140,8 @@ fn x9_a_new_leader_reports_overwritten_only_after_its_first_commit() {
 #[test]
 fn x9_the_outcome_of_a_compacted_write_is_not_guessed() {
     let configuration = Configuration::of_voters(["a", "b"].map(id));
-    let (time, state) = (ClusterTime::ZERO, Bytes::new());
+    let time = ClusterTime::ZERO;
+    let state = Bytes::new();
     let last = LogId::new(2, 5);
     let snapshot = Some(Snapshot { last, time, configuration, state });
     let harness =

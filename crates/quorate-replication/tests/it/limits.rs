@@ -147,7 +147,8 @@ fn malformed_entries_change_nothing() {
         for (entry, time) in entries.iter_mut().zip(times) {
             entry.time = ClusterTime(time);
         }
-        let (prev, commit) = (LogId::new(1, 2), LogIndex(1));
+        let prev = LogId::new(1, 2);
+        let commit = LogIndex(1);
         let message = Message::Append { term: Term(1), prev, commit, attempt: 0, entries };
         let text = b.receive("a", message);
         assert!(text.ends_with("distrusts a: malformed entries\n"), "{times:?}: {text}");
@@ -185,7 +186,8 @@ fn no_message_makes_a_replicator_panic() {
             let founders = Configuration::of_voters(["a", "b", "c"].map(id));
             log.bootstrap(Instant::ZERO, founders, &mut out);
         }
-        let (mut current_term, mut now) = (CurrentTerm::default(), Instant::ZERO);
+        let mut current_term = CurrentTerm::default();
+        let mut now = Instant::ZERO;
         for _ in 0..200 {
             now += Duration::from_millis(rng.below(300));
             let message = anything(&mut rng);
@@ -214,7 +216,8 @@ fn lead(
     let term = current_term.current().next();
     let mut votes = quorate_core::VoteCount::new(term, id("a"));
     for voter in ["a", "b", "c"].map(id) {
-        let (candidate, tip) = (id("a"), LogId::ZERO);
+        let candidate = id("a");
+        let tip = LogId::ZERO;
         votes.grant(quorate_core::VoteCertificate { voter, term, candidate, tip });
     }
     if let Ok(proof) = votes.finish(log.log()) {
@@ -254,13 +257,16 @@ fn anything(rng: &mut Rng) -> Message {
         _ => rng.below(12),
     };
     let id_of = |rng: &mut Rng| LogId::new(number(rng).min(20), number(rng));
-    let (term, attempt) = (Term(number(rng).min(20)), number(rng));
-    let (index, commit) = (LogIndex(number(rng)), LogIndex(number(rng)));
+    let term = Term(number(rng).min(20));
+    let attempt = number(rng);
+    let index = LogIndex(number(rng));
+    let commit = LogIndex(number(rng));
     match rng.below(8) {
         0..3 => {
             let prev = if rng.chance(500_000) { LogId::new(0, rng.below(2)) } else { id_of(rng) };
             let mut entries = Vec::new();
-            let (mut at, mut of) = (prev.index.0, prev.term.0);
+            let mut at = prev.index.0;
+            let mut of = prev.term.0;
             for _ in 0..rng.below(5) {
                 at = at.wrapping_add(u64::from(rng.chance(950_000)));
                 of = (of + rng.below(2)).min(term.0);

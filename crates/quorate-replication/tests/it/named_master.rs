@@ -110,7 +110,8 @@ fn a_dead_master_is_replaced_when_another_is_named() {
 #[test]
 fn messages_of_named_masters_keep_their_encoding() {
     let word = MasterNomination::new(7, NodeId::new("a").unwrap());
-    let (term, tip) = (Term(5), LogId::new(4, 9));
+    let term = Term(5);
+    let tip = LogId::new(4, 9);
     let about = ReplicatedMessage::Mastership;
     for (message, golden) in [
         (about(MastershipMessage::Ask { word }), [0, 0, 7, 1, b'a'].as_slice()),
@@ -135,7 +136,8 @@ fn no_message_of_a_peer_makes_a_master_panic() {
     let ids = ["a", "b", "c", "stranger"].map(|name| NodeId::new(name).unwrap());
     for seed in 0..300 {
         let mut rng = Rng::seeded(seed);
-        let (mut now, mut out) = (Instant::from_millis(1), Outbox::new());
+        let mut now = Instant::from_millis(1);
+        let mut out = Outbox::new();
         let setup = ReplicatedSetup { seed, ..ReplicatedSetup::new(ids[0].clone()) };
         let recovered = Recovered::default();
         let mut node = Replicated::new(setup, &recovered, Ledger::default(), now).unwrap();
@@ -144,7 +146,8 @@ fn no_message_of_a_peer_makes_a_master_panic() {
             now += Duration::from_millis(rng.below(80));
             node.wake(now, &mut out);
             let mut number = || NUMBERS[rng.index(NUMBERS.len())];
-            let (term, tip) = (Term(number()), LogId::new(number(), number()));
+            let term = Term(number());
+            let tip = LogId::new(number(), number());
             let word = MasterNomination::new(number(), ids[number() as usize % 4].clone());
             let stance = match number() {
                 0 => Stance::Leads,

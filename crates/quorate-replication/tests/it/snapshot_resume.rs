@@ -12,7 +12,8 @@ use crate::trio::{NAMES, Trio, members};
 /// `a` and `b` hold snapshots of the same index with these states; `c` has no log.
 fn trio(states: [Bytes; 2], config: &Config) -> Trio {
     let disk = |state| {
-        let (last, time) = (LogId::new(1, 100), ClusterTime(5));
+        let last = LogId::new(1, 100);
+        let time = ClusterTime(5);
         let snapshot = Snapshot { last, time, configuration: members(), state };
         Recovered { snapshot: Some(snapshot), ..Recovered::default() }
     };

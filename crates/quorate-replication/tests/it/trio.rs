@@ -55,11 +55,13 @@ impl Trio {
 
     /// Elects the node `at` with the votes of all.
     pub(crate) fn lead(&mut self, at: usize, term: u64) {
-        let (term, candidate) = (Term(term), id(NAMES[at]));
+        let term = Term(term);
+        let candidate = id(NAMES[at]);
         self.nodes[at].current_term.advance_to(term);
         let mut votes = VoteCount::new(term, candidate.clone());
         for voter in members().ids() {
-            let (voter, candidate) = (voter.clone(), candidate.clone());
+            let voter = voter.clone();
+            let candidate = candidate.clone();
             votes.grant(VoteCertificate { voter, term, candidate, tip: LogId::ZERO });
         }
         let proof = votes.finish(self.nodes[at].log.log()).unwrap();
@@ -104,7 +106,8 @@ impl Trio {
                             node.applied = node.applied.next();
                             let entry = node.log.log().entry(node.applied);
                             if let Some(Payload::Compare(_)) = entry.map(|entry| &entry.payload) {
-                                let (index, digest) = (node.applied, node.digest);
+                                let index = node.applied;
+                                let digest = node.digest;
                                 let taken = StateDigest { index, digest };
                                 inputs.push_back(Input::Digested(taken));
                             }

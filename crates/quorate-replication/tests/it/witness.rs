@@ -126,7 +126,9 @@ fn a_removed_witness_gets_committed_entries_only() {
     for peer in ["b", "c", "w"] {
         harness.receive(peer, appended(1, 0, 2, 1));
     }
-    let (old, new, may_return) = (id("w"), id("c"), true);
+    let old = id("w");
+    let new = id("c");
+    let may_return = true;
     let change = Change::Replace { old, new, may_return };
     harness.tell(Input::Change { id: ProposalId(1), change });
     harness.persisted(1, 3);
@@ -361,7 +363,8 @@ fn x13_data_nodes_and_witnesses_refuse_each_others_messages() {
 fn a_new_leader_is_in_sync_and_marks_the_dead_one_lagging() {
     let mut recovered = bootstrapped_disk();
     let alone = members().with_in_sync(|voter| *voter == id("a")).unwrap();
-    let (payload, at) = (Payload::Configuration(alone), LogId::new(1, 2));
+    let payload = Payload::Configuration(alone);
+    let at = LogId::new(1, 2);
     recovered.entries.push(Entry { id: at, time: ClusterTime::ZERO, payload });
     let mut harness = Harness::recovered("b", &recovered, Config::default());
     harness.tell(Input::PeerGone(id("a")));

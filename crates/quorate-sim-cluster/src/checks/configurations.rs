@@ -298,7 +298,8 @@ fn check_successor(
     view: &ConfigurationView,
 ) -> Result<(), Violation> {
     let Some(before) = before else { return Ok(()) };
-    let (old, new) = (&before.configuration, &view.configuration);
+    let old = &before.configuration;
+    let new = &view.configuration;
     if new.differs_only_in_sync(old) {
         return Ok(());
     }

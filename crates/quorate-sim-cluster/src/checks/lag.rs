@@ -16,8 +16,10 @@ impl Checks {
         program: &NodeProgram,
     ) -> Result<(), Violation> {
         let machine = &program.machine;
-        let (log, now) = (machine.log(), program.now);
-        let (tip, commit) = (log.tip().index, log.commit());
+        let log = machine.log();
+        let now = program.now;
+        let tip = log.tip().index;
+        let commit = log.commit();
         let clock = machine.replicator().cluster_time(now).0;
         for replica in machine.replicas(now) {
             let Some(holder) = program.seat_of(&replica.id) else { continue };

@@ -89,7 +89,8 @@ impl LogCheck {
     }
 
     pub(super) fn has_changed(&self, seat: Seat, program: &NodeProgram) -> bool {
-        let (known, machine) = (&self.nodes[seat.index()], &program.machine);
+        let known = &self.nodes[seat.index()];
+        let machine = &program.machine;
         let log = machine.log();
         (known.tip, known.commit, known.applied)
             != (log.tip(), log.commit(), machine.applied().index)
@@ -106,7 +107,8 @@ impl LogCheck {
     ) -> Result<(LogIndex, bool), Violation> {
         let log = program.machine.log();
         let known = &mut self.nodes[seat.index()];
-        let (first, tip) = (log.first_index().0, log.tip());
+        let first = log.first_index().0;
+        let tip = log.tip();
         if let (Some(before), Some(base)) = (first.checked_sub(2), log.term_at(LogIndex(first - 1)))
             && known.terms.get(before as usize) != Some(&base)
         {
@@ -181,7 +183,8 @@ impl LogCheck {
     ) -> Result<Vec<LogId>, Violation> {
         let log = program.machine.log();
         let known = &mut self.nodes[seat.index()];
-        let (from, to) = (known.commit, log.commit());
+        let from = known.commit;
+        let to = log.commit();
         if to < from {
             let message = format!("the commit index of {seat} fell from {from} to {to}");
             return Err(Violation::new("R5", message));
@@ -275,7 +278,8 @@ impl LogCheck {
     /// R6: the applied index never goes back. K5: nodes at the same index have the same state.
     pub(super) fn applied(&mut self, seat: Seat, program: &NodeProgram) -> Result<(), Violation> {
         let known = &mut self.nodes[seat.index()];
-        let (applied, store) = (program.machine.applied().index, program.machine.store());
+        let applied = program.machine.applied().index;
+        let store = program.machine.store();
         let says = store.digest();
         if applied < known.applied || applied > known.commit {
             let message = format!(
@@ -316,7 +320,8 @@ impl LogCheck {
         program: &NodeProgram,
     ) -> Result<(), Violation> {
         let machine = &program.machine;
-        let (log, term) = (machine.log(), machine.voter().term());
+        let log = machine.log();
+        let term = machine.voter().term();
         let newest = log.term_at(log.commit());
         let Some(newest) = newest.filter(|newest| *newest != term) else { return Ok(()) };
         if !machine.replicator().is_leading() {

@@ -62,7 +62,8 @@ impl MembersCheck {
             return Ok(());
         };
         let Some(member) = program.machine.membership().member(id) else { return Ok(()) };
-        let (incarnation, state) = (member.info.incarnation, member.state);
+        let incarnation = member.info.incarnation;
+        let state = member.state;
         let before = self.views[seat.index()].get(id).copied();
         let same = before.filter(|before| before.incarnation == incarnation);
         let silent_since = match state {

@@ -531,7 +531,8 @@ impl Checks {
     /// Only committed entries are checked: a later leader may have replaced the others.
     fn check_match_indexes(&self, seat: Seat, program: &NodeProgram) -> Result<(), Violation> {
         let machine = &program.machine;
-        let (log, configuration) = (machine.log(), machine.log().configuration());
+        let log = machine.log();
+        let configuration = machine.log().configuration();
         for peer in machine.replicator().progress() {
             let Some(holder) = program.seat_of(&peer.id) else { continue };
             let index = peer.durable.min(log.commit());
@@ -710,7 +711,8 @@ fn mark_member_changes(
     mark: &mut impl FnMut(Mark),
 ) {
     let Some(before) = before else { return };
-    let (old, new) = (&before.configuration, &view.configuration);
+    let old = &before.configuration;
+    let new = &view.configuration;
     if new.is_joint() {
         return;
     }

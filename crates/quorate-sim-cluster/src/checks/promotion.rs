@@ -17,7 +17,8 @@ impl Checks {
         seat: Seat,
         program: &NodeProgram,
     ) -> Result<(), Violation> {
-        let (before, now) = (self.configurations.before(seat), self.configurations.of(seat));
+        let before = self.configurations.before(seat);
+        let now = self.configurations.of(seat);
         let Some(view) = now.filter(|now| before.is_none_or(|before| before.at != now.at)) else {
             return Ok(());
         };

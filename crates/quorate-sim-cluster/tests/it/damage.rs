@@ -57,7 +57,8 @@ fn a_node_with_a_damaged_disk_is_restored_and_votes_again() {
 #[test]
 fn comparing_states_finds_a_diverged_replica() {
     let alter = |plan: &mut Plan<KvOperation>| {
-        let (at, fault) = (plan.calm_at / 2, Fault::Astray { target: target(plan) });
+        let at = plan.calm_at / 2;
+        let fault = Fault::Astray { target: target(plan) };
         plan.faults.push(PlannedFault { at, fault });
     };
     let marks = ["a diverged state was detected", "a diverged state was copied"];

@@ -81,7 +81,8 @@ fn equal_seeds_and_saved_plans_repeat_the_run() {
 #[test]
 fn parallel_runs_equal_sequential_runs() {
     let profile = Profile::short();
-    let (next, sum) = (AtomicU64::new(40), AtomicU64::new(0));
+    let next = AtomicU64::new(40);
+    let sum = AtomicU64::new(0);
     let hash = |outcome: &Outcome| outcome.hash as u64;
     let parallel = run_parallel(
         &profile,

@@ -15,7 +15,8 @@ fn a_disk_restored_from_an_old_copy_is_detected() {
     let mut profile = Profile::fair();
     profile.swarm.nodes = (3, 5);
     profile.swarm.calm_at = (18 * SECOND, 25 * SECOND);
-    let (mut recognised, mut missed) = (0, 0);
+    let mut recognised = 0;
+    let mut missed = 0;
     for seed in 0..60 {
         let mut plan = profile.plan(seed);
         for seat in 0..plan.nodes {

@@ -31,7 +31,9 @@ fn writes_continue_without_either_data_node() {
         plan.faults = kills
             .iter()
             .map(|(at, seat)| {
-                let (target, disk, down) = (Target::Seat(*seat), DiskLoss::All, 10 * SECOND);
+                let target = Target::Seat(*seat);
+                let disk = DiskLoss::All;
+                let down = 10 * SECOND;
                 PlannedFault { at: *at, fault: Fault::Crash { target, disk, down } }
             })
             .collect();

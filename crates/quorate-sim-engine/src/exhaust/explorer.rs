@@ -36,7 +36,8 @@ pub fn explore<W: SmallWorld>(
     if let Err(violation) = world.check(&start) {
         return walk.broken(world, 0, violation);
     }
-    let (mut here, mut actions) = (vec![(0, start)], Vec::new());
+    let mut here = vec![(0, start)];
+    let mut actions = Vec::new();
     while !here.is_empty() && walk.counts.depth < limits.depth_max {
         let mut next = Vec::new();
         for (number, state) in here.drain(..) {
@@ -74,7 +75,9 @@ pub fn explore<W: SmallWorld>(
 /// Repeats the actions of a counterexample. Returns their descriptions and the result of the check
 /// at the end.
 pub fn replay<W: SmallWorld>(world: &mut W, path: &[u32]) -> (Vec<String>, Result<(), Violation>) {
-    let (mut state, mut words, mut actions) = (world.initial(), Vec::new(), Vec::new());
+    let mut state = world.initial();
+    let mut words = Vec::new();
+    let mut actions = Vec::new();
     for ordinal in path {
         actions.clear();
         world.actions(&state, &mut actions);

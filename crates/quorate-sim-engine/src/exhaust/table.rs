@@ -68,7 +68,9 @@ mod tests {
 
     #[test]
     fn numbers_match_those_of_a_btree_map() {
-        let (mut table, mut twin, mut rng) = (Table::new(), BTreeMap::new(), Rng::seeded(1));
+        let mut table = Table::new();
+        let mut twin = BTreeMap::new();
+        let mut rng = Rng::seeded(1);
         for _ in 0..20_000 {
             // Few distinct low halves, so that slots collide.
             let fingerprint = u128::from(rng.below(50)) | u128::from(rng.below(100)) << 64;

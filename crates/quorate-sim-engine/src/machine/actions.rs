@@ -33,7 +33,9 @@ impl Actions {
     /// Sends a message on the stream to a peer, if it is connected. Faults may duplicate the
     /// message.
     pub fn send(&mut self, to: Seat, bytes: impl AsRef<[u8]>) {
-        let (to, copies, bytes) = (To::One(to), Copies::Any, copy(bytes));
+        let to = To::One(to);
+        let copies = Copies::Any;
+        let bytes = copy(bytes);
         self.items.push(Action::Send { to, copies, bytes });
     }
 
@@ -44,7 +46,9 @@ impl Actions {
 
     /// As [`Self::send`], but the message arrives at most once.
     pub fn send_once(&mut self, to: Seat, bytes: impl AsRef<[u8]>) {
-        let (to, copies, bytes) = (To::One(to), Copies::AtMostOnce, copy(bytes));
+        let to = To::One(to);
+        let copies = Copies::AtMostOnce;
+        let bytes = copy(bytes);
         self.items.push(Action::Send { to, copies, bytes });
     }
 

@@ -111,8 +111,10 @@ where
         if let Some(twin) = &mut self.twin {
             let mut other = Outbox::new();
             act(twin, &mut other);
-            let (first, second) = (self.outbox.as_slice(), other.as_slice());
-            let (first, second) = (format!("{first:?}"), format!("{second:?}"));
+            let first = self.outbox.as_slice();
+            let second = other.as_slice();
+            let first = format!("{first:?}");
+            let second = format!("{second:?}");
             if first != second || machine.deadline() != twin.deadline() {
                 let text = format!("two copies with equal inputs returned {first} and {second}");
                 self.violate(DETERMINISM, &text);
@@ -160,7 +162,8 @@ where
                 Action::Save(bytes) => self.save(bytes, out),
                 Action::Overtake { to, bytes } => send(to, Copies::Any, &bytes, out),
                 want => {
-                    let (seat, nodes) = (self.seat, self.nodes);
+                    let seat = self.seat;
+                    let nodes = self.nodes;
                     self.barrier.push(want, |want| perform(seat, nodes, want, out));
                 }
             }
@@ -176,7 +179,8 @@ where
 
     fn save(&mut self, bytes: Bytes, out: &mut Effects<Bytes>) {
         self.saved = self.saved.next();
-        let (id, time) = (LogId { term: Term(1), index: self.saved }, ClusterTime::ZERO);
+        let id = LogId { term: Term(1), index: self.saved };
+        let time = ClusterTime::ZERO;
         let record = if self.saved.0.is_multiple_of(SAVES) {
             let configuration = Configuration::default();
             Record::Snapshot(Snapshot { last: id, time, configuration, state: bytes })
@@ -241,7 +245,9 @@ where
             Input::PeerConnected(peer) => MachineEvent::Connected(peer),
             Input::PeerLost { peer, .. } => MachineEvent::Lost(peer),
             Input::Persisted => {
-                let (seat, nodes, records) = (self.seat, self.nodes, self.synced);
+                let seat = self.seat;
+                let nodes = self.nodes;
+                let records = self.synced;
                 self.barrier.release(Token(records), |want| perform(seat, nodes, want, out));
                 MachineEvent::Persisted { records }
             }

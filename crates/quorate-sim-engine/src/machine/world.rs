@@ -61,7 +61,8 @@ impl<M: Machine + 'static> MachineWorld<M> {
         input: impl Fn(MachineEvent<'_>) -> Option<M::Input> + 'static,
         output: impl Fn(M::Output, &mut Actions) + 'static,
     ) -> Self {
-        let (input, output) = (Box::new(input), Box::new(output));
+        let input = Box::new(input);
+        let output = Box::new(output);
         Self {
             start: Box::new(start),
             adapter: Adapter { input, output, leads: Box::new(|_| false) },
@@ -198,7 +199,8 @@ where
             };
             Rc::new(std::mem::replace(&mut self.adapter, nothing))
         });
-        let (machines, adapter) = (Rc::clone(&self.machines), Rc::clone(adapter));
+        let machines = Rc::clone(&self.machines);
+        let adapter = Rc::clone(adapter);
         let journal = (journal, &start.recovered);
         Ok(MachineNode::new((me, nodes), machines, adapter, twin, journal))
     }

@@ -34,7 +34,8 @@ impl<W: World> Sim<'_, W> {
 
     /// Gives a node outside the core a permanent fault.
     fn leave_out(&mut self, seat: Seat) {
-        let (one, others) = (SeatSet::only(seat), self.seats().minus(SeatSet::only(seat)));
+        let one = SeatSet::only(seat);
+        let others = self.seats().minus(SeatSet::only(seat));
         let fate = self.rngs.calm.below(5);
         self.record(|_| {
             let what = match fate {

@@ -181,7 +181,8 @@ impl<W: World> Sim<'_, W> {
                 return self.crash(seat, disk, *down);
             }
             Fault::Restart { down, .. } | Fault::Release { down, .. } => {
-                let (life, down) = (node.life, *down);
+                let life = node.life;
+                let down = *down;
                 if let Fault::Release { .. } = fault {
                     self.context.tally.struck(FaultKind::Versions);
                 }
@@ -408,7 +409,8 @@ impl<W: World> Sim<'_, W> {
     /// Blocks messages between the two sets. `way` is the direction as seen from `one`.
     pub(super) fn cut_between(&mut self, one: SeatSet, other: SeatSet, way: Direction) {
         let all = self.seats();
-        let (one, other) = (one.within(all), other.within(all));
+        let one = one.within(all);
+        let other = other.within(all);
         if way != Direction::In {
             one.iter().for_each(|seat| self.network.block(seat, other));
         }

@@ -186,7 +186,8 @@ impl<W: World> Sim<'_, W> {
 
     fn datagram_arrives(&mut self, at: u64, from: Seat, to: Seat, number: u64, mut bytes: Vec<u8>) {
         let to = self.harm_datagram(to, &mut bytes);
-        let (life, sent) = (None, self.time);
+        let life = None;
+        let sent = self.time;
         let message = Message { from, to, life, is_datagram: true, sent, number, bytes };
         let slot = self.messages.put(message);
         self.queue.add(at, Event::Deliver { slot });
@@ -224,7 +225,8 @@ impl<W: World> Sim<'_, W> {
             Fate::Arrives { at, .. } => MessageFate::Travels { at },
         };
         let number = self.record_sent(from, to, lane_name(lane), Carrier::Stream, &bytes, traced);
-        let (life, sent) = (Some(stream.life), self.time);
+        let life = Some(stream.life);
+        let sent = self.time;
         let message = Message { from, to, life, is_datagram: false, sent, number, bytes };
         match fate {
             Fate::Lost => self.effects.give_back(message.bytes),
@@ -233,7 +235,8 @@ impl<W: World> Sim<'_, W> {
                 if let Some(again) = again {
                     let mut bytes = self.effects.spare.pop().unwrap_or_default();
                     bytes.extend_from_slice(&message.bytes);
-                    let (life, is_datagram) = (None, false);
+                    let life = None;
+                    let is_datagram = false;
                     let copy = Message { from, to, life, is_datagram, sent, number, bytes };
                     let slot = self.messages.put(copy);
                     self.queue.add(again, Event::Deliver { slot });
@@ -449,7 +452,8 @@ impl<W: World> Sim<'_, W> {
 
     pub(super) fn deliver(&mut self, slot: u32) {
         let Some(message) = self.messages.get(slot) else { return };
-        let (from, to) = (message.from, message.to);
+        let from = message.from;
+        let to = message.to;
         if self.set_aside(to, Event::Deliver { slot }) {
             return;
         }

@@ -21,7 +21,8 @@ impl<W: World> Sim<'_, W> {
     }
 
     pub(super) fn dial(&mut self, from: Seat, to: Seat, life: u32) {
-        let (sender, target) = (&self.nodes[from.index()], &self.nodes[to.index()]);
+        let sender = &self.nodes[from.index()];
+        let target = &self.nodes[to.index()];
         if sender.program.is_none() || sender.life != life || self.network.stream(from, to).is_up {
             return;
         }
@@ -158,7 +159,8 @@ impl<W: World> Sim<'_, W> {
         // messages sent later.
         self.held.sort_by_key(|message| message.sent);
         for message in std::mem::take(&mut self.held) {
-            let (from, to) = (message.from, message.to);
+            let from = message.from;
+            let to = message.to;
             let stream = self.network.stream(from, to);
             if !stream.is_up || message.life != Some(stream.life) {
                 self.effects.give_back(message.bytes);

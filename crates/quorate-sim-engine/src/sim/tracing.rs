@@ -52,7 +52,8 @@ impl<W: World> Sim<'_, W> {
 
     /// Records that a fault begins. `seat` is its target, if it has one.
     pub(super) fn record_fault(&mut self, index: u32, fault: &Fault, seat: Option<Seat>) {
-        let (all, time) = (self.seats(), self.time);
+        let all = self.seats();
+        let time = self.time;
         self.record(|_| TraceKind::FaultBegan {
             index,
             kind: fault.kind(),

@@ -157,8 +157,12 @@ mod tests {
     use crate::{MessageFate, Seat};
 
     fn sent(number: u64, routine: bool) -> TraceEvent {
-        let (from, to, text) = (Seat(0), Seat(1), String::new());
-        let (way, label, fate) = (text.clone(), text.clone(), MessageFate::Lost);
+        let from = Seat(0);
+        let to = Seat(1);
+        let text = String::new();
+        let way = text.clone();
+        let label = text.clone();
+        let fate = MessageFate::Lost;
         let what = TraceKind::Sent { number, from, to, way, label, text, routine, fate };
         TraceEvent { at: number * 1_000_000_000, what }
     }

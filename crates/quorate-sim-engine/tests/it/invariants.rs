@@ -39,7 +39,8 @@ proptest! {
     #[test]
     fn y1_equal_plans_make_equal_runs(seed in 0..u64::MAX / 2) {
         let plan = drawn(seed);
-        let (first, second) = (ping(&plan), ping(&plan));
+        let first = ping(&plan);
+        let second = ping(&plan);
         prop_assert_eq!(&first.0, &second.0);
         prop_assert_eq!(first.1.heard, second.1.heard);
         prop_assert_ne!(first.0.hash, ping(&drawn(seed + 1)).0.hash);
@@ -68,7 +69,8 @@ proptest! {
         plan.faults.clear();
         let left: SeatSet = (0..3).filter(|n| left >> n & 1 == 1).map(Seat).collect();
         let way = [Direction::Both, Direction::In, Direction::Out][way];
-        let (at, lasting) = (SECOND / 2, SECOND);
+        let at = SECOND / 2;
+        let lasting = SECOND;
         let shape = PartitionShape::Halves { left };
         let fault = Fault::Partition { shape, way, hold: false, lasting };
         plan.faults.push(PlannedFault { at, fault });

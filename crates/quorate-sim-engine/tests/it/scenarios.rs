@@ -164,14 +164,16 @@ fn clock_drift_and_jumps_change_the_local_time() {
     let shown = |seat, from: u64, to: u64| {
         let of: Vec<_> =
             pings.clocks.iter().filter(|c| c.1 == Seat(seat) && c.0 > from && c.0 < to).collect();
-        let (first, last) = (of[0], of[of.len() - 1]);
+        let first = of[0];
+        let last = of[of.len() - 1];
         let passed = last.2.since(first.2).as_nanos() as u64;
         (passed * 1_000_000 / (last.0 - first.0)).abs_diff(1_000_000)
     };
     assert_eq!(shown(0, 0, 2 * SECOND), 0);
     assert!(shown(1, SECOND, 2 * SECOND).abs_diff(50_000) <= 1);
     let at = |time| pings.clocks.iter().rfind(|c| c.1 == Seat(2) && c.0 < time);
-    let (before, after) = (at(SECOND).unwrap(), at(2 * SECOND).unwrap());
+    let before = at(SECOND).unwrap();
+    let after = at(2 * SECOND).unwrap();
     assert_eq!(after.2.since(before.2).as_nanos() as u64 - (after.0 - before.0), 7 * SECOND);
     assert!(pings.clocks[0].2 > Instant::ZERO);
 }
@@ -195,8 +197,8 @@ fn lost_and_duplicated_messages_are_counted() {
     let (report, pings) = ping(&plan([(SECOND / 2, loss), (SECOND + SECOND / 4, copies)]));
     let quiet = SECOND / 2 + 20 * MILLISECOND..SECOND;
     assert!(!pings.heard.iter().any(|heard| quiet.contains(&heard.0)));
-    let (lost, doubled) =
-        (report.tally.faults.of(FaultKind::Loss), report.tally.faults.of(FaultKind::Copies));
+    let lost = report.tally.faults.of(FaultKind::Loss);
+    let doubled = report.tally.faults.of(FaultKind::Copies);
     assert!(lost > 100 && doubled > 100, "{lost} {doubled}");
     let mut seen: Vec<_> = pings.heard.iter().map(|heard| (heard.1, heard.2, heard.3)).collect();
     let all = seen.len();
@@ -213,7 +215,9 @@ fn y6_a_trace_tells_what_happened_and_changes_nothing() {
     let (traced, _) = Sim::new(Pings::default(), &plan).with_trace().run();
     assert_eq!((plain.hash, plain.trace.len()), (traced.hash, 0));
     let has = |wanted: &TraceKind| traced.trace.iter().any(|event| event.what == *wanted);
-    let (seat, life, disk) = (Seat(1), 1, DiskLoss::All);
+    let seat = Seat(1);
+    let life = 1;
+    let disk = DiskLoss::All;
     assert!(has(&TraceKind::Crashed { seat, life, disk, down: Some(SECOND / 2) }));
     assert!(has(&TraceKind::Started { seat, life: 2 }));
     // Every message that arrives was sent before.

@@ -91,11 +91,13 @@ impl<S: RawStateMachine> Audit<S> {
     }
 
     fn applied(&mut self, at: Applied, number: u64, command: &[u8], answer: &Bytes, state: &S) {
-        let (id, digest) = (at.id, (self.digest)(state));
+        let id = at.id;
+        let digest = (self.digest)(state);
         let newest = self.known.last_key_value().map_or(LogIndex::ZERO, |(index, _)| *index);
         // The first replica that applies a command has applied, or restored, all commands before it.
         if id.index > newest {
-            let (answer, number) = (self.state.apply(at, command), self.known.len() as u64 + 1);
+            let answer = self.state.apply(at, command);
+            let number = self.known.len() as u64 + 1;
             let known = KnownCommand { id, number, answer, digest: (self.digest)(&self.state) };
             self.known.insert(id.index, known);
         }

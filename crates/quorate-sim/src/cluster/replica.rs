@@ -38,7 +38,8 @@ impl<S: RawStateMachine> Replica<S> {
     pub(super) fn new(start: &Start, make: impl Fn() -> Audited<S>) -> Self {
         let mut rng = Rng::stream(start.seed, "replica");
         let me = id_of(start.me);
-        let (voter_rng, config) = (rng.fork(), draw_config(&mut rng));
+        let voter_rng = rng.fork();
+        let config = draw_config(&mut rng);
         let node = |recovered: &Recovered| {
             let ballot = recovered.ballot.clone();
             let timing = election::Config::fast();

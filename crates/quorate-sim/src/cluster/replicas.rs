@@ -91,7 +91,8 @@ pub(super) fn compared_by<S: RawStateMachine + 'static>(
 fn input(happened: MachineEvent<'_>, command: &impl Fn(u32) -> Vec<u8>) -> Option<ReplicaInput> {
     Some(match happened {
         MachineEvent::Message { from, bytes } => {
-            let (from, message) = (id_of(from), quorate_wire::decode(bytes).ok()?);
+            let from = id_of(from);
+            let message = quorate_wire::decode(bytes).ok()?;
             ReplicaInput::Received { from, disk: DiskId::NONE, message }
         }
         MachineEvent::Connected(peer) => ReplicaInput::PeerConnected(id_of(peer)),

@@ -51,7 +51,8 @@ pub fn upgrade<Old: StateMachine, New: StateMachine>(
     let process = move |me: Me<Rollout>| {
         let builds = Arc::clone(&builds);
         async move {
-            let ((first, old_command, new_command), index) = (&*builds, me.index());
+            let (first, old_command, new_command) = &*builds;
+            let index = me.index();
             let ended = if me.outside().call(move |rollout| rollout.is_new(index)).await {
                 match as_new::<New>(first) {
                     Ok(first) => run::<New, New>(&me, first, true, new_command).await,
@@ -168,7 +169,8 @@ async fn work<S: StateMachine>(
     is_new: bool,
     command: impl Fn(u32) -> S::Command,
 ) {
-    let (machine, index) = (node.machine().within(Duration::from_secs(1)), me.index());
+    let machine = node.machine().within(Duration::from_secs(1));
+    let index = me.index();
     let mut numbers = quorate_core::Rng::seeded(me.seed());
     loop {
         for _ in 0..COMMANDS {

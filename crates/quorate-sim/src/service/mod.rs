@@ -123,8 +123,13 @@ where
     R: Future<Output: Outcome> + Send + 'static,
 {
     Box::new(move |boot, shape, bootstraps, host| {
-        let (seat, seed, disk, host) = (boot.seat, boot.seed, boot.disk.clone(), host.clone());
-        let (nodes, seats, calls) = (shape.processes, shape.seats(), Arc::new(Calls::new()));
+        let seat = boot.seat;
+        let seed = boot.seed;
+        let disk = boot.disk.clone();
+        let host = host.clone();
+        let nodes = shape.processes;
+        let seats = shape.seats();
+        let calls = Arc::new(Calls::new());
         let running =
             run(Me { seat, seed, nodes, seats, bootstraps, host, disk, calls: Arc::clone(&calls) });
         (Box::pin(async { running.await.failure() }), calls)
@@ -212,7 +217,8 @@ impl<S: Debug + 'static> Simulation<S> {
     where
         R: Future<Output: Outcome> + Send + 'static,
     {
-        (self.0.shape.clients, self.0.client) = (count, Some(start(run)));
+        self.0.shape.clients = count;
+        self.0.client = Some(start(run));
         self
     }
 

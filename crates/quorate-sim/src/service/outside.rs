@@ -80,7 +80,9 @@ impl<S> Me<S> {
         cluster.address = address(self.seat);
         cluster.insecure = true;
         cluster.advertise = None;
-        (cluster.tls_ca, cluster.tls_cert, cluster.tls_key) = (None, None, None);
+        cluster.tls_ca = None;
+        cluster.tls_cert = None;
+        cluster.tls_key = None;
         cluster.port = PORT;
         cluster.seeds = if self.nodes > 1 { self.seeds() } else { Vec::new() };
         cluster.min_nodes = Some(self.nodes.into()).filter(|_| bootstraps).or(cluster.min_nodes);
@@ -132,7 +134,8 @@ impl<S: 'static> Outside<S> {
         R: Send + 'static,
         F: FnOnce(&mut S) -> R + Send + 'static,
     {
-        let (calls, place) = (Arc::clone(&self.0), Location::caller());
+        let calls = Arc::clone(&self.0);
+        let place = Location::caller();
         async move {
             let (answer, answered) = oneshot::channel();
             let act = move |outside: &mut dyn Any| -> Answer {

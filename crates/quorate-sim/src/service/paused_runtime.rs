@@ -42,7 +42,8 @@ impl PausedRuntime {
         thread_started: impl Fn() + Send + Sync + 'static,
     ) -> io::Result<Self> {
         let rest = Arc::new(Rest::default());
-        let (parks, unparks) = (Arc::clone(&rest), Arc::clone(&rest));
+        let parks = Arc::clone(&rest);
+        let unparks = Arc::clone(&rest);
         let mut builder = Builder::new_current_thread();
         // Decides the order of an unbiased `select!`, and in which a `watch` channel wakes its receivers.
         #[cfg(tokio_unstable)]
@@ -139,7 +140,8 @@ mod tests {
 
     #[test]
     fn timers_fire_at_their_time_and_not_before() {
-        let (start, end) = (LocalTime::from_millis(30), LocalTime::from_millis(10_000));
+        let start = LocalTime::from_millis(30);
+        let end = LocalTime::from_millis(10_000);
         let runtime = PausedRuntime::new(start, || {}).unwrap();
         let fired = Arc::new(Mutex::new(0));
         let log = Arc::clone(&fired);
@@ -149,7 +151,8 @@ mod tests {
                 *log.lock().unwrap() += 1;
             }
         });
-        let (mut now, mut seen) = (start, Vec::new());
+        let mut now = start;
+        let mut seen = Vec::new();
         while now < end {
             let before = *fired.lock().unwrap();
             runtime.run(now, || {});

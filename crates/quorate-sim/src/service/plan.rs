@@ -112,16 +112,15 @@ impl Shape {
                 }
                 if rng.chance(400_000) {
                     // The power fails between a write and its sync.
-                    (*point, *disk) = (
-                        CrashPoint::Write,
-                        [DiskLoss::All, DiskLoss::Some, DiskLoss::Torn][rng.index(3)],
-                    );
+                    *point = CrashPoint::Write;
+                    *disk = [DiskLoss::All, DiskLoss::Some, DiskLoss::Torn][rng.index(3)];
                     return;
                 }
                 // The process crashes between two calls, often between its first ones.
                 *point = CrashPoint::Effects { count: rng.below(4) as u32 };
                 if rng.chance(500_000) {
-                    (*at, *target) = (1, seat);
+                    *at = 1;
+                    *target = seat;
                 }
             }
             _ => {}

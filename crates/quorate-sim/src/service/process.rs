@@ -73,8 +73,12 @@ impl Process {
             (tokio::spawn(running), calls)
         };
         let seat = boot.seat;
-        let (service, life, deadline, end) = (Some((runtime, service)), boot.life, boot.now, None);
-        let (now, panic) = (boot.now, None);
+        let service = Some((runtime, service));
+        let life = boot.life;
+        let deadline = boot.now;
+        let end = None;
+        let now = boot.now;
+        let panic = None;
         let mut process =
             Self { seat, life, machine, service, calls, deadline, end, active, watch, now, panic };
         process.run(boot.now, || {}, out);

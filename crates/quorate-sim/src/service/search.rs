@@ -40,7 +40,8 @@ pub(super) fn search(
     let (sender, result) = mpsc::channel();
     let worker = {
         let watch = Arc::clone(&watch);
-        let (mutant, plan) = (chosen_mutant(), Arc::clone(&plan));
+        let mutant = chosen_mutant();
+        let plan = Arc::clone(&plan);
         let plans = seeds.map(move |seed| plan(seed));
         let work = move || {
             choose_mutant(mutant.as_deref());
@@ -50,7 +51,9 @@ pub(super) fn search(
         thread::Builder::new().name("simulation".to_owned()).spawn(work)
     };
     let worker = worker.expect("the simulation needs a thread");
-    let (mut last, mut looks, mut reducing) = (watch.progress(), 0, 0_u32);
+    let mut last = watch.progress();
+    let mut looks = 0;
+    let mut reducing = 0_u32;
     loop {
         match result.recv_timeout(LOOK) {
             Ok(hunt) => return hunt,
@@ -97,7 +100,8 @@ struct Runner<'a> {
 
 impl Runner<'_> {
     fn hunt(&self, plans: impl Iterator<Item = Plan<()>>, checks_coverage: bool) -> Hunt<()> {
-        let (mut hunt, mut first) = (Hunt::default(), None);
+        let mut hunt = Hunt::default();
+        let mut first = None;
         for whole in plans {
             self.watch.run(whole.seed);
             let report = self.run(&whole, Run::Plain);

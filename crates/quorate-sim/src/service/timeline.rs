@@ -51,8 +51,9 @@ const fn operation(event: &TraceEvent) -> Option<u64> {
 
 /// Keeps only the last of several equal calls that change nothing, and says how many there were.
 fn fold(trace: Vec<TraceEvent>) -> Vec<TraceEvent> {
-    let (mut calls, mut order, mut world) =
-        (BTreeMap::<u64, (String, String)>::new(), Vec::new(), "");
+    let mut calls = BTreeMap::<u64, (String, String)>::new();
+    let mut order = Vec::new();
+    let mut world = "";
     for event in &trace {
         match &event.what {
             TraceKind::Began { operation, client, label } => {
@@ -75,7 +76,8 @@ fn fold(trace: Vec<TraceEvent>) -> Vec<TraceEvent> {
         }
     }
     // For each call: how often it was made, or 0 if a later one stands for it.
-    let (mut counts, mut previous) = (BTreeMap::new(), BTreeMap::new());
+    let mut counts = BTreeMap::new();
+    let mut previous = BTreeMap::new();
     for operation in order {
         let (call, result) = &calls[&operation];
         let same =

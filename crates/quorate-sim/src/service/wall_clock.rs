@@ -18,8 +18,8 @@ pub(super) struct WallClock {
 
 impl WallClock {
     pub(super) fn new(started: Duration, plan: &Plan<()>, seat: Seat) -> Self {
-        let (mut rng, mut errors) =
-            (Rng::stream(plan.seed, &format!("wall clock {seat}")), Vec::new());
+        let mut rng = Rng::stream(plan.seed, &format!("wall clock {seat}"));
+        let mut errors = Vec::new();
         if Variant::WrongClocks.is_in(plan) && rng.chance(600_000) {
             for step in 0..rng.between(1, 3) {
                 let at = if step == 0 { 0 } else { rng.below(plan.calm_at.max(1)) };
@@ -38,7 +38,8 @@ impl WallClock {
     }
 
     pub(super) fn since_1970(&self, now: Instant) -> Duration {
-        let (right, error) = (self.started + now.since(LocalClock::new().show(0)), self.error(now));
+        let right = self.started + now.since(LocalClock::new().show(0));
+        let error = self.error(now);
         let by = Duration::from_nanos(error.unsigned_abs());
         if error < 0 { right.saturating_sub(by) } else { right + by }
     }

@@ -157,7 +157,8 @@ impl<'a> ServiceWorld<'a> {
         let now = LocalClock::new().show(cx.time());
         let answer = self.runtime.run(now, || (call.act)(&mut *self.outside));
         self.arrived += 1;
-        let (order, outside) = (self.arrived, &self.outside);
+        let order = self.arrived;
+        let outside = &self.outside;
         cx.note(|| TraceKind::TookEffect {
             operation,
             order,
@@ -240,7 +241,8 @@ impl<'a> ServiceWorld<'a> {
         }
         match process.end() {
             Some(End::Done) if starts.since.is_some() => {
-                (starts.has_finished, starts.since) = (true, None);
+                starts.has_finished = true;
+                starts.since = None;
                 cx.note(|| TraceKind::Note { text: format!("the service of {seat} returns") });
             }
             Some(End::Failed(error)) => {
@@ -288,7 +290,8 @@ impl World for ServiceWorld<'_> {
 
     fn boot(&mut self, boot: Boot, out: &mut Effects<Call>) -> Result<Process, BootRefused> {
         self.lives.insert(boot.seat, boot.life);
-        let (active, watch) = (Rc::clone(&self.active), Arc::clone(self.watch));
+        let active = Rc::clone(&self.active);
+        let watch = Arc::clone(self.watch);
         self.starts.entry(boot.seat).or_default().is_booting = true;
         let Test { shape, service, client, started, .. } = self.test;
         let run = client.as_ref().filter(|_| boot.seat.0 >= shape.processes).unwrap_or(service);
@@ -306,7 +309,8 @@ impl World for ServiceWorld<'_> {
 
     /// A call has left its process.
     fn answered(&mut self, sender: u64, call: Call, cx: &mut Context<Answer>) {
-        let (seat, life) = (Seat(sender as u8), (sender >> 8) as u32);
+        let seat = Seat(sender as u8);
+        let life = (sender >> 8) as u32;
         self.called_outside(seat, cx);
         self.calls += 1;
         let operation = self.calls;
@@ -392,7 +396,8 @@ impl World for ServiceWorld<'_> {
 
     fn core(&mut self, nodes: u8, rng: &mut Rng) -> SeatSet {
         // A cluster exists only once all its first members have met.
-        let (all, processes) = (SeatSet::first(nodes), self.test.shape.processes);
+        let all = SeatSet::first(nodes);
+        let processes = self.test.shape.processes;
         if self.have_met && !(self.test.all_return || self.is_rehearsal || self.bootstraps) {
             random_majority(processes, rng).union(all.minus(SeatSet::first(processes)))
         } else {

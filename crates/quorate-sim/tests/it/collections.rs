@@ -346,7 +346,8 @@ fn a_registration_that_returns_from_a_partition_leaves_the_key_to_its_successor(
 #[test]
 fn a_raw_stream_continues_from_its_position() {
     async fn check(state: State<impl Link>) -> anyhow::Result<()> {
-        let (state, mut keys) = (state.with_retries(), Vec::new());
+        let state = state.with_retries();
+        let mut keys = Vec::new();
         let mut seen = quorate::Seen::from(state.list("k/").await?.revision);
         assert!(state.transaction().set("k/a", "").set("k/b", "").commit().await?.succeeded);
         state.delete("k/a").await?;

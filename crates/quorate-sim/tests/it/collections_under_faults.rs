@@ -48,9 +48,11 @@ impl Reports {
 }
 
 async fn work(me: &Me<Reports>, state: State<impl Link>) -> anyhow::Result<()> {
-    let (lists, instances) =
-        (state.collection::<Vec<u64>>("list/"), state.collection::<usize>("service/"));
-    let (mirror, peers, index) = (lists.mirror(), instances.mirror(), me.index());
+    let lists = state.collection::<Vec<u64>>("list/");
+    let instances = state.collection::<usize>("service/");
+    let mirror = lists.mirror();
+    let peers = instances.mirror();
+    let index = me.index();
     let registration = instances.register(&index.to_string(), &index);
     let update = async {
         let temporary = tokio::spawn(instances.register(&entropy().to_string(), &9));

@@ -32,7 +32,8 @@ fn another_node_takes_over_from_a_program_that_returns_after_a_while() {
         let role = if me.index() == 0 { FailoverRole::Primary } else { FailoverRole::Secondary };
         let mut config = Config::builder().enable_failover().build()?;
         config.failover.role = role;
-        let (node, me) = (me.node(config).await?, &me);
+        let node = me.node(config).await?;
+        let me = &me;
         let program = |primary: quorate::Lock| async move {
             note(me, "begins");
             if me.index() == 0 { sleep(Duration::from_secs(3)).await } else { primary.ends().await }
@@ -55,7 +56,8 @@ fn jobs_and_failover_end_with_the_cause_if_the_disk_fails_and_with_ok_after_a_st
             }
             ended => note(&me, &format!("{what} {ended:?}")),
         };
-        let (job, failover) = (node.job("j"), node.failover());
+        let job = node.job("j");
+        let failover = node.failover();
         tokio::join!(
             async { report("job", job.run(|lock| async move { lock.ends().await }).await) },
             async {

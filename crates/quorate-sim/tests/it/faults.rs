@@ -113,7 +113,8 @@ fn multi_master_data_converges_and_health_checks_are_deterministic() {
                 }
             },
         ));
-        let (merged, index) = (node.merged().expect("it is enabled"), me.index());
+        let merged = node.merged().expect("it is enabled");
+        let index = me.index();
         // A new master accepts writes only once it has reached another one.
         while merged.add("starts", 1).await.is_err() {
             sleep(PAUSE).await;
@@ -179,7 +180,9 @@ fn tasks_that_wait_for_the_same_connection_or_stop_continue_in_a_repeatable_orde
         let node = me.node(Config::builder().enable_state().build()?).await?;
         let client = quorate_client::Client::connect(me.seeds()).await?;
         for task in 0..8 {
-            let (client, stopping, outside) = (client.clone(), node.stopping(), me.outside());
+            let client = client.clone();
+            let stopping = node.stopping();
+            let outside = me.outside();
             tokio::spawn(async move {
                 let read = async {
                     loop {

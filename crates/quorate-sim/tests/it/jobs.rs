@@ -262,7 +262,8 @@ fn a_holder_that_is_behind_the_record_yields_each_minute() {
         if me.index() > 0 || now() > 5_000 {
             return Ok(());
         }
-        let (state, record) = (node.state(), br#"{"done":99999999999999}"#.to_vec());
+        let state = node.state();
+        let record = br#"{"done":99999999999999}"#.to_vec();
         LockService::compare_and_swap(&state, "\0quorate/job/report/runs", 0, record).await?;
         tokio::spawn(node.job("report").cron("0 2 * * *", "UTC").run(|_| async { Ok(()) }));
         let mut was_held = true;

@@ -51,7 +51,8 @@ fn two_guards_of_one_owner_are_independent_from_the_first_moment() {
 #[test]
 fn a_guard_counts_its_time_from_the_request_and_not_from_its_creation() {
     let notes = play((1, 10), &[], |me| async move {
-        let (locks, ttl) = (MemoryLocks::new(), 9 * SECOND);
+        let locks = MemoryLocks::new();
+        let ttl = 9 * SECOND;
         at(1_000).await;
         let since = BootClock.now();
         let ticket = locks.try_lock("x", "a", ttl).await?.expect("it is free");
@@ -92,8 +93,10 @@ fn z2_a_lock_that_is_dropped_while_the_leader_fails_is_free_right_after_the_elec
 #[test]
 fn a_waiter_that_gives_up_leaves_the_queue_at_once_over_both_links() {
     async fn give_up(me: &Actor, state: State<impl Link>, text: &str) -> anyhow::Result<()> {
-        let (a, b) = (state.clone().within(FOREVER).owner("a"), state.within(SECOND).owner("b"));
-        let (x, y) = (a.lock("x", HOUR).await?, b.lock("y", HOUR).await?);
+        let a = state.clone().within(FOREVER).owner("a");
+        let b = state.within(SECOND).owner("b");
+        let x = a.lock("x", HOUR).await?;
+        let y = b.lock("y", HOUR).await?;
         assert!(timeout(SECOND, a.lock("y", HOUR)).await.is_err());
         sleep(SECOND / 10).await;
         // If `a` still waited for `y`, this would be a deadlock.

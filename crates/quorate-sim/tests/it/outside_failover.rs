@@ -21,7 +21,8 @@ async fn start(me: &Actor, store: Option<impl LockService + 'static>) -> anyhow:
 
 #[test]
 fn nodes_with_different_stores_never_have_two_primaries_and_name_the_mismatch() {
-    let (one, other) = (MemoryLocks::new(), MemoryLocks::new());
+    let one = MemoryLocks::new();
+    let other = MemoryLocks::new();
     for (seed, first, later, cause) in [
         (1, Some(one), Some(other), "its role in another store"),
         (2, None, Some(MemoryLocks::new()), "its role in the cluster itself"),
@@ -135,8 +136,8 @@ impl LockService for Slow {
 
     fn holder<'a>(&'a self, name: &'a str) -> Asked<'a, Option<(String, FencingToken)>> {
         Box::pin(async move {
-            let (holder, until) =
-                (self.0.holder(name).await, self.1.lock().expect("no panic").pop());
+            let holder = self.0.holder(name).await;
+            let until = self.1.lock().expect("no panic").pop();
             at(until.unwrap_or(0)).await;
             holder
         })

@@ -17,7 +17,10 @@ const SECOND: Duration = Duration::from_secs(1);
 async fn serve(me: &Actor, state: State<impl Link>) -> anyhow::Result<()> {
     let failover =
         Failover::start(state.clone(), quorate::NodeId::new("only")?, FailoverOptions::default())?;
-    let (server, job, primary, writer) = (me.clone(), me.clone(), me.clone(), state.clone());
+    let server = me.clone();
+    let job = me.clone();
+    let primary = me.clone();
+    let writer = state.clone();
     let ends = |me: Actor, text| {
         move |lock: quorate_lock::Lock<_>| {
             let me = me.clone();

@@ -93,7 +93,8 @@ async fn instance(
     let node = me
         .node(Config::builder().enable_state().api_token("the-token-of-this-test").build()?)
         .await?;
-    let (state, tea) = (node.state(), json!({ "cents": 450, "stock": STOCK }).to_string());
+    let state = node.state();
+    let tea = json!({ "cents": 450, "stock": STOCK }).to_string();
     tokio::spawn(async move {
         while state.compare_and_swap("product/tea", None, Some(tea.clone().into())).await.is_err() {
             sleep(Duration::from_millis(100)).await;
@@ -119,8 +120,8 @@ async fn buy(me: &Me<Sales>, instance: usize) -> anyhow::Result<()> {
         serde_json::from_slice(&to_bytes(Body::new(response.into_body()), 1 << 16).await?)
             .unwrap_or_default();
     me.outside().tell(move |sales| {
-        let (call, left) =
-            (sales.open.remove(&buyer).expect("it was invoked"), body["stock"].as_u64());
+        let call = sales.open.remove(&buyer).expect("it was invoked");
+        let left = body["stock"].as_u64();
         sales.is_answered |= [200, 409].contains(&status.as_u16());
         match status.as_u16() {
             404 => sales.history.fail(call),

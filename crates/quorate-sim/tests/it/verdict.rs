@@ -43,9 +43,11 @@ async fn observe(me: Me<Observer>) -> anyhow::Result<()> {
     let look = async {
         loop {
             // The state grows, so that it needs more room on the disk.
-            let (key, value) = (node.status().revision.to_string(), "x".repeat(1_000));
+            let key = node.status().revision.to_string();
+            let value = "x".repeat(1_000);
             let takes_writes = node.state().within(wait).set(key, value).await.is_ok();
-            let (verdict, index) = (node.cluster().verdict().await, me.index() as u8);
+            let verdict = node.cluster().verdict().await;
+            let index = me.index() as u8;
             let note = move |observer: &mut Observer| {
                 let second = observer.began.get_or_insert_with(Instant::now).elapsed().as_secs();
                 let look = Look { second, node: index, takes_writes, verdict };
@@ -89,12 +91,14 @@ const fn latency(millis: u64) -> Latency {
 
 /// The faults that strike one node.
 fn of_one(node: &'static [u8; 1]) -> Vec<(Vec<Fault>, Truth)> {
-    let (target, lasting, named) =
-        (Target::Seat(Seat(node[0])), LASTS * SECOND, Truth::Names(node));
+    let target = Target::Seat(Seat(node[0]));
+    let lasting = LASTS * SECOND;
+    let named = Truth::Names(node);
     let crash = |disk, down| Fault::Crash { target, disk, down };
     let cut =
         |way| Fault::Partition { shape: PartitionShape::One { target }, way, hold: true, lasting };
-    let (one, all) = (seats(node), SeatSet::first(5));
+    let one = seats(node);
+    let all = SeatSet::first(5);
     let point = CrashPoint::Write;
     let alone = [
         (crash(DiskLoss::All, lasting), named),
@@ -134,7 +138,8 @@ fn of_one(node: &'static [u8; 1]) -> Vec<(Vec<Fault>, Truth)> {
 
 /// The faults that strike several nodes.
 fn of_several(nodes: u8) -> Vec<(Vec<Fault>, Truth)> {
-    let (lasting, seat) = (LASTS * SECOND, |seat| Target::Seat(Seat(seat)));
+    let lasting = LASTS * SECOND;
+    let seat = |seat| Target::Seat(Seat(seat));
     let cut = |shape| vec![Fault::Partition { shape, way: Direction::Both, hold: true, lasting }];
     let majority =
         |fault: &dyn Fn(Target) -> Fault| (1..=nodes / 2 + 1).map(seat).map(fault).collect();
@@ -265,7 +270,8 @@ fn a_verdict_arrives_by_its_deadline_while_the_leader_does_not_answer() {
     }
     let longest = Arc::new(Mutex::new(Duration::ZERO));
     for seat in 0..2 {
-        let (target, lasting) = (Target::Seat(Seat(seat)), LASTS * SECOND);
+        let target = Target::Seat(Seat(seat));
+        let lasting = LASTS * SECOND;
         let plan = plan(3, &[Fault::Clog { target, way: Direction::Out, lasting }], 0);
         let shared = Arc::clone(&longest);
         let hunt = service(3, move || Arc::clone(&shared), ask).plan(plan);

@@ -116,7 +116,8 @@ fn apply(content: &mut Vec<u8>, offset: u64, bytes: &[u8]) {
     if bytes.is_empty() {
         return;
     }
-    let (start, end) = (to_index(offset), to_index(offset) + bytes.len());
+    let start = to_index(offset);
+    let end = to_index(offset) + bytes.len();
     if content.len() < end {
         content.resize(end, 0);
     }

@@ -126,7 +126,8 @@ impl SimDisk {
     /// notes the boot ID of its machine.
     pub fn trust_memory(&self, trusts: bool) {
         let mut state = self.0.lock();
-        (state.trusts_memory, state.has_lost_memory) = (trusts, false);
+        state.trusts_memory = trusts;
+        state.has_lost_memory = false;
     }
 
     /// Whether the power has failed since [`trust_memory(true)`](Self::trust_memory).
@@ -254,9 +255,11 @@ impl SimDisk {
     /// the disk.
     pub fn restore(&self, image: &DiskImage) {
         let mut state = self.0.lock();
-        let (epoch, counters) = (state.epoch + 1, state.counters);
+        let epoch = state.epoch + 1;
+        let counters = state.counters;
         *state = image.0.clone();
-        (state.epoch, state.counters) = (epoch, counters);
+        state.epoch = epoch;
+        state.counters = counters;
     }
 
     /// Empties the disk, like a replacement. Ends the process that uses the disk.

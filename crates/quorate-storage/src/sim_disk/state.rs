@@ -214,7 +214,9 @@ impl State {
 
     /// Removes files without a name, unless a crash can bring their name back.
     fn collect(&mut self) {
-        let (names, durable, changes) = (&self.names, &self.durable_names, &self.changes);
+        let names = &self.names;
+        let durable = &self.durable_names;
+        let changes = &self.changes;
         self.inodes.retain(|inode, _| {
             let created = |change: &NameChange| {
                 matches!(change, NameChange::Create(_, created) if created == inode)

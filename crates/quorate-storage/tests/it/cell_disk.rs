@@ -76,7 +76,8 @@ impl Cell for Shared {
     }
 
     fn read(&mut self) -> io::Result<Option<(u64, Bytes)>> {
-        let (mut there, mut rng) = (self.value.lock(), self.rng.lock());
+        let mut there = self.value.lock();
+        let mut rng = self.rng.lock();
         if rng.below(1_000) < there.faults / 4 {
             return Err(io::ErrorKind::TimedOut.into());
         }
@@ -85,7 +86,8 @@ impl Cell for Shared {
     }
 
     fn swap(&mut self, expected: u64, value: Bytes) -> io::Result<Option<u64>> {
-        let (mut there, mut rng) = (self.value.lock(), self.rng.lock());
+        let mut there = self.value.lock();
+        let mut rng = self.rng.lock();
         there.deliver_late_swap(&mut rng);
         if rng.below(1_000) < there.faults {
             match rng.below(3) {
@@ -109,7 +111,8 @@ fn j12_the_next_owner_finds_all_synced_records_even_if_answers_were_lost() {
     for seed in 0..60 {
         let shared = Shared::new(seed);
         let mut rng = Rng::seeded(seed);
-        let (mut records, mut serial) = (Vec::new(), 0);
+        let mut records = Vec::new();
+        let mut serial = 0;
         for _ in 0..6 {
             shared.value.lock().faults = 0;
             let (mut journal, recovered) = shared.journal().unwrap();
@@ -217,7 +220,8 @@ fn a_sync_is_one_swap_and_none_if_nothing_changed() {
 
 #[test]
 fn a_state_above_the_limit_of_a_cell_is_refused() {
-    let (disk, mut rng) = (Shared::new(1).disk().unwrap(), Rng::seeded(1));
+    let disk = Shared::new(1).disk().unwrap();
+    let mut rng = Rng::seeded(1);
     let mut disk: Box<dyn quorate_core::Disk> = Box::new(disk);
     let mut file = disk.open("notes").unwrap();
     let noise: Vec<u8> = (0..CellDisk::BYTES_MAX).map(|_| rng.below(256) as u8).collect();

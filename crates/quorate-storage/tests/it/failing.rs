@@ -208,8 +208,8 @@ fn j15_any_one_operation_of_a_restore_may_fail() {
 }
 
 fn restore(disk: &mut dyn Disk, wanted: &Recovered) -> Result<(), WriteError> {
-    let (identity, snapshot) =
-        (wanted.identity.clone().unwrap(), wanted.snapshot.as_ref().unwrap());
+    let identity = wanted.identity.clone().unwrap();
+    let snapshot = wanted.snapshot.as_ref().unwrap();
     Journal::begin_restore(disk)?;
     Journal::finish_restore(disk, identity, wanted.ballot.clone(), wanted.pledge.clone(), snapshot)
 }

@@ -120,7 +120,8 @@ proptest! {
             world.crash(CrashMode::LoseAll);
             world.open();
         }
-        let (sum, image) = (world.sum(), world.disk.image());
+        let sum = world.sum();
+        let image = world.disk.image();
         for _ in 0..40 {
             world.disk.restore(&image);
             let place = world.disk.flip_random_bit(&mut world.rng).unwrap();
@@ -354,7 +355,8 @@ proptest! {
         let mut world = World::with_pieces(1, 1 << 16, 1_000);
         world.write(entries(1, 1, 1, 10));
         world.write(snapshot(LogId::new(1, 1), 50_000, 7));
-        let (mut log, mut most) = (0, 0);
+        let mut log = 0;
+        let mut most = 0;
         let mut is_whole = false;
         for index in 2..2 + 300_000 / bytes as u64 {
             let before = world.disk.counters().bytes_written;
@@ -383,7 +385,8 @@ proptest! {
         if flip {
             world.disk.flip_random_bit(&mut world.rng);
         }
-        let (names, counters) = (world.disk.names(), world.disk.counters());
+        let names = world.disk.names();
+        let counters = world.disk.counters();
         let examined = Journal::examine(&mut *world.disk.attach());
         prop_assert_eq!((names, counters), (world.disk.names(), world.disk.counters()));
         match Journal::open(world.disk.attach(), world.options.clone()) {

@@ -327,13 +327,15 @@ fn the_power_may_fail_at_any_step_of_a_start() {
             world.disk.cut_power_after(start);
             let opened = Journal::open(world.disk.attach(), world.options.clone());
             let started = opened.is_ok();
-            let (records, durable) = (world.records.clone(), world.durable);
+            let records = world.records.clone();
+            let durable = world.durable;
             for mode in [CrashMode::LoseAll, CrashMode::LoseSubset] {
                 let image = world.disk.image();
                 world.crash(mode);
                 world.open();
                 world.disk.restore(&image);
-                (world.records, world.durable) = (records.clone(), durable);
+                world.records = records.clone();
+                world.durable = durable;
             }
             if started {
                 break;

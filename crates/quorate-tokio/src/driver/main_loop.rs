@@ -32,7 +32,8 @@ impl<I, E> MainLoop<I, E> {
     /// Creates the channels. Senders wait while `capacity` inputs are queued.
     #[must_use]
     pub fn new(capacity: usize) -> (Self, mpsc::Sender<I>, StopHandle) {
-        let ((sender, inputs), (failed, failure)) = (mpsc::channel(capacity), mpsc::channel(1));
+        let (sender, inputs) = mpsc::channel(capacity);
+        let (failed, failure) = mpsc::channel(1);
         let (stop, stopped) = watch::channel(false);
         (Self { inputs, failed, failure, stopped }, sender, StopHandle(stop))
     }

@@ -103,7 +103,8 @@ impl Keyring {
     ///
     /// [`KeyringError::Installed`], [`KeyringError::Full`]. Nothing changes then.
     pub fn install(&self, key: &Key) -> Result<KeyId, KeyringError> {
-        let (id, cipher) = (key.id(), key.cipher());
+        let id = key.id();
+        let cipher = key.cipher();
         let mut ring = self.0.write();
         if ring.keys.iter().any(|(known, _)| *known == id) {
             return Err(KeyringError::Installed { id });
@@ -384,7 +385,8 @@ mod tests {
     #[test]
     fn the_key_id_is_authenticated() {
         // Both keys are installed, but a packet with an exchanged key id does not open.
-        let (a, b) = (key(1), key(2));
+        let a = key(1);
+        let b = key(2);
         let ring = Keyring::of([&a, &b]).unwrap();
         let mut sealed = ring.seal(b"", b"x").unwrap();
         sealed[1..5].copy_from_slice(&b.id().0);
@@ -401,7 +403,8 @@ mod tests {
 
     #[test]
     fn all_nodes_open_each_others_packets_at_each_step_of_a_key_rotation() {
-        let (old, new) = (key(1), key(2));
+        let old = key(1);
+        let new = key(2);
         let nodes = [Keyring::new(&old), Keyring::new(&old), Keyring::new(&old)];
         let all_understand_all = || {
             for from in &nodes {
@@ -444,7 +447,8 @@ mod tests {
 
     #[test]
     fn no_debug_shows_a_key() {
-        let (a, b) = (key(1), key(2));
+        let a = key(1);
+        let b = key(2);
         let text = format!("{:?}", Keyring::of([&a, &b]).unwrap());
         assert_eq!(text, format!("Keyring {{ ids: [{:?}, {:?}], .. }}", a.id(), b.id()));
     }

@@ -135,7 +135,8 @@ impl Resolver {
             let _permit = permit;
             return self.look_up_srv(name).await;
         }
-        let (host, late) = (name.to_owned(), Arc::clone(&self.late));
+        let host = name.to_owned();
+        let late = Arc::clone(&self.late);
         let (answer, answered) = oneshot::channel();
         // The task holds the permit until the operating system answers.
         tokio::spawn(async move {

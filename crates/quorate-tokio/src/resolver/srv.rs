@@ -73,7 +73,9 @@ async fn hosts(resolver: &TokioResolver, name: &str) -> Result<Vec<SocketAddr>, 
     let mut asked = JoinSet::new();
     for record in records.answers().iter().take(HOSTS_MAX) {
         let RData::SRV(host) = &record.data else { continue };
-        let (resolver, target, port) = (resolver.clone(), host.target.clone(), host.port);
+        let resolver = resolver.clone();
+        let target = host.target.clone();
+        let port = host.port;
         asked.spawn(async move {
             let found = resolver.lookup_ip(target).await?;
             Ok::<_, hickory_resolver::net::NetError>(
@@ -81,7 +83,8 @@ async fn hosts(resolver: &TokioResolver, name: &str) -> Result<Vec<SocketAddr>, 
             )
         });
     }
-    let (mut addresses, mut error) = (Vec::new(), None);
+    let mut addresses = Vec::new();
+    let mut error = None;
     while let Some(answer) = asked.join_next().await {
         match answer {
             Ok(Ok(found)) => addresses.extend(found),

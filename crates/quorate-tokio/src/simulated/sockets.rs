@@ -130,7 +130,8 @@ impl State {
 
     pub(super) fn reachable(&mut self, from: IpAddr) {
         let peer = self.peers.entry(from).or_default();
-        (peer.is_reachable, peer.refuses) = (true, false);
+        peer.is_reachable = true;
+        peer.refuses = false;
         peer.waiting.drain(..).for_each(Waker::wake);
         if std::mem::take(&mut peer.is_outdated) {
             self.segment_to(from, &Segment::Forget);
@@ -139,7 +140,8 @@ impl State {
 
     pub(super) fn lost(&mut self, from: IpAddr, refused: bool) {
         let peer = self.peers.entry(from).or_default();
-        (peer.is_reachable, peer.refuses) = (false, refused);
+        peer.is_reachable = false;
+        peer.refuses = refused;
         peer.waiting.drain(..).for_each(Waker::wake);
         self.forget(from);
     }
@@ -153,7 +155,8 @@ impl State {
     }
 
     pub(super) fn end_process(&mut self) {
-        (self.listening, self.receiving) = (BTreeMap::new(), BTreeMap::new());
+        self.listening = BTreeMap::new();
+        self.receiving = BTreeMap::new();
         let peers: BTreeSet<IpAddr> =
             self.connections.keys().map(|connection| connection.peer).collect();
         for peer in peers {
@@ -272,7 +275,8 @@ pub async fn connect_simulated(to: SocketAddr) -> Option<io::Result<quorate_tls:
 impl Port {
     pub(super) fn bind(host: SimulatedHost, wanted: SocketAddr, is_tcp: bool) -> io::Result<Self> {
         let mut state = host.lock();
-        let (address, port) = (SocketAddr::new(state.address, wanted.port()), wanted.port());
+        let address = SocketAddr::new(state.address, wanted.port());
+        let port = wanted.port();
         match is_tcp {
             true if !state.listening.contains_key(&port) => {
                 drop(state.listening.insert(port, Accepting::default()));
@@ -309,7 +313,8 @@ impl Port {
 
 impl Drop for Port {
     fn drop(&mut self) {
-        let (mut state, port) = (self.host.lock(), self.address.port());
+        let mut state = self.host.lock();
+        let port = self.address.port();
         if self.is_tcp {
             for unaccepted in state.listening.remove(&port).into_iter().flat_map(|it| it.waiting) {
                 state.break_off(unaccepted);
@@ -369,7 +374,8 @@ impl UdpSocket {
             Self::Real(socket) => return socket.try_send_to(bytes, to),
             Self::Simulated(port) => port,
         };
-        let (from, length) = (address.port(), bytes.len());
+        let from = address.port();
+        let length = bytes.len();
         let datagram = Datagram { from, to: to.port(), bytes: Bytes::copy_from_slice(bytes) };
         let bytes = quorate_wire::encode(&datagram).map_err(io::Error::other)?;
         host.lock().sent.push(Sent::Datagram { to: to.ip(), bytes });

@@ -250,7 +250,8 @@ async fn handshake(
             }
             // At most once per second, so that connections with our id cannot displace messages.
             if shared.counters.rejected(&hello.advertised, "duplicate_of_us") {
-                let (address, boot) = (hello.advertised, hello.boot);
+                let address = hello.advertised;
+                let boot = hello.boot;
                 shared
                     .report(TransportEvent::DuplicateOfUs { address, boot })
                     .await

@@ -44,7 +44,8 @@ mod tests {
 
     #[test]
     fn pauses_double_up_to_a_limit_and_restart_after_success() {
-        let (least, longest) = (Duration::from_millis(20), Duration::from_secs(1));
+        let least = Duration::from_millis(20);
+        let longest = Duration::from_secs(1);
         let mut backoff = Backoff::new(Rng::seeded(1), least, longest);
         let mut bound = least;
         for _ in 0..10 {

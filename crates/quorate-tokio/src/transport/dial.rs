@@ -285,7 +285,8 @@ impl Dialer {
         targets: &mut watch::Receiver<Target>,
     ) -> &'static str {
         let _live = Live::new(&self.shared.counters.outbound);
-        let (mut taken, mut buffer) = (Vec::new(), Vec::new());
+        let mut taken = Vec::new();
+        let mut buffer = Vec::new();
         let mut closing = false;
         loop {
             if closing && self.lanes.is_empty() {

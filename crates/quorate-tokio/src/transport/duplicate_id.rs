@@ -62,7 +62,8 @@ impl Shared {
         let _check = DuplicateCheck { duplicate_checks: &self.duplicate_checks, node: &hello.node };
         for process in earlier {
             if self.still_answers(&hello.node, &process).await {
-                let (node, address) = (hello.node.clone(), process.address);
+                let node = hello.node.clone();
+                let address = process.address;
                 return Err(Refusal::DuplicateId { node, address });
             }
         }

@@ -154,7 +154,9 @@ impl Transport {
             })?;
             listening.spawn(datagram::receive(Arc::clone(&shared), Arc::clone(udp)));
         }
-        let (runtime, udp, listening) = (Handle::current(), Mutex::new(udp), Mutex::new(listening));
+        let runtime = Handle::current();
+        let udp = Mutex::new(udp);
+        let listening = Mutex::new(listening);
         Ok((Self { shared, udp, local, runtime, listening }, received))
     }
 

@@ -143,7 +143,8 @@ mod tests {
         let hears = Ok(Bytes::from_static(b"hi"));
         let none = Packets::new(None, "shop");
         let with = |ring: &Keyring| Packets::new(Some(ring.clone()), "shop");
-        let (a, b) = (ring(1), ring(2));
+        let a = ring(1);
+        let b = ring(2);
         assert_eq!(read(&none, &none), hears);
         assert_eq!(read(&with(&a), &with(&a)), hears);
         assert_eq!(read(&none, &with(&a)), Err("no_key"));
@@ -152,7 +153,8 @@ mod tests {
         assert_eq!(read(&with(&a), &Packets::new(Some(a.clone()), "other")), Err("forged"));
         // Encryption is enabled in a running cluster. At each step all nodes accept each other's
         // packets.
-        let (mut before, mut after) = (none, with(&a.clone().plain(Plain::Sent)));
+        let mut before = none;
+        let mut after = with(&a.clone().plain(Plain::Sent));
         for mode in [Plain::Accepted, Plain::Refused] {
             assert_eq!(read(&before, &after), hears);
             assert_eq!(read(&after, &before), hears);

@@ -76,7 +76,9 @@ impl Registry {
         self.next += 1;
         let id = RegistrationId(self.next);
         let (alive, replaced) = oneshot::channel();
-        let (boot, instance, address) = (hello.boot, hello.instance, hello.advertised.clone());
+        let boot = hello.boot;
+        let instance = hello.instance;
+        let address = hello.advertised.clone();
         let process = ProcessIdentity { boot, instance, address };
         let entry = Entry { process, since, id, _alive: alive };
         self.entries.insert(hello.node.clone(), entry);
@@ -173,7 +175,8 @@ mod tests {
     #[test]
     fn an_earlier_process_must_stop_only_if_the_later_one_stayed_connected() {
         let mut registry = Registry::default();
-        let (begun, later) = (Instant::ZERO, Instant::ZERO + OWNS_ID_AFTER);
+        let begun = Instant::ZERO;
+        let later = Instant::ZERO + OWNS_ID_AFTER;
         let _later = registry.register(&hello(4, 1), begun, true).unwrap();
         let mut earlier = |now| registry.register(&hello(3, 2), now, true).map(drop);
         assert_eq!(earlier(begun), Err(NameTaken::LaterTooRecent));

@@ -230,7 +230,8 @@ impl InboundStream {
         // Longer than the idle limit of the other side, which closes first. Otherwise it could send
         // into a connection that we are closing.
         let idle_max = shared.limits.stream_idle * 3 / 2;
-        let (reader, write) = (self.reader, self.write);
+        let reader = self.reader;
+        let write = self.write;
         StreamTask { shared, at: from, ticket, reader, write, commands, idle_max }.run().await
     }
 }
@@ -297,7 +298,9 @@ impl StreamTask<'_> {
 
     /// Sends the frames of all `commands`; `false` if one of them was [`StreamCommand::Close`].
     async fn write_all(&mut self, commands: &mut Vec<StreamCommand>) -> io::Result<bool> {
-        let (mut bytes, mut packets, mut more) = (Vec::new(), 0, true);
+        let mut bytes = Vec::new();
+        let mut packets = 0;
+        let mut more = true;
         for command in commands.drain(..) {
             match command {
                 StreamCommand::Write(frame) => {

@@ -87,7 +87,9 @@ async fn t7_time_never_goes_back_and_inputs_are_applied_in_order() {
         batches += 1;
         Ok(())
     };
-    let (mut machine, clock, pulse) = (Batching::default(), Shaky::default(), Pulse::new());
+    let mut machine = Batching::default();
+    let clock = Shaky::default();
+    let pulse = Pulse::new();
     let never = pending();
     let end = drive(&mut machine, &clock, &mut received, &mut perform, &pulse, never);
     assert_eq!(patiently(end).await, Ok(DriveEnd::InputsClosed));
@@ -188,7 +190,9 @@ async fn the_error_of_a_task_counts_before_that_of_an_output() {
             of_task.into_iter().for_each(|why| failed.try_send(why).unwrap());
             of_output
         };
-        let (mut machine, pulse, never) = (Batching::default(), Pulse::new(), pending());
+        let mut machine = Batching::default();
+        let pulse = Pulse::new();
+        let never = pending();
         patiently(run(&mut machine, &mut received, &mut perform, &pulse, never, &mut failure)).await
     };
     assert_eq!(end_with(Some("disk full"), Err("no thread")).await, Err("disk full"));
@@ -224,7 +228,9 @@ async fn the_driver_hears_of_both_ends_of_a_step_before_its_outputs() {
     let (inputs, mut received) = mpsc::channel(1);
     inputs.send(Input::Add(1)).await.unwrap();
     drop(inputs);
-    let (mut machine, mut calls, pulse) = (Batching::default(), Calls::default(), Pulse::new());
+    let mut machine = Batching::default();
+    let mut calls = Calls::default();
+    let pulse = Pulse::new();
     let end = drive(&mut machine, &BootClock, &mut received, &mut calls, &pulse, pending());
     assert_eq!(patiently(end).await, Ok(DriveEnd::InputsClosed));
     assert_eq!(calls.0, ["stepping", "stepped", "perform"]);

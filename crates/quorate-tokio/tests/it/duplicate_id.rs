@@ -46,7 +46,8 @@ fn t6_a_duplicate_node_id_is_refused_and_reported_to_its_owner() {
 #[test]
 fn a_later_process_is_refused_by_a_node_that_dialled_the_earlier_one() {
     without_stalls(async {
-        let (mut hub, first) = (Node::named("hub").await, Node::named("a").await);
+        let mut hub = Node::named("hub").await;
+        let first = Node::named("a").await;
         hub.join(&first).await;
         let mut newer =
             Node::start(TransportConfig { seed: 98, boot: BootEpoch(5), ..config("a") }).await;

@@ -89,7 +89,8 @@ async fn t3_invalid_bytes_end_only_their_own_connection() {
 
 #[tokio::test]
 async fn t3_invalid_datagrams_are_counted_and_dropped() {
-    let (a, mut b) = (Node::named("a").await, Node::named("b").await);
+    let a = Node::named("a").await;
+    let mut b = Node::named("b").await;
     let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let to = b.transport.local_addr();
     let mut changed = Vec::new();
@@ -118,7 +119,8 @@ async fn a_stalled_handshake_is_cancelled() {
 #[tokio::test]
 async fn t4_connections_above_the_limit_are_refused() {
     let mut b = Node::limited("b", |limits| limits.connections_max = 2).await;
-    let (_x, y) = (enter(&b, "x").await, enter(&b, "y").await);
+    let _x = enter(&b, "x").await;
+    let y = enter(&b, "y").await;
     let mut a = Node::named("a").await;
     a.transport.set_peer(b.name.clone(), b.address());
     assert_eq!(b.rejected().await, "overloaded");

@@ -160,7 +160,8 @@ impl Node {
 
 /// The nodes `a` and `b`, with an open connection from `a` to `b`.
 pub(crate) async fn joined() -> (Node, Node) {
-    let (mut a, b) = (Node::named("a").await, Node::named("b").await);
+    let mut a = Node::named("a").await;
+    let b = Node::named("b").await;
     a.join(&b).await;
     (a, b)
 }

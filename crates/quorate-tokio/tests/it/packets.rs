@@ -64,7 +64,8 @@ async fn t9_answers_use_the_stream_of_the_request() {
             b.transport.send_over_stream(from, &[round, 1]);
             assert_eq!(streamed(&mut a).await, (at, Bytes::copy_from_slice(&[round, 1])));
         }
-        let (a, b) = (a.transport.stats(), b.transport.stats());
+        let a = a.transport.stats();
+        let b = b.transport.stats();
         assert_eq!((a.streams, b.streams), (1, 1), "all packets use one connection");
         assert_eq!((a.stream_packets_sent, a.stream_packets_received), (50, 50));
         assert_eq!(a.stream_packets_dropped + b.stream_packets_dropped, 0);
@@ -84,7 +85,8 @@ async fn packets_and_messages_share_a_port() {
 #[tokio::test]
 async fn a_transport_can_be_limited_to_packets_over_tcp() {
     let alone = |name| TransportConfig { datagrams: false, messages: false, ..config(name) };
-    let (a, mut b) = (Node::start(alone("a")).await, Node::start(alone("b")).await);
+    let a = Node::start(alone("a")).await;
+    let mut b = Node::start(alone("b")).await;
     let at = b.transport.local_addr();
     let udp = UdpSocket::bind(at).await.expect("the UDP port is free");
     a.transport.send_datagram(at, b"lost");
@@ -120,7 +122,8 @@ fn an_idle_stream_closes_and_the_next_packet_opens_another() {
     without_stalls(async {
         let mut hasty = config("a");
         hasty.limits.stream_idle = Duration::from_millis(20);
-        let (a, mut b) = (Node::start(hasty).await, Node::named("b").await);
+        let a = Node::start(hasty).await;
+        let mut b = Node::named("b").await;
         let at = b.transport.local_addr();
         a.transport.send_over_stream(at, b"one");
         let first = streamed(&mut b).await.0;
@@ -245,10 +248,13 @@ fn t3_invalid_bytes_on_a_stream_end_only_that_stream() {
 
 #[tokio::test]
 async fn t8_packets_without_a_shared_key_are_refused_and_counted() {
-    let (ring, other) = (Keyring::new(&key(1)), Keyring::new(&key(2)));
-    let (mut a, mut b) = (keyed("a", &ring).await, keyed("b", &other).await);
+    let ring = Keyring::new(&key(1));
+    let other = Keyring::new(&key(2));
+    let mut a = keyed("a", &ring).await;
+    let mut b = keyed("b", &other).await;
     let mut none = Node::named("c").await;
-    let (to_a, to_b) = (a.transport.local_addr(), b.transport.local_addr());
+    let to_a = a.transport.local_addr();
+    let to_b = b.transport.local_addr();
     a.transport.send_datagram(to_b, b"x");
     assert_eq!(b.rejected().await, "unknown_key");
     b.transport.send_datagram(to_a, b"x");
@@ -268,9 +274,11 @@ async fn t8_packets_without_a_shared_key_are_refused_and_counted() {
 
 #[tokio::test]
 async fn a_key_rotation_loses_no_packet() {
-    let (old, new) = (key(1), key(2));
+    let old = key(1);
+    let new = key(2);
     let rings = [Keyring::new(&old), Keyring::new(&old)];
-    let (a, mut b) = (keyed("a", &rings[0]).await, keyed("b", &rings[1]).await);
+    let a = keyed("a", &rings[0]).await;
+    let mut b = keyed("b", &rings[1]).await;
     let at = b.transport.local_addr();
     let steps: [&dyn Fn(&Keyring); 3] = [
         &|ring| assert_eq!(ring.install(&new), Ok(new.id())),
@@ -295,7 +303,8 @@ async fn a_key_rotation_loses_no_packet() {
 #[tokio::test]
 async fn encryption_can_be_enabled_in_a_running_cluster() {
     let ring = Keyring::new(&key(1)).plain(Plain::Sent);
-    let (mut a, mut b) = (keyed("a", &ring).await, Node::named("b").await);
+    let mut a = keyed("a", &ring).await;
+    let mut b = Node::named("b").await;
     a.transport.send_over_stream(b.transport.local_addr(), b"plain");
     let (from, bytes) = streamed(&mut b).await;
     assert_eq!(bytes, "plain");
@@ -308,7 +317,8 @@ async fn encryption_can_be_enabled_in_a_running_cluster() {
 
 #[tokio::test]
 async fn closing_sends_packets_that_wait_for_streams() {
-    let (a, mut b) = (Node::named("a").await, Node::named("b").await);
+    let a = Node::named("a").await;
+    let mut b = Node::named("b").await;
     for n in 0..20_u8 {
         a.transport.send_over_stream(b.transport.local_addr(), &[n]);
     }

@@ -151,7 +151,8 @@ mod srv {
 
     /// The requested name and type, and the length of the question in bytes.
     fn question(packet: &[u8]) -> (String, u16, usize) {
-        let (mut at, mut labels) = (12, Vec::new());
+        let mut at = 12;
+        let mut labels = Vec::new();
         while packet[at] != 0 {
             let length = usize::from(packet[at]);
             labels.push(String::from_utf8_lossy(&packet[at + 1..=at + length]).to_lowercase());

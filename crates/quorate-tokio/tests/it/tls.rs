@@ -21,7 +21,8 @@ async fn t13_without_a_certificate_only_a_token_opens_the_port() {
         clients: Some(ClientAccess { versions, token: None }),
         ..config(name)
     };
-    let (mut a, mut b) = (Node::start(with_tls("a")).await, Node::start(with_tls("b")).await);
+    let mut a = Node::start(with_tls("a")).await;
+    let mut b = Node::start(with_tls("b")).await;
     a.join(&b).await;
     a.reaches(&mut b).await;
 

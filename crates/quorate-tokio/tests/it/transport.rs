@@ -43,7 +43,8 @@ async fn t5_messages_arrive_unchanged_in_the_order_of_their_lane() {
     }
     b.send(&a, Lane::Ack, "thanks");
     assert_eq!(a.message().await.1, "thanks");
-    let (sent, received) = (a.transport.stats(), b.transport.stats());
+    let sent = a.transport.stats();
+    let received = b.transport.stats();
     assert_eq!(sent.messages_sent, 1_000);
     assert_eq!(received.messages_received, 1_000);
     assert_eq!((sent.outbound, sent.inbound), (1, 1));
@@ -108,11 +109,14 @@ async fn a_peer_that_restarts_in_place_is_dialled_until_it_is_back() {
 #[test]
 fn distant_nodes_that_dial_each_other_at_once_connect() {
     without_stalls(async {
-        let (mut a, mut b) = (Node::named("a").await, Node::named("b").await);
-        let (from_b, from_a) = (far_from(a.address()).await, far_from(b.address()).await);
+        let mut a = Node::named("a").await;
+        let mut b = Node::named("b").await;
+        let from_b = far_from(a.address()).await;
+        let from_a = far_from(b.address()).await;
         a.transport.set_peer(b.name.clone(), from_a);
         b.transport.set_peer(a.name.clone(), from_b);
-        let (a_name, b_name) = (a.name.clone(), b.name.clone());
+        let a_name = a.name.clone();
+        let b_name = b.name.clone();
         tokio::join!(a.connected(&b_name), b.connected(&a_name));
     });
 }
@@ -124,8 +128,8 @@ async fn far_from(target: String) -> String {
     tokio::spawn(async move {
         while let Ok((here, _)) = listener.accept().await {
             let there = TcpStream::connect(&target).await.unwrap();
-            let ((from_here, to_here), (from_there, to_there)) =
-                (here.into_split(), there.into_split());
+            let (from_here, to_here) = here.into_split();
+            let (from_there, to_there) = there.into_split();
             tokio::spawn(carry(from_here, to_there));
             tokio::spawn(carry(from_there, to_here));
         }
@@ -199,7 +203,8 @@ async fn a_node_that_dials_itself_is_refused() {
 
 #[tokio::test]
 async fn a_different_node_at_the_address_of_a_peer_is_rejected() {
-    let (mut a, b) = (Node::named("a").await, Node::named("b").await);
+    let mut a = Node::named("a").await;
+    let b = Node::named("b").await;
     a.transport.set_peer(id("c"), b.address());
     assert_eq!(a.rejected().await, "wrong_node");
     a.transport.send(&id("c"), Lane::Live, "for c".into()).unwrap();
@@ -215,7 +220,8 @@ async fn t4_the_queue_of_a_peer_that_does_not_read_is_bounded() {
     let mut narrow = config("b");
     narrow.limits.events_max = 1;
     narrow.limits.events_bytes_max = 10_000;
-    let (mut a, mut b) = (Node::start(small).await, Node::start(narrow).await);
+    let mut a = Node::start(small).await;
+    let mut b = Node::start(narrow).await;
     a.join(&b).await;
     let message = Bytes::from(vec![1; 10_000]);
     let mut sent: u64 = 0;
@@ -284,11 +290,13 @@ async fn a_removed_peer_is_disconnected_and_can_return() {
 
 #[tokio::test]
 async fn datagrams_arrive_with_the_address_of_the_sender() {
-    let (a, mut b) = (Node::named("a").await, Node::named("b").await);
+    let a = Node::named("a").await;
+    let mut b = Node::named("b").await;
     a.transport.send_datagram(b.transport.local_addr(), b"gossip");
     let (from, bytes) = datagram(&mut b).await;
     assert_eq!((from, &bytes[..]), (a.transport.local_addr(), &b"gossip"[..]));
-    let (sent, received) = (a.transport.stats(), b.transport.stats());
+    let sent = a.transport.stats();
+    let received = b.transport.stats();
     assert_eq!((sent.datagrams_sent, received.datagrams_received), (1, 1));
 }
 

@@ -78,7 +78,8 @@ fn w4_the_encoding_of_frames_never_changes() {
         check_frame(FrameHeader::new(kind, CLUSTER), &0x1234_u64, golden);
     }
     let mut head = FrameHeader::new(FrameKind::Message, ClusterId::NONE);
-    (head.version, head.features) = (2, 0x0021);
+    head.version = 2;
+    head.features = 0x0021;
     check_frame(head, &"hi", FEATURES);
     let mut whole = Vec::new();
     encode_frame(FrameKind::Message, CLUSTER, &0x1234_u64, &mut whole).unwrap();
@@ -110,7 +111,8 @@ fn w4_the_encoding_of_the_handshake_never_changes() {
 
 #[test]
 fn w4_the_encoding_of_refusals_never_changes() {
-    let (one, two) = (Versions { min: 1, max: 1 }, Versions { min: 2, max: 3 });
+    let one = Versions { min: 1, max: 1 };
+    let two = Versions { min: 2, max: 3 };
     check(&Refusal::DuplicateId { node: node("a"), address: "h:1".to_owned() }, "00 0161 03683a31");
     check(&Refusal::Itself, "01");
     check(
@@ -132,7 +134,8 @@ fn w4_the_encoding_of_refusals_never_changes() {
 
 #[test]
 fn w4_the_encoding_of_the_client_handshake_never_changes() {
-    let (one, two) = (Versions { min: 1, max: 1 }, Versions { min: 2, max: 3 });
+    let one = Versions { min: 1, max: 1 };
+    let two = Versions { min: 2, max: 3 };
     let hello = ClientHello {
         versions: two,
         cluster_name: "shop".to_owned(),
@@ -141,7 +144,8 @@ fn w4_the_encoding_of_the_client_handshake_never_changes() {
         more: Bytes::new(),
     };
     check(&hello, "0203 0473686f70 feefcdab89674523017766554433221100 027430 00");
-    let (node, more) = (node("b"), Bytes::from_static(b"x"));
+    let node = node("b");
+    let more = Bytes::from_static(b"x");
     check(
         &ClientGreeting::Welcome(ClientWelcome { version: 1, node, cluster: CLUSTER, more }),
         "00 01 0162 feefcdab89674523017766554433221100 0178",
@@ -149,7 +153,8 @@ fn w4_the_encoding_of_the_client_handshake_never_changes() {
     let refused = |refusal, golden| check(&ClientGreeting::Refused(refusal), golden);
     refused(ClientRefusal::WrongToken, "01 00");
     refused(ClientRefusal::NoCommonVersion { ours: two, theirs: one }, "01 01 0203 0101");
-    let (ours, theirs) = ("x".to_owned(), "yz".to_owned());
+    let ours = "x".to_owned();
+    let theirs = "yz".to_owned();
     refused(ClientRefusal::ForeignName { ours, theirs }, "01 02 0178 02797a");
     refused(
         ClientRefusal::ForeignCluster { ours: CLUSTER, theirs: ClusterId(1) },

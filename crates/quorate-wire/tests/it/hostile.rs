@@ -153,7 +153,8 @@ fn a_value_beyond_the_limit_is_refused_by_encoder_and_decoder() {
         assert!(limit.encode_into(&large, &mut out).is_err());
         assert_eq!(out, [1, 2, 3]);
         let bytes = encode(&large).unwrap();
-        let (length, limit_bytes) = (bytes.len(), limit.bytes());
+        let length = bytes.len();
+        let limit_bytes = limit.bytes();
         let refused = DecodeError::TooLong { length, limit: limit_bytes };
         assert_eq!(limit.decode::<Bytes>(&bytes), Err(refused));
     }

@@ -38,7 +38,9 @@ fn changes() -> impl Strategy<Value = Vec<(u8, usize, u8)>> {
 fn frames(stream: &[u8], cuts: &[usize]) -> (Vec<(FrameKind, Bytes)>, Option<FrameError>) {
     let mut decoder = FrameDecoder::new(HOME);
     decoder.open(1);
-    let (mut frames, mut left, mut cuts) = (Vec::new(), stream, cuts.iter().cycle());
+    let mut frames = Vec::new();
+    let mut left = stream;
+    let mut cuts = cuts.iter().cycle();
     while !left.is_empty() {
         let piece = cuts.next().map_or(left.len(), |cut| left.len().min(*cut));
         let taken = decoder.push(&left[..piece]);
@@ -68,12 +70,12 @@ proptest! {
     ) {
         let config = bincode::config::standard().with_limit::<0x10_0000>();
         for bytes in [noise, damaged(&record, &changes), damaged(&all_types, &changes)] {
-            let (ours, twin) =
-                (decode::<Record>(&bytes), bincode::serde::decode_from_slice(&bytes, config));
+            let ours = decode::<Record>(&bytes);
+            let twin = bincode::serde::decode_from_slice(&bytes, config);
             let twin = twin.ok().filter(|(_, read)| *read == bytes.len()).map(|(value, _)| value);
             prop_assert_eq!(ours.ok(), twin);
-            let (ours, twin) =
-                (decode::<AllTypes>(&bytes), bincode::serde::decode_from_slice(&bytes, config));
+            let ours = decode::<AllTypes>(&bytes);
+            let twin = bincode::serde::decode_from_slice(&bytes, config);
             let twin = twin.ok().filter(|(_, read)| *read == bytes.len());
             let twin: Option<AllTypes> = twin.map(|(value, _)| value);
             // Compared as text, because a float may be NaN.
@@ -139,7 +141,8 @@ proptest! {
         a in (1..5_u8, 1..5_u8),
         b in (1..5_u8, 1..5_u8),
     ) {
-        let (mut one, mut two) = (hello("a"), hello("b"));
+        let mut one = hello("a");
+        let mut two = hello("b");
         one.versions = Versions { min: a.0, max: a.1 };
         two.versions = Versions { min: b.0, max: b.1 };
         let both = |version: &u8| one.versions.contains(*version) && two.versions.contains(*version);
@@ -173,8 +176,10 @@ enum MessageN1 {
 
 #[test]
 fn w3_nodes_of_two_successive_versions_work_together() {
-    let (mut old, mut new) = (hello("a"), hello("b"));
-    (old.versions, new.versions) = (Versions { min: 1, max: 1 }, Versions { min: 1, max: 2 });
+    let mut old = hello("a");
+    let mut new = hello("b");
+    old.versions = Versions { min: 1, max: 1 };
+    new.versions = Versions { min: 1, max: 2 };
 
     // The handshake is equal in all versions.
     let mut wire = Vec::new();

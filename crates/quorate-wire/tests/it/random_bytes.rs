@@ -45,7 +45,8 @@ fn framed(input: &[u8]) {
 /// Pushes the stream in pieces; the first byte sets their size. Returns the number of frames.
 fn drain(decoder: &mut FrameDecoder, stream: &[u8]) -> usize {
     let piece = 1 + usize::from(stream.first().copied().unwrap_or(0)) % 97;
-    let (mut frames, mut rejected) = (0, Rejections::default());
+    let mut frames = 0;
+    let mut rejected = Rejections::default();
     for piece in stream.chunks(piece) {
         assert_eq!(decoder.push(piece), piece.len());
         loop {

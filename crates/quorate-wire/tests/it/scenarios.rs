@@ -17,7 +17,8 @@ fn framed(kind: FrameKind, cluster: ClusterId) -> Vec<u8> {
 
 #[test]
 fn frames_of_another_cluster_are_refused_and_frames_without_a_cluster_accepted() {
-    let (home, away) = (ClusterId(7), ClusterId(8));
+    let home = ClusterId(7);
+    let away = ClusterId(8);
     let refused =
         FrameError::ForeignCluster { ours: ClusterTag::of(home), theirs: ClusterTag::of(away) };
     assert_eq!(
@@ -120,7 +121,8 @@ fn a_socket_can_read_directly_into_the_decoder() {
 
 #[test]
 fn two_nodes_of_a_cluster_accept_each_other() {
-    let (a, b) = (hello("a"), hello("b"));
+    let a = hello("a");
+    let b = hello("b");
     let welcome = negotiate(&b, &a).unwrap();
     assert_eq!((&welcome.node, welcome.version), (&node("b"), 2));
     assert_eq!(confirm(&a, &welcome), Ok(2));
@@ -128,7 +130,8 @@ fn two_nodes_of_a_cluster_accept_each_other() {
 
 #[test]
 fn a_new_node_receives_the_cluster_id_from_a_member() {
-    let (mut new_node, member) = (hello("a"), hello("b"));
+    let mut new_node = hello("a");
+    let member = hello("b");
     new_node.cluster = ClusterId::NONE;
     assert_eq!(negotiate(&member, &new_node).unwrap().cluster, member.cluster);
     assert_eq!(negotiate(&new_node, &member).unwrap().cluster, ClusterId::NONE);
@@ -136,7 +139,8 @@ fn a_new_node_receives_the_cluster_id_from_a_member() {
 
 #[test]
 fn nodes_of_different_clusters_refuse_each_other() {
-    let (ours, mut theirs) = (hello("a"), hello("b"));
+    let ours = hello("a");
+    let mut theirs = hello("b");
     theirs.cluster = ClusterId(1);
     let refused = Refusal::ForeignCluster { ours: ours.cluster, theirs: theirs.cluster };
     assert_eq!(negotiate(&ours, &theirs), Err(refused.clone()));
@@ -151,7 +155,8 @@ fn nodes_of_different_clusters_refuse_each_other() {
 
 #[test]
 fn nodes_with_different_lease_timing_refuse_each_other() {
-    let (ours, mut theirs) = (hello("a"), hello("b"));
+    let ours = hello("a");
+    let mut theirs = hello("b");
     theirs.lease.nanos -= 1;
     let refused = Refusal::ForeignLease { ours: ours.lease, theirs: theirs.lease };
     assert_eq!(negotiate(&ours, &theirs), Err(refused));
@@ -163,7 +168,8 @@ fn nodes_with_different_lease_timing_refuse_each_other() {
 
 #[test]
 fn a_second_process_with_the_same_node_id_is_refused() {
-    let (ours, mut copy) = (hello("a"), hello("a"));
+    let ours = hello("a");
+    let mut copy = hello("a");
     assert_eq!(negotiate(&ours, &copy), Err(Refusal::Itself));
     copy.instance += 1;
     let refused = Refusal::DuplicateId { node: node("a"), address: "a:7946".to_owned() };
@@ -178,7 +184,8 @@ fn a_second_process_with_the_same_node_id_is_refused() {
 
 #[test]
 fn a_welcome_in_an_unsupported_version_is_refused() {
-    let (ours, theirs) = (hello("a"), hello("b"));
+    let ours = hello("a");
+    let theirs = hello("b");
     for version in [0, 3] {
         let mut welcome = negotiate(&theirs, &ours).unwrap();
         welcome.version = version;
@@ -188,7 +195,8 @@ fn a_welcome_in_an_unsupported_version_is_refused() {
 
 #[test]
 fn a_refusal_with_long_names_fits_into_its_frame() {
-    let (ours, mut theirs) = (hello("a"), hello("b"));
+    let ours = hello("a");
+    let mut theirs = hello("b");
     theirs.cluster_name = "\u{1f980}".repeat(900);
     let refusal = negotiate(&ours, &theirs).unwrap_err();
     encode_frame(FrameKind::Refusal, ours.cluster, &refusal, &mut Vec::new()).unwrap();

@@ -14,7 +14,8 @@ async fn start(directory: &std::path::Path) -> Node {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn u7_a_restored_cluster_continues_above_the_old_one() {
-    let (old, new) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let old = tempfile::tempdir().unwrap();
+    let new = tempfile::tempdir().unwrap();
     let node = start(old.path()).await;
     let state = node.state().within(PATIENCE);
     state.set("k", "before").await.expect("a write");
@@ -116,10 +117,12 @@ async fn u8_no_node_starts_on_half_a_restore_and_the_next_restore_works() {
     };
     let crashes = (0..24).flat_map(|after| CrashMode::ALL.map(|mode| End::Crash(after, mode)));
     let full = (0..60).map(|step| End::Full(step * 16));
-    let (mut refused, mut whole) = (0, 0);
+    let mut refused = 0;
+    let mut whole = 0;
     for (seed, end) in (0..).zip(crashes.chain(full)) {
         for has_empty_journal in [false, true] {
-            let (disk, mut rng) = (SimDisk::new(), Rng::seeded(seed));
+            let disk = SimDisk::new();
+            let mut rng = Rng::seeded(seed);
             if has_empty_journal {
                 let options = Options::default().segment_bytes(512);
                 Journal::open(disk.attach(), options).unwrap();

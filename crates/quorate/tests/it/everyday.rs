@@ -87,7 +87,8 @@ async fn the_status_is_json() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_witness_writes_and_its_mirror_follows_by_polling() {
-    let (data, seeds) = ([NodeId::new("a"), NodeId::new("b")].map(Result::unwrap), &mut Vec::new());
+    let data = [NodeId::new("a"), NodeId::new("b")].map(Result::unwrap);
+    let seeds = &mut Vec::new();
     let mut start = async |id: &str| {
         let config = local(id).seeds(seeds.clone()).flag("storage.segment_bytes", "65536");
         let config = config.enable_state().flag("cluster.witness", &(id == "w").to_string());
@@ -100,7 +101,9 @@ async fn a_witness_writes_and_its_mirror_follows_by_polling() {
         seeds.push(node.address().to_string());
         node
     };
-    let (_a, _b, witness) = (start("a").await, start("b").await, start("w").await);
+    let _a = start("a").await;
+    let _b = start("b").await;
+    let witness = start("w").await;
     let numbers = witness.state().within(PATIENCE).collection::<u32>("number/");
     let mut mirror = numbers.mirror();
     for expected in 1..=2 {

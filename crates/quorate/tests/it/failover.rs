@@ -68,7 +68,8 @@ async fn planned_switchovers_under_load_lose_no_write() {
     let programs: Vec<_> = nodes
         .iter()
         .map(|node| {
-            let (failover, counted) = (node.failover(), counted.clone());
+            let failover = node.failover();
+            let counted = counted.clone();
             tokio::spawn(
                 async move { failover.run(|primary| count(primary, counted.clone())).await },
             )

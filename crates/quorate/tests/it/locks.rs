@@ -29,9 +29,12 @@ pub(crate) async fn start() -> (Node, State) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn work_under_one_lock_never_overlaps() {
     let (_node, state) = start().await;
-    let (inside, done) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));
+    let inside = Arc::new(AtomicU64::new(0));
+    let done = Arc::new(AtomicU64::new(0));
     let callers = (0..8).map(|_| {
-        let (state, inside, done) = (state.clone(), inside.clone(), done.clone());
+        let state = state.clone();
+        let inside = inside.clone();
+        let done = done.clone();
         tokio::spawn(async move {
             for _ in 0..10 {
                 let work = |_| async {
@@ -96,7 +99,8 @@ async fn an_owner_gets_its_lock_again_without_waiting() {
 async fn the_lock_of_an_owner_is_free_when_its_last_guard_is_released() {
     let (_node, state) = start().await;
     let owner = state.clone().owner("job-7");
-    let (first, second) = (owner.lock("x", TTL).await, owner.lock("x", TTL).await);
+    let first = owner.lock("x", TTL).await;
+    let second = owner.lock("x", TTL).await;
     let try_lock = || state.acquire_lock("x", TTL, Duration::ZERO);
     first.expect("it is free").release().await.expect("released");
     assert_eq!(try_lock().await, Ok(None), "the second guard holds it");
@@ -234,7 +238,8 @@ async fn users_neither_list_watch_nor_write_the_keys_of_quorate_itself() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_deadlock_is_refused_with_its_owners() {
     let (_node, state) = start().await;
-    let (a, b) = (state.clone().owner("a"), state.clone().owner("b"));
+    let a = state.clone().owner("a");
+    let b = state.clone().owner("b");
     let _x = a.lock("x", TTL).await.expect("it is free");
     let y = b.lock("y", TTL).await.expect("it is free");
     let waits = tokio::spawn(async move { a.lock("y", TTL).await.map(drop) });

@@ -29,7 +29,9 @@ const fn member(disk: u64) -> Member {
 }
 
 fn identity(node: &str, cluster: ClusterId, disk: DiskId) -> Record {
-    let (node, boot, lease) = (id(node), BootEpoch(5), LeaseTiming::NONE);
+    let node = id(node);
+    let boot = BootEpoch(5);
+    let lease = LeaseTiming::NONE;
     Record::Identity(Identity { node, cluster, boot, disk, lease })
 }
 
@@ -123,10 +125,13 @@ fn changes() -> u64 {
 
 #[test]
 fn u1_a_crash_leaves_the_old_directory_or_the_recovered_one() {
-    let (mut old, mut new) = (0, 0);
-    let (before, changes) = (read(&directory()), changes());
+    let mut old = 0;
+    let mut new = 0;
+    let before = read(&directory());
+    let changes = changes();
     for seed in 0..48_u64 {
-        let (disk, mut rng) = (directory(), Rng::seeded(seed));
+        let disk = directory();
+        let mut rng = Rng::seeded(seed);
         let recovery = Recovery::prepare(disk.attach(), 0).expect("it can be recovered");
         let to = recovery.statement().to;
         // Most operations fill segments with zeros, and the important ones come last. Creating and
@@ -217,8 +222,10 @@ fn u3_terms_indexes_and_revisions_continue_above_the_old_ones() {
 #[test]
 fn u3_each_recovery_continues_above_every_earlier_one() {
     for seed in 0..6 {
-        let (mut rng, mut highest) = (Rng::seeded(seed), (Term(3), 2));
-        let (mut directories, mut number) = (vec![directory().image()], 0);
+        let mut rng = Rng::seeded(seed);
+        let mut highest = (Term(3), 2);
+        let mut directories = vec![directory().image()];
+        let mut number = 0;
         for count in 0..5_u32 {
             let disk = SimDisk::new();
             disk.restore(&directories[rng.index(directories.len())]);
@@ -388,9 +395,12 @@ fn accepted(ballot: &BootstrapBallot, proposal: &BootstrapProposal) -> SimDisk {
 #[test]
 fn u6_an_interrupted_abort_changes_all_or_nothing_and_can_be_repeated() {
     let (ballot, proposal) = proposal_of_b(4);
-    let (mut kept, mut withdrawn, mut finished) = (0, 0, 0);
+    let mut kept = 0;
+    let mut withdrawn = 0;
+    let mut finished = 0;
     for (seed, after) in (0..).zip((0..60).flat_map(|after| [after; 4])) {
-        let (disk, mut rng) = (accepted(&ballot, &proposal), Rng::seeded(seed));
+        let disk = accepted(&ballot, &proposal);
+        let mut rng = Rng::seeded(seed);
         let abort = BootstrapAbort::prepare(disk.attach()).expect("it has no cluster");
         disk.cut_power_after(after);
         let done = abort.carry_out();

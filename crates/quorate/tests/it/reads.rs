@@ -13,7 +13,8 @@ async fn a_strong_read_sees_the_write_that_was_acknowledged_just_before() {
     for (writer, level) in
         (0..64).zip([ReadLevel::Lease, ReadLevel::Linearizable].into_iter().cycle())
     {
-        let (state, key) = (node.state().within(PATIENCE), format!("key {writer}"));
+        let state = node.state().within(PATIENCE);
+        let key = format!("key {writer}");
         writers.spawn(async move {
             for version in 1..=300 {
                 state.set(key.clone(), "v").await.expect("it is written");

@@ -55,7 +55,8 @@ async fn requests_during_a_stop_are_answered() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn x22_a_node_sends_nothing_after_its_disk_lease() {
-    let (clock, disk_lease) = (BootClock::new(), DiskLease::of("its key"));
+    let clock = BootClock::new();
+    let disk_lease = DiskLease::of("its key");
     disk_lease.set_end(clock.now() + PATIENCE * 10);
     let node = Node::builder(alone()).disk(SimDisk::new().attach()).disk_lease(disk_lease.clone());
     let node = node.start().await.expect("it starts");
@@ -74,7 +75,8 @@ async fn a_node_restarts_on_its_port_while_old_handles_exist() {
     let mut held = Vec::new();
     for life in 1..=3_u64 {
         let node = started(local("a").data_dir(directory.path()).bind(at).enable_state()).await;
-        let (state, cluster) = (node.state().within(PATIENCE), node.cluster());
+        let state = node.state().within(PATIENCE);
+        let cluster = node.cluster();
         state.set("k", "v").await.expect("a cluster of one takes a write");
         assert_eq!(state.seen().0, life);
         node.shutdown().await;
@@ -274,7 +276,8 @@ async fn leadership_moves_to_the_named_master() {
     for (epoch, owner) in [(1, 1), (2, 0), (3, 2)] {
         master.name(MasterNomination::new(epoch, ids[owner].clone()));
         let leads = async {
-            let (state, mut events) = (nodes[owner].state(), nodes[owner].events());
+            let state = nodes[owner].state();
+            let mut events = nodes[owner].events();
             // If the machine stalls, the node may lose leadership; the source restores it.
             while nodes[owner].status().leader.as_ref() != Some(&ids[owner])
                 || state.set("k", epoch.to_string()).await.is_err()

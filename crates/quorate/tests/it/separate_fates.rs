@@ -106,7 +106,8 @@ async fn concurrent_commands_get_their_own_replies_and_reads_are_not_starved() {
     let node = lone_counter(directory.path()).start().await.unwrap();
     let mut callers = tokio::task::JoinSet::new();
     for _ in 0..16 {
-        let (machine, state) = (node.machine().within(PATIENCE), node.state().within(PATIENCE));
+        let machine = node.machine().within(PATIENCE);
+        let state = node.state().within(PATIENCE);
         callers.spawn(async move {
             let mut replies = Vec::new();
             for _ in 0..25 {

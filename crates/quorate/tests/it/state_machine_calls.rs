@@ -105,10 +105,13 @@ fn each_command_counts_once_when_the_leader_crashes() {
     let leader = 0;
 
     // So many commands are under way that some are committed, but not answered, at the crash.
-    let (sent, is_over) = (Arc::new(AtomicU32::new(0)), Arc::new(AtomicBool::new(false)));
+    let sent = Arc::new(AtomicU32::new(0));
+    let is_over = Arc::new(AtomicBool::new(false));
     let survivors = [0, 1, 2].into_iter().filter(|node| *node != leader);
     let callers = survivors.clone().flat_map(|node| [node; 50]).map(|node| {
-        let (stock, sent, is_over) = (handle(&nodes[node]), sent.clone(), is_over.clone());
+        let stock = handle(&nodes[node]);
+        let sent = sent.clone();
+        let is_over = is_over.clone();
         let call = async move {
             while !is_over.load(Ordering::Relaxed) {
                 stock.apply(Order::Restock { amount: 1 }).await.expect("it is repeated");
@@ -242,7 +245,8 @@ async fn only_the_program_itself_restores_and_recovers_its_state() {
     assert_eq!(left(&node).await, 7);
     node.shutdown().await;
 
-    let (path, me) = (directory.path().join("b"), || NodeId::new("b").unwrap());
+    let path = directory.path().join("b");
+    let me = || NodeId::new("b").unwrap();
     let refused = restore(&path, me(), &backup, 0).expect_err("it has a state machine");
     assert!(matches!(refused, OfflineError::StateMachine(_)), "{refused}");
     let restored = restore_with(&path, me(), &backup, 0, Some(stock()));

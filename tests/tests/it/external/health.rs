@@ -82,7 +82,8 @@ fn redis_is_checked() {
 fn rabbitmq_is_checked() {
     let program = "/usr/lib/rabbitmq/bin/rabbitmq-server";
     let Some(mut server) = Server::of(Path::new(program)) else { return };
-    let (names, peers) = (free_port().to_string(), free_port().to_string());
+    let names = free_port().to_string();
+    let peers = free_port().to_string();
     let directory = server.path("").display().to_string();
     let environment = [
         ("ERL_EPMD_PORT", names.clone()),

@@ -54,7 +54,8 @@ fn two_nodes_survive_kills_and_pauses_of_the_primary_and_never_have_two() {
     let rounds = std::env::var("QUORATE_ROUNDS").map_or(4, |it| it.parse().expect("a number"));
     let mut last_epoch = 0;
     for round in 0..rounds {
-        let (old, is_kill) = (settled(&cluster), round % 4 == 0 || round % 4 == 3);
+        let old = settled(&cluster);
+        let is_kill = round % 4 == 0 || round % 4 == 3;
         let new = 1 - old;
         match is_kill {
             true => cluster.kill(old),

@@ -128,7 +128,8 @@ async fn etcd_finds_the_nodes_and_names_their_leader() {
     let Some(mut server) = etcd() else { return };
     let connect =
         || EtcdLocks::connect([format!("http://127.0.0.1:{}", server.port)]).expect("an address");
-    let (one, other) = (connect(), connect());
+    let one = connect();
+    let other = connect();
     until("etcd has a leader", async || one.holder("x").await.ok()).await;
     check(one, other, &mut server).await;
 }

@@ -98,7 +98,8 @@ pub(super) fn scenes() -> Scenes {
             let mut calls = 0;
             scene.offers.spawn(scene.job().attempts(1).try_run(move |lock| {
                 calls += 1;
-                let (begin, call) = (begin.clone(), calls);
+                let begin = begin.clone();
+                let call = calls;
                 async move {
                     begin.send(call).await?;
                     if call == 2 {

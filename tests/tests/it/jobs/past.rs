@@ -13,7 +13,8 @@ fn last_hour() -> u64 {
 pub(super) fn scenes() -> Scenes {
     scenes! { scene:
         "a clock that was a day ahead" => {
-            let (done, from) = (last_hour() + 25 * HOUR, last_hour());
+            let done = last_hour() + 25 * HOUR;
+            let from = last_hour();
             let record = json!({"done": done, "next": done + 1_000, "holder": 1, "schedule": "* * * * * * UTC", "skipped": [[from, done - 1]]});
             scene.plant(record).await;
             let mut attempts = scene.offer(scene.cron(EACH_SECOND), succeed);
@@ -29,7 +30,8 @@ pub(super) fn scenes() -> Scenes {
             assert_eq!(attempts.next_due().await % 2, 1, "only the requested run comes");
         },
         "an outage" => {
-            let (done, began) = (last_hour(), now());
+            let done = last_hour();
+            let began = now();
             scene.plant(json!({"done": done, "next": done + 1_000})).await;
             let due = scene.offer(scene.cron(EACH_SECOND), succeed).next_due().await;
             assert!(due >= began);
@@ -43,7 +45,8 @@ pub(super) fn scenes() -> Scenes {
             assert_eq!((job.missed, job.history[0].outcome, job.last), (2, Outcome::Skipped, None));
         },
         "a denser schedule with Missed::All" => {
-            let (done, began) = (last_hour(), now());
+            let done = last_hour();
+            let began = now();
             scene.plant(json!({"done": done, "next": done + 48 * HOUR})).await;
             assert!(scene.offer(scene.cron(EACH_SECOND).missed(Missed::All), succeed).next_due().await >= began);
         },

@@ -14,7 +14,8 @@ fn is_there(among: &[Client], id: &str, address: &str, boot: u64) -> Option<()> 
     let port = address.rsplit_once(':').map(|(_, port)| port.to_owned());
     let good = |client: &Client| {
         let member = member(client, id).unwrap_or_default();
-        let (state, gossip) = (&member["state"], &member["gossip"]);
+        let state = &member["state"];
+        let gossip = &member["gossip"];
         (*state == "ACTIVE" || *state == "LEADER")
             && gossip["state"] == "alive"
             && gossip["boot_epoch"] == boot
@@ -36,7 +37,8 @@ fn a_copied_data_directory_starts_only_after_its_original_has_stopped() {
     cluster.until(|| is_there(&others, &id, &here, first));
 
     let mut duplicate = prepared(ClusterOptions::default());
-    let (from, to) = (cluster.data_dir(node), duplicate.data_dir(node));
+    let from = cluster.data_dir(node);
+    let to = duplicate.data_dir(node);
     let copied = wait_until(PATIENCE, || copy(from, to).ok());
     assert!(copied.is_some(), "no copy is complete");
     let seeds = [0, 1, 2].map(|node| cluster.cluster_address(node)).join(",");

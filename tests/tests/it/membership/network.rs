@@ -146,7 +146,8 @@ fn datagrams_are_lost_and_delayed_as_configured() {
         delay_max: delay,
         ..DatagramFaults::default()
     });
-    let (mut lost, mut carried) = (0, 0);
+    let mut lost = 0;
+    let mut carried = 0;
     for n in 1..=100_u64 {
         let sent = now();
         a.udp.send_to(&n.to_le_bytes(), b.advertised).expect("sent");

@@ -109,7 +109,8 @@ fn multi_master(api: &Checked<'_>) {
 
 fn gossip_keys(api: &Checked<'_>) {
     let ring = api.ok(&format!(r#"POST /v1/keyring/install {{"key":"{}"}}"#, "4567".repeat(16)));
-    let (old, new) = (&ring["keys"][0]["id"], &ring["keys"][1]["id"]);
+    let old = &ring["keys"][0]["id"];
+    let new = &ring["keys"][1]["id"];
     api.expect(412, &format!(r#"POST /v1/keyring/remove {{"id":{old}}}"#));
     api.ok(&format!(r#"POST /v1/keyring/use {{"id":{new}}}"#));
     api.ok(&format!(r#"POST /v1/keyring/remove {{"id":{old}}}"#));
@@ -203,7 +204,8 @@ fn member_changes(coverage: &Coverage) {
     with_stable_leader(&options, |cluster, leader| {
         let new = cluster.add_node().expect("free ports");
         cluster.start_node(new).expect("it starts");
-        let (api, old) = (coverage.client(cluster, leader), cluster.id((leader + 1) % 3));
+        let api = coverage.client(cluster, leader);
+        let old = cluster.id((leader + 1) % 3);
         api.change(r#"POST /v1/members {"node_id":"n4"}"#)?;
         api.change(r#"POST /v1/members/n4/priority {"priority":50}"#)?;
         api.change("POST /v1/members/n4/promote")?;

@@ -18,7 +18,8 @@ pub(super) const SEEDS_END: u64 = 1 << 63;
 pub(super) fn seeds(text: &str) -> Result<Range<u64>, String> {
     let (from, to) = text.split_once("..").ok_or("write A..B, for example 0..1000")?;
     let number = |text: &str| text.parse().map_err(|_| format!("`{text}` is not a seed"));
-    let (from, to) = (number(from)?, number(to)?);
+    let from = number(from)?;
+    let to = number(to)?;
     if from >= to {
         return Err(format!("the range {from}..{to} is empty: the second number must be larger"));
     }

@@ -33,7 +33,8 @@ impl Sim {
     pub(super) fn campaign(&self, mutant: Option<&str>, start: u64, visible: bool) -> Campaign {
         let begun = now();
         let end = self.seeds.as_ref().map_or(u64::MAX, |seeds| seeds.end);
-        let (next, last) = (AtomicU64::new(start), AtomicU64::new(start));
+        let next = AtomicU64::new(start);
+        let last = AtomicU64::new(start);
         let failure: Mutex<Option<Failure>> = Mutex::new(None);
         let progress = Progress::new(self, start, visible);
         let summary = run_parallel(

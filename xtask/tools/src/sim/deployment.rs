@@ -21,7 +21,8 @@ pub(super) fn run(seeds: Range<u64>, jobs: usize, mutant: Option<&str>) -> ExitC
         say(&format!("unknown seeded bug `{name}`; choose one of\n  {}", MUTANTS.join("\n  ")));
         return ExitCode::from(USAGE);
     }
-    let (next, bar) = (AtomicU64::new(seeds.start), ProgressBar::new(seeds.end - seeds.start));
+    let next = AtomicU64::new(seeds.start);
+    let bar = ProgressBar::new(seeds.end - seeds.start);
     let runs: Mutex<Vec<(u64, Run)>> = Mutex::default();
     let work = || {
         choose_mutant(mutant);

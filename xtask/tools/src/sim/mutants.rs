@@ -33,7 +33,8 @@ impl Sim {
         let mut found = Vec::new();
         for mutant in MUTANTS {
             let campaign = self.campaign(Some(mutant.name), 0, false);
-            let (took, seeds) = (campaign.took.as_secs_f64(), campaign.summary.seeds);
+            let took = campaign.took.as_secs_f64();
+            let seeds = campaign.summary.seeds;
             let failure = campaign.failure.as_ref();
             let verdict = failure.map_or("NOT FOUND", |failure| &failure.invariant);
             let mut line =
@@ -62,7 +63,8 @@ impl Sim {
         let Some(small) = minimise_plan(Some(mutant.name), &failure.plan, &profile) else {
             return ("  did not fail again".to_owned(), false);
         };
-        let (whole, plan) = (&failure.plan, &small.plan);
+        let whole = &failure.plan;
+        let plan = &small.plan;
         let reached = plan.faults.len() <= GOAL.faults && plan.operations.len() <= GOAL.operations;
         let text = format!(
             "  faults {:>3} -> {:>2}, operations {:>4} -> {:>3}, nodes {} -> {}, {:5.1} s, {:>5} runs{}",

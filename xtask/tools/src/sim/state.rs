@@ -55,7 +55,9 @@ impl State {
             format!("{file} is not a file of --state; move it away to start again: {error}")
         })?;
         if state.profile != new.profile {
-            let (file, theirs, ours) = (file.display(), state.profile, new.profile);
+            let file = file.display();
+            let theirs = state.profile;
+            let ours = new.profile;
             return Err(format!(
                 "{file} has the totals of {theirs} runs, but this campaign has {ours} runs; use another file"
             ));

@@ -85,7 +85,8 @@ fn failover(summary: &Summary) -> String {
 fn coverage(summary: &Summary) -> String {
     let (met, all) = summary.pairs();
     let share = 100.0 * met as f64 / all.max(1) as f64;
-    let (met, all) = (grouped(met as u64), grouped(all as u64));
+    let met = grouped(met as u64);
+    let all = grouped(all as u64);
     let mut text = format!("combinations of fault and operation: {met} of {all} ({share:.0} %)");
     let missing = summary.missing_pairs();
     if !missing.is_empty() {

@@ -201,7 +201,8 @@ fn code_map(broken: &mut Vec<String>) {
     let (_, map) = text.split_once("## Code map").unwrap_or_default();
     let mut found = 0;
     for row in map.lines().take_while(|line| !line.starts_with("## ")) {
-        let (mut file, mut source) = (PathBuf::new(), String::new());
+        let mut file = PathBuf::new();
+        let mut source = String::new();
         for name in row.split('`').skip(1).step_by(2).take_while(|_| row.starts_with('|')) {
             let is_function =
                 name.chars().all(|letter| letter.is_ascii_lowercase() || letter == '_');

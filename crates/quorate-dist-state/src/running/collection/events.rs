@@ -122,7 +122,8 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Follower<
                 Ok(Watched::Gap { .. }) => self.changes = None,
                 // This link cannot watch, for example on a witness, so poll instead.
                 Err(error) if error.kind() == ErrorKind::Rejected => {
-                    (self.changes, self.pause) = (None, POLL);
+                    self.changes = None;
+                    self.pause = POLL;
                 }
                 Err(error) => return Some(Err(error)),
             }
@@ -139,7 +140,8 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Follower<
     }
 
     async fn list(&mut self) -> Result<Event<Result<T, Error>>, Error> {
-        let (state, prefix) = (&self.collection.state, self.collection.full(""));
+        let state = &self.collection.state;
+        let prefix = self.collection.full("");
         let (listing, pages) = state.list_pages(prefix.clone()).await.map_err(L::read_error)?;
         self.changes = Some(state.changes(prefix, listing.revision));
         self.pages = pages;

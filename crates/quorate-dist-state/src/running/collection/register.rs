@@ -38,7 +38,8 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
         key: &str,
         value: &T,
     ) -> impl Future<Output = Result<(), Error>> + Send + use<T, L> {
-        let (mut state, key) = (self.state.clone().within(CALL_TIMEOUT), self.full(key));
+        let mut state = self.state.clone().within(CALL_TIMEOUT);
+        let key = self.full(key);
         let value = encode(&key, value);
         async move {
             // A stopping node waits a moment for the withdrawal.

@@ -88,7 +88,8 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
             Update { state: &self.state, key: &key, deadline: BootClock.now() + self.state.wait };
         let run = async {
             let place = update.queue().await?;
-            let (mut current, mut attempts) = (update.read().await?, 0);
+            let mut current = update.read().await?;
+            let mut attempts = 0;
             loop {
                 attempts += 1;
                 span.record("attempts", attempts);

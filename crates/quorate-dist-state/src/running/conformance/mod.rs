@@ -53,7 +53,8 @@ async fn value<L: Link>(state: &State<L>, key: &String) -> Result<Option<Bytes>,
 }
 
 async fn keys<L: Link>(one: &State<L>, other: &State<L>, key: &String) -> Result<(), String> {
-    let (mut last, mut created) = (Revision::ZERO, None);
+    let mut last = Revision::ZERO;
+    let mut created = None;
     for (version, bytes) in (1..).zip([&b"one"[..], b"", b"\0\xff"]) {
         let written = ok(one.set(key, bytes).await)?;
         let item = ok(other.get(key).await)?.filter(|item| item.value == bytes);
@@ -76,7 +77,8 @@ async fn race<L: Link>(one: &State<L>, other: &State<L>, key: &String) -> Result
         one.compare_and_swap(key, None, Some("a".into())),
         other.compare_and_swap(key, None, Some("b".into()))
     );
-    let (a, b) = (ok(a)?.swapped, ok(b)?.swapped);
+    let a = ok(a)?.swapped;
+    let b = ok(b)?.swapped;
     expect(a != b, "exactly one of two racing compare-and-swaps must succeed")?;
     let winner = if a { "a" } else { "b" };
     expect(value(one, key).await? == Some(winner.into()), "the winner of a race must set the value")
@@ -113,7 +115,8 @@ async fn ranges<L: Link>(one: &State<L>, other: &State<L>, prefix: &String) -> R
         Ok::<_, String>((page.items.into_iter().map(|(key, _)| key).collect::<Vec<_>>(), page.more))
     };
     let all = Bytes::from(prefix.to_owned());
-    let (first, rest) = (page(all.clone(), None, 2).await?, page(all, Some(&keys[1]), 3).await?);
+    let first = page(all.clone(), None, 2).await?;
+    let rest = page(all, Some(&keys[1]), 3).await?;
     let is_paged = first == (keys[..2].to_vec(), true) && rest == (keys[2..].to_vec(), false);
     expect(is_paged, "a range must return pages of keys in bytewise order")?;
     expect(page(keys[0].clone(), None, 9).await?.0 == keys[..1], "a prefix must be taken literally")
@@ -136,7 +139,8 @@ async fn sessions<L: Link>(one: &State<L>, other: &State<L>, key: &String) -> Re
 
 async fn locks<L: Link>(one: &State<L>, other: &State<L>, name: &String) -> Result<(), String> {
     let first = ok(one.lock(name, PATIENCE).await)?;
-    let (token, fenced) = (first.token(), first.state());
+    let token = first.token();
+    let fenced = first.state();
     ok(fenced.set(name, "first").await)?;
     let impatient = other.clone().within(Duration::from_millis(100));
     expect(impatient.lock(name, PATIENCE).await.is_err(), "a held lock must not be given away")?;
@@ -151,7 +155,8 @@ async fn locks<L: Link>(one: &State<L>, other: &State<L>, name: &String) -> Resu
 }
 
 async fn changes<L: Link>(one: &State<L>, other: &State<L>, prefix: &String) -> Result<(), String> {
-    let (key, since) = (format!("{prefix}key"), ok(other.list(prefix).await)?.revision);
+    let key = format!("{prefix}key");
+    let since = ok(other.list(prefix).await)?.revision;
     ok(one.set(&key, "1").await)?;
     let mut changes = other.changes(prefix, since);
     ok(one.set(prefix.trim_end_matches('/').to_owned(), "outside the prefix").await)?;

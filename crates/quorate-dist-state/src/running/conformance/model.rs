@@ -15,7 +15,8 @@ pub(super) async fn compare<L: Link>(
 ) -> Result<(), String> {
     let mut model = Model { store: Store::new(Limits::default()), rng: Rng::seeded(1), prefix };
     model.store.begin_format(4);
-    let (since, mut changes) = (ok(states[0].list(prefix).await)?.revision, Vec::new());
+    let since = ok(states[0].list(prefix).await)?.revision;
+    let mut changes = Vec::new();
     for index in 1..=COMMANDS {
         let command = model.command();
         let actual = match states[model.below(2)].write(command.clone()).await {
@@ -26,8 +27,8 @@ pub(super) async fn compare<L: Link>(
             },
         };
         // Other users of the state may have raised its revision.
-        let (at, mut trial) =
-            (Applied { id: LogId::new(1, index), time: ClusterTime::ZERO }, model.store.clone());
+        let at = Applied { id: LogId::new(1, index), time: ClusterTime::ZERO };
+        let mut trial = model.store.clone();
         trial.apply(at, command.clone());
         let step = trial.revision().0 - model.store.revision().0;
         let before = actual.revision().unwrap_or_default().0.saturating_sub(step);
@@ -91,7 +92,8 @@ impl Model<'_> {
     }
 
     fn write(&mut self) -> Op {
-        let (key, value) = (self.key(), self.value());
+        let key = self.key();
+        let value = self.value();
         match self.below(6) {
             0 | 1 => Op::Set { key, value },
             2 => Op::Delete { key },

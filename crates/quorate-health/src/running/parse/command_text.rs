@@ -12,7 +12,9 @@ pub(super) fn last_unquoted(text: &str, separator: char) -> Option<(&str, &str)>
 
 /// Whether the character behind `text` has no meaning to a shell.
 fn is_quoted(text: &str) -> bool {
-    let (mut open, mut is_escaped, mut last) = (Vec::new(), false, ' ');
+    let mut open = Vec::new();
+    let mut is_escaped = false;
+    let mut last = ' ';
     for it in text.chars() {
         match (open.last(), it) {
             _ if is_escaped => is_escaped = false,
@@ -58,7 +60,8 @@ pub(super) fn word_is_url(command: &str) -> bool {
 /// The second parameter of a URL without quotes, such as `b=2` in `curl http://HOST/?a=1&b=2`.
 pub(super) fn parameter_outside_quotes(command: &str) -> Option<&str> {
     command.match_indices('&').find_map(|(at, _)| {
-        let (before, behind) = (&command[..at], &command[at + 1..]);
+        let before = &command[..at];
+        let behind = &command[at + 1..];
         let word = before.rsplit(char::is_whitespace).next()?;
         let is_url = word.contains("://") && word.contains('?') && !is_quoted(before);
         let parameter = behind.split(char::is_whitespace).next()?;

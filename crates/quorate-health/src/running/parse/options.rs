@@ -39,7 +39,8 @@ impl Options {
         let Some(at) = text.rfind('?').or_else(|| text.find('&')) else {
             return Ok((text.to_owned(), options));
         };
-        let (target, query) = (&text[..at], &text[at + 1..]);
+        let target = &text[..at];
+        let query = &text[at + 1..];
         // A password may contain `?`, and an error must not repeat it.
         let hide = |error| if query.contains('@') { InvalidCheck::Credentials } else { error };
         let mut rest = options.set_all(query).map_err(hide)?;
@@ -72,7 +73,8 @@ impl Options {
         // People write the kind of a check before a command, too.
         let command = without_quotes(command.strip_prefix("exec:").unwrap_or(command));
         if command.is_empty() || switch(command).is_some() {
-            let (option, value) = ("recover", command.to_owned());
+            let option = "recover";
+            let value = command.to_owned();
             return Err(InvalidCheck::Value { option, value, example: "systemctl restart app" });
         }
         options.recover = Some(command.to_owned());
@@ -122,7 +124,8 @@ impl Options {
     /// Sets an option, written as `NAME=VALUE`; `false` if it is not known.
     fn set(&mut self, text: &str) -> Result<bool, InvalidCheck> {
         let (option, value) = text.split_once('=').unwrap_or((text, ""));
-        let (option, value) = (option.trim(), value.trim());
+        let option = option.trim();
+        let value = value.trim();
         let invalid = |option, example| {
             let value = value.to_owned();
             move || InvalidCheck::Value { option, value, example }

@@ -71,7 +71,8 @@ fn each_kind_finds_its_target_in_a_typed_text() {
     let nats = |text: &str| Target::Nats(text.to_owned());
     let disk = |path: &str, free| Target::Disk(path.to_owned(), free);
     let exec = |text: &str| Target::Exec(text.to_owned());
-    let (bytes, percent) = (Free::Bytes, Free::Percent);
+    let bytes = Free::Bytes;
+    let percent = Free::Percent;
     for (text, target) in [
         ("tcp://10.0.0.7:25", tcp("10.0.0.7:25")),
         ("tcp:10.0.0.7:25", tcp("10.0.0.7:25")),

@@ -71,7 +71,8 @@ fn children_in_proc(parent: u32) -> Vec<u32> {
 fn process_table() -> io::Result<Vec<(u32, u32)>> {
     let mut ps = std::process::Command::new("/bin/ps");
     let ps = ps.args(["-A", "-o", "pid=", "-o", "ppid="]).stdout(Stdio::piped()).spawn()?;
-    let (own, output) = (ps.id(), ps.wait_with_output()?);
+    let own = ps.id();
+    let output = ps.wait_with_output()?;
     if !output.status.success() {
         return Err(io::Error::other(output.status.to_string()));
     }

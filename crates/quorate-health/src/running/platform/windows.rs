@@ -11,7 +11,8 @@ pub(crate) fn space(path: &Path) -> io::Result<Space> {
     // Windows would report the volume of a path that doesn't exist.
     path.metadata()?;
     let stat = fs4::statvfs(path)?;
-    let (free, total) = (stat.available_space(), stat.total_space());
+    let free = stat.available_space();
+    let total = stat.total_space();
     Ok(Space { free, total, is_read_only: false, lacks_inodes: false })
 }
 

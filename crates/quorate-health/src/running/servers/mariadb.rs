@@ -50,7 +50,8 @@ const COMMAND_QUIT: u8 = 0x01;
 fn login() -> Vec<u8> {
     // CLIENT_PROTOCOL_41, SECURE_CONNECTION and PLUGIN_AUTH.
     let capabilities: u32 = 1 << 9 | 1 << 15 | 1 << 19;
-    let (packet_max, utf8): (u32, u8) = (1 << 20, 33);
+    let packet_max: u32 = 1 << 20;
+    let utf8: u8 = 33;
     let mut login = [&capabilities.to_le_bytes()[..], &packet_max.to_le_bytes(), &[utf8]].concat();
     login.extend([0; 23]);
     login.extend(b"quorate\0\0mysql_native_password\0");
@@ -81,7 +82,8 @@ fn refused(packet: &[u8]) -> Finding {
 /// Reads a packet and its sequence number.
 async fn read_packet(stream: &mut Stream) -> io::Result<(u8, Vec<u8>)> {
     let header = stream.read_u32_le().await?;
-    let (length, number) = (header & 0x00ff_ffff, (header >> 24) as u8);
+    let length = header & 0x00ff_ffff;
+    let number = (header >> 24) as u8;
     if length > PACKET_MAX {
         // No packet before the first query is that long. `check` refuses an empty one.
         return Ok((number, Vec::new()));

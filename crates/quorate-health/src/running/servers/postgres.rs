@@ -57,7 +57,8 @@ fn refused(body: &[u8]) -> Finding {
         let field = body.split(|byte| *byte == 0).find(|field| field.first() == Some(&kind));
         String::from_utf8_lossy(field.unwrap_or_default().get(1..).unwrap_or_default()).into_owned()
     };
-    let (code, message) = (field(b'C'), field(b'M'));
+    let code = field(b'C');
+    let message = field(b'M');
     match &*code {
         // cannot_connect_now: starting, stopping or in recovery; too_many_connections.
         "57P03" | "53300" => Finding::degraded(message),

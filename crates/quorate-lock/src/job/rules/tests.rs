@@ -100,7 +100,8 @@ fn a_wrong_clock_neither_repeats_nor_silences_a_daily_job() {
 #[test]
 fn a_new_schedule_counts_from_its_arrival_and_a_rollout_skips_no_day() {
     let [two, three] = ["0 2 * * *", "0 3 * * *"].map(|it| cron(it, Missed::Once));
-    let (monthly, hourly) = (cron("0 0 1 * *", Missed::All), cron("0 * * * *", Missed::All));
+    let monthly = cron("0 0 1 * *", Missed::All);
+    let hourly = cron("0 * * * *", Missed::All);
     for (phases, expected) in [
         (&[(&two, 14), (&three, 48)][..], &[2, 27][..]),
         (&[(&two, 1), (&three, 3), (&two, 4), (&three, 48)], &[2, 27]),
@@ -108,7 +109,8 @@ fn a_new_schedule_counts_from_its_arrival_and_a_rollout_skips_no_day() {
         (&[(&three, 1), (&two, 62), (&three, 96)], &[2, 26, 50, 75]),
         (&[(&monthly, 100), (&hourly, 103)], &[101, 102]),
     ] {
-        let (mut world, mut from) = (World::default(), 0);
+        let mut world = World::default();
+        let mut from = 0;
         for (rules, to) in phases {
             world.live(rules, std::mem::replace(&mut from, *to)..*to);
         }
@@ -124,7 +126,8 @@ fn after_an_outage_or_a_pause_the_chosen_runs_follow_and_the_others_are_counted(
         (Missed::Skip, 90_000, &[], 5),
         (Missed::Skip, 30_000, &[5], 4),
     ] {
-        let (hourly, mut world) = (cron("0 * * * *", missed), World::default());
+        let hourly = cron("0 * * * *", missed);
+        let mut world = World::default();
         world.commands.paused = true;
         world.live(&hourly, 0..3);
         world.commands.paused = false;
@@ -140,7 +143,8 @@ fn after_an_outage_or_a_pause_the_chosen_runs_follow_and_the_others_are_counted(
 #[test]
 fn a_death_is_a_failure_and_only_the_first_is_retried_at_once() {
     let rules = Rules { attempts: Some(4), ..cron("0 2 * * *", Missed::Once) };
-    let (mut world, now) = (World::default(), START + 2 * HOUR);
+    let mut world = World::default();
+    let now = START + 2 * HOUR;
     world.live(&rules, 0..1);
     let waits = [(); 4].map(|()| {
         world.hold(&rules, now, 2);
@@ -162,8 +166,8 @@ fn a_death_is_a_failure_and_only_the_first_is_retried_at_once() {
 
 #[test]
 fn a_continuous_job_waits_at_most_ten_seconds_after_a_takeover() {
-    let (rules, mut world) =
-        (Rules { schedule: Schedule::Continuous, attempts: None }, World::default());
+    let rules = Rules { schedule: Schedule::Continuous, attempts: None };
+    let mut world = World::default();
     let waits = [0, 1, 2, 3, 4, 5, 6].map(|round| {
         // This holder begins once every pause is over, and dies.
         let now = START + round * HOUR;
@@ -237,7 +241,9 @@ proptest! {
     fn z6_each_request_runs_once_and_no_due_time_twice(holders in holders(), all in any::<bool>(), clean in any::<bool>()) {
         let missed = if all { Missed::All } else { Missed::Once };
         let schedules = ["*/10 * * * *", "3-59/10 * * * *", "*/20 * * * *", "*/5 * * * *"].map(|it| cron(it, missed));
-        let (mut world, mut now, mut requests) = (World::default(), START, 0);
+        let mut world = World::default();
+        let mut now = START;
+        let mut requests = 0;
         world.hold(&schedules[0], now, 1);
         for (error, schedule, gap, asks, minutes) in holders {
             let (error, schedule) = if clean { (0, 0) } else { (error, schedule) };

@@ -56,7 +56,8 @@ impl Bootstrap {
 impl Abort {
     fn run(self) -> Result<(), CommandError> {
         let abort = BootstrapAbort::prepare(lock_data_dir(&self.data_dir)?)?;
-        let (node, disk) = (abort.identity().node.clone(), abort.identity().disk);
+        let node = abort.identity().node.clone();
+        let disk = abort.identity().disk;
         let Some(proposal) = abort.accepted() else {
             print_line(&format!("{node} has accepted no bootstrap: there is nothing to abort."));
             return Ok(());

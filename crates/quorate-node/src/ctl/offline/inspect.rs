@@ -94,7 +94,8 @@ fn rows(found: &Inspection) -> Vec<(&'static str, String)> {
         row("snapshot", format!("up to {last}, {bytes} bytes"));
     }
     if let Some(torn) = &found.torn {
-        let (file, at) = (&torn.segment, torn.offset);
+        let file = &torn.segment;
+        let at = torn.offset;
         row("torn end", format!("{file}, from byte {at}: a write that a crash interrupted;"));
         row("", "it was never acknowledged, and the next start removes it".to_owned());
     }
@@ -114,7 +115,9 @@ fn rows(found: &Inspection) -> Vec<(&'static str, String)> {
     }
     let mut name = "aside";
     for aside in &found.aside {
-        let (files, tip, commit) = (&aside.prefix, aside.tip, aside.commit);
+        let files = &aside.prefix;
+        let tip = aside.tip;
+        let commit = aside.commit;
         row(std::mem::take(&mut name), format!("{files}*: readable up to {tip}, commit {commit};"));
         let why = aside.damage.as_ref().map(|damage| chain(damage));
         row(

@@ -100,7 +100,8 @@ fn announce(statement: &Statement) {
         line("", "Look for the data directory of a voter first".to_owned());
     }
     if let Some(torn) = &statement.torn {
-        let (file, at) = (&torn.segment, torn.offset);
+        let file = &torn.segment;
+        let at = torn.offset;
         line("torn end", format!("{file}, from byte {at}: removed; it was never acknowledged"));
     }
     print_line(

@@ -52,7 +52,8 @@ impl Backup {
         }
         let failed = |error| format!("{}: {error}; there is no backup", file.display());
         write(file, &bytes).map_err(|error| CommandError::Failed(failed(error)))?;
-        let (revision, size) = (backup.revision(), bytes.len().div_ceil(1024));
+        let revision = backup.revision();
+        let size = bytes.len().div_ceil(1024);
         print_line(&format!("{}: revision {revision}, {size} KiB", file.display()));
         Ok(())
     }

@@ -78,7 +78,8 @@ fn show(api: &Api, event: &Value) {
 
 /// The next event of a stream of server-sent events; `None` at its end.
 fn next(stream: &mut impl BufRead) -> Option<Received> {
-    let (mut id, mut event) = (None, None);
+    let mut id = None;
+    let mut event = None;
     for line in stream.lines() {
         let line = line.ok()?;
         if let Some(text) = line.strip_prefix("id: ") {

@@ -71,8 +71,8 @@ fn show(api: &Api, name: &str) -> Result<(), CommandError> {
         print_jobs(&job);
         print_line(&format!("\nschedule: {}\n", text(&job[0]["schedule"])));
         let row = |run: &Value| {
-            let (outcome, number) =
-                (text(&run["outcome"]).replace('_', " "), |field: &str| run[field].to_string());
+            let outcome = text(&run["outcome"]).replace('_', " ");
+            let number = |field: &str| run[field].to_string();
             [
                 time(&run["due_ms"]),
                 time(&run["ended_ms"]),
@@ -92,7 +92,9 @@ fn show(api: &Api, name: &str) -> Result<(), CommandError> {
 fn print_jobs(jobs: &[Value]) {
     print_table(["JOB", "NODE", "LAST RUN", "NEXT RUN", "STATE"], jobs.iter().map(row).collect());
     for job in jobs {
-        let (name, run, last) = (text(&job["name"]), &job["run"], &job["history"][0]);
+        let name = text(&job["name"]);
+        let run = &job["run"];
+        let last = &job["history"][0];
         if run["error"].is_string() {
             let attempt = run["attempt"]
                 .as_u64()

@@ -72,7 +72,9 @@ fn print_unless_many(api: &Api, members: &[Value]) {
     if !others.is_empty() {
         print_members(&others);
     }
-    let (well, all, command) = (well.len(), members.len(), api.command("members"));
+    let well = well.len();
+    let all = members.len();
+    let command = api.command("members");
     print_line(&format!("{well} of {all} members are healthy: `{command}` lists them"));
 }
 

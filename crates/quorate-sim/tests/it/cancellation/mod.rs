@@ -52,7 +52,8 @@ struct Trial<L> {
 impl<L: LockQueue> Trial<L> {
     /// Runs `call` with the mishap. Returns `None` if the call was dropped.
     async fn attempt<T>(&self, call: impl Future<Output = T>) -> Option<T> {
-        let (mut call, mut polls) = (pin!(call), 0);
+        let mut call = pin!(call);
+        let mut polls = 0;
         let result = match self.mishap {
             Mishap::DroppedAfterPoll(limit) | Mishap::DroppedWhenWoken(limit) => {
                 let waits = matches!(self.mishap, Mishap::DroppedWhenWoken(_));
@@ -120,7 +121,8 @@ async fn run_table<L: TestLink>(link: L, node: &Node, client: &Client, address: 
     for (row, run) in rows::table::<L>() {
         for kind in kinds {
             for mishap in (0..).map(kind) {
-                let (name, has_struck) = (format!("{row}/{mishap:?}"), Arc::default());
+                let name = format!("{row}/{mishap:?}");
+                let has_struck = Arc::default();
                 let trial = Trial {
                     state: State::over(Lossy::new(link.clone())),
                     node: node.clone(),
@@ -162,7 +164,8 @@ fn check(is_remote: bool) {
     let notes = play((1, if is_remote { 1_500 } else { 1_200 }), &[], move |me| async move {
         let node = scene::node(&me).await?;
         if me.index() == 1 {
-            let (client, address) = (client_of(&me, 2).await?, &me.seeds()[2]);
+            let client = client_of(&me, 2).await?;
+            let address = &me.seeds()[2];
             match is_remote {
                 true => run_table(client.link().clone(), &node, &client, address).await,
                 false => run_table(node.state().link().clone(), &node, &client, address).await,

@@ -99,7 +99,8 @@ fn reads<L: TestLink>() -> Vec<Row<L>> {
             assert_eq!(call!(t, t.client.write_status(written.log_id)).state, WriteState::Committed);
         },
         "State::await_level" => {
-            let (written, all) = (t.client.set(t.key(), "v").await.unwrap(), ConsistencyLevel::Strong);
+            let written = t.client.set(t.key(), "v").await.unwrap();
+            let all = ConsistencyLevel::Strong;
             assert_eq!(call!(t, t.client.await_level(written.log_id, all, WAIT)).reached, Some(all));
         },
     }
@@ -277,7 +278,9 @@ fn sessions<L: TestLink>() -> Vec<Row<L>> {
     rows! { t:
         "State::session" => call!(t, t.state.session(WAIT)).close().await.unwrap(),
         "Session::run" => {
-            let (session, key, new) = (t.state.session(WAIT).await.unwrap(), t.key().into(), Some("v".into()));
+            let session = t.state.session(WAIT).await.unwrap();
+            let key = t.key().into();
+            let new = Some("v".into());
             let create = Op::CompareAndSwap { key, expected: Expected::Absent, new };
             let reply = call!(t, session.run(1, 0, create.clone()));
             assert!(matches!(reply, Reply::Swapped { swapped: true, .. }) && t.writes().await == 1);
@@ -417,7 +420,8 @@ impl<L: TestLink> Trial<L> {
     /// Changes four keys in a moment, the first three in one transaction. Returns them in that order.
     pub(super) fn write_soon(&self) -> Vec<String> {
         let keys: Vec<String> = (0..4).map(|number| format!("{}/{number}", self.name)).collect();
-        let (state, all) = (self.node.state(), keys.clone());
+        let state = self.node.state();
+        let all = keys.clone();
         tokio::spawn(async move {
             sleep(SOON / 3).await;
             let three =

@@ -64,13 +64,16 @@ async fn talk(
             }
         }
         responses.take_answers(&mut batch);
-        let (mut answers, mut held) = (0, 0);
+        let mut answers = 0;
+        let mut held = 0;
         for Ready { number, answer, bytes } in batch.drain(..) {
-            (answers, held) = (answers + 1, held + bytes);
+            answers = answers + 1;
+            held = held + bytes;
             if put(client, number, answer)? > BATCH_BYTES {
                 client.flush().await?;
                 responses.release(answers, held);
-                (answers, held) = (0, 0);
+                answers = 0;
+                held = 0;
             }
         }
         batch.shrink_to(KEEP_ANSWERS);

@@ -86,7 +86,8 @@ pub(super) async fn wait_for(inner: Arc<Inner>, call: WaitCall, wait: Duration) 
         return Answer::Failed(Failure::NoLeader);
     }
     let lock = |name, owner: String, call, ttl_ms, wait_ms| {
-        let (ttl, wait) = (Duration::from_millis(ttl_ms), wait.min(Duration::from_millis(wait_ms)));
+        let ttl = Duration::from_millis(ttl_ms);
+        let wait = wait.min(Duration::from_millis(wait_ms));
         TakeLock { name, owner: Some(owner.into()), ttl, wait, call }
     };
     match call {
@@ -121,7 +122,8 @@ async fn take_lock(
     call: TakeLock,
     taken: fn(FencingToken, u64) -> Found,
 ) -> Answer {
-    let (state, ttl) = (Local::state(inner), call.ttl);
+    let state = Local::state(inner);
+    let ttl = call.ttl;
     let owner = call.owner.as_deref().unwrap_or_default().to_owned();
     let reconnected = Box::pin(time_to_reconnect(inner.clone()));
     let result = take_lock_for(state.link(), call, Some(reconnected)).await;

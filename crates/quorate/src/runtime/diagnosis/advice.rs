@@ -24,7 +24,8 @@ impl Cluster {
 
 /// The problems, without certificates that have expired: these come first in a health summary.
 pub(super) fn problems(node: &Node, renewals: &[Renewal]) -> Vec<String> {
-    let (status, now) = (node.status(), node.now());
+    let status = node.status();
+    let now = node.now();
     // Nodes that refuse each other have no connection, either.
     let is_refused = !node.inner.symptoms.refusals().recent(now).is_empty()
         || renewals.iter().any(|it| it.has_expired);
@@ -47,7 +48,8 @@ pub(super) fn problems(node: &Node, renewals: &[Renewal]) -> Vec<String> {
 
 /// Why this node is in no cluster yet.
 fn without_cluster(node: &Node, status: &NodeStatus) -> Vec<String> {
-    let (me, cluster) = (&status.node, &node.config().cluster);
+    let me = &status.node;
+    let cluster = &node.config().cluster;
     let silent = node.inner.symptoms.silent_seeds().join(", ");
     let silent = (!silent.is_empty()).then(|| format!("these seeds are not responding: {silent}"));
     if node.config().ephemeral.enabled {
@@ -81,7 +83,8 @@ fn without_cluster(node: &Node, status: &NodeStatus) -> Vec<String> {
 
 /// Members that lack data, and nodes that wait to become members.
 fn of_members(status: &NodeStatus, has_autopilot: bool) -> Vec<String> {
-    let (members, nodes) = (&status.configuration, status.nodes());
+    let members = &status.configuration;
+    let nodes = status.nodes();
     let waiting = nodes.iter().filter(|(id, state)| {
         !has_autopilot && members.member(id).is_none() && **state == NodeState::Joining
     });
@@ -112,7 +115,8 @@ fn of_members(status: &NodeStatus, has_autopilot: bool) -> Vec<String> {
 
 /// Nodes that run, and cannot talk to each other.
 fn of_links(status: &NodeStatus, now: Instant, is_refused: bool) -> Vec<String> {
-    let (me, cut_off) = (&status.node, status.cut_off(now));
+    let me = &status.node;
+    let cut_off = status.cut_off(now);
     let own = cut_off.iter().map(|(id, address)| {
         let fix = format!(
             ": allow TCP and UDP between them, or correct the option cluster.advertise of {id}"

@@ -22,7 +22,8 @@ pub(crate) async fn follow(node: Node) {
         if !log.is_due(node.now(), &verdict) {
             continue;
         }
-        let (because, next) = (verdict.because.join(" "), verdict.next.join(" | "));
+        let because = verdict.because.join(" ");
+        let next = verdict.next.join(" | ");
         match verdict.level {
             Level::Good => tracing::info!(verdict = "good", because, "{}", verdict.title),
             Level::Warning => {
@@ -115,7 +116,8 @@ mod tests {
         let mut log = VerdictLog::new(Instant::ZERO);
         let is_due = |second: &u64| {
             let (_, level, title, next) = verdicts.iter().rfind(|it| it.0 <= *second).unwrap();
-            let (title, next) = (title.to_string(), next.iter().map(ToString::to_string).collect());
+            let title = title.to_string();
+            let next = next.iter().map(ToString::to_string).collect();
             let verdict = Verdict { level: *level, title, because: Vec::new(), next };
             log.is_due(Instant::ZERO + Duration::from_secs(*second), &verdict)
         };

@@ -100,7 +100,8 @@ impl OwnWatch {
             .asking
             .get_or_insert_with(|| tokio::spawn(async { blocking(ask).await.unwrap_or_default() }));
         if let Ok(answer) = tokio::time::timeout(CHECK_EVERY, asking).await {
-            (self.asking, self.is_almost_full) = (None, answer.unwrap_or_default());
+            self.asking = None;
+            self.is_almost_full = answer.unwrap_or_default();
         }
         self.is_almost_full
     }

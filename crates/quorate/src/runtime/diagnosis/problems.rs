@@ -23,12 +23,14 @@ impl Problem {
 impl Situation {
     pub(super) fn verdict(self) -> Verdict {
         if let Some(reason) = &self.stop_reason {
-            let (title, because) = (format!("{} has stopped", self.me), vec![sentence(reason)]);
+            let title = format!("{} has stopped", self.me);
+            let because = vec![sentence(reason)];
             return Verdict { level: Level::Bad, title, because, next: Vec::new() };
         }
         if self.is_removed {
             // Not this node, which reaches no leader.
-            let (me, api) = (&self.me, self.other_api.as_deref().unwrap_or("HOST:PORT"));
+            let me = &self.me;
+            let api = self.other_api.as_deref().unwrap_or("HOST:PORT");
             let next = format!(
                 "Stop {me} permanently, or add it again: `quoratectl --api {api} add {me}`"
             );
@@ -384,7 +386,9 @@ mod tests {
         check(cut, Level::Bad, title, Some(&open[0]));
 
         let reason = "failover is paused: resume it, or switch over to n2".to_owned();
-        let (is_paused, needs_order, ready) = (true, true, vec!["n2".to_owned()]);
+        let is_paused = true;
+        let needs_order = true;
+        let ready = vec!["n2".to_owned()];
         let failover = Failover { reason, is_paused, needs_order, ready, has_primary: false };
         let run = "Run `quoratectl resume`, or `quoratectl switchover n2`.";
         assert_eq!(failover.command().as_deref(), Some(run));
@@ -431,7 +435,8 @@ mod tests {
     fn the_advice_to_recover_names_a_node_with_the_data() {
         let lost = |me: &str, away: &[&str], with_data: &[&str]| {
             let with_data = with_data.iter().map(|id| (*id).to_owned()).collect();
-            let (me, data_dir) = (me.to_owned(), "/data".to_owned());
+            let me = me.to_owned();
+            let data_dir = "/data".to_owned();
             let situation = Situation { me, data_dir, with_data, ..situation(None, away) };
             situation.without_leader().pop().unwrap_or_default()
         };
@@ -451,7 +456,8 @@ mod tests {
         // A witness and a node that lags are a majority, and cannot elect a leader.
         let lags =
             Situation { emptied: vec!["n2".to_owned()], reachable: 2, ..situation(None, &[]) };
-        let (with_data, data_dir) = (vec!["n1".to_owned()], "/data".to_owned());
+        let with_data = vec!["n1".to_owned()];
+        let data_dir = "/data".to_owned();
         let lags = Situation { with_data, data_dir, ..lags }.without_leader();
         assert!(
             lags[0].starts_with("n2 started without data") && lags[0].ends_with(recover),

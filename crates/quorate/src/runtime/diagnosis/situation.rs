@@ -96,8 +96,12 @@ pub(super) struct Failover {
 impl Situation {
     /// `failover` is `None` if failover is off.
     pub(super) fn of(node: &Node, failover: Option<FailoverStatus>) -> Self {
-        let (inner, status, now) = (&node.inner, node.status(), node.now());
-        let (info, members, nodes) = (node.cluster().info(), &status.configuration, status.nodes());
+        let inner = &node.inner;
+        let status = node.status();
+        let now = node.now();
+        let info = node.cluster().info();
+        let members = &status.configuration;
+        let nodes = status.nodes();
         let in_state = |wanted: NodeState| {
             let nodes = nodes.iter().filter(move |(_, state)| **state == wanted);
             nodes.map(|(id, _)| id)
@@ -180,7 +184,9 @@ impl Situation {
 
 fn pending_upgrade(node: &Node) -> Option<String> {
     let runs = node.inner.dry_runs.as_ref()?;
-    let (name, active, supported) = (runs.own.name(), runs.active(), runs.own.supported_version());
+    let name = runs.own.name();
+    let active = runs.active();
+    let supported = runs.own.supported_version();
     (1..supported).contains(&active).then(|| {
         format!("the state machine {name} is at version {active}: call `finalize_upgrade` to activate version {supported}")
     })

@@ -195,7 +195,8 @@ impl<S> NodeBuilder<S> {
     /// another store, or with none, never becomes primary. [`Lock::state`](crate::Lock::state) still needs a quorum.
     pub fn failover_over(mut self, store: impl LockService + 'static) -> Self {
         self.parts.failover = Some(Part(Box::new(store)));
-        (self.config.failover.enabled, self.config.state.enabled) = (true, true);
+        self.config.failover.enabled = true;
+        self.config.state.enabled = true;
         self
     }
 

@@ -153,7 +153,8 @@ impl Perform<NodeMachine> for Performer {
                 Err(error) => tracing::error!(%error, %to, "could not encode a packet"),
             },
             Effect::Resolve { name } => {
-                let (resolver, lookups) = (self.resolver.clone(), self.lookups.clone());
+                let resolver = self.resolver.clone();
+                let lookups = self.lookups.clone();
                 tokio::spawn(resolve(name, resolver, lookups, self.inner.clone()));
             }
             Effect::Encode(image) => self.snapshots.take(now, image, self.inner.clone()),

@@ -96,7 +96,8 @@ pub(super) async fn run(
         drop(known_peers);
         let _ = writer.await;
     }
-    let (storage, mark) = (performer.storage.0.take(), performer.mark.take());
+    let storage = performer.storage.0.take();
+    let mark = performer.mark.take();
     let recovers = reason == StopReason::Asked && inner.stop.is_recovering();
     // A leader may have returned while this node drained.
     let is_due = recovers && recovery::is_still_due(&inner);
@@ -145,7 +146,8 @@ async fn serve(
     first: Vec<Effect>,
     failure: &mut mpsc::Receiver<StopReason>,
 ) -> Result<(), StopReason> {
-    let (clock, pulse) = (BootClock, inner.published.pulse());
+    let clock = BootClock;
+    let pulse = inner.published.pulse();
     let mut ended = first.into_iter().try_for_each(|effect| performer.perform(clock.now(), effect));
     if ended.is_ok() {
         ended =

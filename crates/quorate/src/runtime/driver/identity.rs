@@ -141,7 +141,9 @@ mod tests {
         let entries = members.iter().enumerate().map(entry).collect();
         let commit = LogIndex(commit);
         let recovered = Recovered { entries, commit, ..Recovered::default() };
-        let (cluster, boot, disk) = (ClusterId(7), BootEpoch(2), DiskId(1));
+        let cluster = ClusterId(7);
+        let boot = BootEpoch(2);
+        let disk = DiskId(1);
         let mut identity =
             Identity { node: id("a"), cluster, boot, disk, lease: LeaseTiming::NONE };
         handle_power_loss(&mut identity, &recovered)?;

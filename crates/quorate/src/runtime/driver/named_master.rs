@@ -14,7 +14,9 @@ use crate::runtime::handles::Node;
 /// Elections go on. They decide which node leads while none is named, or the named one cannot lead.
 pub(super) async fn follow(mut source: Box<dyn MasterSource>, node: Node) {
     let mut stopped = std::pin::pin!(node.stopped());
-    let (mut named, mut pause, mut not_before) = (None, PAUSE_MIN, Instant::now());
+    let mut named = None;
+    let mut pause = PAUSE_MIN;
+    let mut not_before = Instant::now();
     loop {
         tokio::select! {
             biased;

@@ -24,7 +24,8 @@ pub(super) struct Snapshots {
 impl Snapshots {
     /// Encodes `image` and passes the result to the node.
     pub(super) fn take(&self, now: Instant, image: StateImage, inner: Arc<Inner>) {
-        let (retry_at, runtime) = (self.retry_at.clone(), Handle::current());
+        let retry_at = self.retry_at.clone();
+        let runtime = Handle::current();
         tokio::spawn(async move {
             let error = match blocking(|| catching(|| encode(image, runtime))).await {
                 Ok(Ok(Ok(inputs))) => {

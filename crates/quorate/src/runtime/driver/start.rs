@@ -126,8 +126,8 @@ impl NodeBuilder {
         wait_for_old_lease(recovered.identity.as_ref().map(|before| before.lease), identity.lease)
             .await;
         let record = Record::Identity(identity.clone());
-        let (has_own, is_new) =
-            (own.is_some(), recovered.snapshot.is_none() && recovered.identity.is_none());
+        let has_own = own.is_some();
+        let is_new = recovered.snapshot.is_none() && recovered.identity.is_none();
         let journal = run_blocking(move || {
             let is_checked = has_own && state_machine::is_checked(&mut journal, is_new);
             journal.write(&record)?;
@@ -192,13 +192,15 @@ impl NodeBuilder {
         let address = setup.membership.address.clone();
         let own_calls = OwnCalls::new(own.as_ref().map_or("", NamedStateMachine::name));
         let symptoms = Arc::new(Symptoms::new(clock.now()));
-        let (options, noted) = (config.clone(), symptoms.clone());
+        let options = config.clone();
+        let noted = symptoms.clone();
         // Applying a large log takes seconds.
         let recover = move || {
             let dry_runs =
                 own.map(|own| state_machine::supervise(own, &options, is_checked, noted, seed));
             let own = dry_runs.as_ref().map(|runs| runs.own.clone());
-            let (mut out, now) = (Outbox::new(), clock.now());
+            let mut out = Outbox::new();
+            let now = clock.now();
             let machine = NodeMachine::with_initial_format(
                 setup,
                 own,
@@ -239,8 +241,10 @@ impl NodeBuilder {
 
         let (inputs, received) = mpsc::channel(INPUTS_MAX);
         let (failed, failure) = mpsc::channel(1);
-        let (refused, undecoded) = (failed.clone(), failed.clone());
-        let (persisted, progress) = (inputs.clone(), symptoms.clone());
+        let refused = failed.clone();
+        let undecoded = failed.clone();
+        let persisted = inputs.clone();
+        let progress = symptoms.clone();
         let storage = StorageThread::start(journal, durability, move |done| match done {
             Ok(token) => {
                 progress.disk().finish(token);

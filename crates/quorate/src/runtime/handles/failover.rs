@@ -41,7 +41,8 @@ pub(crate) async fn start(
     }
     // A witness has no data for a program.
     let role = if config.cluster.witness { FailoverRole::Standby } else { config.failover.role };
-    let (priority, policy) = (config.election.priority, config.failover_policy());
+    let priority = config.election.priority;
+    let policy = config.failover_policy();
     let mut options =
         FailoverOptions { role, priority, policy, group: config.failover.group.clone() };
     let is_outside = store.is_some();
@@ -109,7 +110,8 @@ const STORE_MAX: Duration = Duration::from_secs(5);
 ///
 /// A node becomes unhealthy if it has lacked committed entries for a whole lease.
 async fn report_health(inner: Arc<Inner>, failover: Failover, is_outside: bool) {
-    let (mut is_healthy, lease) = (false, failover.lease());
+    let mut is_healthy = false;
+    let lease = failover.lease();
     loop {
         let now = BootClock.now();
         let mut has_data = inner.published.lags_for(now) < lease;
@@ -148,7 +150,9 @@ async fn report_moves(inner: Arc<Inner>, failover: Failover, is_outside: bool) {
             && known.replace(last.epoch) != Some(last.epoch)
         {
             tracing::info!(primary = %last.to, reason = last.reason, "the primary has changed");
-            let (from, to, reason) = (last.from, last.to, last.reason);
+            let from = last.from;
+            let to = last.to;
+            let reason = last.reason;
             inner.published.tell(NodeEvent::PrimaryChanged { from, to, reason });
         }
         tokio::select! {

@@ -107,7 +107,8 @@ impl RolledBackWrites {
         let until = BootClock.now() + wait;
         for RolledBackWrite { log_id, command: Command { tag, op } } in batch.writes {
             let tag = Some(tag.unwrap_or_else(|| Tag::of_rolled_back(log_id)));
-            let (command, level) = (Command { tag, op }, ConsistencyLevel::Quorum);
+            let command = Command { tag, op };
+            let level = ConsistencyLevel::Quorum;
             let left = until.since(BootClock.now());
             match self.inner.calls.request(Request::Write { command, level }, left).await.ran() {
                 Ok(_) => done.written += 1,

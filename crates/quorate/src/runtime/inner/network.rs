@@ -28,7 +28,8 @@ impl Network {
         keyring: Option<Keyring>,
         cluster_tls: Option<PeerTls>,
     ) -> Self {
-        let (boot, undecodable) = (AtomicU64::new(boot.0), AtomicU64::new(0));
+        let boot = AtomicU64::new(boot.0);
+        let undecodable = AtomicU64::new(0);
         Self { transport, boot, undecodable, keyring, cluster_tls, api_tls: OnceLock::new() }
     }
 

@@ -107,7 +107,8 @@ impl Published {
     /// Publishes that this node no longer leads or knows a leader.
     pub(crate) fn clear_leader(&self) {
         let status = self.status();
-        let (led, term) = (status.leader.as_ref() == Some(&status.node), status.term);
+        let led = status.leader.as_ref() == Some(&status.node);
+        let term = status.term;
         let known = NodeStatus::clone(&status);
         self.replace(NodeStatus { role: Role::Follower, leader: None, ..known });
         if led {

@@ -69,7 +69,8 @@ impl Stop {
 
     /// Returns when the node begins to stop, or has stopped by itself.
     pub(crate) fn stopping(&self) -> impl Future<Output = ()> + Send + 'static + use<> {
-        let (draining, ended) = (self.draining.clone(), self.ended.clone());
+        let draining = self.draining.clone();
+        let ended = self.ended.clone();
         async move {
             tokio::select! {
                 biased;

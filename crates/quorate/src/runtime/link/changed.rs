@@ -19,7 +19,8 @@ impl Inner {
     ) -> Result<u64, Unanswered> {
         let end = BootClock.now() + wait;
         let below = Bytes::copy_from_slice(prefix.as_bytes());
-        let (keys, locks) = (self.waits.keys().read(below.clone()), self.waits.locks().read(below));
+        let keys = self.waits.keys().read(below.clone());
+        let locks = self.waits.locks().read(below);
         let mut stopped = self.stop.ended().subscribe();
         // Finding it takes a scan, so a change of a lock does not repeat that.
         let mut last_change = keys.last();

@@ -149,7 +149,8 @@ impl<S: StateMachine> StateMachineHandle<S> {
     ///
     /// Dropping the future does not cancel the upgrade.
     pub async fn finalize_upgrade(&self) -> Result<u32, ApplyError> {
-        let (inner, end) = (&self.state.link().inner, BootClock.now() + self.state.timeout());
+        let inner = &self.state.link().inner;
+        let end = BootClock.now() + self.state.timeout();
         let Some(runs) = inner.dry_runs.as_ref().filter(|runs| S::VERSION > runs.active().max(1))
         else {
             return Ok(S::VERSION.max(1));
@@ -217,7 +218,8 @@ impl<S: StateMachine> StateMachineHandle<S> {
 
     /// A number for the next command. Opens a session if the others have no number left.
     async fn next_number(&self, end: Instant) -> Result<Number<'_>, WriteError> {
-        let (calls, inner) = (self.calls(), &self.state.link().inner);
+        let calls = self.calls();
+        let inner = &self.state.link().inner;
         if let Some(number) = calls.next_number() {
             return Ok(number);
         }

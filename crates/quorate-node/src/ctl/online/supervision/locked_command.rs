@@ -41,7 +41,9 @@ impl LockedCommand {
         let mut arguments = std::env::args_os().skip(1);
         arguments.next().filter(|name| name == Self::NAME)?;
         let mut number = || arguments.next()?.to_str()?.parse().ok();
-        let (holder, group, deadline) = (Pid::from_raw(number()?)?, number()?, number()?);
+        let holder = Pid::from_raw(number()?)?;
+        let group = number()?;
+        let deadline = number()?;
         let parts = (0..).map_while(|place| std::env::var_os(variable(place))).collect();
         Some(Self { holder, group, deadline, parts })
     }
@@ -77,7 +79,9 @@ impl LockedCommand {
         }
         let command = self.start()?;
         let mut adopted = Adopted::new(command);
-        let (mut is_killed, mut is_told, mut told) = (false, false, None::<Instant>);
+        let mut is_killed = false;
+        let mut is_told = false;
+        let mut told = None::<Instant>;
         for received in signals.each() {
             let is_of_holder = received.sender == Some(self.holder);
             match received.signal {

@@ -98,7 +98,8 @@ impl Nodes {
         loop {
             attempts += 1;
             let wait = end.since(BootClock.now()).min(WAIT_MAX);
-            let (ttl, timeout) = (ttl.as_millis() as u64, wait.as_millis() as u64);
+            let ttl = ttl.as_millis() as u64;
+            let timeout = wait.as_millis() as u64;
             let body = json!({ "ttl_ms": ttl, "timeout_ms": timeout, "owner": owner });
             match self.0[0].call("POST", path, Some(&body), wait + ANSWER_WITHIN) {
                 // A second try without a wait could run a short command again.
@@ -143,7 +144,10 @@ fn hold(
         let text = "the lock was lost before the command finished: no node extended it";
         Err(CommandError::Failed(text.to_owned()))
     };
-    let (mut is_lost, mut is_asked, mut is_signalled, mut code) = (false, false, false, None);
+    let mut is_lost = false;
+    let mut is_asked = false;
+    let mut is_signalled = false;
+    let mut code = None;
     loop {
         if code.is_none() {
             code = command.code().map_err(failed)?;

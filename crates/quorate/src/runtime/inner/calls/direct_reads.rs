@@ -67,7 +67,8 @@ impl Calls {
     async fn read_slowly(&self, query: Query, mut level: ReadLevel, mut wait: Duration) -> Answer {
         let is_batched = level == ReadLevel::Linearizable && matches!(query, Query::Get { .. });
         if is_batched && self.direct.leads.load(Ordering::Relaxed) {
-            let (end, round) = (BootClock.now() + wait, self.round(wait));
+            let end = BootClock.now() + wait;
+            let round = self.round(wait);
             let seen = tokio::select! {
                 biased;
                 seen = round.wait() => seen,
@@ -97,7 +98,8 @@ impl Calls {
         let round = Arc::<Round>::default();
         *next = Some((steps, round.clone()));
         drop(next);
-        let (id, deadline) = (RequestId(self.number()), BootClock.now() + wait);
+        let id = RequestId(self.number());
+        let deadline = BootClock.now() + wait;
         self.callers.lock().insert(id, Caller::Round(RoundReply(round.clone())));
         let request = Request::Read { query: Query::Revision, level: ReadLevel::Linearizable };
         if self.inputs.try_send(NodeInput::Request { id, deadline, request }.into()).is_err() {

@@ -115,7 +115,8 @@ impl Calls {
         caller: impl FnOnce(Operation) -> Caller,
     ) {
         let now = BootClock.now();
-        let (id, deadline) = (RequestId(self.number()), now + wait);
+        let id = RequestId(self.number());
+        let deadline = now + wait;
         self.callers.lock().insert(id, caller(Operation::begin(&request, now)));
         let request = NodeInput::Request { id, deadline, request };
         if self.inputs.send(request.into()).await.is_err() {

@@ -170,7 +170,8 @@ mod tests {
 
     fn found(bytes: usize) -> Answer {
         let value = vec![0; bytes].into();
-        let (create_revision, mod_revision) = (Revision(1), Revision(1));
+        let create_revision = Revision(1);
+        let mod_revision = Revision(1);
         let item = Item { value, create_revision, mod_revision, version: 1 };
         Answer::Found { found: Found::Item(Some(item)), revision: Revision(1) }
     }

@@ -143,7 +143,8 @@ impl Symptoms {
 
     /// Whether the node's loop has run without a stall during the last `span`.
     pub(crate) fn has_loop_run_for(&self, span: Duration) -> bool {
-        let (now, (last, resumed)) = (BootClock.now(), *self.turns.lock());
+        let now = BootClock.now();
+        let (last, resumed) = *self.turns.lock();
         span >= TURN_EVERY && now.since(last) < TURN_EVERY && now.since(resumed) > span
     }
 

@@ -179,7 +179,8 @@ mod tests {
             turns.update(&store, None, UNKNOWN);
         };
         for (index, owner) in [(1, "holder"), (2, "waiter")] {
-            let (name, owner) = (name.clone(), Bytes::from(owner));
+            let name = name.clone();
+            let owner = Bytes::from(owner);
             apply(index, LockOp::Acquire { name, owner, ttl_ms: 1_000, wait_ms: 1_000 });
         }
         let mut turn = pin!(turns.turn(&name, FencingToken(2), |_| std::future::pending()));
@@ -206,7 +207,8 @@ mod tests {
 
     #[test]
     fn a_ticket_that_came_and_went_within_one_turn_is_gone() {
-        let (name, owner) = (Bytes::from_static(b"lock"), Bytes::from_static(b"owner"));
+        let name = Bytes::from_static(b"lock");
+        let owner = Bytes::from_static(b"owner");
         let mut store = Store::new(Limits::default());
         let turns = LockTurns::default();
         turns.update(&store, None, UNKNOWN);

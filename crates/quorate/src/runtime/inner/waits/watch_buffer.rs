@@ -107,7 +107,9 @@ impl Recent {
                 self.woken.push(reader.clone());
             }
         }
-        (self.from, self.newest, self.bytes) = (revision, revision, 0);
+        self.from = revision;
+        self.newest = revision;
+        self.bytes = 0;
         self.changes.clear();
     }
 
