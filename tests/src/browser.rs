@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::{PATIENCE, wait_until};
+use crate::clock::{PATIENCE, wait_until};
 
 /// A running browser. Dropping it ends the process.
 #[derive(Debug)]

@@ -8,7 +8,8 @@ use serde_json::{Value, json};
 use ureq::Agent;
 use ureq::http::Response;
 
-use crate::{PATIENCE, Unavailable, wait_until};
+use crate::clock::{PATIENCE, wait_until};
+use crate::unavailable::Unavailable;
 
 /// The outcome of a call.
 #[derive(Debug, Clone, PartialEq)]

@@ -7,7 +7,11 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 
-use crate::{Client, Daemon, Network, PATIENCE, binary, free_port, wait_until};
+use crate::client::Client;
+use crate::clock::{PATIENCE, wait_until};
+use crate::network::Network;
+use crate::ports::free_port;
+use crate::process::{Daemon, binary};
 
 /// The options of a cluster.
 #[derive(Debug, Clone)]

@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 use quorate_core::Rng;
 use quorate_lin::{Access, Answer, Budget, History, Pending, Register, Verdict, check};
 
-use crate::{Client, Outcome, PATIENCE, now, wait_until};
+use crate::client::{Client, Outcome};
+use crate::clock::{PATIENCE, now, wait_until};
 
 type Recorded = History<String, Access<String>, Answer<String>>;
 

@@ -10,7 +10,10 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use crate::{Cluster, ClusterOptions, Daemon, PATIENCE, free_port, now, wait_until};
+use crate::clock::{PATIENCE, now, wait_until};
+use crate::cluster::{Cluster, ClusterOptions};
+use crate::ports::free_port;
+use crate::process::Daemon;
 
 /// The argument with which a program shall run the service.
 pub const SERVE_ORDERS: &str = "serve-orders";

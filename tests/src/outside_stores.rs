@@ -3,7 +3,9 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::{PATIENCE, Server, free_port, wait_until};
+use crate::clock::{PATIENCE, wait_until};
+use crate::ports::free_port;
+use crate::server::Server;
 
 const ETCD: &str = "/usr/bin/etcd";
 

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::time::Duration;
 
-use crate::wait_until;
+use crate::clock::wait_until;
 
 /// A running `quorated`, killed when dropped. Its log goes to a file.
 #[derive(Debug)]

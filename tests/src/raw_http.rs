@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::Unavailable;
+use crate::unavailable::Unavailable;
 
 /// A connection to the HTTP API of a node.
 #[derive(Debug)]

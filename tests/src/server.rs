@@ -9,7 +9,9 @@ use std::process::{Child, Command, Stdio};
 
 use tempfile::TempDir;
 
-use crate::{PATIENCE, free_port, skip, wait_until};
+use crate::clock::{PATIENCE, wait_until};
+use crate::ports::free_port;
+use crate::skip;
 
 /// An unprivileged account of every Linux system, for servers that refuse to run as root.
 const NOBODY: u32 = 65_534;

@@ -4,7 +4,7 @@ use std::fs;
 use std::io::{self, Write as _};
 use std::path::PathBuf;
 
-use crate::Namespace;
+use crate::namespace::Namespace;
 
 /// A small private file system, which exists until the value is dropped. The test and its children reach it
 /// through `/proc`.

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use crate::{Cluster, ClusterOptions, PATIENCE, Unavailable, wait_until};
+use crate::clock::{PATIENCE, wait_until};
+use crate::cluster::{Cluster, ClusterOptions};
+use crate::unavailable::Unavailable;
 
 /// How often a scenario runs at most.
 const TRIES: usize = 4;

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 
-use crate::wait_until;
+use crate::clock::wait_until;
 
 /// A named pipe for a command that opens it for writing, as in `exec 3> PIPE`. All processes that the command
 /// starts then hold it open, too.

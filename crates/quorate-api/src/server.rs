@@ -11,8 +11,10 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
+use crate::app::App;
 use crate::checked::Api;
-use crate::{App, StartError, serve};
+use crate::error::StartError;
+use crate::serve;
 
 /// Starts a node and serves its API at `api.address` and `api.port`: dashboard, metrics, probes, and the routes
 /// of `quoratectl`.

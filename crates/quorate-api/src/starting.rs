@@ -6,7 +6,7 @@ use hyper::Request;
 use hyper::body::Incoming;
 use tokio::sync::watch;
 
-use super::Api;
+use crate::checked::Api;
 
 /// The API of the node; `None` until it has started.
 pub(crate) type Started = watch::Receiver<Option<Api>>;

@@ -21,8 +21,9 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep_until};
 
 use crate::connection::{CallResult, ConnectionState};
+use crate::error::{ReadError, Unreachable, WriteError};
 use crate::failover::{Failover, pause};
-use crate::{ReadError, Unreachable, Watch, WriteError};
+use crate::watch::Watch;
 
 /// A handle to the shared state of a cluster. It is cheap to clone, and all clones share one
 /// connection.

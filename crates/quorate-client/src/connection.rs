@@ -26,7 +26,7 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use crate::DialError;
+use crate::error::DialError;
 
 /// A connection to a node, served by a [`ConnectionTask`] until it is closed.
 pub(crate) struct Connection {

@@ -1,6 +1,7 @@
 //! The former names of public types and methods.
 
-use crate::{UnknownOutcome, WriteError};
+use crate::error::WriteError;
+use quorate_dist_state::UnknownOutcome;
 
 pub use quorate_dist_state::Ticket;
 

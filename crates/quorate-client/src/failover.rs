@@ -12,7 +12,7 @@ use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::connection::Connection;
-use crate::{DialError, Unreachable};
+use crate::error::{DialError, Unreachable};
 
 #[derive(Debug)]
 pub(crate) struct Failover {

@@ -6,9 +6,9 @@ use quorate_dist_state::running::{LockQueue, QueuePlace, Turn, poll_turn};
 use quorate_dist_state::{Answer, Failure, Found, LockError, TicketState};
 use tokio::time::Instant;
 
-use crate::client::WAIT_MAX;
+use crate::client::{Client, Remote, WAIT_MAX};
 use crate::connection::CallResult;
-use crate::{Client, Remote, WriteError};
+use crate::error::WriteError;
 
 /// A held lock of the shared state, which is extended until it is released or dropped.
 pub type Lock = quorate_lock::Lock<Client>;

@@ -10,7 +10,8 @@ use quorate_core::BoxFuture;
 use quorate_dist_state::running::{ChangeSource, Error};
 use quorate_dist_state::{Failure, Found, Revision, Seen, WaitCall, Watched};
 
-use crate::{ReadError, Remote, WriteError};
+use crate::client::Remote;
+use crate::error::{ReadError, WriteError};
 
 /// The changes of all keys with one prefix, also across nodes. [`Client::watch`](crate::Client::watch) returns it.
 pub struct Watch {

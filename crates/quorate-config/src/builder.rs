@@ -8,8 +8,10 @@ use quorate_failover::{FailoverPolicy, FailoverRole};
 use quorate_replication::ConsistencyLevel;
 use toml::Value;
 
+use crate::error::ConfigError;
 use crate::layers::{Layers, Origin};
-use crate::{Config, ConfigError, Preset, ReplicationMode, Timing};
+use crate::strategy::Preset;
+use crate::typed::{Config, ReplicationMode, Timing};
 
 /// Collects settings; [`build`](Self::build) checks them.
 ///

@@ -5,7 +5,8 @@ use std::net::SocketAddr;
 use quorate_core::{Durability, bare};
 use quorate_wire::ClientToken;
 
-use crate::{ApiConfig, ClusterConfig, Config, ConfigError, PlainGossip, ReplicationMode};
+use crate::error::ConfigError;
+use crate::typed::{ApiConfig, ClusterConfig, Config, PlainGossip, ReplicationMode};
 
 impl Config {
     /// Validates the options again, after a change of the public fields.
@@ -197,7 +198,7 @@ const DRIFT_MAX: u32 = 500_000;
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ConfigBuilder;
+    use crate::builder::ConfigBuilder;
 
     /// The error text for a file with this text.
     fn refused(text: &str) -> String {

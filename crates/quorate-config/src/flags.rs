@@ -4,9 +4,10 @@ use std::net::IpAddr;
 
 use quorate_core::bare;
 
+use crate::error::ConfigError;
 use crate::keys::{KEYS, Key};
 use crate::layers::{Layers, Origin};
-use crate::{ConfigError, Preset};
+use crate::strategy::Preset;
 
 /// The options that a flag sets. `flag` is spelled as in a file.
 fn set_by(flag: &str) -> impl Iterator<Item = &'static Key> {
@@ -89,7 +90,9 @@ impl Layers {
 
 #[cfg(test)]
 mod tests {
-    use crate::{Config, ConfigError, Preset, Timing};
+    use crate::error::ConfigError;
+    use crate::strategy::Preset;
+    use crate::typed::{Config, Timing};
 
     fn file(text: &str) -> Result<Config, ConfigError> {
         Config::builder().file(text).build()

@@ -1,6 +1,7 @@
 //! The checks of the option `health.checks`.
 
-use crate::{Config, ConfigError};
+use crate::error::ConfigError;
+use crate::typed::Config;
 
 impl Config {
     /// Checks `health.checks`.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use toml::Value;
 
-use crate::ConfigError;
+use crate::error::ConfigError;
 use crate::layers::Layers;
 
 impl Layers {
@@ -90,7 +90,7 @@ const LOOKUP_MAX: Duration = Duration::from_secs(5);
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Origin;
+    use crate::layers::Origin;
 
     /// The address and the advertised address for a text in `cluster.address`.
     fn resolved(text: &str, addresses: &[&str]) -> Result<(String, Option<String>), ConfigError> {

@@ -6,7 +6,7 @@ use std::fmt;
 use quorate_core::bare;
 use toml::Value;
 
-use crate::ConfigError;
+use crate::error::ConfigError;
 use crate::flags::is_flag;
 use crate::keys::{
     ALIASES, KEYS, Key, SPECIAL, Shape, find, nearest, nearest_long_variable, nearest_variable,
@@ -450,7 +450,7 @@ fn is_ours(name: &str) -> bool {
 mod tests {
     use quorate_wire::ClientToken;
 
-    use crate::Config;
+    use crate::typed::Config;
 
     /// The value of `name` with the settings of a file and of the environment.
     fn value(name: &str, file: &str, variables: &[(&str, &str)]) -> Result<String, String> {

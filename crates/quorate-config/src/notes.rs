@@ -1,6 +1,7 @@
 //! Remarks about valid settings that are probably a mistake.
 
-use crate::{Config, Origin};
+use crate::layers::Origin;
+use crate::typed::Config;
 
 impl Config {
     /// Remarks about valid settings that are probably a mistake. Each remark names the fix.

@@ -5,7 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use toml::Value;
 
-use crate::ConfigError;
+use crate::error::ConfigError;
 use crate::keys::find;
 use crate::layers::{Layers, Origin};
 
@@ -158,7 +158,8 @@ impl Layers {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Config, ConfigBuilder, ReplicationMode, Timing};
+    use crate::builder::ConfigBuilder;
+    use crate::typed::{Config, ReplicationMode, Timing};
 
     fn from_environment(variables: &[(&str, &str)]) -> ConfigBuilder {
         let owned = variables.iter().map(|(name, text)| ((*name).into(), (*text).into()));

@@ -13,13 +13,16 @@ use quorate_machine::AutopilotConfig;
 use quorate_replication::ConsistencyLevel;
 use serde::{Deserialize, Serialize};
 
+use crate::ephemeral::EphemeralConfig;
+use crate::error::ConfigError;
+use crate::host;
 use crate::keys::KEYS;
-use crate::layers::Layers;
+use crate::layers::{Layers, Origin};
+use crate::secret::Secret;
 use crate::spelling::plain_error;
-use crate::{
-    ConfigError, EphemeralConfig, HaConfig, Origin, Secret, StateMachineConfig, StoreConfig,
-    StoreUse, host,
-};
+use crate::state_machine::StateMachineConfig;
+use crate::store::{StoreConfig, StoreUse};
+use crate::strategy::HaConfig;
 
 /// A consistent configuration of a node. Everything is disabled by default.
 #[derive(Debug, Clone)]

@@ -1,6 +1,7 @@
 //! The monotonic clock of a machine, which includes suspend.
 
-use crate::{Clock, Instant};
+use crate::time::Instant;
+use crate::traits::Clock;
 
 /// The time since the machine booted, including suspend.
 ///

@@ -33,7 +33,7 @@ mod simulation {
     use std::cell::{Cell, RefCell};
     use std::collections::BTreeMap;
 
-    use crate::Rng;
+    use crate::rng::Rng;
 
     thread_local! {
         /// Whether the next replica that applies a command on this thread diverges.

@@ -4,7 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Configuration, DiskId, Member, MemberKind, NodeId, is_address, mutant};
+use crate::address::is_address;
+use crate::configuration::{Configuration, Member, MemberKind};
+use crate::id::{DiskId, NodeId};
+use crate::mutant;
 
 /// A change of the members of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{DiskId, LogIndex, NodeId, VoteResult, committed_index, majority, mutant, vote_result};
+use crate::id::{DiskId, LogIndex, NodeId};
+use crate::mutant;
+use crate::quorum::{VoteResult, committed_index, majority, vote_result};
 
 /// The kind of a member: whether it stores data, votes and may lead.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{LogId, NodeId};
+use crate::id::{LogId, NodeId};
 
 /// How many replicas must hold a write before it is acknowledged. Ordered from least to most safe.
 #[derive(

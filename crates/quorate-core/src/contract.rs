@@ -2,7 +2,8 @@
 
 use std::fmt::Debug;
 
-use crate::{Instant, Machine, Outbox};
+use crate::machine::{Machine, Outbox};
+use crate::time::Instant;
 
 /// The rule of the [`Machine`] contract that a machine violated, and the step of the script.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -2,12 +2,18 @@
 
 use std::fmt::Debug;
 
-use crate::{
-    BootstrapBallot, BootstrapPromise, BootstrapProposal, Configuration, ContractViolation,
-    CurrentTerm, DiskId, DiskLossRisk, Instant, LeadershipProof, LeaseTiming, LogIndex, Machine,
-    MasterNomination, MemberKind, NodeId, PersistBarrier, RolledBackEntries, Term, Token,
-    VoteCount, newest_format,
-};
+use crate::configuration::{Configuration, MemberKind};
+use crate::contract::ContractViolation;
+use crate::disk_loss::DiskLossRisk;
+use crate::durable::{BootstrapBallot, BootstrapPromise, BootstrapProposal, RolledBackEntries};
+use crate::format::newest_format;
+use crate::id::{DiskId, LogIndex, NodeId, Term};
+use crate::lease::LeaseTiming;
+use crate::machine::Machine;
+use crate::master_source::MasterNomination;
+use crate::persist_barrier::{PersistBarrier, Token};
+use crate::time::Instant;
+use crate::vote_count::{CurrentTerm, LeadershipProof, VoteCount};
 
 pub use crate::FencingToken as Ticket;
 pub use crate::MasterSource as EpochSource;
@@ -76,7 +82,7 @@ pub fn simulates_old_release() -> bool {
 #[cfg(feature = "rare")]
 #[deprecated(note = "use `simulate_newest_format`")]
 pub fn simulate_old_release(simulate: bool) -> bool {
-    crate::simulate_newest_format(if simulate { 2 } else { 4 }) == 2
+    crate::format::simulate_newest_format(if simulate { 2 } else { 4 }) == 2
 }
 
 #[allow(non_upper_case_globals, reason = "the old names of enum variants")]
@@ -195,7 +201,7 @@ impl LeadershipProof {
 }
 
 #[doc(hidden)]
-impl crate::NamedMaster {
+impl crate::master_source::NamedMaster {
     /// Renamed to [`NamedMaster::nomination`](crate::NamedMaster::nomination).
     #[deprecated(note = "renamed to `nomination`")]
     #[must_use]
@@ -234,7 +240,7 @@ where
     M::Input: Clone,
     M::Output: Debug,
 {
-    crate::check_contract(make, script)
+    crate::contract::check_contract(make, script)
 }
 
 /// Renamed to [`buggify`](crate::buggify()).
@@ -250,7 +256,7 @@ pub const fn rare(name: &'static str) -> bool {
 #[deprecated(note = "renamed to `should_diverge`")]
 #[must_use]
 pub const fn goes_astray() -> bool {
-    crate::should_diverge()
+    crate::buggify::should_diverge()
 }
 
 #[cfg(feature = "rare")]
@@ -269,25 +275,25 @@ mod simulated {
     #[deprecated(note = "renamed to `should_diverge`")]
     #[must_use]
     pub fn goes_astray() -> bool {
-        crate::should_diverge()
+        crate::buggify::should_diverge()
     }
 
     /// Renamed to [`inject_divergence`](crate::inject_divergence).
     #[deprecated(note = "renamed to `inject_divergence`")]
     pub fn lead_astray(diverge: bool) -> bool {
-        crate::inject_divergence(diverge)
+        crate::buggify::inject_divergence(diverge)
     }
 
     /// Renamed to [`enable_buggify`](crate::enable_buggify).
     #[deprecated(note = "renamed to `enable_buggify`")]
     pub fn play_rare(seed: Option<u64>) {
-        crate::enable_buggify(seed);
+        crate::buggify::enable_buggify(seed);
     }
 
     /// Renamed to [`buggify_counts`](crate::buggify_counts).
     #[deprecated(note = "renamed to `buggify_counts`")]
     #[must_use]
     pub fn rare_taken() -> Vec<(&'static str, u64)> {
-        crate::buggify_counts()
+        crate::buggify::buggify_counts()
     }
 }

@@ -5,7 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::{Configuration, DiskId, Member, MemberKind, NodeId, majority};
+use crate::configuration::{Configuration, Member, MemberKind};
+use crate::id::{DiskId, NodeId};
+use crate::quorum::majority;
 
 /// Why the cluster cannot afford that a member loses its disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -173,7 +175,7 @@ mod tests {
                     continue;
                 }
                 for holders in 0..32_u32 {
-                    let held = |id: &NodeId| crate::LogIndex(has(holders, id).into());
+                    let held = |id: &NodeId| crate::id::LogIndex(has(holders, id).into());
                     let is_committed =
                         members.committed(held).0 > 0 && members.stored_by_data_voters(held).0 > 0;
                     let is_kept =

@@ -5,10 +5,11 @@ use std::fmt;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    BootEpoch, ClusterId, ClusterTime, Configuration, DiskId, Entry, LeaseTiming, LogId, LogIndex,
-    NodeId, Term,
-};
+use crate::configuration::Configuration;
+use crate::entry::Entry;
+use crate::id::{BootEpoch, ClusterId, DiskId, LogId, LogIndex, NodeId, Term};
+use crate::lease::LeaseTiming;
+use crate::time::ClusterTime;
 
 /// When a node may acknowledge log entries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]

@@ -3,7 +3,9 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::{ClusterTime, Configuration, LogId, LogIndex};
+use crate::configuration::Configuration;
+use crate::id::{LogId, LogIndex};
+use crate::time::ClusterTime;
 
 /// An entry of the replicated log.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::Instant;
+use crate::time::Instant;
 
 /// How long a holder may rely on a lock with the TTL `ttl`, counted from just before it sent the last acknowledged
 /// request that acquired or extended the lock.

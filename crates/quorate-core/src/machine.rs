@@ -1,6 +1,6 @@
 //! The trait of all protocols: state machines without input and output of their own (sans-IO).
 
-use crate::Instant;
+use crate::time::Instant;
 
 /// A protocol without input and output of its own. It takes an input and the current time, and
 /// returns outputs as plain data. A driver carries them out.

@@ -9,7 +9,8 @@ use std::task::{Context, Poll, Waker};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{BoxFuture, Epoch, NodeId};
+use crate::id::{Epoch, NodeId};
+use crate::traits::BoxFuture;
 
 /// The nomination of a node as master (leader) by an external source.
 ///

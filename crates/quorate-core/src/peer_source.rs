@@ -1,6 +1,7 @@
 //! Discovery: where a node learns the addresses of the other nodes.
 
-use crate::{Asked, ClusterId, DiskId, NodeId};
+use crate::id::{ClusterId, DiskId, NodeId};
+use crate::lock_service::Asked;
 
 /// A source of node addresses, such as DNS or a registry in a database.
 ///

@@ -58,7 +58,7 @@ mod tests {
 
     #[test]
     fn the_committed_index_equals_a_simple_count() {
-        let mut rng = crate::Rng::seeded(3);
+        let mut rng = crate::rng::Rng::seeded(3);
         for _ in 0..2_000 {
             let len = rng.index(8);
             let mut reached: Vec<u64> = (0..len).map(|_| rng.below(5)).collect();

@@ -3,7 +3,8 @@
 use std::cell::RefCell;
 use std::time::Duration;
 
-use crate::{Instant, Rng};
+use crate::rng::Rng;
+use crate::time::Instant;
 
 /// The clocks and the randomness that a simulated machine gives to its processes.
 #[derive(Debug, Clone)]
@@ -46,7 +47,9 @@ pub(crate) fn of_machine<T>(read: impl FnOnce(&mut SimulatedMachine) -> T) -> Op
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{BootClock, Clock as _, entropy, since_1970};
+    use crate::boot_clock::BootClock;
+    use crate::traits::Clock as _;
+    use crate::wall_clock_and_entropy::{entropy, since_1970};
 
     #[test]
     fn a_process_reads_its_own_machine() {

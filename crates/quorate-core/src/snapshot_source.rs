@@ -8,7 +8,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::{ClusterTime, Configuration, LogId, Snapshot};
+use crate::configuration::Configuration;
+use crate::durable::Snapshot;
+use crate::id::LogId;
+use crate::time::ClusterTime;
 
 /// A state that encodes parts of itself on demand.
 #[doc(hidden)]

@@ -5,7 +5,9 @@ use std::pin::Pin;
 
 use bytes::Bytes;
 
-use crate::{ClusterTime, Configuration, Instant, LogId, LogIndex, NodeId};
+use crate::configuration::Configuration;
+use crate::id::{LogId, LogIndex, NodeId};
+use crate::time::{ClusterTime, Instant};
 
 /// A boxed future, which keeps traits with asynchronous methods object-safe.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::{LogId, LogView, NodeId, Term, VoteResult};
+use crate::id::{LogId, NodeId, Term};
+use crate::quorum::VoteResult;
+use crate::traits::LogView;
 
 /// The current term of a node: the highest term that it has seen. It never decreases, and each
 /// received message is checked against it first.

@@ -3,7 +3,7 @@
 use std::hash::{BuildHasher as _, RandomState};
 use std::time::Duration;
 
-use crate::Rng;
+use crate::rng::Rng;
 
 /// The time since 1970 on the wall clock. The clock may be set at any time, also back.
 #[must_use]

@@ -5,8 +5,10 @@
 //! has it, too. The leader marks a voter that does not keep up as [`MemberKind::Lagging`], with a
 //! configuration entry. Entries are then committed without the copy of that voter.
 
+use crate::configuration::{Configuration, MemberKind};
 use crate::disk_loss::copies_of;
-use crate::{Configuration, LogIndex, MemberKind, NodeId, committed_index};
+use crate::id::{LogIndex, NodeId};
+use crate::quorum::committed_index;
 
 impl Configuration {
     /// Whether a witness votes, in one half at least.
@@ -19,7 +21,7 @@ impl Configuration {
     /// that until no voter is marked as lagging.
     #[must_use]
     pub fn tracks_in_sync(&self) -> bool {
-        let is_lagging = |member: &crate::Member| member.kind == MemberKind::Lagging;
+        let is_lagging = |member: &crate::configuration::Member| member.kind == MemberKind::Lagging;
         self.has_witness() || self.halves().any(|half| half.values().any(is_lagging))
     }
 

@@ -7,9 +7,13 @@ use quorate_core::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    Failure, Item, LockError, Ran, Reply, Revision, Seen, TicketState, UnknownOutcome, Watched,
-};
+use crate::failure::{Failure, UnknownOutcome};
+use crate::item::{Item, Revision};
+use crate::key_change::{Seen, Watched};
+use crate::lock_error::LockError;
+use crate::locks::TicketState;
+use crate::outcome::Ran;
+use crate::reply::Reply;
 
 /// The answer to a request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,7 +4,11 @@ use bytes::Bytes;
 use quorate_core::{ConsistencyLevel, FencingToken, LogId};
 use serde::{Deserialize, Serialize};
 
-use crate::{Answer, Command, LockOp, Op, Query, ReadLevel, Request, Seen};
+use crate::answer::Answer;
+use crate::command::{Command, Op};
+use crate::key_change::Seen;
+use crate::lock_op::LockOp;
+use crate::request::{Query, ReadLevel, Request};
 
 /// How many watches and waits for locks one connection may have open.
 pub const WAITS_MAX: usize = 768;
@@ -233,7 +237,7 @@ fn is_for_clients(Command { tag, op }: &Command) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::StateMachineOp;
+    use crate::state_machine::StateMachineOp;
 
     #[test]
     fn clients_cannot_command_the_state_machine_of_the_program() {

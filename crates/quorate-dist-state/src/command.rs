@@ -3,11 +3,15 @@
 use std::fmt;
 
 use bytes::Bytes;
-use quorate_core::{ClusterTime, LogId, Term};
+use quorate_core::{ClusterTime, FencingToken, LogId, Term};
 use serde::{Deserialize, Serialize};
 
 use crate::digest::Digest;
-use crate::{FencingToken, LockOp, Rejection, Revision, StateMachineOp, is_reserved};
+use crate::item::Revision;
+use crate::key::is_reserved;
+use crate::lock_op::LockOp;
+use crate::reply::Rejection;
+use crate::state_machine::StateMachineOp;
 
 /// A command, as in a log entry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

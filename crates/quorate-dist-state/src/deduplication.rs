@@ -4,8 +4,9 @@ use imbl::OrdMap;
 use quorate_core::mutant;
 use serde::{Deserialize, Serialize};
 
+use crate::command::{SessionId, Tag};
 use crate::digest::Digest;
-use crate::{Rejection, Reply, SessionId, Tag};
+use crate::reply::{Rejection, Reply};
 
 /// The number of commands that a session may have above its highest acknowledged number.
 pub const SEQ_WINDOW: u64 = 256;

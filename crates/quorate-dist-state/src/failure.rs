@@ -3,7 +3,7 @@
 use quorate_core::{ChangeRefused, ConsistencyLevel, LogId, NodeId, Unanswered};
 use serde::{Deserialize, Serialize};
 
-use crate::Rejection;
+use crate::reply::Rejection;
 
 /// Why a request failed. It had no effect and will have none.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]

@@ -8,13 +8,17 @@ use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
 use crate::applied_commands::AppliedCommands;
-use crate::deduplication::AnswerMap;
+use crate::command::SessionId;
+use crate::deduplication::{AnswerMap, SEQ_WINDOW};
+use crate::item::{Item, Revision};
 use crate::keys::ItemMap;
+use crate::limits::Limits;
+use crate::locks::LockImage;
 use crate::session_keys::SessionKeysImage;
+use crate::sessions::Session;
+use crate::sorted;
+use crate::state_machine::StateMachineRecord;
 use crate::ticket_calls::CallImage;
-use crate::{
-    Item, Limits, LockImage, Revision, SEQ_WINDOW, Session, SessionId, StateMachineRecord, sorted,
-};
 
 /// The complete state of a store at one time. It shares its memory with the store, and later
 /// commands do not change it.

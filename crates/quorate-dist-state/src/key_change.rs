@@ -7,7 +7,9 @@ use std::str::FromStr;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::{Expected, KeyWrite, Op, Reply, Revision};
+use crate::command::{Expected, KeyWrite, Op};
+use crate::item::Revision;
+use crate::reply::Reply;
 
 /// A change of one key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

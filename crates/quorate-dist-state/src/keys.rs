@@ -8,9 +8,10 @@ use bytes::Bytes;
 use imbl::OrdMap;
 use quorate_core::mutant;
 
+use crate::command::Expected;
 use crate::digest::Digest;
+use crate::item::{Item, Page, Revision};
 use crate::key::{Key, is_reserved};
-use crate::{Expected, Item, Page, Revision};
 
 /// The items by key. The leaves of the map are often half empty, and a write copies a leaf that a snapshot shares.
 /// Both cost less with a pointer than with the item itself.

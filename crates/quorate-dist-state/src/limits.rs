@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use crate::command::{Condition, Expected, KeyWrite, Op};
 use crate::digest::Digest;
-use crate::{
-    Condition, Expected, KeyWrite, LOCK_TTL_MS_MAX, LOCK_TTL_MS_MIN, LimitKind, LockOp, Op,
-    Rejection, StateMachineOp,
-};
+use crate::lock_op::LockOp;
+use crate::locks::{LOCK_TTL_MS_MAX, LOCK_TTL_MS_MIN};
+use crate::reply::{LimitKind, Rejection};
+use crate::state_machine::StateMachineOp;
 
 /// The largest number of conditions and operations in a transaction.
 pub const TXN_MAX: usize = 128;

@@ -11,8 +11,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::digest::Digest;
 use crate::keys::size;
+use crate::lock_op::LockOp;
+use crate::reply::{LockReply, Rejection};
+use crate::sorted;
 use crate::ticket_calls::{Call, CallId, CallImage, Calls, ENDED};
-use crate::{LockOp, LockReply, Rejection, sorted};
 
 /// The shortest TTL of a lock, in milliseconds.
 pub const LOCK_TTL_MS_MIN: u64 = 100;

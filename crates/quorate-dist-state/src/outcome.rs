@@ -2,7 +2,8 @@
 
 use quorate_core::{ConsistencyLevel, LogId, NodeId};
 
-use crate::{Item, Reply, Revision};
+use crate::item::{Item, Revision};
+use crate::reply::Reply;
 
 /// A write that reached the requested level.
 #[derive(Debug, Clone, PartialEq, Eq)]

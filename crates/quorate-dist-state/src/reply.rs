@@ -7,9 +7,11 @@ use serde::{Deserialize, Serialize};
 use crate::digest::Digest;
 use bytes::Bytes;
 
-use crate::{
-    FencingToken, Item, LOCK_TTL_MS_MAX, LOCK_TTL_MS_MIN, Revision, SEQ_WINDOW, SessionId,
-};
+use crate::command::SessionId;
+use crate::deduplication::SEQ_WINDOW;
+use crate::item::{Item, Revision};
+use crate::locks::{LOCK_TTL_MS_MAX, LOCK_TTL_MS_MIN};
+use quorate_core::FencingToken;
 
 /// The answer to a command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,7 +6,8 @@ use bytes::Bytes;
 use quorate_core::{Change, ConsistencyLevel, FencingToken, LogId, NodeId, millis};
 use serde::{Deserialize, Serialize};
 
-use crate::{Command, Revision};
+use crate::command::Command;
+use crate::item::Revision;
 
 /// A request of a client.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,7 +5,7 @@ use std::future::Future;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use crate::UnknownOutcome;
+use crate::failure::UnknownOutcome;
 
 /// Gives sequence numbers to the writes of one session, and tracks their attempts. If one attempt
 /// may have taken effect, the write cannot count as failed because another attempt did.

@@ -6,10 +6,11 @@ use bytes::Bytes;
 use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
+use crate::command::SessionId;
 use crate::digest::Digest;
 use crate::key::Key;
 use crate::keys::size;
-use crate::{SessionId, sorted};
+use crate::sorted;
 
 /// The largest number of keys that end with one session.
 pub const SESSION_KEYS_MAX: usize = 1_024;

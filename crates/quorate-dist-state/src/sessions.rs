@@ -6,9 +6,11 @@ use imbl::{OrdMap, OrdSet};
 use quorate_core::{ClusterTime, mutant};
 use serde::{Deserialize, Serialize};
 
-use crate::deduplication::{AnswerMap, Answers};
+use crate::command::{SessionId, Tag};
+use crate::deduplication::{AnswerMap, Answers, SEQ_WINDOW};
 use crate::digest::Digest;
-use crate::{Limits, Rejection, Reply, SEQ_WINDOW, SessionId, Tag};
+use crate::limits::Limits;
+use crate::reply::{Rejection, Reply};
 
 /// An open session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

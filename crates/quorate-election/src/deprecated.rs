@@ -2,11 +2,15 @@
 
 use quorate_core::{Ballot, LogView, NodeId};
 
-use crate::{Config, LeaderHealth, Message, PeerMemory, TransferPolicy, Voter};
+use crate::config::Config;
+use crate::message::Message;
+use crate::peer_memory::PeerMemory;
+use crate::transfer_policy::{LeaderHealth, TransferPolicy};
+use crate::voter::Voter;
 
 /// See [`Discovery`](crate::Discovery).
 #[deprecated(note = "renamed to `Discovery`")]
-pub type Sight = crate::Discovery;
+pub type Sight = crate::bootstrap::Discovery;
 
 /// See [`LeaderHealth`].
 #[deprecated(note = "renamed to `LeaderHealth`")]
@@ -18,23 +22,23 @@ pub type Promised = PeerMemory;
 
 /// See [`RollbackCheck`](crate::RollbackCheck).
 #[deprecated(note = "renamed to `RollbackCheck`")]
-pub type Muster = crate::RollbackCheck;
+pub type Muster = crate::rollback_check::RollbackCheck;
 
 /// See [`RollbackCheckInput`](crate::RollbackCheckInput).
 #[deprecated(note = "renamed to `RollbackCheckInput`")]
-pub type MusterInput = crate::RollbackCheckInput;
+pub type MusterInput = crate::rollback_check::RollbackCheckInput;
 
 /// See [`RollbackCheckMessage`](crate::RollbackCheckMessage).
 #[deprecated(note = "renamed to `RollbackCheckMessage`")]
-pub type MusterMessage = crate::RollbackCheckMessage;
+pub type MusterMessage = crate::rollback_check::RollbackCheckMessage;
 
 /// See [`RollbackCheckOutput`](crate::RollbackCheckOutput).
 #[deprecated(note = "renamed to `RollbackCheckOutput`")]
-pub type MusterOutput = crate::RollbackCheckOutput;
+pub type MusterOutput = crate::rollback_check::RollbackCheckOutput;
 
 /// See [`StandaloneElection`](crate::StandaloneElection).
 #[deprecated(note = "renamed to `StandaloneElection`")]
-pub type Solo = crate::StandaloneElection;
+pub type Solo = crate::standalone::StandaloneElection;
 
 /// See [`TransferPolicy`].
 #[deprecated(note = "renamed to `TransferPolicy`")]
@@ -65,7 +69,7 @@ impl PeerMemory {
 }
 
 #[doc(hidden)]
-impl crate::RollbackCheck {
+impl crate::rollback_check::RollbackCheck {
     /// See [`Self::may_send_to`].
     #[deprecated(note = "renamed to `may_send_to`")]
     #[must_use]
@@ -108,7 +112,7 @@ impl Voter {
 
 #[cfg(feature = "tokio")]
 #[doc(hidden)]
-impl crate::Election {
+impl crate::running::Election {
     /// See [`Self::transfer_leadership`].
     #[deprecated(note = "renamed to `transfer_leadership`")]
     pub async fn hand_over(&self, to: &NodeId, within: std::time::Duration) -> bool {

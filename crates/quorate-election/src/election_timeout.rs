@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_core::{Configuration, Instant, NodeId, Rng, buggify};
 
-use crate::Config;
+use crate::config::Config;
 
 /// An election timeout. Its length is drawn only after the shortest timeout has passed.
 ///

@@ -5,9 +5,10 @@ use std::hash::{Hash, Hasher};
 use quorate_core::Instant;
 
 use crate::campaign::{PreVotes, State, Votes};
+use crate::config::Config;
 use crate::election_timeout::Timer;
 use crate::leader_state::LeaderState;
-use crate::{Config, Voter};
+use crate::voter::Voter;
 
 impl Voter {
     /// Adds everything that decides this voter's future behaviour to `hasher`. `now` is the time of

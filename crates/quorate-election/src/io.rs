@@ -2,7 +2,7 @@
 
 use quorate_core::{Ballot, LeadershipProof, NodeId, Term};
 
-use crate::Message;
+use crate::message::Message;
 
 /// An input of a [`Voter`](crate::Voter).
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use quorate_core::{Ballot, DiskId, LogIndex, LogView, NodeId, Term};
 use serde::{Deserialize, Serialize};
 
-use crate::Message;
+use crate::message::Message;
 
 /// The sum of the terms, votes and entries that peers have heard of from one disk. The disk must
 /// hold all of it.

@@ -8,8 +8,10 @@ use quorate_core::{
 
 use crate::campaign::State;
 use crate::election_timeout::Timer;
+use crate::io::{Output, Role};
+use crate::message::Message;
 use crate::vote_rule::{Request, SeenTerm, decide, is_fresh};
-use crate::{Message, Output, Role, Voter};
+use crate::voter::Voter;
 
 impl Voter {
     pub(crate) fn received(

@@ -13,8 +13,9 @@ use quorate_core::{
 };
 use serde::{Deserialize, Serialize};
 
+use crate::config::Config;
+use crate::message::Message;
 use crate::peer_memory::{PeerMemories, PeerMemory};
-use crate::{Config, Message};
 
 /// The messages of the rollback check.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

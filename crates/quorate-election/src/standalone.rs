@@ -4,7 +4,9 @@ use quorate_core::{
     Ballot, Configuration, Instant, LogId, LogIndex, LogView, Machine, NodeId, Outbox, Rng,
 };
 
-use crate::{Config, Input, Output, Voter};
+use crate::config::Config;
+use crate::io::{Input, Output};
+use crate::voter::Voter;
 
 /// A log without entries, with a configuration that never changes.
 #[derive(Debug, Clone, PartialEq, Eq)]

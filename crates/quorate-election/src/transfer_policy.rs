@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use quorate_core::{Instant, NodeId, mutant};
 
-use crate::Config;
+use crate::config::Config;
 
 /// The priority and health of the leader itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -9,11 +9,13 @@ use quorate_core::{
 };
 
 use crate::campaign::{PreVotes, State, Votes};
+use crate::config::Config;
 use crate::election_timeout::{Eagerness, Timer, draw, eagerness};
+use crate::io::{Event, Input, Output, Role};
 use crate::leader_state::LeaderState;
+use crate::message::Message;
 use crate::transfer::Transfer;
 use crate::vote_rule::SeenTerm;
-use crate::{Config, Event, Input, Message, Output, Role};
 
 /// One voter of an election: votes, campaigns, leads and steps down.
 ///

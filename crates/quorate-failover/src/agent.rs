@@ -4,8 +4,10 @@ use std::time::Duration;
 
 use quorate_core::{FencingToken, Instant, Lease, Machine, NodeId, Outbox, mutant};
 
-use crate::record::{Candidate, ChangeKind, LaterFields, Order};
-use crate::{AgentConfig, FailoverMode, FailoverRole, Input, Lock, Output, Record, Reply, View};
+use crate::config::{AgentConfig, FailoverMode, FailoverRole};
+use crate::io::{Input, Lock, Output, Reply};
+use crate::record::{Candidate, ChangeKind, LaterFields, Order, Record};
+use crate::view::View;
 
 /// Makes this node the primary when it is its turn, as a [`Machine`] that emits calls of a lock service.
 ///

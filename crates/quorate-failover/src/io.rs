@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use quorate_core::{FencingToken, Instant};
 
-use crate::{Record, View};
+use crate::record::Record;
+use crate::view::View;
 
 /// One of the two locks of an agent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

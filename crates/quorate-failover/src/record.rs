@@ -6,7 +6,7 @@ use quorate_core::{FencingToken, NodeId};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::FailoverMode;
+use crate::config::FailoverMode;
 
 /// The fields that a later release has added. Agents write the whole record back, so they keep these fields.
 /// An unknown kind or mode becomes `other`, so a release that adds one also needs a field for it.

@@ -3,7 +3,10 @@
 use quorate_core::{FencingToken, Instant, NodeId};
 use serde::Serialize;
 
-use crate::{Agent, Change, ChangeKind, FailoverMode, Holder, View};
+use crate::agent::Agent;
+use crate::config::FailoverMode;
+use crate::record::{Change, ChangeKind};
+use crate::view::{Holder, View};
 
 /// The state of failover.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]

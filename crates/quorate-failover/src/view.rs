@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use quorate_core::{FencingToken, NodeId};
 
-use crate::Record;
+use crate::record::Record;
 
 /// The record, the holder of the lock, and the candidates that are ready.
 ///

@@ -6,7 +6,8 @@ use std::time::Duration;
 use quorate_core::{Instant, Rng};
 
 use crate::recovery_limit::{RecoveryId, START_MIN};
-use crate::{Finding, HealthStatus, Settings};
+use crate::settings::Settings;
+use crate::status::{Finding, HealthStatus};
 
 #[derive(Debug)]
 pub(crate) struct Component {

@@ -6,8 +6,10 @@ use std::sync::Arc;
 use quorate_core::{Instant, Machine, Outbox, Rng};
 
 use crate::component::Component;
+use crate::overall::ComponentHealth;
 use crate::recovery_limit::{RecoveryId, RecoveryLimit};
-use crate::{ComponentHealth, Finding, HealthStatus, Settings};
+use crate::settings::Settings;
+use crate::status::{Finding, HealthStatus};
 
 /// One run of a check or of a recovery.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use crate::component::Component;
-use crate::{ComponentType, HealthStatus};
+use crate::status::{ComponentType, HealthStatus};
 
 /// The health of one component.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_core::Instant;
 
-use crate::Settings;
+use crate::settings::Settings;
 
 /// What repairs a component. Components with the same command share their recovery, because each would end the
 /// start of the other.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::ComponentType;
+use crate::status::ComponentType;
 
 /// How a component is checked, and how its status affects the service.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,9 +1,11 @@
 //! [`check`]: the entry point of the checker. Splits a history by key and checks each key.
 
+use crate::budget::Budget;
 use crate::decision::{Decision, Outcome};
+use crate::history::History;
+use crate::model::Model;
 use crate::partition::Partition;
 use crate::verdict::{CounterExample, Undecided, Verdict, Witness};
-use crate::{Budget, History, Model};
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Debug;
 

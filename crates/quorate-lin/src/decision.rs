@@ -1,6 +1,6 @@
 //! Checks one key and, if it is not linearizable, finds the first illegal operation.
 
-use crate::Model;
+use crate::model::Model;
 use crate::partition::Partition;
 use crate::search::{Found, LongestPrefix, Search};
 

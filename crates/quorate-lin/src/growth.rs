@@ -1,8 +1,8 @@
 //! States that have outgrown the next required one: a text that is only appended to never becomes
 //! another text that does not begin with it.
 
-use crate::Model;
 use crate::bits::Bits;
+use crate::model::Model;
 use crate::partition::Partition;
 
 /// For each completed operation, the next one that requires a state; and which operations replace

@@ -1,6 +1,7 @@
 //! The operations of one key, with concurrency computed in advance.
 
-use crate::{Model, Operation};
+use crate::history::Operation;
+use crate::model::Model;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The operations of one key, prepared for the search.

@@ -1,6 +1,6 @@
 //! Early detection of a hopeless search: states that recorded responses still require.
 
-use crate::Model;
+use crate::model::Model;
 use crate::partition::Partition;
 use std::collections::BTreeMap;
 

@@ -1,8 +1,8 @@
 //! The search for a linearization (Wing and Gong, with Lowe's improvements).
 
-use crate::Model;
 use crate::bits::Bits;
 use crate::growth::Growth;
+use crate::model::Model;
 use crate::partition::{Class, Partition};
 use crate::required_states::RequiredStates;
 use crate::unknown_operations::UnknownOperations;

@@ -1,6 +1,6 @@
 //! Operations with an unknown outcome: which of them can matter in a state.
 
-use crate::Model;
+use crate::model::Model;
 use crate::partition::{Class, Partition};
 use std::collections::BTreeMap;
 

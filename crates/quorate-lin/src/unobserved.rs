@@ -1,6 +1,6 @@
 //! Operations with an effect that no response reveals.
 
-use crate::Model;
+use crate::model::Model;
 use crate::partition::Partition;
 use crate::required_states::RequiredStates;
 use std::collections::BTreeMap;

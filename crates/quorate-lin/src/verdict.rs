@@ -1,6 +1,7 @@
 //! [`Verdict`]: the result of a check, with a witness or a counterexample.
 
-use crate::{History, Model, Operation};
+use crate::history::{History, Operation};
+use crate::model::Model;
 use serde::Serialize;
 use std::fmt::{self, Debug};
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_core::{Asked, BootClock, Clock as _, FencingToken, LockService, Unanswered, certain};
 
-use crate::repeat;
+use crate::renewal::repeat;
 
 /// The TTL of locks that must not expire during the suite.
 const LONG_TTL: Duration = Duration::from_secs(600);

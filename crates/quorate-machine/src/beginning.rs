@@ -10,10 +10,12 @@ use quorate_membership::{MemberView, Tags};
 use quorate_replication as replication;
 
 use crate::compatibility::{Mismatch, Requirement};
+use crate::effect::Effect;
+use crate::event::NodeEvent;
 use crate::members::Members;
 use crate::peers::{Peers, STATE_MACHINE_TAG, VERSION_TAG, name_of};
 use crate::raft::RaftReplica;
-use crate::{Effect, NamedStateMachine, NodeEvent};
+use crate::state_machine::NamedStateMachine;
 
 /// How long a leader waits for the entry that begins the state machine before it proposes another one.
 const BEGIN_EVERY: Duration = Duration::from_millis(500);

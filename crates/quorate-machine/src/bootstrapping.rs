@@ -11,11 +11,13 @@ use quorate_election::{
     Bootstrap, BootstrapInput, BootstrapMessage, BootstrapOutput, BootstrapStatus, Discovery,
 };
 
+use crate::effect::Effect;
 use crate::ephemeral::FirstState;
+use crate::event::NodeEvent;
+use crate::message::PeerMessage;
 use crate::peers::{BOOTSTRAP_TAG, Peers};
 use crate::raft::RaftReplica;
 use crate::setup::NodeSetup;
-use crate::{Effect, NodeEvent, PeerMessage};
 
 /// The bootstrap protocol, and its records on their way to the disk.
 #[derive(Debug)]

@@ -3,9 +3,9 @@
 use quorate_core::{Instant, MemberKind, mutant};
 use quorate_membership::MemberView;
 
-use crate::NamedStateMachine;
 use crate::peers::{Peers, name_of, version_of};
 use crate::raft::RaftReplica;
+use crate::state_machine::NamedStateMachine;
 
 /// The tag with the active version of the state machine in a node's cluster. It is missing for version 1.
 const ACTIVE_TAG: &str = "state_machine_active";

@@ -2,7 +2,7 @@
 
 use quorate_core::Instant;
 
-use crate::NodeMachine;
+use crate::node::NodeMachine;
 
 impl NodeMachine {
     /// See [`NodeMachine::lacking_next_format`].

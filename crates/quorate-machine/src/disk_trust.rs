@@ -7,7 +7,7 @@ use quorate_core::{DiskId, Instant, NodeId, Outbox, Rng, Token, mutant};
 use quorate_election::{PeerMemory, RollbackCheck, RollbackCheckInput, RollbackCheckOutput};
 use quorate_replication::{self as replication, Permission};
 
-use crate::PeerMessage;
+use crate::message::PeerMessage;
 
 /// Whether this node's disk can be trusted, and the promises that peers made from theirs.
 #[derive(Debug)]

@@ -9,7 +9,8 @@ use quorate_replication::SnapshotHead;
 
 use crate::applier::{DecodedState, EncodedState, ReplacedState, StateImage};
 use crate::event::NodeEvent;
-use crate::{PeerMessage, RequestId};
+use crate::message::PeerMessage;
+use crate::request::RequestId;
 
 /// An input of a node.
 #[derive(Debug, Clone, PartialEq, Eq)]

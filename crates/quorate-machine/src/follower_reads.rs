@@ -11,10 +11,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_core::Instant;
 use quorate_dist_state::{Answer, Failure, Query, ReadLevel, Request, Revision};
 
-use crate::RequestId;
 use crate::forwards::Waiting;
 use crate::raft::RaftReplica;
 use crate::read_view::{Freshness, minus};
+use crate::request::RequestId;
 use crate::turn::Turn;
 
 /// How many reads may wait for the state to catch up.

@@ -10,9 +10,12 @@ use quorate_core::{
 use quorate_election::{Candidate, Discovery};
 use quorate_membership::{self as membership, HealthDigest, MemberView, Membership, State, Tags};
 
+use crate::effect::Effect;
+use crate::ephemeral::is_ephemeral;
+use crate::event::NodeEvent;
 use crate::own_tags::OwnTags;
 use crate::raft::RaftReplica;
-use crate::{Effect, GossipStatus, MemberChanges, NodeEvent, PeerStatus, is_ephemeral};
+use crate::status::{GossipStatus, MemberChanges, PeerStatus};
 
 /// The tag in gossip with the name of a node's state machine.
 pub(crate) const STATE_MACHINE_TAG: &str = "state_machine";

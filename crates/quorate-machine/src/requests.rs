@@ -16,19 +16,21 @@ use quorate_replication::{
 
 use crate::apply_lag::propose_queued;
 use crate::beginning::{Beginning, Step, begin_next_format, can_be_read, why_held};
+use crate::copies;
+use crate::effect::Effect;
 use crate::follower_reads::{FollowerReads, leader_request};
 use crate::forwards::{Forwards, Sent, Waiting};
 use crate::levels::Levels;
-use crate::message::FORWARD_LANE;
+use crate::message::{FORWARD_LANE, PeerMessage};
 use crate::pending::{Open, Origin, Pending, Stage};
 use crate::raft::RaftReplica;
 use crate::read_view::ReadView;
+use crate::request::RequestId;
 use crate::rolled_back::RolledBackWrites;
 use crate::second_copy::{SecondCopies, awaits_second_copy};
 use crate::turn::Turn;
 use crate::vote_transfer::VOTE_MOVES_MAX;
 use crate::witness::for_witness;
-use crate::{Effect, PeerMessage, RequestId, copies};
 
 /// How many requests a leader keeps open.
 const OPEN_MAX: usize = 65_536;

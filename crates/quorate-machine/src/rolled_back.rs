@@ -6,8 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_core::{Entry, LogId, Outbox, Payload, Record, RolledBackEntries};
 use quorate_dist_state::{Command, CommandOutcome};
 
+use crate::effect::Effect;
+use crate::event::NodeEvent;
 use crate::raft::RaftReplica;
-use crate::{Effect, NodeEvent};
 
 /// Limits of the batches of rolled-back writes, in number and bytes, without the newest batch. They
 /// are held in memory too, and must not fill the disk.

@@ -10,9 +10,10 @@ use quorate_replication::Log;
 
 use crate::applier::{Applier, Batch, DecodedState, Done, EncodedState, ReplacedState};
 use crate::apply_lag::{ApplyLag, CommandWindow};
+use crate::effect::Effect;
+use crate::event::NodeEvent;
 use crate::recent_tickets::RecentTickets;
 use crate::state_machine::Unreadable;
-use crate::{Effect, NodeEvent};
 
 /// How many unapplied entries a read may include. It blocks all other requests.
 const DIRTY_MAX: u64 = 4_096;

@@ -3,13 +3,14 @@
 use quorate_core::{Instant, Lane, Outbox};
 use quorate_dist_state::{Answer, Found};
 
+use crate::effect::Effect;
 use crate::leadership_transfer::LeadershipTransfer;
 use crate::members::Members;
-use crate::message::FORWARD_LANE;
+use crate::message::{FORWARD_LANE, PeerMessage};
 use crate::peers::Peers;
 use crate::pending::Origin;
 use crate::raft::RaftReplica;
-use crate::{Effect, PeerMessage, RequestId};
+use crate::request::RequestId;
 
 /// The other parts of the node, and the effects of this turn.
 #[derive(Debug)]

@@ -7,11 +7,12 @@
 
 use quorate_core::{Instant, NodeId, mutant};
 
+use crate::config::Config;
+use crate::io::Channel;
 use crate::node::{Node, Route};
 use crate::packet::{Body, Packet, Sum};
 use crate::throttle::Throttle;
 use crate::view::part_of;
-use crate::{Channel, Config};
 
 /// Since when this view differs from most other views, and when it was compared.
 #[derive(Debug)]

@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use quorate_core::is_address;
 
+use crate::dissemination;
+use crate::io::Channel;
 use crate::update::Tags;
-use crate::{Channel, dissemination};
 
 /// The configuration of a node's membership.
 ///

@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 
 use quorate_core::{BootEpoch, NodeId, mutant};
 
-use crate::Channel;
+use crate::io::Channel;
 use crate::node::{Node, Route};
 use crate::packet::Body;
 use crate::timers::Timer;

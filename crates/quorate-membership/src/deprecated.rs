@@ -2,17 +2,17 @@
 
 use quorate_core::NodeId;
 
-use crate::Membership;
+use crate::membership::Membership;
 
 /// See [`Notification`](crate::Notification).
 #[cfg(feature = "tokio")]
 #[deprecated(note = "renamed to `Notification`")]
-pub type Told = crate::Notification;
+pub type Told = crate::running::Notification;
 
 /// See [`RequestError`](crate::RequestError).
 #[cfg(feature = "tokio")]
 #[deprecated(note = "renamed to `RequestError`")]
-pub type OrderError = crate::RequestError;
+pub type OrderError = crate::running::RequestError;
 
 #[doc(hidden)]
 impl Membership {
@@ -32,7 +32,7 @@ impl Membership {
 
 #[cfg(feature = "tokio")]
 #[doc(hidden)]
-impl crate::Options {
+impl crate::running::Options {
     /// See [`data_dir`](Self::data_dir).
     #[deprecated(note = "renamed to `data_dir`")]
     pub fn data_folder(self, directory: impl Into<std::path::PathBuf>) -> Self {

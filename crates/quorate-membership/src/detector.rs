@@ -5,15 +5,16 @@ use std::time::Duration;
 
 use quorate_core::{Instant, NodeId, mutant};
 
+use crate::config::Config;
 use crate::corroboration::{Inquiries, Verdict};
 use crate::events::Before;
+use crate::io::Channel;
 use crate::node::Node;
 use crate::probing::Probing;
 use crate::reconnect::Reconnects;
 use crate::suspicion::{Check, Suspicion, arm_suspicion, notify_suspect, suspicion_time};
 use crate::timers::Timer;
 use crate::update::{Accusation, Incarnation, State, Update};
-use crate::{Channel, Config};
 
 /// The parts report their findings, and this type changes the member's state accordingly.
 #[derive(Debug)]

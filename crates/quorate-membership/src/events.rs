@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use quorate_core::NodeId;
 
-use crate::Event;
+use crate::io::Event;
 use crate::peer::Peer;
 use crate::update::{Info, State};
 

@@ -1,8 +1,8 @@
 //! Gossip: sends packets with updates and application messages while there are any. Every member
 //! forwards each message and reports it once.
 
-use crate::Event;
 use crate::dissemination;
+use crate::io::Event;
 use crate::node::Node;
 use crate::packet::{Body, Broadcast, Packet};
 use crate::timers::Timer;

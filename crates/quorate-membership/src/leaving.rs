@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use quorate_core::{Instant, NodeId};
 
-use crate::Event;
+use crate::io::Event;
 use crate::node::Node;
 use crate::timers::Timer;
 use crate::update::State;

@@ -8,12 +8,16 @@ use quorate_core::{BootEpoch, Instant, Machine, NodeId, Outbox, Rng, mutant};
 
 use crate::admission::Admission;
 use crate::anti_entropy::{self, AntiEntropy};
+use crate::config::Config;
 use crate::conflict::{Conflicts, Newcomer};
 use crate::contacts::Contacts;
 use crate::coordinate::Coordinate;
 use crate::corroboration::OBSERVER_PINGS;
+use crate::counters::Counters;
 use crate::detector::Detector;
+use crate::gossip;
 use crate::indirect_ping::IndirectPings;
+use crate::io::{Event, Input, Output};
 use crate::leaving::Leaving;
 use crate::node::{Identity, Node, Route};
 use crate::own_id::OwnId;
@@ -25,7 +29,6 @@ use crate::suspicion::suspicion_time;
 use crate::timers::{Timer, Timers};
 use crate::update::{Incarnation, Info, Protocol, State, Tags, Update};
 use crate::view::short_hash;
-use crate::{Config, Counters, Event, Input, Output, gossip};
 
 /// One node's part in the membership protocol.
 ///

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorate_core::{Instant, Outbox};
 
-use crate::Output;
+use crate::io::Output;
 
 /// The resolved addresses of host names.
 #[derive(Debug)]

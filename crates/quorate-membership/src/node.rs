@@ -9,9 +9,12 @@ use std::time::Duration;
 use quorate_core::{ClusterId, Instant, NodeId, Outbox, Rng, buggify, mutant};
 
 use crate::broadcasting::Broadcasts;
+use crate::config::Config;
+use crate::counters::Counters;
 use crate::dissemination::{self, Dissemination};
 use crate::events::{Before, events};
 use crate::health::Health;
+use crate::io::{Channel, Event, Output};
 use crate::live_peers::LivePeers;
 use crate::names::Names;
 use crate::packet::{Body, Packet};
@@ -19,7 +22,6 @@ use crate::reprobe::Reprobes;
 use crate::timers::{Timer, Timers};
 use crate::update::{Accusation, Incarnation, Info, Protocol, State, Tags, Update};
 use crate::view::{View, mix};
-use crate::{Channel, Config, Counters, Event, Output};
 
 /// Where a packet goes to or came from.
 pub(crate) type Route = (SocketAddr, Channel);

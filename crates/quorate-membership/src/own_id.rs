@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use quorate_core::{BootEpoch, ClusterId, mutant};
 
-use crate::Event;
+use crate::io::Event;
 use crate::node::{Node, Route};
 use crate::packet::{Body, Packet};
 use crate::seed_list::SeedList;

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use quorate_core::{Instant, NodeId};
 
-use crate::Channel;
 use crate::coordinate::Coordinate;
 use crate::corroboration::Inquiries;
+use crate::io::Channel;
 use crate::link::{Pings, TIMEOUTS};
 use crate::node::Node;
 use crate::packet::Body;

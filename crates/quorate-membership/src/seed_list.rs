@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use quorate_core::{Instant, NodeId};
 
-use crate::Channel;
+use crate::io::Channel;
 use crate::names::Names;
 use crate::node::{Node, Route};
 use crate::packet::Body;

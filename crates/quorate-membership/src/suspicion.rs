@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_core::{Instant, NodeId, mutant};
 
-use crate::Config;
+use crate::config::Config;
 use crate::node::Node;
 use crate::packet::Body;
 use crate::peer::Peer;

@@ -7,7 +7,7 @@ use quorate_core::mutant;
 use serde::{Deserialize, Serialize};
 
 use crate::time::Time;
-use crate::{Actor, WriteId};
+use crate::version_vector::{Actor, WriteId};
 
 /// The name of a cell.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

@@ -9,7 +9,9 @@ use bytes::Bytes;
 use quorate_core::{NodeId, majority};
 use serde::{Deserialize, Serialize};
 
-use crate::{Change, Conflict, Message};
+use crate::cell::Conflict;
+use crate::message::Message;
+use crate::store::Change;
 
 /// How many masters must have a write on their disks before it is confirmed.
 #[derive(

@@ -2,8 +2,8 @@
 
 use quorate_core::mutant;
 
-use crate::Actor;
 use crate::message::{Body, Message, Ticket};
+use crate::version_vector::Actor;
 
 /// The messages to one peer and from it.
 ///

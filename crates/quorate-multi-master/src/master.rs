@@ -5,15 +5,14 @@ use std::time::Duration;
 
 use quorate_core::{Instant, Machine, NodeId, Outbox, mutant};
 
+use crate::cell::{Key, Value};
+use crate::io::{ConsistencyLevel, Input, MasterStatus, Output, RequestId, Write, WriteError};
 use crate::lane::Arrival;
 use crate::message::{Body, Message};
 use crate::peer::{Peer, Pull};
 use crate::pending::{PendingWrite, PendingWrites};
 use crate::store::{Change, Forgotten, Received, Store};
-use crate::{
-    Actor, ConsistencyLevel, Input, Key, MasterStatus, Output, RequestId, Value, VersionVector,
-    Write, WriteError,
-};
+use crate::version_vector::{Actor, VersionVector};
 
 /// One of several masters. Each of them takes writes at any time, and all converge.
 ///
@@ -363,7 +362,7 @@ impl MultiMaster {
         now: Instant,
         from: &NodeId,
         key: Key,
-        cell: crate::Cell,
+        cell: crate::cell::Cell,
         out: &mut Outbox<Output>,
     ) {
         let Some(peer) = self.peers.get_mut(from) else { return };

@@ -3,8 +3,9 @@
 use quorate_core::NodeId;
 use serde::{Deserialize, Serialize};
 
+use crate::cell::{Cell, Key};
 use crate::store::{Forgotten, Received};
-use crate::{Actor, Cell, Key, VersionVector};
+use crate::version_vector::{Actor, VersionVector};
 
 /// A message between two masters.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,9 +4,11 @@ use std::time::Duration;
 
 use quorate_core::{Instant, NodeId};
 
+use crate::cell::Key;
 use crate::lane::Lane;
 use crate::message::{Body, Message};
-use crate::{Actor, Key, Store, VersionVector};
+use crate::store::Store;
+use crate::version_vector::{Actor, VersionVector};
 
 /// Another master.
 #[derive(Debug)]

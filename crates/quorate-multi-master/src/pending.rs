@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use quorate_core::{Instant, Outbox};
 
-use crate::{Output, RequestId, WriteError};
+use crate::io::{Output, RequestId, WriteError};
 
 /// The writes of this process that wait for other masters, by number.
 #[derive(Debug, Default)]

@@ -8,8 +8,9 @@ use imbl::OrdMap;
 use quorate_core::{NodeId, mutant};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::cell::{Cell, Conflict, Key, Value};
 use crate::time::Time;
-use crate::{Actor, Cell, Conflict, Key, Value, VersionVector, WriteId};
+use crate::version_vector::{Actor, VersionVector, WriteId};
 
 /// The data of a master. It changes only by [`Store::apply`], so that a restart which repeats the
 /// changes of the journal finds the same data. Clones share their memory, so cloning is cheap.

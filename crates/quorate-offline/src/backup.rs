@@ -12,7 +12,8 @@ use quorate_storage::{Examined, FileDisk, Journal, OpenError, Opened};
 use quorate_wire::Limit;
 use serde::{Deserialize, Serialize};
 
-use crate::{OfflineError, Recovery};
+use crate::error::OfflineError;
+use crate::recovery::Recovery;
 
 /// The shared state of a cluster at one moment: see `State::backup` in the crate `quorate`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

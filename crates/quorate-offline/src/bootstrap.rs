@@ -8,7 +8,8 @@ use quorate_core::{
 };
 use quorate_storage::{Journal, Options};
 
-use crate::{OfflineError, log_of, read};
+use crate::error::OfflineError;
+use crate::{log_of, read};
 
 /// A prepared abort of a bootstrap; nothing has changed yet. Locks the data directory.
 ///

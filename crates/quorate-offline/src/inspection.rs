@@ -8,8 +8,9 @@ use quorate_core::{
 };
 use quorate_storage::{DataDirView, Journal, OpenError, Torn};
 
+use crate::error::OfflineError;
+use crate::log_of;
 use crate::recovery::statements;
-use crate::{OfflineError, log_of};
 
 /// The contents of a data directory, as far as they can be read.
 #[derive(Debug)]

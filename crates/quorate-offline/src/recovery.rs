@@ -13,7 +13,8 @@ use quorate_machine::NamedStateMachine;
 use quorate_machine::internal::{Applier, is_of_witness};
 use quorate_storage::{Journal, Opened, Options, Torn};
 
-use crate::{OfflineError, log_of, read};
+use crate::error::OfflineError;
+use crate::{log_of, read};
 
 /// How much higher the new term is than the last known one: 2^32.
 const TERM_STRIDE: u64 = 1 << 32;

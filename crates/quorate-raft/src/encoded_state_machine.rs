@@ -11,8 +11,8 @@ use bytes::Bytes;
 use quorate_core::{Applied, RestoreError};
 
 use crate::fields::lost_field;
+use crate::state_machine::{StateMachine, decode, encode};
 use crate::supervision::Supervision;
-use crate::{StateMachine, decode, encode};
 
 const VERSION_MARK: u8 = 0xc1;
 

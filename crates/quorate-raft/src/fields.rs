@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use rmpv::Value;
 
-use crate::split_version;
+use crate::encoded_state_machine::split_version;
 
 /// The path of a field that has data in `stored` and is missing from `recoded`. Fields named in `exempt` are ignored.
 #[must_use]

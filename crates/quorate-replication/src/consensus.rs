@@ -9,8 +9,11 @@ use quorate_core::{
     RolledBackEntries, Token, mutant,
 };
 
+use crate::io::{Input, Output};
+use crate::leadership::{Leadership, LeadershipTask};
+use crate::message::Message;
+use crate::replicator::Replicator;
 use crate::sync_policy::SyncPolicy;
-use crate::{Input, Leadership, LeadershipTask, Message, Output, Replicator};
 
 /// Connects a [`Leadership`] with a [`Replicator`]: passes the decisions of each to the other, and holds
 /// messages back until the records before them are durable.
@@ -237,7 +240,7 @@ impl<L: Leadership> Consensus<L> {
     pub fn compact_lazily(
         &mut self,
         snapshot: quorate_core::SnapshotSource,
-        head: crate::SnapshotHead,
+        head: crate::message::SnapshotHead,
     ) {
         self.replicator.compact_lazily(snapshot, head);
     }

@@ -6,10 +6,10 @@ use quorate_core::{
     Configuration, CurrentTerm, Instant, LogIndex, MasterNomination, Outbox, RawStateMachine,
 };
 
-use crate::{
-    Input, Log, Mastership, MastershipOutput, Output, ProposeRefused, Replicated, ReplicatedOutput,
-    Replicator,
-};
+use crate::io::{Input, Output, ProposeRefused};
+use crate::log::Log;
+use crate::named_master::{Mastership, MastershipOutput, Replicated, ReplicatedOutput};
+use crate::replicator::Replicator;
 
 #[doc(hidden)]
 impl Input {
@@ -115,7 +115,7 @@ impl<S: RawStateMachine> Replicated<S> {
 mod running {
     use quorate_core::NodeId;
 
-    use crate::{Options, Running};
+    use crate::running::{Options, Running};
 
     #[doc(hidden)]
     impl Options {

@@ -6,7 +6,8 @@ use quorate_core::{Ballot, CurrentTerm, Instant, LeadershipProof, NodeId, Outbox
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::{Input, Output, Replicator};
+use crate::io::{Input, Output};
+use crate::replicator::Replicator;
 
 /// Decides which node leads a log: an election, or a named master ([`Mastership`](crate::Mastership)).
 ///

@@ -3,7 +3,7 @@
 
 use quorate_core::{Entry, LogIndex, LogView as _, Payload, Record};
 
-use crate::Log;
+use crate::log::Log;
 
 /// The journal's state, as far as the policy depends on it.
 #[derive(Debug, Hash)]

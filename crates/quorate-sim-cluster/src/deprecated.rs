@@ -1,6 +1,7 @@
 //! Old names of public items, so that programs written for them still compile.
 
-use crate::{Act, Profile};
+use crate::operation::Act;
+use crate::profile::Profile;
 
 #[allow(non_upper_case_globals, reason = "the names were those of variants")]
 impl Act {

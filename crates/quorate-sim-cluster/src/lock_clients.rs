@@ -14,9 +14,9 @@ use quorate_sim_engine::{
     Context, FaultKind, FaultSet, Plan, PlannedOperation, Seat, SeatSet, Violation,
 };
 
-use crate::Profile;
 use crate::checks::Checks;
 use crate::operation::{Act, KvOperation};
+use crate::profile::Profile;
 use crate::program::KvRequest;
 use crate::settings::Settings;
 

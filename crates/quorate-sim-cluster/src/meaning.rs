@@ -121,7 +121,7 @@ const WORDS: &[(&str, &str)] = &[
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Summary;
+    use crate::summary::Summary;
 
     #[test]
     fn every_checked_invariant_has_an_explanation() {

@@ -2,8 +2,8 @@
 
 use quorate_sim_engine::{Minimised, Minimiser, Plan};
 
-use crate::Profile;
 use crate::operation::{Act, KvOperation};
+use crate::profile::Profile;
 use crate::runner::run_world;
 
 /// Shrinks `plan` while `goes_on` returns true; `None` if the plan breaks no invariant.

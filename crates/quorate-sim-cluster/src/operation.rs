@@ -4,7 +4,8 @@ use quorate_core::Rng;
 use quorate_sim_engine::{FaultKind, FaultSet, Plan, PlannedOperation};
 use serde::{Deserialize, Serialize};
 
-use crate::{Profile, lock_clients};
+use crate::lock_clients;
+use crate::profile::Profile;
 
 /// One operation of a client.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

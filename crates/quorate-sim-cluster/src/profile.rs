@@ -4,7 +4,8 @@ use quorate_core::Rng;
 use quorate_sim_engine::{FaultKind, FaultSet, Plan, Swarm};
 
 use crate::operation::{self, KvOperation};
-use crate::{Scenario, releases};
+use crate::releases;
+use crate::scenarios::Scenario;
 
 /// How long runs are, how many operations they have, and which faults.
 #[derive(Debug, Clone)]

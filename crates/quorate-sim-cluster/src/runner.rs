@@ -2,8 +2,8 @@
 
 use quorate_sim_engine::{Plan, Report, Sim, Tally, TraceEvent, Violation};
 
-use crate::Profile;
 use crate::operation::KvOperation;
+use crate::profile::Profile;
 use crate::world::Cluster;
 
 /// The outcome of one run.

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use quorate_sim_engine::{FaultKind, OperationOutcome, Plan, TraceKind};
 
-use crate::Profile;
 use crate::operation::KvOperation;
+use crate::profile::Profile;
 use crate::runner::{Outcome, trace_plan};
 
 /// The results of one scenario run.

@@ -6,10 +6,10 @@ use std::thread;
 
 use quorate_sim_engine::{FaultKind, Tally, World as _};
 
-use crate::Profile;
 use crate::checks::CHECKED;
 use crate::marks::MARKS;
 use crate::operation::KINDS;
+use crate::profile::Profile;
 use crate::runner::{Outcome, run_seed};
 use crate::world::Cluster;
 

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 
 use quorate_core::Rng;
 
-use crate::{FaultCounts, FaultKind, FaultSet, Seat, SeatSet, TraceKind};
+use crate::fault::{FaultCounts, FaultKind, FaultSet};
+use crate::seat::{Seat, SeatSet};
+use crate::trace_event::TraceKind;
 
 /// Gives a [`World`](crate::World) access to the run: client requests, timers, random numbers,
 /// counters.

@@ -1,10 +1,10 @@
 //! Old names of public items, so that programs written for them still compile.
 
-use crate::{
-    Corruption, CrashPoint, Direction, FaultKind, OperationOutcome, PartitionShape,
-    exhaust::{Actor, Counterexample, TransitionCache},
-    machine::{Actions, ClientAnswer, LiveNodes, MachineEvent},
-};
+use crate::exhaust::{Actor, Counterexample, TransitionCache};
+use crate::fault::FaultKind;
+use crate::machine::{Actions, ClientAnswer, LiveNodes, MachineEvent};
+use crate::plan::{Corruption, CrashPoint, Direction, PartitionShape};
+use crate::trace_event::OperationOutcome;
 
 /// See [`Direction`].
 #[doc(hidden)]

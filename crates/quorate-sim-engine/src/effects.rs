@@ -2,7 +2,7 @@
 
 use quorate_core::Lane;
 
-use crate::Seat;
+use crate::seat::Seat;
 
 #[derive(Debug)]
 pub(crate) enum Effect<A> {

@@ -3,7 +3,7 @@
 use std::cmp::{Ordering, Reverse};
 use std::collections::BinaryHeap;
 
-use crate::Seat;
+use crate::seat::Seat;
 
 /// An event of the run. Small, because the heap moves events by value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,9 +1,9 @@
 //! Describes faults in sentences, for traces and timelines.
 
-use crate::{
-    Corruption, CrashPoint, Direction, DiskLoss, Fault, Latency, MemberAct, PartitionShape, Seat,
-    SeatSet,
+use crate::plan::{
+    Corruption, CrashPoint, Direction, DiskLoss, Fault, Latency, MemberAct, PartitionShape,
 };
+use crate::seat::{Seat, SeatSet};
 
 /// Describes `fault`. `seat` is its target, if it has one; `all` are the nodes of the run.
 pub(crate) fn describe_fault(fault: &Fault, seat: Option<Seat>, all: SeatSet) -> String {
@@ -208,7 +208,7 @@ fn reached(point: CrashPoint) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Target;
+    use crate::plan::Target;
 
     #[test]
     fn faults_are_described_in_sentences() {

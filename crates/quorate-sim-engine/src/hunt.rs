@@ -2,10 +2,15 @@
 
 use std::fmt;
 
-use crate::{
-    FaultKind, Minimised, Minimiser, OperationOutcome, Plan, Report, Sim, Tally, Timeline,
-    TraceEvent, TraceKind, World,
-};
+use crate::context::Tally;
+use crate::fault::FaultKind;
+use crate::minimise::{Minimised, Minimiser};
+use crate::plan::Plan;
+use crate::report::Report;
+use crate::sim::Sim;
+use crate::timeline::Timeline;
+use crate::trace_event::{OperationOutcome, TraceEvent, TraceKind};
+use crate::world::World;
 
 /// The result of [`hunt()`]. Its `Display` text is a summary.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -2,7 +2,9 @@
 
 use quorate_core::Rng;
 
-use crate::{Corruption, FaultKind, Latency, Seat, SeatSet};
+use crate::fault::FaultKind;
+use crate::plan::{Corruption, Latency};
+use crate::seat::{Seat, SeatSet};
 
 /// The stream from one node to another, as its sender sees it.
 #[derive(Debug, Clone, Copy, Default)]

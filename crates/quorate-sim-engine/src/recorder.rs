@@ -2,7 +2,9 @@
 
 use std::collections::VecDeque;
 
-use crate::{Observation, Seat, TraceEvent, TraceKind, World};
+use crate::seat::Seat;
+use crate::trace_event::{Observation, TraceEvent, TraceKind};
+use crate::world::World;
 
 /// The trace of a run: all records, or the last `max`.
 #[derive(Debug)]

@@ -1,6 +1,8 @@
 //! [`Report`]: the result of a run.
 
-use crate::{Tally, TraceEvent, Violation};
+use crate::context::Tally;
+use crate::trace_event::TraceEvent;
+use crate::world::Violation;
 
 /// The result of a run.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

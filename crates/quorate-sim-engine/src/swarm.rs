@@ -2,10 +2,12 @@
 
 use quorate_core::Rng;
 
-use crate::{
-    Corruption, CrashPoint, Direction, DiskLoss, Fault, FaultKind, FaultSet, Latency, MemberAct,
-    PartitionShape, Plan, PlannedFault, Seat, SeatSet, Target,
+use crate::fault::{FaultKind, FaultSet};
+use crate::plan::{
+    Corruption, CrashPoint, Direction, DiskLoss, Fault, Latency, MemberAct, PartitionShape, Plan,
+    PlannedFault, Target,
 };
+use crate::seat::{Seat, SeatSet};
 
 const MICROSECOND: u64 = 1_000;
 const MILLISECOND: u64 = 1_000_000;

@@ -4,7 +4,9 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{DiskLoss, FaultKind, Seat, SeatSet};
+use crate::fault::FaultKind;
+use crate::plan::DiskLoss;
+use crate::seat::{Seat, SeatSet};
 
 /// A record of a trace. As JSON it is one flat object, `{"at":..,"event":"crashed",..}`. A
 /// `trace.ndjson` has one record per line, in order of time.

@@ -5,7 +5,11 @@ use quorate_core::Instant;
 use quorate_core::Rng;
 use quorate_storage::SimDisk;
 
-use crate::{Carrier, Context, Effects, Fault, Label, Observation, Seat, SeatSet, TraceEvent};
+use crate::context::Context;
+use crate::effects::Effects;
+use crate::plan::Fault;
+use crate::seat::{Seat, SeatSet};
+use crate::trace_event::{Carrier, Label, Observation, TraceEvent};
 
 /// A process on a simulated node, from its start to its crash.
 pub trait Program {

@@ -1,6 +1,11 @@
 //! Old names of public items, so that programs written for them still compile.
 
-use crate::{BeliefChange, CheckedInvariants, Gossiper, Links, MembershipSim, Scenario};
+use crate::beliefs::BeliefChange;
+use crate::checks::CheckedInvariants;
+use crate::gossiper::Gossiper;
+use crate::links::Links;
+use crate::scenarios::Scenario;
+use crate::sim::MembershipSim;
 
 impl Scenario {
     /// See [`TwoClusters`](Self::TwoClusters).

@@ -16,12 +16,11 @@ use quorate_core::{
 use crate::checkpoint::Checkpoint;
 use crate::error::OpenError;
 use crate::examine::Examined;
-use crate::format;
 use crate::journal::Journal;
 use crate::names::Name;
 use crate::recover::{Inventory, Segment};
 use crate::segment::{self, Head};
-use crate::snapshot;
+use crate::{format, snapshot};
 
 /// How many journals may be put aside in one data directory. More would fill the disk. A disk that
 /// is damaged again and again needs an operator.

@@ -2,7 +2,11 @@
 
 use quorate_core::LogId;
 
-use crate::{CellDisk, DataDirError, DataDirView, Journal, WriteError};
+use crate::cell_disk::CellDisk;
+use crate::data_dir_view::DataDirView;
+use crate::error::WriteError;
+use crate::file_disk::DataDirError;
+use crate::journal::Journal;
 
 /// See [`DataDirError`].
 #[deprecated(note = "renamed to `DataDirError`")]

@@ -9,20 +9,17 @@ use quorate_core::{
 };
 use serde::Serialize;
 
-use crate::aside;
 use crate::background::BackgroundWork;
 use crate::background_snapshot::PendingSnapshots;
 use crate::checkpoint::{Checkpoint, SnapshotMark, first_of_consecutive};
-use crate::codec;
 use crate::error::{OpenError, WriteError};
 use crate::frame::{self, Kind, Position};
 use crate::names::Name;
 use crate::options::Options;
 use crate::recover::{self, Opened};
-use crate::rejected;
 use crate::segment::{self, Head, Sealed, Tail};
-use crate::snapshot;
 use crate::terms::Terms;
+use crate::{aside, codec, rejected, snapshot};
 
 /// The largest batch that is collected before it is written without a sync, in bytes.
 const BATCH_MAX: usize = 1 << 20;

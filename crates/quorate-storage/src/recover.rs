@@ -14,17 +14,14 @@ use crate::aside::{self, PutAside};
 use crate::background::BackgroundWork;
 use crate::background_snapshot::PendingSnapshots;
 use crate::checkpoint::{Checkpoint, InconsistentRecords, Replay, SnapshotMark};
-use crate::codec;
 use crate::error::{Damage, OpenError, is_full};
-use crate::format;
 use crate::frame::{self, Kind, Position, TailState};
 use crate::journal::Journal;
 use crate::names::Name;
 use crate::options::Options;
-use crate::rejected;
 use crate::segment::{BadHead, Head, Sealed, Tail, fill, read_all, read_head};
-use crate::snapshot;
 use crate::terms::Terms;
+use crate::{codec, format, rejected, snapshot};
 
 /// The report of an opening.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

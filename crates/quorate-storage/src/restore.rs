@@ -7,11 +7,10 @@ use quorate_core::{Ballot, BootstrapPromise, Disk, Identity, Snapshot};
 
 use crate::checkpoint::Checkpoint;
 use crate::error::WriteError;
-use crate::format;
 use crate::journal::Journal;
 use crate::names::Name;
 use crate::segment::{self, Head};
-use crate::snapshot;
+use crate::{format, snapshot};
 
 /// The generation of the first segment.
 const GENERATION: u64 = 1;

@@ -6,7 +6,9 @@ use std::path::Path;
 
 use tokio::net::TcpStream;
 
-use crate::{Stream, TlsError, Validity};
+use crate::error::TlsError;
+use crate::stream::Stream;
+use crate::validity::Validity;
 
 /// The certificate of a node.
 #[derive(Debug, Clone)]

@@ -11,7 +11,9 @@ use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-use crate::{TlsError, Validity, fixes, limits, provider};
+use crate::error::TlsError;
+use crate::validity::Validity;
+use crate::{fixes, limits, provider};
 
 /// The content of a file.
 pub(crate) struct Pem {

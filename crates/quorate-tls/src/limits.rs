@@ -7,7 +7,8 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, Error, RootCertStore};
 
-use crate::{Validity, provider};
+use crate::provider;
+use crate::validity::Validity;
 
 /// The time in which all certificates of a chain are valid. `None` if one of them cannot be read.
 pub(crate) fn of_chain(chain: &[CertificateDer<'_>]) -> Option<Validity> {

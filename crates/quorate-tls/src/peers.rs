@@ -13,9 +13,12 @@ use rustls::{ClientConfig, ClientConnection, RootCertStore, ServerConfig, Server
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
+use crate::error::TlsError;
 use crate::files::{FromFiles, Pem};
+use crate::provider;
+use crate::stream::Stream;
+use crate::validity::Validity;
 use crate::verifier::SignedBy;
-use crate::{Stream, TlsError, Validity, provider};
 
 /// The certificate of a node, for connections in both directions.
 #[derive(Debug, Clone)]
@@ -194,7 +197,7 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
-    use crate::reason;
+    use crate::error::reason;
 
     fn node(authority: &Authority, directory: &Path) -> PeerTls {
         let files = authority.issue(directory);

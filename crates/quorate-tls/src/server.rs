@@ -9,8 +9,10 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
+use crate::error::TlsError;
 use crate::files::{FromFiles, Pem};
-use crate::{TlsError, Validity, provider};
+use crate::provider;
+use crate::validity::Validity;
 
 /// The certificate of an HTTPS server.
 #[derive(Debug, Clone)]

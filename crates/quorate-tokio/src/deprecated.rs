@@ -1,8 +1,11 @@
 //! Old names of public items, so that programs written for them still compile.
 
-use crate::{
-    BoxedFuture, ClientGone, ClientStream, DataDirError, Ended, MemoryPermit, StateDir, WithPermit,
-};
+use crate::boxed::BoxedFuture;
+use crate::drive::WithPermit;
+use crate::ended::Ended;
+use crate::state_dir::StateDir;
+use crate::transport::{ClientGone, ClientStream, MemoryPermit};
+use quorate_storage::DataDirError;
 
 /// See [`BoxedFuture`].
 #[deprecated(note = "renamed to `BoxedFuture`")]

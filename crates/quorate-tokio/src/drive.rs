@@ -9,8 +9,8 @@ use std::time::Duration;
 use quorate_core::{Clock, Instant, Machine, Outbox};
 use tokio::sync::mpsc;
 
-use crate::MemoryPermit;
 use crate::clock::DeadlineTimer;
+use crate::transport::MemoryPermit;
 
 /// Executes the outputs of a machine. It must never block. Slow work goes to a thread or a task,
 /// and its result comes back as an input.

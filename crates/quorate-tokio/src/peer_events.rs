@@ -6,7 +6,8 @@ use quorate_core::{DiskId, NodeId};
 use serde::de::DeserializeOwned;
 use tokio::sync::mpsc;
 
-use crate::{MemoryPermit, Refusal, TransportEvent, decode};
+use crate::transport::{MemoryPermit, TransportEvent};
+use quorate_wire::{Refusal, decode};
 
 /// An event of a peer.
 #[derive(Debug)]

@@ -5,7 +5,8 @@ use std::future::Future;
 use quorate_core::{BootClock, Machine};
 use tokio::sync::mpsc;
 
-use crate::{Perform, Pulse, drive};
+use crate::drive;
+use crate::drive::{Perform, Pulse};
 
 /// Runs `machine` with [`drive`] until `stop` is ready, or until `failure` receives the error of a task
 /// that works for the machine, such as the storage thread.

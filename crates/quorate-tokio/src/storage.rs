@@ -8,10 +8,9 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender};
-use quorate_core::{Clock, Durability, Instant, Record, SnapshotSource, Token};
+use quorate_core::{BootClock, Clock, Durability, Instant, Record, SnapshotSource, Token};
 use quorate_storage::{Journal, WriteError};
 
-use crate::BootClock;
 #[cfg(feature = "simulated")]
 use crate::simulated::{DiskWork, SimulatedHost};
 

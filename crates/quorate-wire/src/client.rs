@@ -7,8 +7,8 @@ use bytes::Bytes;
 use quorate_core::{ClusterId, NodeId, bare};
 use serde::{Deserialize, Serialize};
 
-use crate::Versions;
 use crate::handshake::shorten;
+use crate::versions::Versions;
 
 /// The first message of a client, in a frame of kind [`Client`](crate::FrameKind::Client) and
 /// version

@@ -8,7 +8,8 @@
 
 use serde::Serialize;
 
-use crate::{EncodeError, FrameError, Limit};
+use crate::codec::{EncodeError, Limit};
+use crate::frame::FrameError;
 
 /// The length of the header of a datagram.
 pub const DATAGRAM_HEADER_BYTES: usize = 5;

@@ -1,6 +1,8 @@
 //! The old names of renamed items, so that programs written for them keep compiling.
 
-use crate::{ClientAdmission, ClientToken, ClusterTag, FrameDecoder, FrameHeader};
+use crate::client::{ClientAdmission, ClientToken};
+use crate::frame::{ClusterTag, FrameHeader};
+use crate::frame_decoder::FrameDecoder;
 
 /// Renamed to [`FrameHeader`].
 #[deprecated(note = "renamed to `FrameHeader`")]

@@ -4,8 +4,9 @@ use bytes::buf::Limit as Space;
 use bytes::{Buf, BufMut, BytesMut};
 use quorate_core::ClusterId;
 
+use crate::codec::Limit;
 use crate::frame::{Frame, FrameError, FrameKind, HEADER_BYTES, body_length, verify};
-use crate::{Limit, Versions};
+use crate::versions::Versions;
 
 /// The buffer size that [`FrameDecoder::space`] reserves for a read. Most reads are smaller.
 const READ_BYTES: usize = 64 << 10;

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use quorate_core::{BootEpoch, ClusterId, DiskId, LeaseTiming, NodeId};
 use serde::{Deserialize, Serialize};
 
-use crate::Versions;
+use crate::versions::Versions;
 
 /// The largest length of a name in a refusal, in characters.
 const NAME_LEN_MAX: usize = 64;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::FrameError;
+use crate::frame::FrameError;
 
 /// The number of refused frames, by reason.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 //! Old names of public items, so that programs written for them still compile.
 
-use crate::UnknownOutcome;
+use quorate_dist_state::UnknownOutcome;
 
 #[allow(
     deprecated,
@@ -43,10 +43,12 @@ mod running {
 
     use quorate_core::{ClusterId, Configuration, NodeId};
 
-    use crate::{
-        Cluster, DiskLease, Keyring, Node, NodeBuilder, Replication, StopReason, TransferError,
-        Transferred, TransportStats, UnknownOutcome, WriteError,
+    use crate::runtime::{
+        Cluster, Keyring, Node, NodeBuilder, Replication, StopReason, TransferError, Transferred,
+        WriteError,
     };
+    use crate::{DiskLease, TransportStats};
+    use quorate_dist_state::UnknownOutcome;
 
     /// See [`DiskLease`].
     #[doc(hidden)]

@@ -16,7 +16,7 @@ pub use self::faults::DatagramFaults;
 use self::links::Links;
 pub use self::links::Traffic;
 
-use crate::free_port;
+use crate::ports::free_port;
 
 /// An unreliable network between processes on one machine.
 ///

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorate_core::{Instant, Machine, Rng};
 
-use crate::World;
+use crate::world::World;
 
 /// The behaviour of all links. Messages may overtake each other.
 #[derive(Debug, Clone)]

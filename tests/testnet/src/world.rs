@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use quorate_core::{Instant, Machine, Outbox};
 
-use crate::Net;
-use crate::net::Host;
+use crate::net::{Host, Net};
 
 type Output<W> = <<W as World>::Machine as Machine>::Output;
 

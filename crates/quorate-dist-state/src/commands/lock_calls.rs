@@ -6,7 +6,13 @@ use bytes::Bytes;
 use quorate_core::{FencingToken, Unanswered, millis};
 
 use super::Commands;
-use crate::{Expected, Found, LockOp, LockReply, Op, Query, Reply, Revision, TicketState};
+use crate::answer::Found;
+use crate::command::{Expected, Op};
+use crate::item::Revision;
+use crate::lock_op::LockOp;
+use crate::locks::TicketState;
+use crate::reply::{LockReply, Reply};
+use crate::request::Query;
 
 /// As [`LockService::try_lock`](quorate_core::LockService::try_lock).
 ///

@@ -8,7 +8,10 @@ use std::future::Future;
 use quorate_core::Unanswered;
 
 pub use self::transaction::{Committed, Transaction};
-use crate::{Found, Op, Query, Reply};
+use crate::answer::Found;
+use crate::command::Op;
+use crate::reply::Reply;
+use crate::request::Query;
 
 /// Executes single commands on a shared state: in this process, or over the network.
 pub trait Commands: Send + Sync {

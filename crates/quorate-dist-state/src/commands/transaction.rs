@@ -4,7 +4,10 @@ use bytes::Bytes;
 use quorate_core::FencingToken;
 
 use super::Commands;
-use crate::{Condition, Expected, IntoKey, Op, Reply, Revision};
+use crate::command::{Condition, Expected, Op};
+use crate::into_key::IntoKey;
+use crate::item::Revision;
+use crate::reply::Reply;
 
 /// Several changes that take effect together or not at all. [`commit`](Self::commit) executes it.
 #[derive(Debug)]

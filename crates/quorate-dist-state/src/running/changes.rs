@@ -9,7 +9,8 @@ use bytes::Bytes;
 use futures_util::stream::{self, BoxStream, Stream, StreamExt as _};
 
 use super::{Error, ErrorKind, Link, State};
-use crate::{IntoKey, Seen, Watched};
+use crate::into_key::IntoKey;
+use crate::key_change::{Seen, Watched};
 
 /// Every change of the keys with a common prefix, once and in order, or an explicit gap: see [`State::changes`].
 ///

@@ -6,7 +6,10 @@ use quorate_lock::{reached, renew};
 use tokio::sync::{Notify, watch};
 
 use super::{Link, Session, State, WriteFailure as _, unexpected};
-use crate::{IntoKey, Op, Reply, SessionId, UnknownOutcome};
+use crate::command::{Op, SessionId};
+use crate::failure::UnknownOutcome;
+use crate::into_key::IntoKey;
+use crate::reply::Reply;
 
 /// A key that [`Session::keep`] wrote. The session is renewed until its handle and all its entries are dropped. The
 /// key is deleted when the session is closed, or its TTL after this process has died.

@@ -13,9 +13,14 @@ use quorate_core::{
 
 use super::error::without_effect;
 use super::{Changes, Error, ErrorKind, Pools, State, platform};
-use crate::{
-    Command, Failure, LockError, NotDone, Query, Ran, ReadLevel, Revision, Seen, UnknownOutcome,
-};
+use crate::answer::NotDone;
+use crate::command::Command;
+use crate::failure::{Failure, UnknownOutcome};
+use crate::item::Revision;
+use crate::key_change::Seen;
+use crate::lock_error::LockError;
+use crate::outcome::Ran;
+use crate::request::{Query, ReadLevel};
 
 /// The way to the cluster: through a node in this process, or over the network. Each call ends by its deadline.
 ///
@@ -46,7 +51,7 @@ pub trait Link: Clone + fmt::Debug + Send + Sync + 'static {
         query: Query,
         level: ReadLevel,
         wait: Duration,
-    ) -> impl Future<Output = Result<(crate::Found, Revision), Self::ReadError>> + Send;
+    ) -> impl Future<Output = Result<(crate::answer::Found, Revision), Self::ReadError>> + Send;
 
     /// Waits for a lock. If the future is dropped, the place in the queue is given back. [`take_lock`](super::take_lock)
     /// implements this.

@@ -14,10 +14,13 @@ use tracing::field::Empty;
 
 use super::waiter::ANSWER_WITHIN;
 use super::{Link, State, TakeLock, TakenLock, Under, unexpected};
-use crate::{
-    Command, Commands, Found, LockError, LockOp, LockReply, Op, Query, ReadLevel, Reply,
-    Transaction, lock_calls,
-};
+use crate::answer::Found;
+use crate::command::{Command, Op};
+use crate::commands::{Commands, Transaction, lock_calls};
+use crate::lock_error::LockError;
+use crate::lock_op::LockOp;
+use crate::reply::{LockReply, Reply};
+use crate::request::{Query, ReadLevel};
 
 impl<L: Link> State<L> {
     /// The same handle with a name for its caller. Locks that are acquired through handles with one

@@ -42,10 +42,16 @@ pub use self::pools::Pools;
 pub use self::queue::{LockQueue, QueuePlace, Turn, poll_turn, take_lock, take_lock_for};
 pub use self::runner::{BoxError, Runner, RunnerError, Shutdown};
 pub use self::session::Session;
-use crate::{
-    Command, Expected, Failure, Found, IntoKey, Item, Listing, LockOp, NotDone, Op, Page, Query,
-    Ran, ReadLevel, Reply, Revision, Seen, Staleness, Swapped, UnknownOutcome, Written,
-};
+use crate::answer::{Found, NotDone};
+use crate::command::{Command, Expected, Op};
+use crate::failure::{Failure, UnknownOutcome};
+use crate::into_key::IntoKey;
+use crate::item::{Item, Listing, Page, Revision};
+use crate::key_change::Seen;
+use crate::lock_op::LockOp;
+use crate::outcome::{Ran, Swapped, Written};
+use crate::reply::Reply;
+use crate::request::{Query, ReadLevel, Staleness};
 
 /// A handle to the shared state; cheap to clone.
 ///

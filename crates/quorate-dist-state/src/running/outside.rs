@@ -16,7 +16,11 @@ use quorate_core::{
 use quorate_lock::{STORE_ID, STORE_ID_PREFIX as STORE, store_id};
 
 use super::{Link, State};
-use crate::{Failure, Found, LOCK_TTL_MS_MAX, NotDone, Query, ReadLevel, lock_calls};
+use crate::answer::{Found, NotDone};
+use crate::commands::lock_calls;
+use crate::failure::Failure;
+use crate::locks::LOCK_TTL_MS_MAX;
+use crate::request::{Query, ReadLevel};
 
 pub(super) struct OutsideStore {
     store: Arc<dyn LockService>,

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use quorate_core::Instant;
 use tokio::sync::OwnedMutexGuard;
 
-use crate::SessionId;
+use crate::command::SessionId;
 
 /// The idle sessions for retried writes, and the queues of concurrent updates. A [`Link`](super::Link) keeps one.
 #[derive(Debug, Default)]

@@ -7,7 +7,12 @@ use tokio::sync::oneshot;
 
 use super::waiter::Waiter;
 use super::{Link, TakeLock, TakenLock};
-use crate::{Failure, Found, LockError, Query, ReadLevel, TicketState, is_reserved};
+use crate::answer::Found;
+use crate::failure::Failure;
+use crate::key::is_reserved;
+use crate::lock_error::LockError;
+use crate::locks::TicketState;
+use crate::request::{Query, ReadLevel};
 
 /// A [`Link`] that tells a waiter when its turn has come.
 pub trait LockQueue: Link {

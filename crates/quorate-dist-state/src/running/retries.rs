@@ -7,7 +7,11 @@ use tracing::Span;
 
 use super::pools::{PooledSession, Pools, SESSION_TTL};
 use super::{Link, State, WriteFailure as _, unexpected};
-use crate::{Command, Failure, NotDone, Op, Ran, Rejection, Reply, Tag, UnknownOutcome};
+use crate::answer::NotDone;
+use crate::command::{Command, Op, Tag};
+use crate::failure::{Failure, UnknownOutcome};
+use crate::outcome::Ran;
+use crate::reply::{Rejection, Reply};
 
 impl<L: Link> State<L> {
     /// The same handle, but [`set`](Self::set), [`delete`](Self::delete), [`compare_and_swap`](Self::compare_and_swap)

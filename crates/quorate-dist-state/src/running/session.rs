@@ -8,7 +8,9 @@ use tokio::sync::watch;
 
 use super::entry::Kept;
 use super::{Link, State, WriteFailure as _, unexpected};
-use crate::{Command, Op, Reply, SequenceNumbers, SessionId, Tag};
+use crate::command::{Command, Op, SessionId, Tag};
+use crate::reply::Reply;
+use crate::sequence_numbers::SequenceNumbers;
 
 /// A session of the cluster. [`State::session`] opens it.
 #[derive(Debug)]
@@ -66,7 +68,7 @@ impl<L: Link> Session<L> {
     pub async fn run(&self, seq: u64, acked: u64, op: Op) -> Result<Reply, L::WriteError> {
         let tag = Some(Tag { session: self.id, seq, acked });
         let attempt = self.state.write(Command { tag, op });
-        let unknown = |outcome| crate::NotDone::Unknown(outcome).into();
+        let unknown = |outcome| crate::answer::NotDone::Unknown(outcome).into();
         let ran = self.numbers.run((seq, acked), attempt, L::WriteError::unknown_outcome, unknown);
         ran.await.map(|ran| ran.reply)
     }

@@ -12,10 +12,14 @@ use tokio::sync::oneshot;
 use tokio::time::sleep;
 
 use super::{LockQueue, QueuePlace, State, TakeLock, TakenLock, Turn, WriteFailure as _, new_call};
-use crate::{
-    CLAIM, Failure, Found, LOCK_TTL_MS_MAX, LockError, LockInfo, LockOp, LockReply, Query,
-    ReadLevel, TicketState, lock_calls,
-};
+use crate::answer::{Found, LockInfo};
+use crate::commands::lock_calls;
+use crate::failure::Failure;
+use crate::lock_error::LockError;
+use crate::lock_op::LockOp;
+use crate::locks::{CLAIM, LOCK_TTL_MS_MAX, TicketState};
+use crate::reply::LockReply;
+use crate::request::{Query, ReadLevel};
 
 /// Closes when the caller has dropped its future.
 type Caller = oneshot::Sender<Result<TakenLock, LockError>>;

@@ -7,21 +7,23 @@ use std::fmt;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{Applied, ClusterTime, LogId, mutant};
+use quorate_core::{Applied, ClusterTime, FencingToken, LogId, mutant};
 
 pub use self::rows::{Rows, SessionRow};
 use crate::applied_commands::{AppliedCommands, CommandOutcome};
+use crate::command::{Command, Condition, Expected, Op, SessionId};
 use crate::deduplication::AnswerMap;
 use crate::digest::Digest;
+use crate::image::{Image, ImageParts, RestoreError};
+use crate::item::{Item, Page, Revision};
 use crate::keys::{Keys, KeysView, NUMBERS_BYTES, size};
+use crate::limits::{EXPIRE_MAX, Limits};
 use crate::locks::{LockImage, Locks, Place};
-use crate::session_keys::SessionKeys;
-use crate::sessions::Sessions;
-use crate::{
-    CallImage, Command, Condition, EXPIRE_MAX, Expected, FencingToken, Image, ImageParts, Item,
-    Limits, Op, Page, Rejection, Reply, RestoreError, Revision, RunStateMachine, SESSION_KEYS_MAX,
-    Session, SessionId, SessionKeysImage, StateMachineOp, StateMachineRecord,
-};
+use crate::reply::{Rejection, Reply};
+use crate::session_keys::{SESSION_KEYS_MAX, SessionKeys, SessionKeysImage};
+use crate::sessions::{Session, Sessions};
+use crate::state_machine::{RunStateMachine, StateMachineOp, StateMachineRecord};
+use crate::ticket_calls::CallImage;
 
 /// A deterministic key-value store. Cloning is O(1), because clones share their memory until they
 /// differ.
@@ -520,7 +522,7 @@ impl Store {
 
     /// Whether the store has an answer for a retry of the command with `tag`.
     #[must_use]
-    pub fn is_answered(&self, tag: &crate::Tag) -> bool {
+    pub fn is_answered(&self, tag: &crate::command::Tag) -> bool {
         self.sessions.answers().map().contains_key(&(tag.session, tag.seq))
     }
 

@@ -5,15 +5,19 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use imbl::OrdMap;
-use quorate_core::{Applied, ClusterTime, LogId};
+use quorate_core::{Applied, ClusterTime, FencingToken, LogId};
 use serde::{Deserialize, Serialize};
 
 use super::Store;
+use crate::command::SessionId;
 use crate::deduplication::{AnswerMap, StoredAnswer};
+use crate::item::{Item, Revision};
 use crate::key::Key;
 use crate::keys::Keys;
-use crate::sessions::Sessions;
-use crate::{FencingToken, Item, LOCK_TTL_MS_MAX, Limits, LockOp, Revision, Session, SessionId};
+use crate::limits::Limits;
+use crate::lock_op::LockOp;
+use crate::locks::LOCK_TTL_MS_MAX;
+use crate::sessions::{Session, Sessions};
 
 /// The part of a state that some commands depend on. Whatever is missing counts as absent.
 #[derive(Debug, Clone, Default)]

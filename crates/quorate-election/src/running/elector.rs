@@ -4,9 +4,11 @@ use quorate_core::{
     Ballot, Configuration, Instant, Machine, NodeId, Outbox, PersistBarrier, Rng, Term, Token,
 };
 
-use crate::{
-    Config, Event, Input, LeaderHealth, Message, Output, Role, StandaloneElection, TransferPolicy,
-};
+use crate::config::Config;
+use crate::io::{Event, Input, Output, Role};
+use crate::message::Message;
+use crate::standalone::StandaloneElection;
+use crate::transfer_policy::{LeaderHealth, TransferPolicy};
 
 /// One voter of a fixed set of voters.
 pub(super) struct Elector {

@@ -5,7 +5,7 @@ use std::io;
 use quorate_core::NodeId;
 use quorate_tokio::{BindError, DataDirError};
 
-use crate::ConfigError;
+use crate::config::ConfigError;
 
 /// Why an election could not start. Nothing runs and no port is bound.
 #[derive(Debug, thiserror::Error)]

@@ -14,7 +14,8 @@ use quorate_tokio::{
 use tokio::sync::{broadcast, mpsc, watch};
 use tokio::time::timeout;
 
-use crate::{Event, Input, Message};
+use crate::io::{Event, Input};
+use crate::message::Message;
 
 mod ballot_file;
 mod elector;

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use quorate_core::{Configuration, DiskId, Member, MemberKind, NodeId};
 
-use crate::Config;
+use crate::config::Config;
 
 /// The options to start an [`Election`](crate::Election) on tokio.
 #[derive(Debug, Clone)]

@@ -6,7 +6,9 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use quorate_core::{FencingToken, LockService, NodeId, Unanswered, millis, since_1970};
 
-use crate::{Holder, Input, Lock, Output, Record, View};
+use crate::io::{Input, Lock, Output};
+use crate::record::Record;
+use crate::view::{Holder, View};
 
 /// The locks and the record of one group of nodes in a lock service.
 #[derive(Debug, Clone)]

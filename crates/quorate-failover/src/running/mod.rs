@@ -16,7 +16,10 @@ use calls::Group;
 pub use orders::MoveError;
 use task::{Command, Granted, Task};
 
-use crate::{Agent, AgentConfig, FailoverPolicy, FailoverRole, FailoverStatus, PolicyError, View};
+use crate::agent::Agent;
+use crate::config::{AgentConfig, FailoverPolicy, FailoverRole, PolicyError};
+use crate::status::FailoverStatus;
+use crate::view::View;
 
 /// Failover on this node, over any lock service. Cheap to clone.
 ///

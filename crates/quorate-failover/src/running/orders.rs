@@ -8,7 +8,9 @@ use tokio::sync::oneshot;
 use super::Failover;
 use super::calls::Group;
 use super::task::Command;
-use crate::{Change, ChangeKind, HANDOVER, Record, View};
+use crate::agent::HANDOVER;
+use crate::record::{Change, ChangeKind, Record};
+use crate::view::View;
 
 /// Why the role did not move.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -257,5 +259,5 @@ impl<S: LockService + Clone + 'static> Failover<S> {
 }
 
 fn holder(view: &View) -> Option<NodeId> {
-    view.holder.as_ref().and_then(crate::Holder::node)
+    view.holder.as_ref().and_then(crate::view::Holder::node)
 }

@@ -12,7 +12,10 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::{JoinError, JoinSet};
 
 use super::calls::Group;
-use crate::{Agent, FailoverStatus, Input, Lock, Output, View};
+use crate::agent::Agent;
+use crate::io::{Input, Lock, Output};
+use crate::status::FailoverStatus;
+use crate::view::View;
 
 /// A request to the task.
 pub(super) enum Command<S> {

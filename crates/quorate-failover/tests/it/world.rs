@@ -184,7 +184,7 @@ impl World {
             return;
         }
         let it = &mut self.nodes[node];
-        it.life = it.life + 1;
+        it.life += 1;
         it.stopped_until = Instant::ZERO;
         let config = AgentConfig { life: it.life.to_string(), ..it.config.clone() };
         self.net.start(node, Process(Agent::new(config, it.clock.read(self.net.now)), it.clock));

@@ -12,7 +12,8 @@ use super::command::Command;
 use super::disk::DiskCheck;
 use super::servers::{Server, ServerCheck};
 use super::{Recovery, command, servers};
-use crate::{ComponentType, Finding, Settings};
+use crate::settings::Settings;
+use crate::status::{ComponentType, Finding};
 
 /// Examines a component. Implement it for an own check that needs a state; for others
 /// [`Check::call`] takes a closure. [`check_checker`](super::check_checker) tests an implementation.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::process_group::ProcessGroup;
-use crate::{Finding, HealthStatus};
+use crate::status::{Finding, HealthStatus};
 
 /// A command for `sh -c`.
 #[derive(Clone)]

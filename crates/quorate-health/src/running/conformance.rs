@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 use super::Checker;
-use crate::HealthStatus;
+use crate::status::HealthStatus;
 
 /// Checks a [`Checker`] whose component works at first. The suite calls `set_working(false)`, which must break the
 /// component, for example by stopping a server, and later `set_working(true)`, which must repair it.

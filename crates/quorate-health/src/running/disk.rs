@@ -8,7 +8,7 @@ use quorate_core::BoxFuture;
 use super::blocking::Blocking;
 use super::platform::{Space, space};
 use super::{Check, Checker};
-use crate::{ComponentType, Finding};
+use crate::status::{ComponentType, Finding};
 
 /// A disk check that needs its limit.
 #[derive(Debug, Clone)]
@@ -87,7 +87,7 @@ mod tests {
     use rustix::fs::{StatVfs, StatVfsMountFlags};
 
     use super::*;
-    use crate::HealthStatus::{Healthy, Unhealthy};
+    use crate::status::HealthStatus::{Healthy, Unhealthy};
 
     #[test]
     fn a_disk_needs_free_space_and_a_free_inode() {

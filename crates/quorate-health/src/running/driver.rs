@@ -11,7 +11,8 @@ use tokio::sync::{Notify, watch};
 use tokio::time;
 
 use super::Check;
-use crate::{Finding, HealthStatus, Input, Monitor, Output, Run};
+use crate::monitor::{Input, Monitor, Output, Run};
+use crate::status::{Finding, HealthStatus};
 
 /// The monitor together with its checks. The results of all checks arrive under one lock, which is
 /// never held while something waits.

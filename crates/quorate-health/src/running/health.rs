@@ -8,7 +8,8 @@ use tokio::sync::watch;
 
 use super::Check;
 use super::driver::{self, Driver};
-use crate::{ComponentHealth, Input, Overall, Probe};
+use crate::monitor::Input;
+use crate::overall::{ComponentHealth, Overall, Probe};
 
 /// Running health checks. Clones share the same checks, which stop with the last clone.
 #[derive(Clone)]

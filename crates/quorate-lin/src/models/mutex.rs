@@ -1,6 +1,6 @@
 //! [`Mutex`]: the sequential specification of a lock with owners.
 
-use crate::Model;
+use crate::model::Model;
 
 /// A lock that one process holds until the same process releases it.
 #[derive(Clone, Copy, Debug, Default)]

@@ -1,6 +1,6 @@
 //! [`Register`]: the sequential specification of registers and key-value stores.
 
-use crate::Model;
+use crate::model::Model;
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 

@@ -1,6 +1,6 @@
 //! [`TokenLock`]: the sequential specification of a lock with fencing tokens.
 
-use crate::Model;
+use crate::model::Model;
 
 /// A lock with fencing tokens: each grant has a larger token than all earlier grants.
 ///

@@ -2,7 +2,7 @@
 
 use super::event::{Event, Kind, Op};
 use super::report::models_with;
-use crate::{History, Operation};
+use crate::history::{History, Operation};
 use std::collections::BTreeMap;
 use std::io::{BufRead, Read};
 

@@ -3,10 +3,13 @@
 use super::event::{Event, Op};
 use super::read::{Dialect, LineProblem, ReadError, Recording, read};
 use super::value::Value;
-use crate::{
-    Access, Answer, Budget, Model, Mutex, MutexCall, Register, TokenAnswer, TokenCall, TokenLock,
-    Verdict, check,
+use crate::budget::Budget;
+use crate::check;
+use crate::model::Model;
+use crate::models::{
+    Access, Answer, Mutex, MutexCall, Register, TokenAnswer, TokenCall, TokenLock,
 };
+use crate::verdict::Verdict;
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::fmt;

@@ -18,7 +18,7 @@ use super::rules::{Ending, Found, Rules, Schedule, Step};
 use super::store::{Store, edit};
 use super::tenancy::Tenancy;
 use super::{Job, keys};
-use crate::Lock;
+use crate::lock::Lock;
 
 /// What the work gets.
 #[cfg_attr(not(feature = "cron"), expect(dead_code))]

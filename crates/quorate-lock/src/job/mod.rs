@@ -40,7 +40,7 @@ pub use self::{
     run::Run,
     scheduled::{Scheduled, check_schedule},
 };
-use crate::Lock;
+use crate::lock::Lock;
 
 /// The error of a run or of a step: any error, also text.
 pub type RunError = Box<dyn std::error::Error + Send + Sync>;

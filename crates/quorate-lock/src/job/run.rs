@@ -15,7 +15,7 @@ use super::RunError;
 use super::holder::Attempt;
 use super::ledger::{Ledger, LedgerError};
 use super::record::{OpenRun, Record};
-use crate::Lock;
+use crate::lock::Lock;
 
 /// One run of a job at one due time, with the [`Lock`] of the job.
 pub struct Run<S> {

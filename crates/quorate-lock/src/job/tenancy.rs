@@ -10,8 +10,8 @@ use tokio::task::JoinHandle;
 
 use super::keys;
 use super::store::Store;
-use crate::lock::{RELEASE_WITHIN, keep_until};
-use crate::{Lock, refresh};
+use crate::lock::{Lock, RELEASE_WITHIN, keep_until};
+use crate::renewal::refresh;
 
 /// The held lock of a job. Dropping it releases the lock once the work has dropped its guards, too.
 pub(super) struct Tenancy<S> {

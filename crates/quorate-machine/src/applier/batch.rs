@@ -11,8 +11,7 @@ use quorate_core::{Entry, LogId, Payload};
 use quorate_dist_state::Command;
 
 use super::Applier;
-use crate::NamedStateMachine;
-use crate::state_machine::Unreadable;
+use crate::state_machine::{NamedStateMachine, Unreadable};
 
 /// A batch starts no further command after this long, because no reply leaves before its end.
 const BATCH_TIME_MAX: Duration = Duration::from_millis(10);

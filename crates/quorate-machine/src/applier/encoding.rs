@@ -9,7 +9,7 @@ use quorate_dist_state::{
 };
 use quorate_wire::{DecodeError, Limit};
 
-use crate::NamedStateMachine;
+use crate::state_machine::NamedStateMachine;
 
 /// Further parts of a state from format 3 on, behind the image of the store, by name.
 ///

@@ -18,8 +18,7 @@ use self::batch::Mode;
 pub(crate) use self::batch::{Batch, FinishedBatch};
 pub use self::encoding::StateImage;
 use self::encoding::{Decoded, decode};
-use crate::NamedStateMachine;
-use crate::state_machine::{Unreadable, named};
+use crate::state_machine::{NamedStateMachine, Unreadable, named};
 
 /// Slow work that yields a newer state: a snapshot from the leader, or commands for the program's state machine.
 #[derive(Debug, Clone)]

@@ -5,8 +5,10 @@ use std::time::Duration;
 use quorate_core::{ClusterId, Configuration, DiskId, LogId, Member, Snapshot, mutant};
 use quorate_dist_state::{Limits, Revision};
 
-use crate::applier::{Applier, Done};
-use crate::{DecodedState, NamedStateMachine, NodeInput, NodeStatus};
+use crate::applier::{Applier, DecodedState, Done};
+use crate::effect::NodeInput;
+use crate::state_machine::NamedStateMachine;
+use crate::status::NodeStatus;
 
 /// A new cluster with one member. As a [`NodeInput`], it makes that node create the cluster, unless it has one already.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -19,7 +19,7 @@ pub use self::first_state::{Creator, FirstState};
 pub(crate) use self::lifecycle::Lifecycle;
 pub use self::remedy::Remedy;
 pub use self::survey::{LEADERLESS_MIN, Report, Response, Survey};
-use crate::NodeInput;
+use crate::effect::NodeInput;
 
 /// The tag of an ephemeral node: after how many milliseconds without contact it may be replaced.
 const EPHEMERAL: &str = "ephemeral";

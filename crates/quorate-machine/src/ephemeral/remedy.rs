@@ -8,7 +8,8 @@ use quorate_membership::{State, Tags};
 
 use super::is_leaving;
 use super::survey::LEADERLESS_MIN;
-use crate::{NodeInput, NodeStatus, PeerStatus};
+use crate::effect::NodeInput;
+use crate::status::{NodeStatus, PeerStatus};
 
 /// The step that gives ephemeral nodes a working cluster. The nodes never take it by themselves, because a network
 /// partition looks just like a loss.

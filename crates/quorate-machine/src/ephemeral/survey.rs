@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::remedy::{self, Remedy};
 use super::{is_ephemeral, is_leaving};
-use crate::NodeStatus;
+use crate::status::NodeStatus;
 
 /// How long a node must have been without a leader before it may recover the cluster. No election takes this long.
 pub const LEADERLESS_MIN: Duration = Duration::from_secs(30);

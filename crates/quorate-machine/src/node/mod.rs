@@ -19,16 +19,19 @@ use crate::autopilot::Autopilot;
 use crate::beginning::publish;
 use crate::bootstrapping::Bootstrapping;
 use crate::compatibility::publish_active_version;
-use crate::ephemeral::{Creator, FirstState, Lifecycle};
+use crate::effect::{Effect, NodeInput};
+use crate::ephemeral::{Creator, FirstState, Lifecycle, is_ephemeral};
+use crate::event::NodeEvent;
 use crate::expiry::Expiry;
 use crate::leadership_transfer::LeadershipTransfer;
 use crate::members::Members;
+use crate::message::PeerMessage;
 use crate::peers::Peers;
 use crate::raft::RaftReplica;
 use crate::requests::Requests;
 use crate::setup::{NodeError, NodeSetup};
+use crate::state_machine::NamedStateMachine;
 use crate::turn::Turn;
-use crate::{Effect, NamedStateMachine, NodeEvent, NodeInput, PeerMessage, is_ephemeral};
 
 /// A node without I/O of its own: all protocols as one [`Machine`]. Drivers and the simulator run
 /// this very type.

@@ -12,9 +12,9 @@ use super::NodeMachine;
 use crate::apply_lag::APPLY_BEHIND;
 use crate::leadership_transfer::DRAIN_MAX;
 use crate::members::Members;
-use crate::status::status_of;
+use crate::state_machine::NamedStateMachine;
+use crate::status::{NodeStatus, status_of};
 use crate::vote_transfer::VOTE_MOVES_MAX;
-use crate::{NamedStateMachine, NodeStatus};
 
 impl NodeMachine {
     /// The status of the node now.
@@ -103,13 +103,13 @@ impl NodeMachine {
     /// Why a live node cannot be in one cluster with this one, if the reason is its state machine.
     #[doc(hidden)]
     #[must_use]
-    pub fn state_machine_conflict(&self) -> Option<crate::NodeEvent> {
+    pub fn state_machine_conflict(&self) -> Option<crate::event::NodeEvent> {
         self.requests.beginning().conflict()
     }
 
     /// A copy of the state, which shares its memory; `None` if this node has no complete state.
     #[doc(hidden)]
-    pub fn copy_state(&self) -> Option<crate::StateImage> {
+    pub fn copy_state(&self) -> Option<crate::applier::StateImage> {
         (self.raft.has_state() && self.is_state_whole()).then(|| self.raft.applier().image())
     }
 

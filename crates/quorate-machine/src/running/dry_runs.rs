@@ -16,7 +16,8 @@ use quorate_tokio::Transport;
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
-use crate::{NamedStateMachine, PeerMessage};
+use crate::message::PeerMessage;
+use crate::state_machine::NamedStateMachine;
 
 const PREFIX: &[u8] = &[0xc1, 0xc1];
 

@@ -4,7 +4,7 @@ pub(crate) mod dry_runs;
 
 use quorate_tokio::WithPermit;
 
-use crate::NodeInput;
+use crate::effect::NodeInput;
 
 impl From<WithPermit<Self>> for NodeInput {
     fn from(held: WithPermit<Self>) -> Self {

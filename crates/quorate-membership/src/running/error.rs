@@ -6,7 +6,8 @@ use std::net::SocketAddr;
 use quorate_core::NodeId;
 use quorate_tokio::{BindError, DataDirError};
 
-use crate::{ConfigError, TagsError};
+use crate::config::ConfigError;
+use crate::update::TagsError;
 
 /// Why a membership did not start. Nothing runs, and no port is bound.
 #[derive(Debug, thiserror::Error)]

@@ -3,7 +3,7 @@
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
 
-use crate::Event;
+use crate::io::Event;
 
 /// The events of a running membership since the subscription, in order.
 ///

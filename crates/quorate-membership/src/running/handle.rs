@@ -13,7 +13,11 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
 use super::{End, Events, LeaveError, Members, RequestError};
-use crate::{Broadcast, Counters, Event, Input, Membership, Tags};
+use crate::counters::Counters;
+use crate::io::{Event, Input};
+use crate::membership::Membership;
+use crate::packet::Broadcast;
+use crate::update::Tags;
 
 /// A running membership. Clones are handles to the same membership.
 ///

@@ -7,7 +7,9 @@ use quorate_tokio::driver::{EndGuard, MainLoop};
 use quorate_tokio::{BootClock, BoxedFuture, Resolver, Transport, TransportConfig};
 use tokio::sync::mpsc;
 
-use crate::{Config, Input, Membership};
+use crate::config::Config;
+use crate::io::Input;
+use crate::membership::Membership;
 
 mod error;
 mod events;

@@ -7,7 +7,8 @@ use quorate_core::NodeId;
 use quorate_tokio::{Keyring, Resolver};
 
 use super::StartError;
-use crate::{Config, Tags};
+use crate::config::Config;
+use crate::update::Tags;
 
 /// Options for [`Membership::start`](crate::Membership::start).
 ///

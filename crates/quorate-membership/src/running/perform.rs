@@ -18,7 +18,10 @@ use tokio::task::JoinHandle;
 use super::handle::{Gauges, Shared};
 use super::saved_state::{Peers, save_peers};
 use super::{End, Members};
-use crate::{Channel, Event, Incarnation, Input, Membership, Output, Packet};
+use crate::io::{Channel, Event, Input, Output};
+use crate::membership::Membership;
+use crate::packet::Packet;
+use crate::update::Incarnation;
 
 /// Converts received packets into inputs of the state machine.
 pub(super) async fn listen(mut heard: mpsc::Receiver<TransportEvent>, shared: Arc<Shared>) {

@@ -6,7 +6,10 @@ use std::time::Duration;
 
 use quorate_core::{Instant, NodeId};
 
-use crate::{Coordinate, Info, MemberView, Membership, State};
+use crate::coordinate::Coordinate;
+use crate::membership::Membership;
+use crate::peer::MemberView;
+use crate::update::{Info, State};
 
 /// A member as the node saw it.
 ///

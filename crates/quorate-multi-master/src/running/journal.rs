@@ -15,7 +15,9 @@ use quorate_tokio::{
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use super::{StartError, remains};
-use crate::{Actor, Change, MultiMaster, Store};
+use crate::master::MultiMaster;
+use crate::store::{Change, Store};
+use crate::version_vector::Actor;
 
 /// An opened data directory.
 pub(super) struct Opened {

@@ -15,10 +15,10 @@ use tokio::time::timeout;
 
 use super::End;
 use super::outlet::Outlet;
+use crate::cell::Conflict;
+use crate::io::{ConsistencyLevel, Input, MasterStatus, RequestId, Write, WriteError};
+use crate::master::MultiMaster;
 use crate::time::is_ahead;
-use crate::{
-    Conflict, ConsistencyLevel, Input, MasterStatus, MultiMaster, RequestId, Write, WriteError,
-};
 
 /// The data that several masters write at once. Clones refer to the same master; dropping the last
 /// one ends it.

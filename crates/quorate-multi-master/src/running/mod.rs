@@ -16,7 +16,9 @@ use quorate_tokio::{
 };
 use tokio::sync::{mpsc, watch};
 
-use crate::{Body, Input, Message, MultiMaster, Output};
+use crate::io::{Input, Output};
+use crate::master::MultiMaster;
+use crate::message::{Body, Message};
 
 mod error;
 mod journal;

@@ -6,7 +6,8 @@ use quorate_core::{NodeId, PersistBarrier, Token};
 use quorate_tokio::driver::{Listeners, Requests};
 use tokio::sync::oneshot;
 
-use crate::{Conflict, RequestId, WriteError};
+use crate::cell::Conflict;
+use crate::io::{RequestId, WriteError};
 
 /// The outcome of a write.
 type Outcome = Result<(), WriteError>;

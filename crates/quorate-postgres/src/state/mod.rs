@@ -27,8 +27,9 @@ use tokio::time::{Instant, sleep, timeout_at};
 use self::rows::limits;
 use self::watches::Watch;
 use self::writer::Writer;
+use crate::State;
 use crate::connection::{Connection, Database, Fault, Kind};
-use crate::{PostgresLocks, State};
+use crate::locks::PostgresLocks;
 
 /// The link of a [`State`] to its database. Clones share up to four connections: for writes, reads, locks and cleanup.
 #[derive(Clone)]
@@ -218,7 +219,7 @@ impl Link for Postgres {
         Some(&self.0.pools)
     }
 
-    fn read_error(error: NotDone) -> crate::Error {
+    fn read_error(error: NotDone) -> quorate_dist_state::running::Error {
         error.into()
     }
 

@@ -16,9 +16,10 @@ mod options;
 
 pub use options::Options;
 
-use crate::state_machine::encode_command;
+use crate::elected::Elected;
+use crate::encoded_state_machine::EncodedStateMachine;
+use crate::state_machine::{StateMachine, decode, encode_command};
 use crate::supervision::{CHECKED, Supervision};
-use crate::{Elected, EncodedStateMachine, StateMachine, decode};
 
 /// A state machine on several nodes, which elect a leader. Clones refer to the same node; dropping the last
 /// one ends it.
@@ -167,7 +168,10 @@ impl<S: StateMachine> Raft<S> {
         if S::VERSION <= 1 {
             return Ok(1);
         }
-        let reply = self.running.propose(crate::finalization(S::VERSION), self.within).await?;
+        let reply = self
+            .running
+            .propose(crate::encoded_state_machine::finalization(S::VERSION), self.within)
+            .await?;
         decode(&reply).map_err(ApplyError::UnreadableReply)
     }
 

@@ -7,7 +7,7 @@ use quorate_core::{
 };
 
 use super::message::{MastershipMessage, ReplicatedMessage};
-use crate::{Distrust, ProposalId, ProposeRefused, ReadId};
+use crate::io::{Distrust, ProposalId, ProposeRefused, ReadId};
 
 /// An event for a [`Mastership`](crate::Mastership).
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -5,7 +5,9 @@ use quorate_core::{Ballot, CurrentTerm, Instant, MasterNomination, NodeId, Outbo
 use super::io::{MastershipInput, MastershipOutput};
 use super::mastership::Mastership;
 use super::message::MastershipMessage;
-use crate::{Input, Leadership, LeadershipTask, Output, Replicator};
+use crate::io::{Input, Output};
+use crate::leadership::{Leadership, LeadershipTask};
+use crate::replicator::Replicator;
 
 impl Leadership for Mastership {
     type Input = MastershipInput;

@@ -11,7 +11,7 @@ use quorate_core::{
 use super::advice::{Advice, Answer, Answers};
 use super::io::{MastershipInput, MastershipOutput};
 use super::message::{MastershipMessage, Stance};
-use crate::Replicator;
+use crate::replicator::Replicator;
 
 /// One voter in a cluster with a named master. It promises terms, and claims one if it is named.
 ///

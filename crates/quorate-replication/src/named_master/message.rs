@@ -3,7 +3,7 @@
 use quorate_core::{LogId, MasterNomination, Term};
 use serde::{Deserialize, Serialize};
 
-use crate::Message;
+use crate::message::Message;
 
 /// A message about the master. The transport identifies the sender.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -14,10 +14,12 @@ use quorate_core::{
 use super::io::{ReplicatedInput, ReplicatedOutput};
 use super::mastership::Mastership;
 use super::message::ReplicatedMessage;
-use crate::{
-    Config, Consensus, ConsensusEffect, Input, Leadership, Log, Output, ProposalId, ReadId,
-    Replicator, Unrestricted,
-};
+use crate::config::Config;
+use crate::consensus::{Consensus, ConsensusEffect, Unrestricted};
+use crate::io::{Input, Output, ProposalId, ReadId};
+use crate::leadership::Leadership;
+use crate::log::Log;
+use crate::replicator::Replicator;
 
 /// The settings of a [`Replicated`] state.
 #[derive(Debug, Clone)]

@@ -1,9 +1,12 @@
 //! Errors of a running replicated state: start, propose, read, and the reason of its end.
 
-use quorate_core::{ChangeRefused, LogId, LogIndex, NodeId, RestoreError};
+use quorate_core::{
+    ChangeRefused, ConsistencyLevel, LogId, LogIndex, NodeId, RestoreError, WriteStatus,
+};
 use quorate_tokio::{BindError, DataDirError, JournalError};
 
-use crate::{ConfigError, ConsistencyLevel, ProposeRefused, WriteStatus};
+use crate::config::ConfigError;
+use crate::io::ProposeRefused;
 
 /// Why a replicated state was not started. Nothing runs then, and no port is bound.
 #[derive(Debug, thiserror::Error)]

@@ -17,7 +17,9 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::timeout;
 
 use super::{End, ProposeError, ReadError};
-use crate::{Leadership, Mastership, ProposalId, ReadId, Replicated, ReplicatedInput};
+use crate::io::{ProposalId, ReadId};
+use crate::leadership::Leadership;
+use crate::named_master::{Mastership, Replicated, ReplicatedInput};
 
 /// The handle of a running replicated state. Clones refer to the same state; dropping the last one
 /// ends it. Calls with a time limit need a tokio runtime with time, not necessarily the one that

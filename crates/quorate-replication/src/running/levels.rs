@@ -3,15 +3,17 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{LogId, LogView as _, NodeId, RawStateMachine};
+use quorate_core::{
+    ConsistencyLevel, LogId, LogView as _, NodeId, RawStateMachine, Replica, WriteState,
+    WriteStatus,
+};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 
 use super::{ProposeError, ReadError, Running};
-use crate::{
-    ConsistencyLevel, Leadership, ProposeRefused, Replica, Replicated, ReplicatedInput, WriteState,
-    WriteStatus,
-};
+use crate::io::ProposeRefused;
+use crate::leadership::Leadership;
+use crate::named_master::{Replicated, ReplicatedInput};
 
 /// A write that reached its level.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -13,8 +13,9 @@ use quorate_tokio::{
 };
 use tokio::sync::mpsc;
 
-use crate::{
-    Leadership, Mastership, Replicated, ReplicatedInput, ReplicatedMessage, ReplicatedOutput,
+use crate::leadership::Leadership;
+use crate::named_master::{
+    Mastership, Replicated, ReplicatedInput, ReplicatedMessage, ReplicatedOutput,
 };
 
 mod error;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use quorate_core::{Configuration, DiskId, Member, MemberKind, NodeId};
 
-use crate::Config;
+use crate::config::Config;
 
 /// Options for [`Replicated::start`](crate::Replicated::start).
 #[derive(Debug, Clone)]

@@ -9,7 +9,9 @@ use quorate_tokio::{Perform, StorageThread, Transport};
 
 use super::handle::{PendingRead, Shared};
 use super::{End, ProposeError};
-use crate::{Leadership, ProposalId, ProposeRefused, Replicated, ReplicatedOutput};
+use crate::io::{ProposalId, ProposeRefused};
+use crate::leadership::Leadership;
+use crate::named_master::{Replicated, ReplicatedOutput};
 
 pub(super) struct Performer<S, L: Leadership> {
     shared: Arc<Shared<S, L>>,

@@ -3,7 +3,7 @@
 use super::report::{Counterexample, Counts, Exploration};
 use super::table::Table;
 use super::world::SmallWorld;
-use crate::Violation;
+use crate::world::Violation;
 
 /// The limits of a search.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

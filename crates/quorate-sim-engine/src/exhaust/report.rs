@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::Violation;
+use crate::world::Violation;
 
 /// The size of the search.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

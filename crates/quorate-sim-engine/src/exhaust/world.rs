@@ -1,6 +1,6 @@
 //! [`SmallWorld`]: the interface between the model checker and a world.
 
-use crate::Violation;
+use crate::world::Violation;
 
 /// A world that is small enough to visit all its states.
 pub trait SmallWorld {

@@ -3,7 +3,8 @@
 use bytes::Bytes;
 use quorate_core::Record;
 
-use crate::{Copies, Seat};
+use crate::effects::Copies;
+use crate::seat::Seat;
 
 /// Collects the actions of a machine: send, persist, reply.
 #[derive(Debug, Default)]

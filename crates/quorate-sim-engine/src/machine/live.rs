@@ -6,7 +6,9 @@ use bytes::Bytes;
 use quorate_core::Rng;
 use serde::{Deserialize, Serialize};
 
-use crate::{Plan, PlannedOperation, Seat, SeatSet, Swarm, Target};
+use crate::plan::{Plan, PlannedOperation, Target};
+use crate::seat::{Seat, SeatSet};
+use crate::swarm::Swarm;
 
 /// The running nodes and the latest client answers, after a step of one node.
 #[derive(Debug)]

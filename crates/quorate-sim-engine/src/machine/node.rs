@@ -14,8 +14,10 @@ use quorate_storage::Journal;
 
 use super::actions::{Action, To};
 use super::{Actions, MachineEvent};
+use crate::effects::{Copies, Effects};
+use crate::seat::Seat;
 use crate::trace_hash::digest;
-use crate::{Copies, Effects, Halt, Input, Program, Seat, Violation};
+use crate::world::{Halt, Input, Program, Violation};
 
 /// The machines of a run by seat; `None` while a process is down.
 pub(super) type Machines<M> = Rc<RefCell<Vec<Option<M>>>>;

@@ -2,7 +2,7 @@
 
 use quorate_core::{Entry, Instant, Payload, Recovered};
 
-use crate::Seat;
+use crate::seat::Seat;
 
 /// The arguments with which a machine starts.
 #[derive(Debug, Clone, PartialEq, Eq)]

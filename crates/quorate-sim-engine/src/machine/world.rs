@@ -11,10 +11,12 @@ use quorate_storage::{Journal, OpenError, Options};
 
 use super::node::{Adapter, CHECKSUM_BYTES, MachineNode, Machines};
 use super::{Actions, Ask, ClientAnswer, LiveNodes, MachineEvent, Start};
-use crate::{
-    Boot, BootRefused, Carrier, Context, Effects, Label, Observation, Seat, SeatSet, Target,
-    Violation, World,
-};
+use crate::context::Context;
+use crate::effects::Effects;
+use crate::plan::Target;
+use crate::seat::{Seat, SeatSet};
+use crate::trace_event::{Carrier, Label, Observation};
+use crate::world::{Boot, BootRefused, Violation, World};
 
 /// A world in which each node runs one machine. Use a new world for each run.
 pub struct MachineWorld<M: Machine> {

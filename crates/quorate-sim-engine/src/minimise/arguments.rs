@@ -1,7 +1,8 @@
 //! Minimiser: simplifies the arguments of faults, operations and latencies.
 
 use super::search::Search;
-use crate::{Direction, DiskLoss, Fault, Latency, Plan, Seat, Target};
+use crate::plan::{Direction, DiskLoss, Fault, Latency, Plan, Target};
+use crate::seat::Seat;
 
 /// Tries simpler arguments of each fault until none helps.
 pub(super) fn faults<O: Clone + PartialEq>(search: &mut Search<'_, O>) {

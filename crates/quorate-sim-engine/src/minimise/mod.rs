@@ -11,7 +11,9 @@ use std::fmt;
 use quorate_core::Rng;
 use search::Search;
 
-use crate::{Plan, Report, Violation};
+use crate::plan::Plan;
+use crate::report::Report;
+use crate::world::Violation;
 
 /// Shrinks a failing plan: removes the faults, operations and nodes that the violation does not
 /// need, and simplifies the rest.

@@ -5,7 +5,7 @@ use quorate_core::Rng;
 use super::Goal;
 use super::search::Search;
 use super::times::{MILLISECOND, START, shift};
-use crate::Plan;
+use crate::plan::Plan;
 
 /// Tries random samples of the plan with new random numbers, until `misses_max` samples in a row do
 /// not fail. This helps when no single part can be removed any more. A bug that one seed in thirty

@@ -1,7 +1,8 @@
 //! Minimiser: the best plan so far, and the test whether a smaller one still fails.
 
 use super::{Goal, GoesOn, Minimised, Run};
-use crate::{Plan, Violation};
+use crate::plan::Plan;
+use crate::world::Violation;
 
 /// The state of the search.
 pub(super) struct Search<'a, O> {

@@ -1,7 +1,8 @@
 //! Minimiser: removes faults, operations and nodes.
 
 use super::search::Search;
-use crate::{Fault, PartitionShape, Plan, Seat, SeatSet, Target};
+use crate::plan::{Fault, PartitionShape, Plan, Target};
+use crate::seat::{Seat, SeatSet};
 
 /// Tries to keep only the last few faults and operations, because the cause of a violation mostly
 /// lies right before it. A success saves hundreds of runs.

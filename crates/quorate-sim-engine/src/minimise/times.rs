@@ -1,7 +1,7 @@
 //! Minimiser: shortens runs.
 
 use super::search::Search;
-use crate::Plan;
+use crate::plan::Plan;
 
 /// Moves faults and operations towards the start, and the calm phase towards them.
 pub(super) fn earlier<O: Clone + PartialEq>(search: &mut Search<'_, O>) {

@@ -3,7 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::{CrashPoint, Direction, DiskLoss, Latency, PartitionShape, Target};
-use crate::{FaultKind, SeatSet};
+use crate::fault::FaultKind;
+use crate::seat::SeatSet;
 
 /// A fault with its arguments. Probabilities are in millionths, times in nanoseconds.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -7,7 +7,7 @@ mod target;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::Seat;
+use crate::seat::Seat;
 pub(crate) use fault::STOP_LASTING;
 pub use fault::{Corruption, Fault, MemberAct};
 pub use latency::Latency;
@@ -185,7 +185,8 @@ mod tests {
 
     #[test]
     fn invalid_plans_are_rejected_with_a_clear_message() {
-        let plan: Plan<()> = crate::Swarm { nodes: (3, 3), ..crate::Swarm::default() }.plan(1);
+        let plan: Plan<()> =
+            crate::swarm::Swarm { nodes: (3, 3), ..crate::swarm::Swarm::default() }.plan(1);
         let text = Plan { faults: Vec::new(), ..plan }.to_toml().unwrap();
         let refused = |text: String| Plan::<()>::from_toml(&text).unwrap_err().to_string();
         assert_eq!(

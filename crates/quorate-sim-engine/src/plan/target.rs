@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Seat, SeatSet};
+use crate::seat::{Seat, SeatSet};
 
 /// The node that a fault hits. Written `n3`, `leader` or `follower`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -102,9 +102,9 @@ impl fmt::Display for Target {
 }
 
 impl TryFrom<String> for Target {
-    type Error = crate::InvalidSeat;
+    type Error = crate::seat::InvalidSeat;
 
-    fn try_from(text: String) -> Result<Self, crate::InvalidSeat> {
+    fn try_from(text: String) -> Result<Self, crate::seat::InvalidSeat> {
         match text.as_str() {
             "leader" => Ok(Self::Leader),
             "follower" => Ok(Self::Follower),

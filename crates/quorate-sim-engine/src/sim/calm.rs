@@ -2,7 +2,10 @@
 
 use super::Sim;
 use crate::event_queue::Event;
-use crate::{Direction, DiskLoss, Seat, SeatSet, TraceKind, World};
+use crate::plan::{Direction, DiskLoss};
+use crate::seat::{Seat, SeatSet};
+use crate::trace_event::TraceKind;
+use crate::world::World;
 
 impl<W: World> Sim<'_, W> {
     pub(super) fn calm(&mut self) {

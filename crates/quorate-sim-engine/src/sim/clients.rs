@@ -2,8 +2,9 @@
 
 use super::Sim;
 use crate::event_queue::Event;
-use crate::world::Answer;
-use crate::{Input, Program, Seat, TraceKind, World};
+use crate::seat::Seat;
+use crate::trace_event::TraceKind;
+use crate::world::{Answer, Input, Program, World};
 
 /// The longest latency between a client and a node: 1 ms.
 const CLIENT_DELAY_MAX: u64 = 1_000_000;

@@ -3,7 +3,10 @@
 use super::Sim;
 use super::node::DiskStage;
 use crate::event_queue::Event;
-use crate::{CrashPoint, DiskWork, Input, Program, Seat, TraceKind, World};
+use crate::plan::CrashPoint;
+use crate::seat::Seat;
+use crate::trace_event::{DiskWork, TraceKind};
+use crate::world::{Input, Program, World};
 
 impl<W: World> Sim<'_, W> {
     pub(super) fn request_disk(&mut self, seat: Seat) {

@@ -5,11 +5,11 @@ use quorate_storage::Fault as DiskFault;
 use super::Sim;
 use super::node::{Cut, Starved};
 use crate::event_queue::Event;
-use crate::plan::STOP_LASTING;
-use crate::{
-    CrashPoint, Direction, DiskLoss, Fault, FaultKind, FaultSet, Input, PartitionShape, Program,
-    Seat, SeatSet, Target, TraceKind, World,
-};
+use crate::fault::{FaultKind, FaultSet};
+use crate::plan::{CrashPoint, Direction, DiskLoss, Fault, PartitionShape, STOP_LASTING, Target};
+use crate::seat::{Seat, SeatSet};
+use crate::trace_event::TraceKind;
+use crate::world::{Input, Program, World};
 
 /// An active fault that lasts.
 #[derive(Debug, Clone, Copy)]

@@ -14,14 +14,19 @@ use std::panic::{self, AssertUnwindSafe};
 
 use quorate_core::{Rng, buggify_counts, enable_buggify};
 
+use crate::context::Context;
 use crate::effects::Effects;
 use crate::event_queue::{Event, EventQueue};
+use crate::fault::FaultSet;
 use crate::network::Network;
+use crate::plan::Plan;
 use crate::recorder::Recorder;
+use crate::report::Report;
+use crate::seat::{Seat, SeatSet};
 use crate::slots::Slots;
+use crate::trace_event::TraceKind;
 use crate::trace_hash::TraceHash;
-use crate::world::{Answer, Request};
-use crate::{Context, FaultSet, Plan, Report, Seat, SeatSet, TraceKind, Violation, World};
+use crate::world::{Answer, Request, Violation, World};
 use faults::Active;
 use node::Node;
 

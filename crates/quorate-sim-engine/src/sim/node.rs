@@ -7,7 +7,7 @@ use quorate_storage::{DiskImage, SimDisk};
 
 use crate::clock::LocalClock;
 use crate::event_queue::Event;
-use crate::{CrashPoint, DiskLoss};
+use crate::plan::{CrashPoint, DiskLoss};
 
 /// A node of the run.
 #[derive(Debug)]

@@ -3,7 +3,9 @@
 use super::Sim;
 use crate::event_queue::Event;
 use crate::network::Fate;
-use crate::{Input, Program, Seat, TraceKind, World};
+use crate::seat::Seat;
+use crate::trace_event::TraceKind;
+use crate::world::{Input, Program, World};
 
 /// The mean time between two attempts to connect.
 const DIAL_AGAIN: u64 = 150_000_000;

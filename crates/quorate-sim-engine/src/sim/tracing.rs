@@ -4,8 +4,11 @@ use quorate_core::Lane;
 
 use super::{Message, Sim};
 use crate::fault_text::describe_fault;
+use crate::plan::{Fault, PartitionShape};
 use crate::recorder::shorten;
-use crate::{Carrier, Fault, MessageFate, PartitionShape, Seat, SeatSet, TraceKind, World};
+use crate::seat::{Seat, SeatSet};
+use crate::trace_event::{Carrier, MessageFate, TraceKind};
+use crate::world::World;
 
 impl<W: World> Sim<'_, W> {
     /// Records that a message is sent, and returns its number.

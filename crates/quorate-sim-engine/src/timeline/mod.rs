@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{DiskWork, Plan, TraceEvent, TraceKind};
+use crate::plan::Plan;
+use crate::trace_event::{DiskWork, TraceEvent, TraceKind};
 
 /// A run to be rendered: see [`Timeline::to_html`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -154,7 +155,8 @@ const MOVE: &str = include_str!("move.js");
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{MessageFate, Seat};
+    use crate::seat::Seat;
+    use crate::trace_event::MessageFate;
 
     fn sent(number: u64, routine: bool) -> TraceEvent {
         let from = Seat(0);
@@ -192,7 +194,7 @@ mod tests {
     fn trace_texts_cannot_inject_html() {
         let text = "</script><script>alert(1)</script> {{script}}".to_owned();
         let trace = [TraceEvent { at: 5, what: TraceKind::Note { text: text.clone() } }];
-        let plan: Plan<()> = crate::Swarm::default().plan(1);
+        let plan: Plan<()> = crate::swarm::Swarm::default().plan(1);
         let page = Timeline::new(&plan, &trace).to_html();
         assert!(!page.contains("<script>alert"));
         let (_, rest) = page.split_once("type=\"application/json\">").unwrap();

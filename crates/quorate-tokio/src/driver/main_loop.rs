@@ -3,7 +3,7 @@
 use quorate_core::Machine;
 use tokio::sync::{mpsc, watch};
 
-use crate::{Perform, Pulse};
+use crate::drive::{Perform, Pulse};
 
 /// Stops a [`MainLoop`] on request, or when the last clone is dropped.
 #[derive(Debug, Clone)]

@@ -21,7 +21,9 @@ pub fn next_identity(me: &NodeId, known: Option<&Identity>) -> Result<Identity, 
     Ok(Identity {
         node: me.clone(),
         cluster: ClusterId::NONE,
-        boot: known.map_or(BootEpoch::ZERO, |known| known.boot.next()).max(crate::boot_by_clock()),
+        boot: known
+            .map_or(BootEpoch::ZERO, |known| known.boot.next())
+            .max(crate::start::boot_by_clock()),
         // Zero stands for an unknown disk.
         disk: known.map_or_else(|| DiskId(entropy().max(1)), |known| known.disk),
         lease: LeaseTiming::NONE,

@@ -8,12 +8,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use quorate_core::{Clock as _, Instant};
+use quorate_core::{BootClock, Clock as _, Instant};
 use tokio::net::lookup_host;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::timeout;
-
-use crate::BootClock;
 
 #[cfg(feature = "srv")]
 mod srv;

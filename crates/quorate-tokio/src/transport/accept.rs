@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{Clock as _, ClusterId, DiskId, NodeId, mutant};
+use quorate_core::{BootClock, Clock as _, ClusterId, DiskId, NodeId, mutant};
 use quorate_tls::Stream;
 use quorate_wire::{Hello, Refusal, Welcome, negotiate};
 use tokio::io::{AsyncWriteExt as _, WriteHalf};
@@ -23,7 +23,6 @@ use super::stats::{Live, count};
 use super::streams::InboundStream;
 use super::tls::send;
 use super::{Shared, TransportEvent, socket};
-use crate::BootClock;
 use crate::net::{TcpListener, TcpStream};
 
 /// Accepts connections until the transport is dropped. Dropping this future closes all of them.

@@ -8,7 +8,7 @@ use quorate_tls::PeerTls;
 
 use super::clients::ClientAccess;
 use super::lanes::LANES;
-use crate::Keyring;
+use crate::keyring::Keyring;
 
 /// The identity and the addresses of this node.
 #[derive(Debug, Clone)]

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use quorate_core::{BootEpoch, Clock, DiskId, Lane, NodeId, Rng, mutant};
+use quorate_core::{BootClock, BootEpoch, Clock, DiskId, Lane, NodeId, Rng, mutant};
 use quorate_tls::Stream;
 use quorate_wire::{Refusal, Welcome, confirm};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
@@ -21,7 +21,6 @@ use super::lanes::Lanes;
 use super::stats::{Live, count};
 use super::tls::send;
 use super::{Shared, TransportEvent, socket};
-use crate::BootClock;
 use crate::net::TcpStream;
 
 /// The goal of a dialer.

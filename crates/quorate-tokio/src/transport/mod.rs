@@ -52,8 +52,9 @@ use registry::Registry;
 use stats::{Counters, count};
 use streams::Streams;
 
+use crate::boxed::BoxedFuture;
 use crate::net::UdpSocket;
-use crate::{BoxedFuture, Resolver};
+use crate::resolver::Resolver;
 
 /// A transport and the receiver of its events.
 type Bound = (Transport, mpsc::Receiver<TransportEvent>);

@@ -7,7 +7,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::framing;
-use crate::{Keyring, SealError};
+use crate::keyring::{Keyring, SealError};
 
 /// Encodes a value as the content of a packet.
 ///
@@ -120,7 +120,7 @@ const TOO_LARGE: Reason = "too_large";
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Key, Plain};
+    use crate::keyring::{Key, Plain};
 
     fn ring(of: u8) -> Keyring {
         let mut bytes = [of; Key::BYTES];
@@ -165,7 +165,7 @@ mod tests {
 
     #[test]
     fn the_longest_packet_fits_the_smallest_ipv6_mtu() {
-        let content = [7; crate::PACKET_BYTES_MAX];
+        let content = [7; crate::transport::PACKET_BYTES_MAX];
         let most = 1_280 - 40 - 8;
         assert_eq!(Packets::new(Some(ring(1)), "").datagram(&content).unwrap().len(), most);
         assert!(Packets::new(None, "").datagram(&content).unwrap().len() <= most);

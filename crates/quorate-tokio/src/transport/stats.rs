@@ -6,10 +6,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use quorate_core::{Clock, Instant, Lane};
+use quorate_core::{BootClock, Clock, Instant, Lane};
 
 use super::lanes::LANES;
-use crate::BootClock;
 
 /// A snapshot of the transport's counters.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use quorate_core::{Clock as _, Instant};
+use quorate_core::{BootClock, Clock as _, Instant};
 use quorate_tls::Stream as Connection;
 use tokio::io::{AsyncWriteExt as _, WriteHalf};
 use tokio::runtime::Handle;
@@ -24,7 +24,6 @@ use super::framing::{End, FrameReader};
 use super::stats::{Live, count};
 use super::tls::send;
 use super::{Shared, TransportEvent, socket};
-use crate::BootClock;
 use crate::net::TcpStream;
 
 /// All streams of a transport, by the address at the other end.

@@ -2,7 +2,7 @@
 
 use quorate_core::DiskLossRisk;
 
-use crate::{Failure, NotDone, UnknownOutcome};
+use quorate_dist_state::{Failure, NotDone, UnknownOutcome};
 
 /// Why a running node stopped.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -13,9 +13,10 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::{Collection, decode};
+use crate::item::Revision;
+use crate::key_change::{KeyChange, Watched};
 use crate::running::changes::{POLL, RETRY};
 use crate::running::{Changes, Error, ErrorKind, Link};
-use crate::{KeyChange, Revision, Watched};
 
 /// What has happened in a collection.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -10,10 +10,14 @@ use tokio::sync::oneshot;
 use tokio::time::sleep;
 
 use super::{Collection, encode};
+use crate::answer::Found;
+use crate::failure::Failure;
+use crate::key_change::{KeyChange, Watched};
+use crate::reply::Rejection;
+use crate::request::{Query, ReadLevel};
 use crate::running::changes::{POLL, RETRY};
 use crate::running::retries::has_session_ended;
 use crate::running::{Error, ErrorKind, Link, Session, State, WriteFailure as _};
-use crate::{Failure, Found, KeyChange, Query, ReadLevel, Rejection, Watched};
 
 impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collection<T, L> {
     /// Keeps `key` at `value` while this process is alive and healthy, so that others can discover it with a

@@ -9,7 +9,9 @@ use bytes::Bytes;
 use tokio::time::timeout;
 
 use super::{Link, State, WriteFailure as _};
-use crate::{Op, Revision, Watched};
+use crate::command::Op;
+use crate::item::Revision;
+use crate::key_change::Watched;
 
 /// Checks an implementation of [`Link`] in about ten seconds, through two independent handles to the same state. It
 /// uses keys and locks that begin with `prefix`, which must be unused.

@@ -4,10 +4,14 @@ use bytes::Bytes;
 use quorate_core::{Applied, ClusterTime, LogId, Rng};
 
 use super::{expect, ok};
+use crate::command::{Command, Condition, Expected, Op};
+use crate::failure::Failure;
+use crate::item::Revision;
+use crate::key_change::{KeyChange, Watched};
+use crate::limits::Limits;
+use crate::reply::Reply;
 use crate::running::{Link, State, WriteFailure as _};
-use crate::{
-    Command, Condition, Expected, Failure, KeyChange, Limits, Op, Reply, Revision, Store, Watched,
-};
+use crate::store::Store;
 
 pub(super) async fn compare<L: Link>(
     states: [&State<L>; 2],

@@ -6,7 +6,7 @@ use std::io;
 use tokio::io::AsyncWriteExt as _;
 
 use super::{Server, ServerCheck, Stream, not_a, read_line};
-use crate::Finding;
+use crate::status::Finding;
 
 /// The checker for a URL that begins with `http://`.
 pub(in crate::running) fn http(url: &str) -> ServerCheck {

@@ -11,7 +11,7 @@ use std::io;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::{Stream, not_a};
-use crate::Finding;
+use crate::status::Finding;
 
 pub(super) async fn check(stream: &mut Stream) -> io::Result<Finding> {
     let (_, greeting) = read_packet(stream).await?;

@@ -18,7 +18,7 @@ use tokio::net::TcpStream;
 
 use super::Checker;
 use super::blocking::Blocking;
-use crate::Finding;
+use crate::status::Finding;
 
 pub(super) use http::http;
 

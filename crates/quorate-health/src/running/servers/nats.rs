@@ -10,7 +10,7 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::time::timeout;
 
 use super::{Stream, not_a, read_line};
-use crate::Finding;
+use crate::status::Finding;
 
 pub(super) async fn check(stream: &mut Stream) -> io::Result<Finding> {
     let greeting = read_line(stream).await?;

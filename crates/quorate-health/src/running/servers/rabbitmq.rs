@@ -7,7 +7,7 @@ use std::io;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::{Stream, not_a};
-use crate::Finding;
+use crate::status::Finding;
 
 pub(super) async fn check(stream: &mut Stream) -> io::Result<Finding> {
     stream.write_all(b"AMQP\x00\x00\x09\x01").await?;

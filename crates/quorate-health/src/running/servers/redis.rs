@@ -5,7 +5,7 @@ use std::io;
 use tokio::io::AsyncWriteExt as _;
 
 use super::{Stream, not_a, read_line};
-use crate::Finding;
+use crate::status::Finding;
 
 pub(super) async fn check(stream: &mut Stream) -> io::Result<Finding> {
     stream.write_all(b"*1\r\n$4\r\nPING\r\n").await?;

@@ -6,13 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::{BootClock, Clock as _};
-use quorate_dist_state::ClientRequest;
 use quorate_dist_state::running::QueuePlace;
+use quorate_dist_state::{ClientRequest, Failure, ReadLevel};
 use quorate_tokio::{ClientGone, ClientStream};
 
 use self::waits::{OpenWaits, await_turn, wait_for};
 use crate::runtime::inner::{Caller, Inner, Ready, Responses};
-use crate::{Answer, ClientCall, Failure, NodeMessage, ReadLevel, Request};
+use crate::{Answer, ClientCall, NodeMessage, Request};
 
 /// Serves a client until it disconnects, breaks the protocol, or the node has stopped.
 pub(crate) async fn serve(inner: Arc<Inner>, mut client: Box<ClientStream>) {
@@ -67,8 +67,8 @@ async fn talk(
         let mut answers = 0;
         let mut held = 0;
         for Ready { number, answer, bytes } in batch.drain(..) {
-            answers = answers + 1;
-            held = held + bytes;
+            answers += 1;
+            held += bytes;
             if put(client, number, answer)? > BATCH_BYTES {
                 client.flush().await?;
                 responses.release(answers, held);

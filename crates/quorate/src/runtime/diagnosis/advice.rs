@@ -6,8 +6,9 @@ use quorate_election::BootstrapStatus;
 use super::ephemeral;
 use super::own_warnings::{DATA_DIR, FULL, HANGS, NO_LEADER};
 use super::renewals::{Renewal, renewals};
+use crate::PeerStatus;
 use crate::runtime::handles::{Cluster, Node};
-use crate::{NodeState, NodeStatus, PeerStatus};
+use quorate_machine::{NodeState, NodeStatus};
 
 impl Cluster {
     /// Suggestions and problems, each in one sentence. The [health summary](Self::verdict) weighs them,

@@ -2,7 +2,7 @@
 
 use quorate_machine::internal::{APPLY_BEHIND, APPLY_STUCK};
 
-use crate::NodeStatus;
+use quorate_machine::NodeStatus;
 
 /// A node whose state machine is behind.
 #[derive(Debug)]

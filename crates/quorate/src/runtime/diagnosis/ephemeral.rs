@@ -5,11 +5,10 @@ use std::time::Duration;
 
 use quorate_core::{BootClock, Clock as _, NodeId};
 use quorate_machine::internal::Survey;
-use quorate_machine::{Remedy, is_ephemeral};
+use quorate_machine::{NodeState, NodeStatus, Remedy, is_ephemeral};
 
 use crate::runtime::handles::survey::survey;
 use crate::runtime::inner::Inner;
-use crate::{NodeState, NodeStatus};
 
 /// Repeats the survey on which the advice depends while this node has no leader, until the node stops.
 pub(crate) async fn keep_surveying(inner: Arc<Inner>) {

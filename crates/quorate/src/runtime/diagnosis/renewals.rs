@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::NodeStatus;
+use quorate_machine::NodeStatus;
 
 /// Advice about a certificate that ends soon.
 #[derive(Debug, PartialEq, Eq)]

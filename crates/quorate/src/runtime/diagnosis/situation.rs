@@ -9,9 +9,9 @@ use super::advice::{api_address, disk_of, problems};
 use super::apply_lag::{Lagging, lagging};
 use super::own_warnings::HANGS;
 use super::renewals::renewals;
-use crate::NodeState;
 use crate::runtime::handles::Node;
 use crate::runtime::inner::RecentRefusal;
+use quorate_machine::NodeState;
 
 /// The cluster, as this node sees it.
 #[derive(Debug, Default)]

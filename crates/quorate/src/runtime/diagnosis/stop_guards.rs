@@ -6,7 +6,8 @@ use quorate_core::{BootClock, Clock as _, Configuration, MemberKind, NodeId};
 
 use crate::runtime::error::ReadError;
 use crate::runtime::handles::{Cluster, NodeLag};
-use crate::{Failure, NodeState};
+use quorate_dist_state::Failure;
+use quorate_machine::NodeState;
 
 /// A reason not to stop a node now.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -8,9 +8,10 @@ use quorate_core::{
 
 use super::disk_lease::DiskLease;
 use super::start_error::StartError;
-use crate::config::StoreUse;
+use crate::NamedStateMachine;
+use crate::config::{Config, ConfigError, StoreUse};
 use crate::runtime::handles::Node;
-use crate::{Config, ConfigError, NamedStateMachine, StateMachine};
+use quorate_raft::StateMachine;
 
 /// Builds a node.
 #[derive(Debug)]

@@ -10,10 +10,11 @@ use quorate_membership::{Input, Tags};
 use quorate_tokio::Joinable;
 use tokio::time::sleep;
 
+use crate::NodeInput;
+use crate::config::Config;
 use crate::runtime::handles::creation::{become_creator, create, first_state, new_cluster_id};
 use crate::runtime::handles::survey::{ask_source, query, refresh_contacts, resolve_seeds, survey};
 use crate::runtime::inner::{CreationIntent, Inner};
-use crate::{Config, NodeInput};
 
 /// Keeps a node without seeds from creating a cluster until its source allows that.
 pub(super) fn forbid_bootstrap(config: &Config, tags: &mut Tags) {

@@ -25,10 +25,9 @@ use super::snapshots::Snapshots;
 use crate::runtime::diagnosis::SizeLog;
 use crate::runtime::error::{StopReason, catching};
 use crate::runtime::inner::Inner;
-use crate::{
-    Answer, Effect, EventDescription, Failure, NodeEvent, NodeInput, NodeMachine, NodeStatus,
-    PeerMessage,
-};
+use crate::{Answer, Effect, EventDescription, NodeInput, NodeMachine, PeerMessage};
+use quorate_dist_state::Failure;
+use quorate_machine::{NodeEvent, NodeStatus};
 
 pub(super) struct Performer {
     pub(super) inner: Arc<Inner>,

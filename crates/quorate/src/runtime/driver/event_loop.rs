@@ -20,7 +20,8 @@ use super::state_machine::complete_snapshot;
 use crate::runtime::error::{StopReason, catching};
 use crate::runtime::handles::recovery;
 use crate::runtime::inner::Inner;
-use crate::{Answer, Effect, Failure, NamedStateMachine, NodeInput, NodeMachine};
+use crate::{Answer, Effect, NamedStateMachine, NodeInput, NodeMachine};
+use quorate_dist_state::Failure;
 
 /// What a running node holds. If its runtime shuts down, the fields are dropped in this order.
 pub(super) struct Resources {

@@ -10,7 +10,7 @@ use quorate_offline::log_of;
 use quorate_tokio::{boot_by_clock, entropy};
 
 use super::start_error::StartError;
-use crate::Config;
+use crate::config::Config;
 
 /// A random disk id. 0 stands for an unknown disk, so it is never used.
 pub(super) fn new_disk() -> DiskId {

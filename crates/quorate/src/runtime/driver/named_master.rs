@@ -5,8 +5,8 @@ use std::time::Duration;
 use quorate_core::{MasterSource, NodeId};
 use tokio::time::Instant;
 
-use crate::NodeState;
 use crate::runtime::handles::Node;
+use quorate_machine::NodeState;
 
 /// While this node leads, transfers leadership to the node that `source` names, as soon as that
 /// node has nearly all entries. Writes wait during a transfer.

@@ -25,6 +25,7 @@ use super::power_loss::PowerMark;
 use super::snapshots::Snapshots;
 use super::start_error::StartError;
 use super::{discovery, named_master, state_machine};
+use crate::config::{Config, ConfigError};
 use crate::runtime::diagnosis::{SizeLog, ephemeral, log, own_warnings, unserved_api};
 use crate::runtime::error::catching;
 use crate::runtime::handles::{Node, failover, shutdown, survey};
@@ -34,7 +35,7 @@ use crate::runtime::inner::{
     Calls, Discovery, Inner, Keyring, Network, NodeHealth, OwnCalls, Published, Stop, Symptoms,
     Waits,
 };
-use crate::{Config, ConfigError, Effect, NamedStateMachine, NodeInput, NodeMachine, NodeSetup};
+use crate::{Effect, NamedStateMachine, NodeInput, NodeMachine, NodeSetup};
 
 /// How many inputs the loop queues before their senders must wait.
 const INPUTS_MAX: usize = 4_096;
@@ -360,7 +361,7 @@ fn gossip_tags(config: &Config, api: Option<String>, has_peer_source: bool) -> T
 
 /// Another crate may have enabled a feature of `quorate-config` that this crate lacks.
 fn check_features(config: &Config) -> Result<(), ConfigError> {
-    let is_merged = config.replication.mode == crate::ReplicationMode::MultiMaster;
+    let is_merged = config.replication.mode == crate::config::ReplicationMode::MultiMaster;
     let (key, feature) = if is_merged && !cfg!(feature = "multi-master") {
         ("replication.mode", "multi-master")
     } else if !config.health.checks.is_empty() && !cfg!(feature = "health") {
@@ -422,7 +423,9 @@ async fn start_merged(
     config: &Config,
     me: &quorate_core::NodeId,
 ) -> Result<Option<MergedData>, StartError> {
-    if config.replication.mode != crate::ReplicationMode::MultiMaster || config.cluster.witness {
+    if config.replication.mode != crate::config::ReplicationMode::MultiMaster
+        || config.cluster.witness
+    {
         return Ok(None);
     }
     let simulated = || quorate_tokio::simulated_disk().map(|_| PathBuf::new());

@@ -8,8 +8,9 @@ use quorate_storage::{DataDirError, OpenError};
 use quorate_tls::TlsError;
 use quorate_tokio::BindError;
 
+use crate::NodeError;
+use crate::config::ConfigError;
 use crate::runtime::inner::KeyringError;
-use crate::{ConfigError, NodeError};
 
 /// Why a node did not start. No part of it runs.
 #[derive(Debug, thiserror::Error)]

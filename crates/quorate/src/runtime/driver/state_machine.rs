@@ -7,8 +7,9 @@ use quorate_core::{BootClock, Clock as _, Instant};
 use quorate_machine::internal::{CHECKED, CallTimer, DryRuns, Supervision};
 use quorate_storage::Journal;
 
+use crate::NamedStateMachine;
+use crate::config::Config;
 use crate::runtime::inner::Symptoms;
-use crate::{Config, NamedStateMachine};
 
 /// Whether the data on the disk of `journal` is checked strictly. That of a new disk is. Blocks.
 pub(super) fn is_checked(journal: &mut Journal, is_new: bool) -> bool {

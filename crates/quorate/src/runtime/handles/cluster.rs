@@ -7,7 +7,8 @@ use quorate_membership::HealthDigest;
 
 use super::node::Node;
 use crate::runtime::error::{TransferError, WriteError};
-use crate::{Answer, NodeInput, NodeState, Request};
+use crate::{Answer, NodeInput, Request};
+use quorate_machine::NodeState;
 
 /// The cluster as this node sees it.
 #[derive(Debug, Clone)]

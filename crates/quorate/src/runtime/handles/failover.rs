@@ -8,9 +8,10 @@ use quorate_failover::{FailoverOptions, FailoverRole, HANDOVER};
 use quorate_lock::{STORE_ID_PREFIX, store_id};
 
 use super::node::Node;
+use crate::config::ConfigError;
 use crate::runtime::inner::{Inner, StoreCheck};
 use crate::runtime::link::{Local, State};
-use crate::{ConfigError, NodeEvent};
+use quorate_machine::NodeEvent;
 
 /// Failover: one of the nodes is the primary. `docs/guides/failover.md` has examples.
 pub type Failover = quorate_failover::Failover<State>;

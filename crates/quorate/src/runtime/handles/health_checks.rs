@@ -9,8 +9,8 @@ use tokio::sync::watch;
 
 use super::node::Node;
 use super::readiness::NotReady;
-use crate::NodeState;
 use crate::runtime::inner::Inner;
+use quorate_machine::NodeState;
 
 impl<S> Node<S> {
     /// The health checks of this node, which begin with those of the option `health.checks`.

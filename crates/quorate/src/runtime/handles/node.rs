@@ -14,9 +14,13 @@ use tokio::sync::broadcast;
 use super::cluster::Cluster;
 use super::failover::Failover;
 use super::replication::Replication;
+use crate::config::Config;
 use crate::runtime::inner::{Inner, Keyring, Leadership, LockStats, OperationStats};
 use crate::runtime::link::{Local, Runner, State, StateMachineHandle};
-use crate::{Answer, Config, Failure, NodeEvent, NodeStatus, Request, StateMachine};
+use crate::{Answer, Request};
+use quorate_dist_state::Failure;
+use quorate_machine::{NodeEvent, NodeStatus};
+use quorate_raft::StateMachine;
 
 /// A running node; clones are handles to the same node. It runs on when all handles are dropped;
 /// [`shutdown`](Self::shutdown) stops it.

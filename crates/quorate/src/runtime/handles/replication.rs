@@ -8,9 +8,11 @@ use quorate_core::{LogId, NodeId};
 use quorate_replication::{ConsistencyLevel, Replica, WriteStatus};
 
 use super::rolled_back::RolledBackWrites;
+use crate::config::ReplicationMode;
 use crate::runtime::error::{ReadError, WriteError};
 use crate::runtime::inner::Inner;
-use crate::{Answer, Failure, ReplicationMode, Request};
+use crate::{Answer, Request};
+use quorate_dist_state::Failure;
 
 /// A handle to the replication; cheap to clone.
 #[derive(Debug, Clone)]

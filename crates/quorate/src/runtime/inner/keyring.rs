@@ -9,7 +9,8 @@ use parking_lot::Mutex;
 use quorate_core::bare;
 use quorate_tokio::{Key, KeyError, KeyId, Plain};
 
-use crate::{Config, ConfigError, PlainGossip, platform};
+use crate::config::{Config, ConfigError};
+use crate::{PlainGossip, platform};
 
 /// A handle to the keyring of a node: the keys that decrypt gossip, and the one that encrypts it.
 ///

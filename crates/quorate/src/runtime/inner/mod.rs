@@ -19,8 +19,9 @@ use std::sync::Arc;
 use quorate_core::NodeId;
 use quorate_machine::internal::DryRuns;
 
+use crate::NodeInput;
+use crate::config::Config;
 use crate::runtime::error::StopReason;
-use crate::{Config, NodeInput};
 
 pub(crate) use self::calls::{Caller, Calls, Number, OwnCalls, Ready, Responses};
 pub use self::calls::{OperationKindStats, OperationStats};

@@ -10,7 +10,7 @@ use quorate_election::Role;
 use quorate_tokio::Pulse;
 use tokio::sync::{broadcast, watch};
 
-use crate::{NodeEvent, NodeStatus};
+use quorate_machine::{NodeEvent, NodeStatus};
 
 /// Who leads the cluster, as far as this node knows: see [`Node::leadership`](crate::Node::leadership).
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]

@@ -8,8 +8,8 @@ use quorate_dist_state::running::{LockQueue, QueuePlace, Turn, poll_turn};
 use quorate_tokio::sleep_until;
 
 use super::{Local, State};
-use crate::LockError;
 use crate::runtime::error::WriteError;
+use quorate_dist_state::LockError;
 
 /// A held lock of the shared state, which is extended until it is released or dropped.
 pub type Lock = quorate_lock::Lock<State>;

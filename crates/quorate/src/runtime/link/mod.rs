@@ -22,10 +22,8 @@ use tokio::sync::watch;
 
 use crate::runtime::error::{ReadError, StopReason, WriteError};
 use crate::runtime::inner::Inner;
-use crate::{
-    Answer, Command, Failure, Found, LockError, Query, Ran, ReadLevel, Request, Revision, Seen,
-    UnknownOutcome,
-};
+use crate::{Answer, Command, Found, Query, Request};
+use quorate_dist_state::{Failure, LockError, Ran, ReadLevel, Revision, Seen, UnknownOutcome};
 
 pub use self::backup::BackupError;
 pub use self::locks::Lock;

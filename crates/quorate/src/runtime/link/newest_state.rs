@@ -7,7 +7,8 @@ use tokio::sync::oneshot;
 
 use super::Local;
 use crate::runtime::error::ReadError;
-use crate::{Failure, NodeMachine, Query, ReadLevel, Request, Revision};
+use crate::{NodeMachine, Query, Request};
+use quorate_dist_state::{Failure, ReadLevel, Revision};
 
 impl Local {
     /// Runs `call` in the loop of the node when the state contains every write that was acknowledged

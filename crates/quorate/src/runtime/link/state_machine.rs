@@ -8,14 +8,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_core::{BootClock, Clock as _, Instant, millis};
 use quorate_dist_state::running::unexpected;
-use quorate_dist_state::{Command, Op, Rejection, Reply, StateMachineOp};
+use quorate_dist_state::{
+    Command, Failure, Op, Ran, Rejection, Reply, StateMachineOp, UnknownOutcome,
+};
 use quorate_raft::internal::encode_command;
-use quorate_raft::{decode, finalization};
+use quorate_raft::{StateMachine, decode, finalization};
 
 use super::{State, upgrades};
+use crate::NodeMachine;
 use crate::runtime::error::{ReadError, WriteError};
 use crate::runtime::inner::{Number, OwnCalls};
-use crate::{Failure, NodeMachine, Ran, StateMachine, UnknownOutcome};
 
 /// Why [`apply`](StateMachineHandle::apply) returned no reply, and whether the command took effect.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_dist_state::running::{ChangeSource, Error};
-use quorate_dist_state::{Seen, Watched};
+use quorate_dist_state::{ReadLevel, Seen, Watched};
 
 use super::Local;
+use crate::Query;
 use crate::runtime::inner::{Inner, Reading, change_size};
-use crate::{Query, ReadLevel};
 
 /// The changes of all keys with one prefix. [`State::watch`](super::State::watch) returns it.
 #[derive(Debug)]

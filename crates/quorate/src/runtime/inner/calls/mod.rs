@@ -20,7 +20,8 @@ use tokio::time::Sleep;
 
 use self::direct_reads::DirectReads;
 use self::operation_stats::{Operation, OperationCounts};
-use crate::{Answer, Failure, NodeInput, Request, RequestId, Revision, UnknownOutcome};
+use crate::{Answer, NodeInput, Request, RequestId};
+use quorate_dist_state::{Failure, Revision, UnknownOutcome};
 
 pub use self::operation_stats::{OperationKindStats, OperationStats};
 pub(crate) use self::own_sessions::{Number, OwnCalls};
