@@ -9,6 +9,7 @@ use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
 use quorate::Unanswered;
 use quorate::jobs::{JobError, JobStatus, Jobs};
+use quorate_core::reserved_names::JOB_PREFIX;
 use serde::{Deserialize, Serialize};
 
 use super::app::App;
@@ -18,9 +19,6 @@ use super::locks::held;
 use super::meta::ok;
 use super::params::{deadline, path};
 use super::problem::{Outcome, Problem};
-
-/// How the names of the locks of jobs begin.
-const LOCKS: &str = "\0quorate/job/";
 
 type Name = Result<Path<String>, PathRejection>;
 
@@ -46,9 +44,10 @@ pub(super) async fn list(State(app): State<App>, headers: HeaderMap) -> Result<R
     let mut more = true;
     while more {
         let locks;
-        (locks, more) = held(&app, &headers, Bytes::from_static(LOCKS.as_bytes()), after).await?;
+        (locks, more) =
+            held(&app, &headers, Bytes::from_static(JOB_PREFIX.as_bytes()), after).await?;
         locked.extend(locks.iter().filter_map(|lock| {
-            Some(str::from_utf8(&lock.name).ok()?.strip_prefix(LOCKS)?.to_owned())
+            Some(str::from_utf8(&lock.name).ok()?.strip_prefix(JOB_PREFIX)?.to_owned())
         }));
         after = locks.last().map(|lock| lock.name.clone());
         more &= after.is_some();

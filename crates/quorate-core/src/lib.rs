@@ -81,6 +81,8 @@ mod persist_barrier;
 mod platform;
 mod progress;
 mod quorum;
+#[doc(hidden)]
+pub mod reserved_names;
 mod rng;
 #[cfg(feature = "simulated")]
 mod simulated;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorate_core::{
     BoxFuture, FencingToken, LockService, MasterNomination, MasterSource, NodeId, Unanswered,
-    entropy,
+    entropy, reserved_names,
 };
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -27,7 +27,7 @@ impl LockMaster {
     /// Lets the node `me` compete for the lock `name`, which is the same on all nodes of a cluster.
     pub fn new(store: impl LockService + 'static, name: impl AsRef<str>, me: NodeId) -> Self {
         let (sender, nomination) = watch::channel(None);
-        let name = format!("\0quorate/master/{}", name.as_ref());
+        let name = reserved_names::master_lock(name.as_ref());
         let problem = Arc::default();
         let candidate = Candidate { store, name, me, held: None, problem: Arc::clone(&problem) };
         let task: BoxFuture<'static, ()> = Box::pin(candidate.run(sender));

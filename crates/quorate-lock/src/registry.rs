@@ -2,6 +2,7 @@
 
 use quorate_core::{
     Asked, ClusterId, ClusterRecord, DiskId, LockService, NodeId, PeerSource, Unanswered,
+    reserved_names,
 };
 
 /// Lets nodes find each other through any [`LockService`], such as PostgreSQL or etcd, instead of a seed list.
@@ -21,8 +22,9 @@ pub struct Registry<S> {
 impl<S: LockService> Registry<S> {
     /// The registry `name` in `store`. All nodes of a cluster use the same name, and no other cluster does.
     pub fn new(store: S, name: impl AsRef<str>) -> Self {
-        let key = |record| format!("\0quorate/peers/{}/{record}", name.as_ref());
-        Self { store, addresses: key("addresses"), creator: key("creator") }
+        let addresses = reserved_names::registry_addresses(name.as_ref());
+        let creator = reserved_names::registry_creator(name.as_ref());
+        Self { store, addresses, creator }
     }
 
     /// The record of the cluster, and its version.

@@ -1,10 +1,10 @@
 //! The identity of a lock store. Fencing tokens of different stores cannot be compared.
 
-use quorate_core::{LockService, Unanswered, entropy};
+use quorate_core::{LockService, Unanswered, entropy, reserved_names};
 
 /// The record with the ID of a store.
 #[doc(hidden)]
-pub const STORE_ID: &str = "\0quorate/store";
+pub const STORE_ID: &str = reserved_names::STORE_ID;
 
 /// How the ID of a store begins. `quorate-failover` recognises it in place of its record.
 #[doc(hidden)]

@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use quorate_core::{FencingToken, LockService, NodeId, Unanswered, millis, since_1970};
+use quorate_core::{
+    FencingToken, LockService, NodeId, Unanswered, millis, reserved_names, since_1970,
+};
 
 use crate::io::{Input, Lock, Output};
 use crate::record::Record;
@@ -14,27 +16,26 @@ use crate::view::{Holder, View};
 #[derive(Debug, Clone)]
 pub(super) struct Group<S> {
     pub(super) service: S,
-    /// All names of the group begin with this text. Users cannot take such names.
-    prefix: Arc<str>,
+    name: Arc<str>,
 }
 
 impl<S: LockService> Group<S> {
     /// The group `name`. Groups with different names share no lock and no record.
     pub(super) fn new(service: S, name: &str) -> Self {
-        Self { service, prefix: prefix(name).into() }
+        Self { service, name: name.into() }
     }
 
     /// The name of the lock of the primary.
     pub(super) fn primary(&self) -> String {
-        format!("{}primary", self.prefix)
+        reserved_names::failover_primary(&self.name)
     }
 
     fn record(&self) -> String {
-        format!("{}record", self.prefix)
+        reserved_names::failover_record(&self.name)
     }
 
     fn ready(&self, node: &NodeId) -> String {
-        format!("{}ready/{node}", self.prefix)
+        reserved_names::failover_ready(&self.name, node.as_str())
     }
 
     /// The name of one of the locks of `node`.
@@ -98,7 +99,8 @@ impl<S: LockService> Group<S> {
     /// Waits for a change after `seen`, but not longer than `wait`. Then reads the common knowledge.
     pub(super) async fn look(&self, seen: u64, wait: Duration) -> Result<View, Unanswered> {
         let service = &self.service;
-        let seen = service.changed(&self.prefix, seen, wait).await?;
+        let prefix = reserved_names::failover_prefix(&self.name);
+        let seen = service.changed(&prefix, seen, wait).await?;
         let record = self.record();
         let primary = self.primary();
         let (record, holder) = tokio::join!(service.get(&record), service.holder(&primary));
@@ -121,21 +123,6 @@ impl<S: LockService> Group<S> {
         let text = serde_json::to_vec(record).map_err(|error| unreadable(&error))?;
         self.service.compare_and_swap(&self.record(), version, text).await
     }
-}
-
-fn prefix(group: &str) -> String {
-    if group.is_empty() {
-        "\0quorate/failover/".to_owned()
-    } else {
-        // A single slash ends the name, so that the names of two groups are never equal.
-        format!("\0quorate/failover-{}/", group.replace('/', "//"))
-    }
-}
-
-/// The key of the record of `group`. No agent becomes primary unless it can read and write this record, so a group
-/// that has moved to another store leaves the ID of that store here.
-pub(super) fn record_key(group: &str) -> String {
-    format!("{}record", prefix(group))
 }
 
 fn split<T>(answer: Result<T, Unanswered>) -> (Option<T>, Option<Unanswered>) {

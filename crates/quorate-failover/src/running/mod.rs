@@ -8,7 +8,9 @@ use std::fmt;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use quorate_core::{BootClock, Clock as _, LockService, NodeId, Unanswered, entropy, mutant};
+use quorate_core::{
+    BootClock, Clock as _, LockService, NodeId, Unanswered, entropy, mutant, reserved_names,
+};
 use quorate_lock::Lock;
 use tokio::sync::{mpsc, oneshot};
 
@@ -60,7 +62,7 @@ impl FailoverOptions {
     #[doc(hidden)]
     #[must_use]
     pub fn record_key(&self) -> String {
-        calls::record_key(&self.group)
+        reserved_names::failover_record(&self.group)
     }
 }
 

@@ -5,19 +5,20 @@ use std::future::pending;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
-use quorate_core::{LockService, Unanswered, entropy, mutant};
+use quorate_core::{LockService, Unanswered, entropy, mutant, reserved_names};
 use tokio::sync::{Notify, watch};
 use tokio::time::sleep;
 use tracing::Instrument as _;
 
+use super::Job;
 use super::clocks::Clocks;
 use super::failures::{backoff, catch};
 use super::ledger::{Ledger, LedgerError, Stored};
+use super::owner::owner_name;
 use super::record::{Commands, OpenRun, Outcome, Record};
 use super::rules::{Ending, Found, Rules, Schedule, Step};
 use super::store::{Store, edit};
 use super::tenancy::Tenancy;
-use super::{Job, keys};
 use crate::lock::Lock;
 
 /// What the work gets.
@@ -102,7 +103,7 @@ impl<S: LockService + Clone + 'static> Offer<S> {
                 }
                 Tenancy::acquire(
                     &self.store,
-                    keys::owner(self.node.as_deref(), instance, number),
+                    owner_name(self.node.as_deref(), instance, number),
                     self.ttl,
                 )
                 .await
@@ -177,12 +178,12 @@ impl<S: LockService + Clone + 'static> Holder<'_, S> {
     async fn register(&self) -> Result<(), Unanswered> {
         let store = &self.offer.store;
         let add = |names: &mut BTreeSet<String>| _ = names.insert(self.job().to_owned());
-        store.patiently(|| Box::pin(edit(&store.service, keys::INDEX, add))).await
+        store.patiently(|| Box::pin(edit(&store.service, reserved_names::JOB_INDEX, add))).await
     }
 
     async fn watch_commands(&self) -> Result<(), Unanswered> {
         let store = &self.offer.store;
-        let key = keys::commands(self.job());
+        let key = reserved_names::job_commands(self.job());
         let mut seen = 0;
         loop {
             let now = store.patiently(|| store.service.changed(&key, seen, WATCH_FOR)).await?;
@@ -193,7 +194,7 @@ impl<S: LockService + Clone + 'static> Holder<'_, S> {
     }
 
     async fn commands(&self) -> Result<Commands, Unanswered> {
-        let (text, _) = self.offer.store.read(&keys::commands(self.job())).await?;
+        let (text, _) = self.offer.store.read(&reserved_names::job_commands(self.job())).await?;
         Ok(serde_json::from_slice(&text).unwrap_or_default())
     }
 
@@ -296,7 +297,7 @@ impl<S: LockService + Clone + 'static> Holder<'_, S> {
         report(self.job(), before, &decided);
         let (Step::Attempt, Some(run)) = (step, &decided.run) else { return Ok(true) };
         if run.request.is_some() {
-            let key = keys::commands(self.job());
+            let key = reserved_names::job_commands(self.job());
             let clear =
                 |commands: &mut Commands| _ = commands.run.take_if(|id| Some(*id) == run.request);
             store.patiently(|| Box::pin(edit(&store.service, &key, clear))).await?;

@@ -1,9 +1,8 @@
 //! [`Ledger`]: the holder's access to the record of its job.
 
-use quorate_core::{LockService, Unanswered};
+use quorate_core::{LockService, Unanswered, reserved_names};
 use tokio::sync::Mutex;
 
-use super::keys;
 use super::record::{Record, to_json};
 use super::store::Store;
 
@@ -45,12 +44,12 @@ impl Stored {
         store: &Store<impl LockService>,
         is_periodic: bool,
     ) -> Result<Self, LedgerError> {
-        let (text, version) = store.read(&keys::record(&store.job)).await?;
+        let (text, version) = store.read(&reserved_names::job_record(&store.job)).await?;
         let record = (version > 0).then(|| Record::parse(&text)).transpose()?;
         let mut last = None;
         let mut last_version = None;
         if is_periodic {
-            let (text, version) = store.read(&keys::last(&store.job)).await?;
+            let (text, version) = store.read(&reserved_names::job_last_run(&store.job)).await?;
             last = String::from_utf8_lossy(&text).parse().ok();
             last_version = Some(version);
         }
@@ -119,14 +118,24 @@ impl<S: LockService> Ledger<S> {
         if let Some((_, version)) = known.last.filter(|(last, _)| *last != record.done) {
             let last = record.done.to_string().into_bytes();
             let version = self
-                .replace(&keys::last(&self.store.job), (version, &last), |_| false, false)
+                .replace(
+                    &reserved_names::job_last_run(&self.store.job),
+                    (version, &last),
+                    |_| false,
+                    false,
+                )
                 .await?;
             known.last = Some((record.done, version));
         }
         let is_own =
             |found: &[u8]| Record::parse(found).is_ok_and(|found| found.holder == record.holder);
         known.version = self
-            .replace(&keys::record(&self.store.job), (known.version, &text), is_own, may_refuse)
+            .replace(
+                &reserved_names::job_record(&self.store.job),
+                (known.version, &text),
+                is_own,
+                may_refuse,
+            )
             .await?;
         known.record = record;
         Ok(result)

@@ -10,9 +10,9 @@ mod clocks;
 mod due_times;
 mod failures;
 mod holder;
-mod keys;
 mod ledger;
 mod operator;
+mod owner;
 mod record;
 mod rules;
 #[cfg(feature = "cron")]

@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
-use quorate_core::{LockService, Unanswered, entropy};
+use quorate_core::{LockService, Unanswered, entropy, reserved_names};
 
+use super::JobStatus;
 use super::clocks::wall_clock;
+use super::owner::owner_name;
 use super::record::{Commands, Record};
 use super::store::edit;
-use super::{JobStatus, keys};
 
 /// Lists and controls the jobs in a lock service, from any process.
 ///
@@ -71,7 +72,7 @@ impl<S: LockService> Jobs<S> {
     ///
     /// [`JobError::NotFound`] and [`JobError::Unanswered`].
     pub async fn get(&self, name: &str) -> Result<JobStatus, JobError> {
-        if self.service.holder(&keys::lock(name)).await?.is_none()
+        if self.service.holder(&reserved_names::job_lock(name)).await?.is_none()
             && !self.names().await?.contains(name)
         {
             return Err(JobError::NotFound(name.to_owned()));
@@ -135,8 +136,8 @@ impl<S: LockService> Jobs<S> {
     /// keep the job's lock for 10 s.
     pub async fn forget(&self, name: &str) -> Result<(), JobError> {
         self.get(name).await?;
-        let lock = keys::lock(name);
-        let owner = keys::owner(None, entropy(), 0);
+        let lock = reserved_names::job_lock(name);
+        let owner = owner_name(None, entropy(), 0);
         let erase = async {
             let Some(token) = self.service.try_lock(&lock, &owner, FORGET_TTL).await? else {
                 return Err(JobError::Offered(name.to_owned()));
@@ -152,15 +153,17 @@ impl<S: LockService> Jobs<S> {
 
     /// A lock service cannot delete keys. The index comes last, so that a failed call can be repeated.
     async fn erase(&self, name: &str) -> Result<(), JobError> {
-        let key = keys::record(name);
+        let key = reserved_names::job_record(name);
         let empty = format!(r#"{{"done":{}}}"#, wall_clock());
         let version = self.service.get(&key).await?.map_or(0, |(_, version)| version);
         if !self.service.compare_and_swap(&key, version, empty.into_bytes()).await? {
             return Err(JobError::Offered(name.to_owned()));
         }
         self.command(name, |commands| *commands = Commands::default()).await?;
-        Ok(edit(&self.service, keys::INDEX, |names: &mut BTreeSet<String>| _ = names.remove(name))
-            .await?)
+        Ok(edit(&self.service, reserved_names::JOB_INDEX, |names: &mut BTreeSet<String>| {
+            names.remove(name);
+        })
+        .await?)
     }
 
     async fn command(
@@ -168,19 +171,19 @@ impl<S: LockService> Jobs<S> {
         name: &str,
         change: impl Fn(&mut Commands) + Send,
     ) -> Result<(), JobError> {
-        Ok(edit(&self.service, &keys::commands(name), change).await?)
+        Ok(edit(&self.service, &reserved_names::job_commands(name), change).await?)
     }
 
     async fn names(&self) -> Result<BTreeSet<String>, Unanswered> {
-        let (text, _) = self.service.get(keys::INDEX).await?.unwrap_or_default();
+        let (text, _) = self.service.get(reserved_names::JOB_INDEX).await?.unwrap_or_default();
         Ok(serde_json::from_slice(&text).unwrap_or_default())
     }
 
     /// A record that cannot be read counts as empty, so that the job can still be listed and forgotten.
     async fn read(&self, name: &str) -> Result<JobStatus, Unanswered> {
-        let lock = keys::lock(name);
-        let record = keys::record(name);
-        let commands = keys::commands(name);
+        let lock = reserved_names::job_lock(name);
+        let record = reserved_names::job_record(name);
+        let commands = reserved_names::job_commands(name);
         let (holder, record, commands) = tokio::try_join!(biased; self.service.holder(&lock), self.service.get(&record), self.service.get(&commands))?;
         let record = record.and_then(|(text, _)| Record::parse(&text).ok()).unwrap_or_default();
         let commands =

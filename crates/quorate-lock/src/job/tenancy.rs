@@ -4,11 +4,12 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_core::{BootClock, Clock as _, FencingToken, Instant, Lease, LockService, Unanswered};
+use quorate_core::{
+    BootClock, Clock as _, FencingToken, Instant, Lease, LockService, Unanswered, reserved_names,
+};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
-use super::keys;
 use super::store::Store;
 use crate::lock::{Lock, RELEASE_WITHIN, keep_until};
 use crate::renewal::refresh;
@@ -36,7 +37,7 @@ impl<S: LockService + Clone + 'static> Tenancy<S> {
     ) -> Result<Self, Unanswered> {
         let claim = Claim {
             store: store.clone(),
-            name: keys::lock(&store.job),
+            name: reserved_names::job_lock(&store.job),
             owner,
             ttl,
             since: BootClock.now(),

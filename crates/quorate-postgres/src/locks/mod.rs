@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use quorate_core::{Asked, FencingToken, LockService, Unanswered, millis};
+use quorate_core::{Asked, FencingToken, LockService, Unanswered, millis, reserved_names};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout};
 use tokio_postgres::config::Host;
@@ -180,7 +180,7 @@ impl PostgresLocks {
         if held.owner == owner {
             self.table.remember(&held);
             self.wake_waiters();
-            if is_job_or_primary(name) {
+            if reserved_names::is_job_or_primary(name) {
                 Box::pin(self.claim(&key, &held)).await?;
             }
         }
@@ -415,11 +415,6 @@ impl LockService for PostgresLocks {
     fn election_max(&self) -> Duration {
         RESTART_MAX
     }
-}
-
-fn is_job_or_primary(name: &str) -> bool {
-    name.starts_with("\0quorate/job/")
-        || name.starts_with("\0quorate/failover") && name.ends_with("/primary")
 }
 
 /// The lowest text after all that begin with `prefix`.
