@@ -38,9 +38,8 @@ use quorate_tests::SERVE_ORDERS;
 
 /// Compares quorate with etcd, Redis and PostgreSQL on this machine, in alternating measurements.
 ///
-/// Two separate programs measure further parts: `cargo xtask bench sim` the engine of the
-/// simulator, and `cargo xtask bench membership` thousands of gossiping nodes in a simulated
-/// network.
+/// Two benchmarks are separate programs: `cargo xtask bench embedded` compares an embedded node with
+/// hiqlite and openraft, and `cargo xtask bench membership` simulates gossip among thousands of nodes.
 #[derive(Debug, Parser)]
 #[command(name = "cargo xtask bench", bin_name = "cargo xtask bench")]
 struct Cli {

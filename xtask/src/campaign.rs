@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use crate::bench::{BENCHES, MADSIM};
+use crate::bench::BENCHES;
 use crate::cargo::{Build, cargo_command, is_installed, libraries, root, say, succeeds, target};
 use crate::extended::end_to_end;
 use crate::releases::{PREVIOUS, RELEASED};
@@ -212,27 +212,17 @@ fn benches() -> Vec<Run> {
         "quorate-bench-embedded",
         "quorate-bench-membership",
         "quorate-bench-report",
-        "quorate-bench-sim",
     ];
-    let both = |package: &str, environment: &[(&str, String)]| {
+    let lint = ["clippy", "--all-targets", "--", "-D", "warnings"];
+    let mut runs = Vec::new();
+    for package in packages {
         let option = format!("--package={package}");
-        let lint = ["clippy", "--all-targets", "--", "-D", "warnings"];
-        [("lints", &lint[..]), ("tests", &["test"])].map(|(what, call)| {
+        for (what, call) in [("lints", &lint[..]), ("tests", &["test"])] {
             let run = Run::cargo(&format!("{what} of {package}"), call, &[BENCHES, &option]);
-            environment.iter().fold(run, |run, (name, value)| run.with(name, value))
-        })
-    };
-    let shared = [("CARGO_TARGET_DIR", target().to_string_lossy().into_owned())];
-    let madsim = [
-        (MADSIM.0, MADSIM.1.to_owned()),
-        ("CARGO_TARGET_DIR", target().join("madsim").to_string_lossy().into_owned()),
-    ];
-    let mut runs: Vec<Run> = packages.iter().flat_map(|package| both(package, &shared)).collect();
-    runs.extend(both("quorate-bench-sim", &madsim));
-    runs.push(Run::cargo(
-        "format of the benchmarks",
-        &["fmt", "--all", "--", "--check"],
-        &[BENCHES],
-    ));
+            runs.push(run.with("CARGO_TARGET_DIR", &target().to_string_lossy()));
+        }
+    }
+    let format = ["fmt", "--all", "--", "--check"];
+    runs.push(Run::cargo("format of the benchmarks", &format, &[BENCHES]));
     runs
 }
