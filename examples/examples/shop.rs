@@ -10,7 +10,7 @@
 //! ```
 //!
 //! The dashboard is at <http://localhost:8201/cluster/>, and the readiness probe at `/cluster/readyz`. As
-//! `shop kubernetes`, it runs in a plain Deployment, `deploy/kubernetes-shop.yaml`.
+//! `shop kubernetes`, it runs in a plain Deployment, `examples/deploy/kubernetes-shop.yaml`.
 //!
 //! In a project of your own, beside a checkout of quorate:
 //!

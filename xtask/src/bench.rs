@@ -53,4 +53,4 @@ fn run_package(package: &str, arguments: &[String]) -> bool {
 }
 
 /// The benchmarks are a workspace of their own. They share the build directory, because they run `quorated`.
-pub(crate) const BENCHES: &str = "--manifest-path=benches/Cargo.toml";
+pub(crate) const BENCHES: &str = "--manifest-path=xtask/bench/Cargo.toml";

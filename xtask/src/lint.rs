@@ -57,6 +57,6 @@ fn ruff() -> Run {
 fn mypy() -> Run {
     let cache = format!("--cache-dir={}", target().join("python/mypy").display());
     let package = "crates/quorate-python/python/quorate";
-    let arguments = ["--strict", &cache, package, "examples/python", "benches/python"];
+    let arguments = ["--strict", &cache, package, "examples/python", "xtask/bench/python"];
     Run::new("mypy", "mypy".into(), &arguments, root())
 }

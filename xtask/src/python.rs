@@ -73,7 +73,7 @@ fn wheels() -> bool {
     }
     let benchmark = |python: PathBuf| {
         let mut compare = Command::new(python);
-        compare.arg(root().join("benches/python/compare.py")).current_dir(target());
+        compare.arg(root().join("xtask/bench/python/compare.py")).current_dir(target());
         cargo(&["build", "--release", "--package=quorate-python", "--example=rust_load"])
             && succeeds(compare.arg("release/examples/rust_load"))
     };

@@ -1,4 +1,4 @@
-//! The files in `deploy/`, and nodes that start as the pods of a stateful set do.
+//! The files in `examples/deploy/`, and nodes that start as the pods of a stateful set do.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -15,7 +15,7 @@ use serde_json::Value;
 use crate::common::prepared;
 
 fn deploy(file: &str) -> String {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy").join(file);
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/deploy").join(file);
     fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 

@@ -71,8 +71,8 @@ pub(crate) fn the_shop_survives_a_rollout_with_kubernetes_discovery() {
 
 fn manifests_pass_a_server_side_dry_run(server: &Server) {
     for manifest in [
-        include_str!("../../../deploy/kubernetes-deployment.yaml"),
-        include_str!("../../../deploy/kubernetes-shop.yaml"),
+        include_str!("../../../examples/deploy/kubernetes-deployment.yaml"),
+        include_str!("../../../examples/deploy/kubernetes-shop.yaml"),
     ] {
         for object in manifest.split("\n---\n") {
             let field = |name| {

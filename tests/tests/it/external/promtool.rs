@@ -1,4 +1,4 @@
-//! Prometheus accepts the alerting rules and the queries of the Grafana dashboard in `deploy/`.
+//! Prometheus accepts the alerting rules and the queries of the Grafana dashboard in `examples/deploy/`.
 
 use std::fs;
 use std::io::ErrorKind;

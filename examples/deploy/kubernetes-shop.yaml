@@ -1,7 +1,7 @@
 # The example `shop` as a plain Deployment, without seeds or volumes. Build an image with it, replace the image name, then:
 #   kubectl apply -f crates/quorate-kubernetes/src/rbac.yaml
 #   kubectl create secret generic shop --from-literal=token="$(openssl rand -hex 32)"
-#   kubectl apply -f deploy/kubernetes-shop.yaml
+#   kubectl apply -f examples/deploy/kubernetes-shop.yaml
 apiVersion: v1
 kind: Service
 metadata: { name: shop }

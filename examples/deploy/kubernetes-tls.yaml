@@ -1,5 +1,5 @@
 # Three nodes as a StatefulSet, with TLS on both ports and encrypted gossip. Replace the image name, create the
-# secrets as described in docs/operations/containers.md, then: kubectl apply -f deploy/kubernetes-tls.yaml
+# secrets as described in docs/operations/containers.md, then: kubectl apply -f examples/deploy/kubernetes-tls.yaml
 apiVersion: v1
 kind: Service
 metadata: { name: quorate }

@@ -1,6 +1,6 @@
 """Runs a command as if on production machines: a round trip takes 1 ms, and a sync 2 ms.
 
-Usage: python3 benches/python/production.py COMMAND...
+Usage: python3 xtask/bench/python/production.py COMMAND...
 
 The command runs in a network namespace of its own, where every packet to 127.0.0.1 passes through this script. strace
 delays each fsync and fdatasync. Both work for any program, so all compared systems get the same delays. Needs Linux,

@@ -1,6 +1,4 @@
-# Three ephemeral nodes as a plain Deployment; docs/operations/ephemeral.md has the limits. Replace the image name, then:
-#   kubectl apply -f deploy/kubernetes-deployment.yaml
-#   kubectl exec deploy/quorate -- quoratectl init
+# Three nodes as a StatefulSet. Replace the image name, then: kubectl apply -f examples/deploy/kubernetes.yaml
 apiVersion: v1
 kind: Service
 metadata: { name: quorate }
@@ -23,14 +21,13 @@ spec:
     - { name: api, port: 8080 }
 ---
 apiVersion: apps/v1
-kind: Deployment
+kind: StatefulSet
 metadata: { name: quorate }
 spec:
-  # An autoscaler needs `minReplicas: 3`, because the disruption budget limits only evictions.
+  serviceName: quorate
   replicas: 3
-  # A pod stops only after its successor has the data.
-  strategy: { rollingUpdate: { maxSurge: 1, maxUnavailable: 0 } }
-  minReadySeconds: 10
+  # A new cluster needs all three nodes, so none may wait for another one.
+  podManagementPolicy: Parallel
   selector: { matchLabels: { app: quorate } }
   template:
     metadata: { labels: { app: quorate } }
@@ -38,38 +35,29 @@ spec:
       terminationGracePeriodSeconds: 45
       # Keep quorate from reading the variables of this namespace's services as settings.
       enableServiceLinks: false
-      securityContext: { runAsUser: 10001, runAsNonRoot: true, seccompProfile: { type: RuntimeDefault } }
-      # Spread the pods over machines where possible. `matchLabelKeys` leaves out the pods that a rollout
-      # is about to replace; without it, two voters can end up on one machine.
+      securityContext: { runAsUser: 10001, fsGroup: 10001, runAsNonRoot: true, seccompProfile: { type: RuntimeDefault } }
+      # Spread the pods over machines where possible.
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
           labelSelector: { matchLabels: { app: quorate } }
-          matchLabelKeys: [pod-template-hash]
-        # Add this if all machines have a zone. The scheduler doesn't spread at all over those without one.
-        # - maxSkew: 1
-        #   topologyKey: topology.kubernetes.io/zone
-        #   whenUnsatisfiable: ScheduleAnyway
-        #   labelSelector: { matchLabels: { app: quorate } }
-        #   matchLabelKeys: [pod-template-hash]
       containers:
         - name: quorated
           image: registry.example/quorate:0.1.0
           args:
-            - --ephemeral
-            - --min-nodes=3
-            # Pod addresses are reused, so the name must differ from that of every other cluster.
-            - --cluster-name=$(NAMESPACE).quorate
+            - --node-id=$(POD)
+            - --data-dir=/data/quorate
             # These addresses work with both IPv4 and IPv6.
             - --bind=[$(IP)]:7946
             - --api-bind=[::]:8080
-            - --api-advertise=[$(IP)]:8080
-            - --seeds=quorate
+            - --api-advertise=$(POD).quorate:8080
+            - --seeds=quorate-0.quorate,quorate-1.quorate,quorate-2.quorate
             - --insecure-cluster
             - --insecure-api
           env:
-            - { name: NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
+            - { name: POD, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+            # Not the pod's name: DNS may return the old address for a while after a restart.
             - { name: IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
           startupProbe: { httpGet: { path: /livez, port: 8080 }, periodSeconds: 2, failureThreshold: 150 }
           livenessProbe: { httpGet: { path: /livez, port: 8080 }, failureThreshold: 6 }
@@ -79,9 +67,12 @@ spec:
             preStop: { exec: { command: [sleep, "5"] } }
           securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
           resources: { requests: { cpu: 100m, memory: 256Mi } }
-          # The data directory is below /tmp. A container that restarts keeps it, and with it its vote.
-          volumeMounts: [{ name: tmp, mountPath: /tmp }]
-      volumes: [{ name: tmp, emptyDir: {} }]
+          volumeMounts: [{ name: data, mountPath: /data }]
+  volumeClaimTemplates:
+    - metadata: { name: data }
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources: { requests: { storage: 10Gi } }
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

@@ -1,6 +1,6 @@
-# Three nodes on one machine, to try quorate. From the repository root: docker compose -f deploy/compose.yaml up
+# Three nodes on one machine, to try quorate. From the repository root: docker compose -f examples/deploy/compose.yaml up
 x-node: &node
-  build: { context: .., dockerfile: deploy/Containerfile }
+  build: { context: ../.., dockerfile: examples/deploy/Containerfile }
   image: quorate
   restart: on-failure
   # A stopping node drains requests for up to 15 s, and then needs time to flush its disk.

@@ -27,7 +27,7 @@ mod system;
 mod typed;
 
 // The service that `bench failover` measures.
-#[path = "../../examples/examples/rolling_update.rs"]
+#[path = "../../../examples/examples/rolling_update.rs"]
 mod service;
 
 use std::process::ExitCode;
