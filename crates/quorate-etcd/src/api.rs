@@ -15,7 +15,7 @@ use tonic_prost::ProstCodec;
 #[derive(Debug, Clone)]
 pub struct Connection(Grpc<Channel>);
 
-/// Why a call has no answer.
+/// Why a call failed.
 #[derive(Debug)]
 pub(crate) struct CallError {
     pub(crate) text: String,
@@ -39,19 +39,16 @@ impl CallError {
             | Code::Unauthenticated
             | Code::PermissionDenied
             | Code::OutOfRange => true,
-            // The quota is used up, or the message is too large. Too many requests, however, pass by themselves.
+            // The quota is used up, or the message is too large. A rate limit, however, is temporary.
             Code::ResourceExhausted => !status.message().contains("too many requests"),
             // etcd 3.4 gives this error no code.
             _ => status.message().contains("user name is empty"),
         };
-        match is_refused {
-            true => Self {
-                text: format!("etcd refuses the call: {}", status.message()),
-                is_unsent: false,
-                is_refused,
-            },
-            false => Self::new(status),
+        if !is_refused {
+            return Self::new(status);
         }
+        let text = format!("etcd refuses the call: {}", status.message());
+        Self { text, is_unsent: false, is_refused }
     }
 
     pub(crate) fn new(error: &(dyn std::error::Error + 'static)) -> Self {
@@ -63,14 +60,6 @@ impl CallError {
 
 impl Connection {
     /// Connects to one node at `address`, which is `host:port`.
-    ///
-    /// # Errors
-    ///
-    /// The reason, as text.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
     pub async fn open(address: &str) -> Result<Self, String> {
         let wrong = |error: tonic::transport::Error| format!("etcd at {address}: {error}");
         let endpoint = endpoint(format!("http://{address}")).map_err(wrong)?;
@@ -115,7 +104,7 @@ impl Connection {
         self.try_call(path, request).await.map_err(|error| error.text)
     }
 
-    /// As [`call`](Self::call). The error says whether the request was sent.
+    /// Like [`call`](Self::call), but the error says whether the request was sent.
     pub(crate) async fn try_call<Q, A>(
         &mut self,
         path: PathAndQuery,
@@ -132,14 +121,6 @@ impl Connection {
     }
 
     /// Sends one request that etcd answers with a stream, and returns the stream.
-    ///
-    /// # Errors
-    ///
-    /// As [`call`](Self::call).
-    ///
-    /// # Cancel safety
-    ///
-    /// As [`call`](Self::call).
     pub async fn stream<Q, A>(
         &mut self,
         path: PathAndQuery,

@@ -1,4 +1,4 @@
-//! A lock is a key with a lease. Its ticket is the revision in which the key was created.
+//! A lock is a key with a lease. Its fencing token is the revision in which the key was created.
 
 use std::time::Duration;
 
@@ -112,10 +112,8 @@ impl EtcdLocks {
         let ttl = i64::try_from(ttl.as_millis().div_ceil(1_000)).unwrap_or(i64::MAX);
         let lease: LeaseAnswer =
             self.call("/etcdserverpb.Lease/LeaseGrant", LeaseGrant { ttl }).await?;
-        let put = Put { key: name.into(), value: owner.into(), lease: lease.id };
-        let range = Range { key: name.into(), ..Range::default() };
-        let put = Request::Put(put);
-        let range = Request::Range(range);
+        let put = Request::Put(Put { key: name.into(), value: owner.into(), lease: lease.id });
+        let range = Request::Range(Range { key: name.into(), ..Range::default() });
         // After an unknown outcome the lease expires, with its key if there is one.
         let answer =
             self.txn_once(txn(Compare::created(name.as_bytes(), 0), put, Some(range))).await?;
@@ -171,7 +169,7 @@ impl EtcdLocks {
     ) -> Result<Option<u64>, Unanswered> {
         let start_revision = number(seen).saturating_add(1);
         let key = prefix.into();
-        let range_end = after(prefix.as_bytes());
+        let range_end = prefix_end(prefix.as_bytes());
         let create = Some(WatchCreate { key, range_end, start_revision });
         // The first answer only confirms the watch.
         let (mut answer, mut answers): (Watched, _) =
@@ -287,16 +285,19 @@ fn number(revision: u64) -> i64 {
     i64::try_from(revision).unwrap_or(i64::MAX)
 }
 
-/// The first key behind all keys that begin with `prefix`.
-fn after(prefix: &[u8]) -> Vec<u8> {
+/// The first key after all keys that begin with `prefix`.
+fn prefix_end(prefix: &[u8]) -> Vec<u8> {
     let last = prefix.iter().rposition(|byte| *byte < u8::MAX);
-    // A single zero means "to the end of all keys".
-    last.map_or_else(|| vec![0], |last| [&prefix[..last], &[prefix[last] + 1]].concat())
+    match last {
+        Some(last) => [&prefix[..last], &[prefix[last] + 1]].concat(),
+        // A single zero means "to the end of all keys".
+        None => vec![0],
+    }
 }
 
 const TXN: &str = "/etcdserverpb.KV/Txn";
 
-/// The longest watch of one server, because a server that hangs reports no change.
+/// How long one server is watched at a time, because a server that hangs would never report a change.
 const WATCH_MAX: Duration = Duration::from_secs(2);
 
 /// etcd waits for one to two times its option `--election-timeout`, which is 1 s by default.

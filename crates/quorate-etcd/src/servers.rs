@@ -1,4 +1,4 @@
-//! Calls to a cluster in which one server may hang.
+//! Retries and hedges calls across the servers of a cluster, any of which may hang.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -23,11 +23,7 @@ struct Shared {
 }
 
 impl Servers {
-    /// Connects to each server when a call needs it.
-    ///
-    /// # Errors
-    ///
-    /// The first address that is no URL, or that there is none.
+    /// Connects to each server when a call needs it. Fails if `urls` is empty or has a malformed URL.
     pub(crate) fn new(urls: impl Iterator<Item = String>) -> Result<Self, String> {
         let connections: Vec<Connection> =
             urls.map(|url| Connection::lazy(&url)).collect::<Result<_, _>>()?;
@@ -69,10 +65,6 @@ impl Servers {
     /// Followers forward requests to their leader. If that one hangs, the requests are lost, and stay pending long
     /// after etcd has elected a new leader. Earlier attempts stay open, because etcd may just be slow. For the same
     /// reason, only the failure of the original attempt ends the call: a busy etcd may refuse the repeats.
-    ///
-    /// # Errors
-    ///
-    /// No server could carry out the call.
     pub(crate) async fn ask<T, E, F>(&self, call: impl Fn(Connection) -> F) -> Result<T, E>
     where
         F: Future<Output = Result<T, E>>,

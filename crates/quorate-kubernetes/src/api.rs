@@ -68,9 +68,10 @@ impl Api {
         let body =
             serde_json::to_vec(object).map_err(|error| Unanswered::Refused(describe(&error)))?;
         let is_new = object.meta().resource_version.is_none();
-        let request = match is_new {
-            true => self.of::<K>().create(&PostParams::default(), body),
-            false => self.of::<K>().replace(&object.name_any(), &PostParams::default(), body),
+        let request = if is_new {
+            self.of::<K>().create(&PostParams::default(), body)
+        } else {
+            self.of::<K>().replace(&object.name_any(), &PostParams::default(), body)
         };
         match self.send(request).await? {
             Ok(body) => parse(&body).map(Some),
@@ -156,9 +157,8 @@ impl Api {
         }
         // A proxy in between may respond with anything.
         let text = || Status::failure(&String::from_utf8_lossy(&body[..body.len().min(200)]), "");
-        Ok(Err(serde_json::from_slice(&body)
-            .unwrap_or_else(|_| text())
-            .with_code(head.status.as_u16())))
+        let status: Status = serde_json::from_slice(&body).unwrap_or_else(|_| text());
+        Ok(Err(status.with_code(head.status.as_u16())))
     }
 }
 
@@ -189,9 +189,12 @@ pub(crate) fn failure(status: &Status) -> Unanswered {
 fn describe(error: &dyn Error) -> String {
     let causes =
         std::iter::successors(error.source(), |cause| (*cause).source()).map(ToString::to_string);
-    let text = causes.fold(format!("Kubernetes: {error}"), |text, cause| {
-        if text.contains(&cause) { text } else { format!("{text}: {cause}") }
-    });
+    let mut text = format!("Kubernetes: {error}");
+    for cause in causes {
+        if !text.contains(&cause) {
+            text = format!("{text}: {cause}");
+        }
+    }
     // These errors quote the output of the plugin, which may be a token.
     if text.contains("auth exec") {
         "Kubernetes: the credential plugin of the kubeconfig has failed".to_owned()

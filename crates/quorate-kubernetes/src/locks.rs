@@ -50,10 +50,6 @@ impl KubernetesLocks {
     }
 
     /// Like [`connect`](Self::connect), in another namespace.
-    ///
-    /// # Errors
-    ///
-    /// As [`connect`](Self::connect).
     pub async fn connect_in(namespace: &str) -> Result<Self, Unanswered> {
         let mut config = infer().await?;
         namespace.clone_into(&mut config.default_namespace);
@@ -78,8 +74,12 @@ impl KubernetesLocks {
                 format!("{namespace:?} is not a Kubernetes namespace: use only a-z, 0-9 and -");
             return Err(Unanswered::Refused(why));
         }
-        let (leases, records, counting) = Default::default();
-        let shared = Shared { api: Api::new(config)?, leases, records, counting };
+        let shared = Shared {
+            api: Api::new(config)?,
+            leases: Observed::default(),
+            records: Observed::default(),
+            counting: tokio::sync::Mutex::default(),
+        };
         Ok(Self { shared: Arc::new(shared), watches: Arc::default() })
     }
 
@@ -99,8 +99,8 @@ impl KubernetesLocks {
         loop {
             let lease_changed = leases.next_change();
             let record_changed = records.next_change();
-            let ((holders, expiry), (versions, _)) =
-                (leases.state_of(&prefix)?, records.state_of(&prefix)?);
+            let (holders, expiry) = leases.state_of(&prefix)?;
+            let (versions, _) = records.state_of(&prefix)?;
             let state = (holders ^ versions.rotate_left(1)).max(1);
             let now = BootClock.now();
             if state != seen || now >= end {

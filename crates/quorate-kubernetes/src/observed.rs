@@ -83,14 +83,18 @@ impl Observed {
     /// Returns after the next change. Changes count from this call on, even before the future is polled.
     pub(crate) fn next_change(&self) -> impl Future<Output = ()> + use<> {
         let mut changes = self.0.subscribe();
-        async move { _ = changes.changed().await }
+        async move {
+            let _ = changes.changed().await;
+        }
     }
 
     /// A hash of the records or holders below the encoded `prefix`, and when the first of them expires.
     pub(crate) fn state_of(&self, prefix: &str) -> Result<(u64, Option<Instant>), Unanswered> {
         let objects = self.0.borrow();
         let now = BootClock.now();
-        objects.problem.clone().map_or(Ok(()), Err)?;
+        if let Some(problem) = &objects.problem {
+            return Err(problem.clone());
+        }
         let below = objects
             .by_name
             .range(prefix.to_owned()..)
@@ -124,7 +128,9 @@ impl Observed {
     /// Returns when the watch has ended or its version has expired (410). Both call for a new list.
     async fn list_and_watch<K: Observable>(&self, api: &Api) -> Result<(), Unanswered> {
         let list = api.list::<K>().await?;
-        list.items.iter().for_each(|object| _ = self.saw(object));
+        for object in &list.items {
+            self.saw(object);
+        }
         let version = list.metadata.resource_version.clone().unwrap_or_default();
         let mut events = pin!(api.watch::<K>(&version, WATCH_FOR).await?);
         let names: BTreeSet<_> = list.into_iter().map(|object| object.name_any()).collect();
@@ -134,7 +140,9 @@ impl Observed {
         });
         while let Some(event) = events.next().await {
             match event.map_err(|error| unanswered(&error))? {
-                WatchEvent::Added(object) | WatchEvent::Modified(object) => _ = self.saw(&object),
+                WatchEvent::Added(object) | WatchEvent::Modified(object) => {
+                    self.saw(&object);
+                }
                 WatchEvent::Deleted(object) => self.saw_none(&object.name_any()),
                 WatchEvent::Bookmark(_) => {}
                 WatchEvent::Error(status) if status.code == 410 => break,

@@ -1,11 +1,11 @@
-//! The fence: transactions that count only for the newest holder of a lock.
+//! Fencing: the database commits a transaction only if it comes from the newest holder of a lock.
 
 use quorate_core::{LockService, Unanswered};
 use quorate_lock::Lock;
 use tokio_postgres::{Client, Transaction};
 
 use crate::connection::param;
-use crate::{number, stored};
+use crate::sql_values::{bigint, escape};
 
 /// The statement with which each transaction begins. Its parameters are the two [`arguments`] of the lock.
 pub const FENCE: &str = "SELECT quorate_fence($1, $2)";
@@ -13,11 +13,11 @@ pub const FENCE: &str = "SELECT quorate_fence($1, $2)";
 /// The statement that claims a lock, outside of any transaction. Its parameters are the three [`claim_arguments`].
 pub const CLAIM: &str = "CALL quorate_claim_first($1, $2, $3)";
 
-/// Why a transaction must not go on. It was not committed.
+/// Why a transaction must not continue. It was not committed.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum FenceError {
-    /// Another process has the lock by now. End the work.
+    /// Another process now holds the lock. Stop the work.
     #[error(
         "another process now holds the lock, so the database refuses this one. If the locks have moved to \
          another store, delete the row of the lock in `quorate_fences`"
@@ -42,11 +42,13 @@ pub enum FenceError {
 
 impl From<tokio_postgres::Error> for FenceError {
     fn from(error: tokio_postgres::Error) -> Self {
-        match error.as_db_error().map(|it| (it.code().code(), it)) {
-            Some(("QR001", _)) => Self::Lost,
-            Some(("QR002", _)) => Self::OtherStore,
-            Some(("QR003", it)) => {
-                Self::Blocked(format!("{}. {}", it.message(), it.hint().unwrap_or_default()))
+        let Some(reported) = error.as_db_error() else { return Self::Database(error) };
+        match reported.code().code() {
+            "QR001" => Self::Lost,
+            "QR002" => Self::OtherStore,
+            "QR003" => {
+                let hint = reported.hint().unwrap_or_default();
+                Self::Blocked(format!("{}. {hint}", reported.message()))
             }
             _ => Self::Database(error),
         }
@@ -77,7 +79,7 @@ impl<S: Send + Sync> Fence for Lock<S> {
 /// The name and the token of a lock, as parameters of [`FENCE`].
 #[must_use]
 pub fn arguments<S>(lock: &Lock<S>) -> (String, i64) {
-    (stored(lock.name()), number(lock.token().0))
+    (escape(lock.name()), bigint(lock.token().0))
 }
 
 /// A lock that can shut out its earlier holders before its work begins.
@@ -105,11 +107,7 @@ impl<S: LockService> Claim for Lock<S> {
     }
 }
 
-/// The name, the token and the store of a lock, as parameters of [`CLAIM`].
-///
-/// # Errors
-///
-/// Those of the lock's store.
+/// The name, the token and the store of a lock, as parameters of [`CLAIM`]. It fails if the lock's store doesn't respond.
 pub async fn claim_arguments<S: LockService>(
     lock: &Lock<S>,
 ) -> Result<(String, i64, String), Unanswered> {

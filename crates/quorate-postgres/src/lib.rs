@@ -80,6 +80,7 @@
 mod connection;
 mod fence;
 mod locks;
+mod sql_values;
 mod state;
 
 use quorate_core::Unanswered;
@@ -88,6 +89,7 @@ use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
 use tokio_postgres::{Config, Socket};
 
 use self::connection::Database;
+pub use connection::SETUP;
 pub use fence::{CLAIM, Claim, FENCE, Fence, FenceError, arguments, claim_arguments};
 pub use locks::PostgresLocks;
 pub use quorate_dist_state::running::{Error, ErrorKind, Event};
@@ -110,19 +112,11 @@ pub type Collection<T> = running::Collection<T, Postgres>;
 ///
 /// [`Unanswered::Refused`] names the setting or privilege that you must change. [`Unanswered::Unknown`] if the server
 /// cannot be reached, or does not accept writes.
-///
-/// # Cancel safety
-///
-/// Safe.
 pub async fn connect(url: &str) -> Result<State, Unanswered> {
     Postgres::connect(Database::from_url(url)?).await
 }
 
-/// Like [`connect`], with a configuration and a TLS connector of your own.
-///
-/// # Errors
-///
-/// As [`connect`].
+/// Like [`connect`], with a configuration and a TLS connector of your own. It fails in the same ways.
 pub async fn connect_with<T>(config: Config, tls: T) -> Result<State, Unanswered>
 where
     T: MakeTlsConnect<Socket> + Clone + Send + Sync + 'static,
@@ -131,28 +125,4 @@ where
     <T::TlsConnect as TlsConnect<Socket>>::Future: Send,
 {
     Postgres::connect(Database::new(config, tls)).await
-}
-
-/// The SQL script that creates or migrates this crate's tables and functions. It is idempotent. Connecting runs it for
-/// you; if your service's role may not create tables, run it in one transaction as the owner of the schema.
-pub const SETUP: &str = concat!(
-    include_str!("sql/tables.sql"),
-    include_str!("sql/fence.sql"),
-    include_str!("sql/locks.sql"),
-    include_str!("sql/state.sql"),
-);
-
-/// Escapes a name for storage. Job names contain NUL bytes, which PostgreSQL can't store in text.
-fn stored(name: &str) -> String {
-    name.replace('\\', r"\\").replace('\0', r"\0")
-}
-
-/// Reverses [`stored`].
-fn unescaped(name: &str) -> String {
-    name.split(r"\\").map(|part| part.replace(r"\0", "\0")).collect::<Vec<_>>().join(r"\")
-}
-
-/// Converts with saturation, because PostgreSQL has only signed integers.
-fn number(number: u64) -> i64 {
-    i64::try_from(number).unwrap_or(i64::MAX)
 }

@@ -50,23 +50,20 @@ impl Fault {
         let code = error.code().map_or("", SqlState::code);
         let is_rolled_back =
             error.as_db_error().and_then(|it| it.parsed_severity()) == Some(Severity::Error);
+        let class = code.get(..2).unwrap_or_default();
+        // A read-only server, a deadlock, a violated constraint, a full disk or a lock timeout.
+        let is_transient =
+            ["25", "40", "23"].contains(&class) || ["53100", "55P03"].contains(&code);
         // Our procedures commit by themselves, so a cancellation or a crash may come after the commit. Only errors that
         // are known to come before it prove that nothing was written.
-        let kind = match code.get(..2).unwrap_or_default() {
+        let kind = match class {
             "42" | "3F" => {
                 text.push_str(GRANTS);
                 Kind::Refused
             }
-            // A wrong password, role or database; data that does not fit; the fence.
+            // A wrong password, role or database, data that does not fit, or a refusal by the fence.
             "28" | "3D" | "22" | "54" | "QR" => Kind::Refused,
-            // Read-only; a deadlock; a constraint; a full disk; a lock timeout.
-            class
-                if is_rolled_back
-                    && (["25", "40", "23"].contains(&class)
-                        || ["53100", "55P03"].contains(&code)) =>
-            {
-                Kind::Unavailable
-            }
+            _ if is_rolled_back && is_transient => Kind::Unavailable,
             _ => Kind::Unknown,
         };
         Self { kind, text, code: error.code().cloned() }

@@ -20,6 +20,7 @@ use tokio_postgres::{Config, Row, Socket};
 
 pub(crate) use self::fault::{Fault, Kind};
 pub(crate) use self::params::{Param, param};
+pub use self::schema::SETUP;
 use self::session::Session;
 pub(crate) use self::url::malformed;
 
@@ -58,16 +59,13 @@ impl Database {
         #[cfg(feature = "tls")]
         return Ok(Self::new(config, tls::connector(&tls).map_err(Unanswered::Refused)?));
         #[cfg(not(feature = "tls"))]
-        match tls.mode > url::SslMode::Prefer
-            || tls.root.is_some()
-            || tls.cert.is_some()
-            || tls.key.is_some()
         {
-            true => Err(Unanswered::Refused(
-                "this connection string needs TLS: enable the feature `tls` of quorate-postgres"
-                    .to_owned(),
-            )),
-            false => Ok(Self::new(config, tokio_postgres::NoTls)),
+            let has_files = tls.root.is_some() || tls.cert.is_some() || tls.key.is_some();
+            if tls.mode > url::SslMode::Prefer || has_files {
+                let why = "this connection string needs TLS: enable the feature `tls` of quorate-postgres";
+                return Err(Unanswered::Refused(why.to_owned()));
+            }
+            Ok(Self::new(config, tokio_postgres::NoTls))
         }
     }
 
@@ -94,9 +92,9 @@ impl Connection {
         statement: &str,
         params: &[Param<'_>],
     ) -> Result<Vec<Row>, Fault> {
-        let rows =
-            self.ready().await?.ask(async |client| client.query_typed(statement, params).await);
-        rows.await.map_err(Fault::without_effect)
+        let session = self.ready().await?;
+        let rows = session.ask(async |client| client.query_typed(statement, params).await).await;
+        rows.map_err(Fault::without_effect)
     }
 
     /// Calls a procedure, and returns its output parameters, if it has any.
@@ -105,10 +103,8 @@ impl Connection {
         statement: &str,
         params: &[Param<'_>],
     ) -> Result<Option<Row>, Fault> {
-        self.ready()
-            .await?
-            .ask(async |client| client.query_typed_opt(statement, params).await)
-            .await
+        let session = self.ready().await?;
+        session.ask(async |client| client.query_typed_opt(statement, params).await).await
     }
 
     /// Calls a procedure with output parameters.

@@ -7,7 +7,15 @@ use tokio_postgres::error::SqlState;
 
 use super::Fault;
 use super::session::Session;
-use crate::SETUP;
+
+/// The SQL script that creates or migrates this crate's tables and functions. It is idempotent. Connecting runs it for
+/// you; if your service's role may not create tables, run it in one transaction as the owner of the schema.
+pub const SETUP: &str = concat!(
+    include_str!("../sql/tables.sql"),
+    include_str!("../sql/fence.sql"),
+    include_str!("../sql/locks.sql"),
+    include_str!("../sql/state.sql"),
+);
 
 pub(super) async fn migrate(session: &Session) -> Result<(), Fault> {
     let deadline = Instant::now() + PATIENCE;
@@ -21,10 +29,7 @@ pub(super) async fn migrate(session: &Session) -> Result<(), Fault> {
             }
         });
         match migrated.await {
-            Err(mut fault)
-                if [Some(SqlState::LOCK_NOT_AVAILABLE), Some(SqlState::T_R_DEADLOCK_DETECTED)]
-                    .contains(&fault.code) =>
-            {
+            Err(mut fault) if is_blocked(&fault) => {
                 fault.text = format!(
                     "open transactions keep quorate from migrating its tables ({})",
                     fault.text
@@ -39,6 +44,12 @@ pub(super) async fn migrate(session: &Session) -> Result<(), Fault> {
             result => return result,
         }
     }
+}
+
+/// Whether the migration failed only because other transactions hold locks on the tables.
+fn is_blocked(fault: &Fault) -> bool {
+    fault.code == Some(SqlState::LOCK_NOT_AVAILABLE)
+        || fault.code == Some(SqlState::T_R_DEADLOCK_DETECTED)
 }
 
 /// The version that `sql/fence.sql` names.

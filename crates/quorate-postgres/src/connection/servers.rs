@@ -1,35 +1,62 @@
-//! The servers in the address of a database, one by one: the library would give up all if the first one is silent.
+//! Splits a configuration with several hosts, so that each gets its own connection timeout. `tokio-postgres` would give
+//! up on all of them if the first one doesn't respond.
 
 use tokio_postgres::Config;
 use tokio_postgres::config::Host;
 
-/// An address for each server of `config`.
+/// A configuration for each server of `config`.
 pub(super) fn servers(config: &Config) -> Vec<Config> {
     let count = config.get_hosts().len().max(config.get_hostaddrs().len());
     (0..count).map(|at| only(config, at)).collect()
 }
 
-/// The same address, with the server at place `at` alone.
+/// A copy of `config` that names only the server at index `at`.
 fn only(config: &Config, at: usize) -> Config {
     let mut one = Config::new();
     match config.get_hosts().get(at) {
-        Some(Host::Tcp(host)) => drop(one.host(host)),
+        Some(Host::Tcp(host)) => {
+            one.host(host);
+        }
         #[cfg(unix)]
-        Some(Host::Unix(path)) => drop(one.host_path(path)),
+        Some(Host::Unix(path)) => {
+            one.host_path(path);
+        }
         None => {}
     }
     let ports = config.get_ports();
-    config.get_hostaddrs().get(at).map(|address| one.hostaddr(*address));
-    ports.get(at).or_else(|| ports.first()).map(|port| one.port(*port));
-    config.get_user().map(|user| one.user(user));
-    config.get_password().map(|password| one.password(password));
-    config.get_dbname().map(|name| one.dbname(name));
-    config.get_options().map(|options| one.options(options));
-    config.get_application_name().map(|name| one.application_name(name));
-    config.get_connect_timeout().map(|time| one.connect_timeout(*time));
-    config.get_tcp_user_timeout().map(|time| one.tcp_user_timeout(*time));
-    config.get_keepalives_interval().map(|time| one.keepalives_interval(time));
-    config.get_keepalives_retries().map(|count| one.keepalives_retries(count));
+    if let Some(address) = config.get_hostaddrs().get(at) {
+        one.hostaddr(*address);
+    }
+    if let Some(port) = ports.get(at).or_else(|| ports.first()) {
+        one.port(*port);
+    }
+    if let Some(user) = config.get_user() {
+        one.user(user);
+    }
+    if let Some(password) = config.get_password() {
+        one.password(password);
+    }
+    if let Some(name) = config.get_dbname() {
+        one.dbname(name);
+    }
+    if let Some(options) = config.get_options() {
+        one.options(options);
+    }
+    if let Some(name) = config.get_application_name() {
+        one.application_name(name);
+    }
+    if let Some(time) = config.get_connect_timeout() {
+        one.connect_timeout(*time);
+    }
+    if let Some(time) = config.get_tcp_user_timeout() {
+        one.tcp_user_timeout(*time);
+    }
+    if let Some(time) = config.get_keepalives_interval() {
+        one.keepalives_interval(time);
+    }
+    if let Some(count) = config.get_keepalives_retries() {
+        one.keepalives_retries(count);
+    }
     one.keepalives(config.get_keepalives())
         .keepalives_idle(config.get_keepalives_idle())
         .ssl_mode(config.get_ssl_mode())

@@ -42,57 +42,7 @@ impl Session {
         }
         let (sender, client) = watch::channel(None);
         let failed = Arc::new(watch::Sender::new(0));
-        let mut failures = failed.subscribe();
-        runtime.spawn(async move {
-            let servers = servers(&config);
-            for number in 1.. {
-                let mut pause = PAUSE_MIN;
-                let mut warned = None;
-                let (client, mut connection) = loop {
-                    let error = match connect(&servers, &tls).await {
-                        Ok(connected) => break connected,
-                        Err(error) => error,
-                    };
-                    if warned.is_none_or(|at: Instant| at.elapsed() >= WARN_EVERY) {
-                        tracing::warn!(%error, "cannot connect to PostgreSQL; retrying");
-                        warned = Some(Instant::now());
-                    }
-                    sender.send_replace(Some(Err(error)));
-                    if timeout(pause, sender.closed()).await.is_ok() {
-                        return;
-                    }
-                    pause = (pause * 3 / 2).min(PAUSE_MAX);
-                };
-                if warned.is_some() {
-                    tracing::info!("connected to PostgreSQL");
-                }
-                let cancel = client.cancel_token();
-                sender.send_replace(Some(Ok((number, Arc::new(client)))));
-                let has_failed = async {
-                    if failures.wait_for(|failed| *failed >= number).await.is_err() {
-                        // The session is closed.
-                        std::future::pending::<()>().await;
-                    }
-                };
-                tokio::select! {
-                    biased;
-                    () = sender.closed() => {
-                        // The connection ends when its client is dropped.
-                        sender.send_replace(None);
-                        let _ = timeout(CONNECT_WITHIN, connection).await;
-                        return;
-                    }
-                    // The reason is in the answers to the calls.
-                    () = drive(&mut connection) => {}
-                    () = has_failed => {
-                        // Otherwise a call that waits for a lock in the database would keep its server process.
-                        let tls = tls.clone();
-                        tokio::spawn(timeout(CONNECT_WITHIN, async move { cancel.cancel_query(tls).await }));
-                    }
-                }
-                sender.send_replace(None);
-            }
-        });
+        runtime.spawn(keep_connected(config, tls, sender, failed.subscribe()));
         Self { client, failed }
     }
 
@@ -108,7 +58,8 @@ impl Session {
         if client.is_closed() {
             return Err(Fault::new(Kind::Unavailable, "the connection to PostgreSQL was closed"));
         }
-        let mut unanswered = Unanswering { session: self, number, since: Instant::now() };
+        let mut pending =
+            PendingCall { session: self, connection: Some(number), since: Instant::now() };
         let answer = match timeout(ANSWER_WITHIN, call(client)).await {
             Ok(answer) => answer.map_err(|error| Fault::of("", &error)),
             Err(_) => Err(Fault::late(Kind::Unknown)),
@@ -116,7 +67,7 @@ impl Session {
         if answer.as_ref().is_err_and(Fault::needs_reconnect) {
             self.replace(number);
         }
-        unanswered.number = 0;
+        pending.connection = None;
         answer
     }
 
@@ -127,6 +78,85 @@ impl Session {
             *failed = number.max(*failed);
             is_news
         });
+    }
+}
+
+/// Connects, and reconnects after each failure, until the session is dropped.
+async fn keep_connected<T>(
+    config: Config,
+    tls: T,
+    sender: watch::Sender<Option<Connected>>,
+    mut failures: watch::Receiver<u64>,
+) where
+    T: MakeTlsConnect<Socket> + Clone + Send + Sync + 'static,
+    T::Stream: Send,
+    T::TlsConnect: Send,
+    <T::TlsConnect as TlsConnect<Socket>>::Future: Send,
+{
+    let servers = servers(&config);
+    for number in 1.. {
+        let Some((client, mut connection)) = connect_with_retries(&servers, &tls, &sender).await
+        else {
+            return;
+        };
+        let cancel = client.cancel_token();
+        sender.send_replace(Some(Ok((number, Arc::new(client)))));
+        let has_failed = async {
+            if failures.wait_for(|failed| *failed >= number).await.is_err() {
+                // The session is closed.
+                std::future::pending::<()>().await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = sender.closed() => {
+                // The connection ends when its client is dropped.
+                sender.send_replace(None);
+                let _ = timeout(CONNECT_WITHIN, connection).await;
+                return;
+            }
+            // The calls that were using the connection report why it ended.
+            () = drive(&mut connection) => {}
+            () = has_failed => {
+                // Otherwise a call that waits for a lock in the database would keep its server process.
+                let tls = tls.clone();
+                tokio::spawn(timeout(CONNECT_WITHIN, async move { cancel.cancel_query(tls).await }));
+            }
+        }
+        sender.send_replace(None);
+    }
+}
+
+/// Connects with exponential backoff, and publishes each error to the callers. Returns `None` if the session is dropped.
+async fn connect_with_retries<T>(
+    servers: &[Config],
+    tls: &T,
+    sender: &watch::Sender<Option<Connected>>,
+) -> Option<(Client, tokio_postgres::Connection<Socket, T::Stream>)>
+where
+    T: MakeTlsConnect<Socket> + Clone,
+{
+    let mut pause = PAUSE_MIN;
+    let mut warned_at: Option<Instant> = None;
+    loop {
+        let error = match connect(servers, tls).await {
+            Ok(connected) => {
+                if warned_at.is_some() {
+                    tracing::info!("connected to PostgreSQL");
+                }
+                return Some(connected);
+            }
+            Err(error) => error,
+        };
+        if warned_at.is_none_or(|at| at.elapsed() >= WARN_EVERY) {
+            tracing::warn!(%error, "cannot connect to PostgreSQL; retrying");
+            warned_at = Some(Instant::now());
+        }
+        sender.send_replace(Some(Err(error)));
+        if timeout(pause, sender.closed()).await.is_ok() {
+            return None;
+        }
+        pause = (pause * 3 / 2).min(PAUSE_MAX);
     }
 }
 
@@ -145,18 +175,20 @@ async fn drive<T: AsyncRead + AsyncWrite + Unpin>(
     }
 }
 
-/// A call without an answer. If its caller gives up, the connection may be silent.
-struct Unanswering<'a> {
+/// A call that waits for its response. If the caller gives up after a while, the connection may be dead, so it is replaced.
+struct PendingCall<'a> {
     session: &'a Session,
-    /// The connection; 0 after an answer.
-    number: u64,
+    /// The number of the connection, until the response arrives.
+    connection: Option<u64>,
     since: Instant,
 }
 
-impl Drop for Unanswering<'_> {
+impl Drop for PendingCall<'_> {
     fn drop(&mut self) {
-        if self.since.elapsed() >= SILENT_AFTER {
-            self.session.replace(self.number);
+        if let Some(number) = self.connection
+            && self.since.elapsed() >= SILENT_AFTER
+        {
+            self.session.replace(number);
         }
     }
 }

@@ -1,6 +1,6 @@
 //! TLS with the checks that libpq makes for each `sslmode`.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -15,33 +15,34 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 use super::url::{SslMode, TlsOptions};
 
 pub(super) fn connector(options: &TlsOptions) -> Result<MakeRustlsConnect, String> {
-    let TlsOptions { mode, root, cert, key } = options;
-    let used = |file: &'_ Option<_>| file.clone().filter(|_| *mode != SslMode::Disable);
+    let mode = options.mode;
+    // Without TLS, the files need not exist.
+    let used = |file: &Option<PathBuf>| if mode == SslMode::Disable { None } else { file.clone() };
     let certificates = |option: &str, file: &Path| {
         quorate_tls::authorities(file).map_err(|error| format!("`{option}`: {error}"))
     };
-    let trusted =
-        match (used(root).filter(|root: &std::path::PathBuf| root != Path::new("system")), mode) {
-            (Some(file), _) => Some(certificates("sslrootcert", &file)?),
-            (None, SslMode::VerifyFull) => Some(rustls_native_certs::load_native_certs().certs),
-            (None, SslMode::VerifyCa) => {
-                return Err("`sslmode=verify-ca` needs `sslrootcert=FILE`".to_owned());
-            }
-            (None, _) => None,
-        };
+    let root_file = used(&options.root).filter(|root| root != Path::new("system"));
+    let trusted = match (root_file, mode) {
+        (Some(file), _) => Some(certificates("sslrootcert", &file)?),
+        (None, SslMode::VerifyFull) => Some(rustls_native_certs::load_native_certs().certs),
+        (None, SslMode::VerifyCa) => {
+            return Err("`sslmode=verify-ca` needs `sslrootcert=FILE`".to_owned());
+        }
+        (None, _) => None,
+    };
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(trusted.iter().flatten().cloned());
     let provider = quorate_tls::provider();
     let algorithms = provider.signature_verification_algorithms;
     let verifier =
-        Verifier { trusted, roots, checks_name: *mode == SslMode::VerifyFull, algorithms };
+        Verifier { trusted, roots, checks_name: mode == SslMode::VerifyFull, algorithms };
     let builder =
         ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
     let builder = builder
         .map_err(|error| error.to_string())?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier));
-    let mut config = match (used(cert), used(key)) {
+    let mut config = match (used(&options.cert), used(&options.key)) {
         (None, _) => builder.with_no_client_auth(),
         (Some(_), None) => return Err("`sslcert` needs `sslkey=FILE`".to_owned()),
         (Some(cert), Some(file)) => {

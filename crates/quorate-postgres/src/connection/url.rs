@@ -63,8 +63,9 @@ pub(super) fn parse(
         .map(PathBuf::from)
         .or_else(|| Some(home.as_ref()?.join(".pgpass")));
     if !options.contains_key("password")
-        && let Some(password) =
-            passwords.and_then(|file| password_in(&std::fs::read_to_string(file).ok()?, &options))
+        && let Some(file) = passwords
+        && let Ok(text) = std::fs::read_to_string(file)
+        && let Some(password) = password_in(&text, &options)
     {
         options.insert("password".to_owned(), password);
     }
@@ -125,13 +126,7 @@ fn url_pairs(url: &str) -> Result<Vec<(String, String)>, String> {
     let (database, query) = rest.split_once('?').unwrap_or((rest, ""));
     let (credentials, servers) = authority.rsplit_once('@').unwrap_or(("", authority));
     let (user, password) = credentials.split_once(':').unwrap_or((credentials, ""));
-    let (hosts, ports): (Vec<_>, Vec<_>) = servers
-        .split(',')
-        .map(|server| {
-            server.rsplit_once(':').filter(|_| !server.ends_with(']')).unwrap_or((server, ""))
-        })
-        .map(|(host, port)| (host.trim_matches(['[', ']']), port))
-        .unzip();
+    let (hosts, ports): (Vec<_>, Vec<_>) = servers.split(',').map(host_and_port).unzip();
     let hosts = hosts.join(",");
     let ports = ports.join(",");
     let database = database.strip_prefix('/').unwrap_or(database);
@@ -157,6 +152,15 @@ fn url_pairs(url: &str) -> Result<Vec<(String, String)>, String> {
     let decode =
         |text| percent_decode_str(text).decode_utf8().map(String::from).map_err(|_| advice());
     pairs.into_iter().map(|(name, value)| Ok((decode(name)?, decode(value)?))).collect()
+}
+
+/// Splits `HOST:PORT`, where the port is optional and an IPv6 address stands in brackets.
+fn host_and_port(server: &str) -> (&str, &str) {
+    let (host, port) = match server.rsplit_once(':') {
+        Some(parts) if !server.ends_with(']') => parts,
+        _ => (server, ""),
+    };
+    (host.trim_matches(['[', ']']), port)
 }
 
 /// `NAME=VALUE NAME = 'A VALUE'`, where a backslash escapes the next character.
@@ -211,18 +215,21 @@ fn password_in(file: &str, options: &Options) -> Option<String> {
             .iter()
             .zip(wanted)
             .all(|(field, wanted)| field == "*" || Some(field.as_str()) == wanted);
-        fields.into_iter().nth(4).filter(|_| matches)
+        if matches { fields.into_iter().nth(4) } else { None }
     })
 }
 
 fn take_tls(options: &mut Options, home: Option<&Path>) -> Result<TlsOptions, String> {
-    let [root, cert, key] =
-        [("sslrootcert", "root.crt"), ("sslcert", "postgresql.crt"), ("sslkey", "postgresql.key")]
-            .map(|(name, file)| {
-                let default =
-                    || Some(home?.join(".postgresql").join(file)).filter(|file| file.is_file());
-                options.remove(name).map(PathBuf::from).or_else(default)
-            });
+    let mut take_file = |option: &str, default_name: &str| {
+        if let Some(file) = options.remove(option) {
+            return Some(PathBuf::from(file));
+        }
+        let default = home?.join(".postgresql").join(default_name);
+        default.is_file().then_some(default)
+    };
+    let root = take_file("sslrootcert", "root.crt");
+    let cert = take_file("sslcert", "postgresql.crt");
+    let key = take_file("sslkey", "postgresql.key");
     let is_system = root.as_deref() == Some(Path::new("system"));
     let mut mode = match options.remove("sslmode").map(|mode| mode.to_ascii_lowercase()).as_deref()
     {

@@ -1,7 +1,7 @@
 //! [`PostgresLocks`]: a lock is a row with its holder's token and a heartbeat counter.
 
+mod expiry;
 mod poller;
-mod silence;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -17,10 +17,10 @@ use tokio_postgres::error::SqlState;
 use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
 use tokio_postgres::{Config, Row, Socket};
 
+use self::expiry::{Beat, Heartbeats};
 use self::poller::{Extend, Request, TICK, Wait};
-use self::silence::{Beat, Silence};
 use crate::connection::{Connection, Database, Fault, Kind, malformed, param};
-use crate::{number, stored, unescaped};
+use crate::sql_values::{bigint, escape, unescape};
 
 /// Locks, and the records of jobs and failover, in a PostgreSQL database. Clones share one connection, and a second one
 /// once they hold a job or the primary role.
@@ -35,7 +35,7 @@ struct Table {
     connection: Connection,
     /// For statements that may wait, and must not delay a heartbeat.
     background: Connection,
-    silence: Silence,
+    heartbeats: Heartbeats,
     /// The locks that this process has acquired, by token.
     own: Mutex<BTreeMap<FencingToken, Own>>,
 }
@@ -98,11 +98,8 @@ impl PostgresLocks {
             ))
         })?;
         // The rest of a password would be taken for the host, and appear in every error.
-        if config
-            .get_hosts()
-            .iter()
-            .any(|host| matches!(host, Host::Tcp(name) if name.contains('@')))
-        {
+        let has_at_sign = |host: &Host| matches!(host, Host::Tcp(name) if name.contains('@'));
+        if config.get_hosts().iter().any(has_at_sign) {
             return Err(Unanswered::Refused(
                 "write an `@` in the user name or password of a URL as `%40`".to_owned(),
             ));
@@ -129,7 +126,7 @@ impl PostgresLocks {
         let table = Arc::new(Table {
             connection,
             background,
-            silence: Silence::default(),
+            heartbeats: Heartbeats::default(),
             own: Mutex::default(),
         });
         let (poller, requests) = mpsc::channel(REQUESTS_MAX);
@@ -159,22 +156,24 @@ impl PostgresLocks {
                 "PostgreSQL cannot store an owner with a NUL byte in its name",
             ));
         }
-        let key = stored(name);
-        let ttl_ms = number(millis(ttl));
+        let key = escape(name);
+        let ttl_ms = bigint(millis(ttl));
         let (held, is_new) = loop {
-            let (token, beat) =
-                self.table.silence.expired(&key).map(|it| (it.token, it.beat)).unzip();
+            let expired = self.table.heartbeats.expired(&key);
+            let token = expired.map(|expired| expired.token);
+            let beat = expired.map(|expired| expired.beat);
             let params = [param(&key), param(&owner), param(&ttl_ms), param(&token), param(&beat)];
             let row = self
                 .table
                 .connection
                 .call("CALL quorate_acquire($1, $2, $3, $4, $5)", &params)
                 .await?;
-            // Otherwise the lock has become free during the call.
-            if let Some(held) =
-                self.table.held(&key, &row).filter(|held| !held.left.is_zero() || row.get("is_new"))
-            {
-                break (held, row.get("is_new"));
+            // If the row shows no live holder, the lock has become free during the call, so try again.
+            if let Some(held) = self.table.held(&key, &row) {
+                let is_new: bool = row.get("is_new");
+                if is_new || !held.left.is_zero() {
+                    break (held, is_new);
+                }
             }
         };
         if held.owner == owner {
@@ -193,8 +192,8 @@ impl PostgresLocks {
             .await
             .map_err(|error| Fault::new(Kind::Unknown, error.to_string()))?;
         let store = String::from_utf8_lossy(&store).into_owned();
-        let token = number(held.token.0);
-        let patience = number(millis((held.ttl / 5).min(CLAIM_MAX)));
+        let token = bigint(held.token.0);
+        let patience = bigint(millis((held.ttl / 5).min(CLAIM_MAX)));
         let params = [param(&name), param(&token), param(&store), param(&patience)];
         match self.table.background.run("CALL quorate_claim_first($1, $2, $3, $4)", &params).await {
             Ok(_) => Ok(()),
@@ -218,8 +217,8 @@ impl PostgresLocks {
         let gap = TICK.min(ttl.unwrap_or_default() / 40);
         let extend = |reply| {
             Request::Extend(Extend {
-                name: stored(name),
-                token: number(token.0),
+                name: escape(name),
+                token: bigint(token.0),
                 owner,
                 gap,
                 asked: Instant::now(),
@@ -232,8 +231,8 @@ impl PostgresLocks {
     /// Releases a lock. Returns whether `token` held it.
     pub(crate) async fn unlock(&self, name: &str, token: FencingToken) -> Result<bool, Fault> {
         let owner = self.table.own.lock().get(&token).map(|own| own.owner.clone());
-        let name = stored(name);
-        let stored_token = number(token.0);
+        let name = escape(name);
+        let stored_token = bigint(token.0);
         let params = [param(&name), param(&stored_token), param(&owner)];
         let row = self.table.connection.call("CALL quorate_release($1, $2, $3)", &params).await?;
         self.table.own.lock().remove(&token);
@@ -242,7 +241,7 @@ impl PostgresLocks {
     }
 
     pub(crate) async fn held(&self, name: &str) -> Result<Option<Held>, Fault> {
-        let name = stored(name);
+        let name = escape(name);
         let rows = self
             .table
             .connection
@@ -260,8 +259,8 @@ impl PostgresLocks {
         prefix: &str,
         after: &str,
     ) -> Result<(Vec<(String, Held)>, bool), Fault> {
-        let prefix = stored(prefix);
-        let mut after = stored(after);
+        let prefix = escape(prefix);
+        let mut after = escape(after);
         let end = prefix_end(&prefix);
         loop {
             let rows = self
@@ -270,7 +269,7 @@ impl PostgresLocks {
                 .read(LIST, &[param(&prefix), param(&end), param(&after), param(&PAGE)])
                 .await?;
             let held = rows.iter().filter_map(|row| {
-                Some((unescaped(row.get("name")), self.table.held(row.get("name"), row)?))
+                Some((unescape(row.get("name")), self.table.held(row.get("name"), row)?))
             });
             let held: Vec<_> = held.filter(|(_, held)| !held.left.is_zero()).collect();
             match rows.get(PAGE as usize - 1) {
@@ -282,13 +281,13 @@ impl PostgresLocks {
 
     pub(crate) async fn record(&self, key: &str) -> Result<Option<(Vec<u8>, u64)>, Fault> {
         let statement = "SELECT value, version FROM quorate_records WHERE name = $1";
-        let rows = self.table.connection.read(statement, &[param(&stored(key))]).await?;
+        let rows = self.table.connection.read(statement, &[param(&escape(key))]).await?;
         Ok(rows.first().map(|row| (row.get(0), row.get::<_, i64>(1).unsigned_abs())))
     }
 
     pub(crate) async fn swap(&self, key: &str, version: u64, value: &[u8]) -> Result<bool, Fault> {
-        let key = stored(key);
-        let version = number(version);
+        let key = escape(key);
+        let version = bigint(version);
         let params = [param(&key), param(&version), param(&value)];
         let row = self.table.connection.call("CALL quorate_swap($1, $2, $3)", &params).await?;
         self.wake_waiters();
@@ -296,7 +295,7 @@ impl PostgresLocks {
     }
 
     pub(crate) async fn wait(&self, prefix: &str, seen: u64, wait: Duration) -> Result<u64, Fault> {
-        let prefix = stored(prefix);
+        let prefix = escape(prefix);
         self.wait_in(prefix.clone()..prefix_end(&prefix), seen, wait).await
     }
 
@@ -307,13 +306,17 @@ impl PostgresLocks {
         seen: u64,
         wait: Duration,
     ) -> Result<u64, Fault> {
-        let name = stored(name);
+        let name = escape(name);
         self.wait_in(name.clone()..format!("{name}\u{1}"), seen, wait).await
     }
 
     async fn wait_in(&self, names: Range<String>, seen: u64, wait: Duration) -> Result<u64, Fault> {
         let changed = self.ask_poller(|reply| Request::Wait(Wait { names, seen, reply }));
-        if seen == 0 { changed.await } else { timeout(wait, changed).await.unwrap_or(Ok(seen)) }
+        if seen == 0 {
+            // The caller has seen nothing yet, so the next tick answers it.
+            return changed.await;
+        }
+        timeout(wait, changed).await.unwrap_or(Ok(seen))
     }
 
     async fn ask_poller<T>(
@@ -342,7 +345,7 @@ impl Table {
             owner,
             token: FencingToken(beat.token.unsigned_abs()),
             ttl,
-            left: self.silence.observe(name, beat),
+            left: self.heartbeats.observe(name, beat),
         })
     }
 

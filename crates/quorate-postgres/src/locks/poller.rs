@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tokio_postgres::Row;
 
 use super::Table;
-use super::silence::Beat;
+use super::expiry::Beat;
 use crate::connection::{Fault, Kind, param};
 
 pub(super) enum Request {
@@ -43,9 +43,10 @@ pub(super) async fn run(table: Arc<Table>, mut requests: mpsc::Receiver<Request>
     loop {
         // This takes all requests that are ready before it looks at the time.
         let is_idle = poller.extends.is_empty() && poller.waits.is_empty();
-        let request = match is_idle {
-            true => Ok(requests.recv().await),
-            false => timeout_at(last + poller.gap, requests.recv()).await,
+        let request = if is_idle {
+            Ok(requests.recv().await)
+        } else {
+            timeout_at(last + poller.gap, requests.recv()).await
         };
         match request {
             Ok(Some(request)) => poller.add(request),
@@ -53,9 +54,10 @@ pub(super) async fn run(table: Arc<Table>, mut requests: mpsc::Receiver<Request>
             Err(_) => {}
         }
         if Instant::now() >= last + poller.gap {
-            (0..requests.len())
-                .map_while(|_| requests.try_recv().ok())
-                .for_each(|request| poller.add(request));
+            for _ in 0..requests.len() {
+                let Ok(request) = requests.try_recv() else { break };
+                poller.add(request);
+            }
             last = Instant::now();
             poller.tick().await;
         }
@@ -72,11 +74,12 @@ struct Poller {
 
 impl Poller {
     fn add(&mut self, request: Request) {
-        self.gap = self.gap.min(match &request {
+        let gap = match &request {
             Request::Extend(extend) => extend.gap,
             Request::Wait(Wait { seen: 0, .. }) | Request::Changed => SOON,
             Request::Wait(_) => TICK,
-        });
+        };
+        self.gap = self.gap.min(gap);
         match request {
             Request::Extend(extend) => self.extends.push(extend),
             Request::Wait(wait) => self.waits.push(wait),
@@ -99,10 +102,12 @@ impl Poller {
                 self.answer_waits(&row);
             }
             Err(fault) => {
-                self.extends
-                    .drain(..)
-                    .for_each(|extend| drop(extend.reply.send(Err(fault.clone()))));
-                self.waits.drain(..).for_each(|wait| drop(wait.reply.send(Err(fault.clone()))));
+                for extend in self.extends.drain(..) {
+                    let _ = extend.reply.send(Err(fault.clone()));
+                }
+                for wait in self.waits.drain(..) {
+                    let _ = wait.reply.send(Err(fault.clone()));
+                }
             }
         }
     }
@@ -111,19 +116,21 @@ impl Poller {
         let (names, tokens, owners): (Vec<_>, Vec<_>, Vec<_>) = self
             .extends
             .iter()
-            .map(|it| (it.name.as_str(), it.token, it.owner.as_deref()))
+            .map(|extend| (extend.name.as_str(), extend.token, extend.owner.as_deref()))
             .collect();
-        let (starts, ends): (Vec<_>, Vec<_>) =
-            self.waits.iter().map(|it| (it.names.start.as_str(), it.names.end.as_str())).collect();
+        let (starts, ends): (Vec<_>, Vec<_>) = self
+            .waits
+            .iter()
+            .map(|wait| (wait.names.start.as_str(), wait.names.end.as_str()))
+            .collect();
         let params = [param(&names), param(&tokens), param(&owners), param(&starts), param(&ends)];
         self.table.connection.call("CALL quorate_poll($1, $2, $3, $4, $5)", &params).await
     }
 
     fn answer_extends(&mut self, row: &Row) {
+        let extends = std::mem::take(&mut self.extends);
         for (extend, is_extended) in
-            std::mem::take(&mut self.extends)
-                .into_iter()
-                .zip(column::<Option<bool>>(row, "extended"))
+            extends.into_iter().zip(column::<Option<bool>>(row, "extended"))
         {
             if is_extended.is_none() && extend.asked.elapsed() < LOCKED_MAX {
                 self.gap = SOON;
@@ -153,7 +160,7 @@ impl Poller {
                 ttl: Duration::from_millis(ttl_ms.unsigned_abs()),
             });
             let is_held =
-                beat.is_some_and(|beat| !self.table.silence.observe(name, beat).is_zero());
+                beat.is_some_and(|beat| !self.table.heartbeats.observe(name, beat).is_zero());
             if let Some(digest) = digests.get_mut(range as usize - 1) {
                 let mut hash = DefaultHasher::new();
                 // The token of a free lock counts, too, or a waiter would miss a holder that came and went.
@@ -162,9 +169,12 @@ impl Poller {
             }
         }
         for (wait, digest) in std::mem::take(&mut self.waits).into_iter().zip(digests) {
-            match digest.max(1) {
-                digest if digest == wait.seen => self.waits.push(wait),
-                digest => drop(wait.reply.send(Ok(digest))),
+            // A caller that has seen nothing yet passes 0, so no digest may be 0.
+            let digest = digest.max(1);
+            if digest == wait.seen {
+                self.waits.push(wait);
+            } else {
+                let _ = wait.reply.send(Ok(digest));
             }
         }
     }

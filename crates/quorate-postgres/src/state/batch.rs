@@ -9,14 +9,16 @@ use quorate_dist_state::{Command, KeyChange, Op, Reply, Revision, SessionId, Sto
 
 use super::rows::{Loaded, PROVISIONAL, Wanted, limits, lock_columns};
 use crate::connection::{Connection, Fault, Kind, param};
-use crate::number;
+use crate::sql_values::bigint;
 
 pub(super) struct Batch {
     store: Store,
     loaded_at: Revision,
     /// The revision of each key that was read; 0 if it was absent.
     read: BTreeMap<Bytes, i64>,
-    locks: (Vec<String>, Vec<i64>),
+    /// The locks that conditions have found held, as two columns.
+    lock_names: Vec<String>,
+    lock_tokens: Vec<i64>,
     /// The version of each session that was read; 0 if it is new. Every use increments it, which invalidates an earlier
     /// attempt that is still on its way.
     sessions: BTreeMap<SessionId, i64>,
@@ -46,15 +48,16 @@ impl Batch {
         let Loaded { revision, rows, session_versions } = loaded;
         let mut read: BTreeMap<_, _> = wanted.keys.into_keys().map(|key| (key, 0)).collect();
         read.extend(
-            rows.keys.iter().map(|(key, (item, _))| (key.clone(), number(item.mod_revision.0))),
+            rows.keys.iter().map(|(key, (item, _))| (key.clone(), bigint(item.mod_revision.0))),
         );
-        let locks = lock_columns(rows.locks.iter());
+        let (lock_names, lock_tokens) = lock_columns(rows.locks.iter());
         let store = Store::from_rows(limits(), PROVISIONAL, rows);
         Self {
             store,
             loaded_at: revision,
             read,
-            locks,
+            lock_names,
+            lock_tokens,
             sessions: session_versions,
             used: Wanted::default(),
             changes: Vec::new(),
@@ -74,20 +77,21 @@ impl Batch {
         let ending = self.store.keys_of_ending(&command.op);
         self.used.add(command);
         let reply = self.store.apply(at, command.clone());
-        if let (Op::OpenSession { .. }, Reply::Session { session, .. }) = (&command.op, &reply) {
+        if matches!(command.op, Op::OpenSession { .. })
+            && let Reply::Session { session, .. } = &reply
+        {
             self.sessions.insert(*session, 0);
         }
         let revision = self.store.revision();
         // A retry gets its first reply, and changes nothing.
         if revision > before {
             let ended = ending.into_iter().map(|key| KeyChange { revision, key, value: None });
-            for (change, part) in
-                KeyChange::of(&command.op, &reply, revision).into_iter().chain(ended).zip(0..)
-            {
+            let changes = KeyChange::of(&command.op, &reply, revision).into_iter().chain(ended);
+            for (change, part) in changes.zip(0..) {
                 let item = self.store.get(&change.key);
-                let (create_revision, version) =
-                    item.map_or((0, 0), |it| (number(it.create_revision.0), number(it.version)));
-                let session = self.store.session_of(&change.key).map(|id| number(id.0));
+                let create_revision = item.map_or(0, |item| bigint(item.create_revision.0));
+                let version = item.map_or(0, |item| bigint(item.version));
+                let session = self.store.session_of(&change.key).map(|id| bigint(id.0));
                 self.changes.push(Change { change, part, create_revision, version, session });
             }
         }
@@ -106,49 +110,28 @@ impl Batch {
         }
         let (read_keys, read_revisions): (Vec<_>, Vec<_>) =
             self.read.iter().map(|(key, revision)| (&key[..], *revision)).collect();
-        let mut ids = Vec::new();
-        let mut versions = Vec::new();
-        let mut ttls = Vec::new();
-        let mut data = Vec::new();
-        for (id, version) in &self.sessions {
-            let row = self.store.session_row(*id);
-            let encoded = row.as_ref().map(quorate_wire::encode).transpose();
-            data.push(encoded.map_err(|error| {
-                Fault::new(Kind::Refused, format!("cannot store session {id}: {error}"))
-            })?);
-            ttls.push(row.map(|row| number(row.ttl_ms())));
-            ids.push(number(id.0));
-            versions.push(*version);
-        }
-        let changes = self.changes.iter().map(
-            |Change { change, part, create_revision, version, session }| {
-                (
-                    number(change.revision.0),
-                    *part,
-                    &change.key[..],
-                    change.value.as_deref(),
-                    *create_revision,
-                    *version,
-                    *session,
-                )
-            },
-        );
-        let changes: (Vec<_>, Vec<_>, Vec<_>, Vec<_>, Vec<_>, Vec<_>, Vec<_>) = changes.collect();
-        let waited_ms = number(millis(waited));
+        let sessions = self.session_columns()?;
+        let changes = self.change_columns();
+        let waited_ms = bigint(millis(waited));
         let params = [
-            [param(&read_keys), param(&read_revisions), param(&self.locks.0), param(&self.locks.1)]
-                .as_slice(),
-            &[param(&ids), param(&versions), param(&ttls), param(&data)],
-            &[param(&changes.0), param(&changes.1), param(&changes.2), param(&changes.3)],
-            &[
-                param(&changes.4),
-                param(&changes.5),
-                param(&changes.6),
-                param(&writer),
-                param(&waited_ms),
-            ],
-        ]
-        .concat();
+            param(&read_keys),
+            param(&read_revisions),
+            param(&self.lock_names),
+            param(&self.lock_tokens),
+            param(&sessions.ids),
+            param(&sessions.versions),
+            param(&sessions.ttls),
+            param(&sessions.data),
+            param(&changes.revisions),
+            param(&changes.parts),
+            param(&changes.keys),
+            param(&changes.values),
+            param(&changes.create_revisions),
+            param(&changes.versions),
+            param(&changes.sessions),
+            param(&writer),
+            param(&waited_ms),
+        ];
         let row = connection.call(COMMIT, &params).await?;
         Ok(match row.get::<_, Option<i64>>("base_revision") {
             Some(base) => Committed::After(Revision(base.unsigned_abs())),
@@ -158,6 +141,56 @@ impl Batch {
             }
         })
     }
+
+    fn session_columns(&self) -> Result<SessionColumns, Fault> {
+        let mut columns = SessionColumns::default();
+        for (id, version) in &self.sessions {
+            let row = self.store.session_row(*id);
+            let encoded = row.as_ref().map(quorate_wire::encode).transpose().map_err(|error| {
+                Fault::new(Kind::Refused, format!("cannot store session {id}: {error}"))
+            })?;
+            columns.ids.push(bigint(id.0));
+            columns.versions.push(*version);
+            columns.ttls.push(row.map(|row| bigint(row.ttl_ms())));
+            columns.data.push(encoded);
+        }
+        Ok(columns)
+    }
+
+    fn change_columns(&self) -> ChangeColumns<'_> {
+        let mut columns = ChangeColumns::default();
+        for Change { change, part, create_revision, version, session } in &self.changes {
+            columns.revisions.push(bigint(change.revision.0));
+            columns.parts.push(*part);
+            columns.keys.push(&change.key);
+            columns.values.push(change.value.as_deref());
+            columns.create_revisions.push(*create_revision);
+            columns.versions.push(*version);
+            columns.sessions.push(*session);
+        }
+        columns
+    }
+}
+
+/// The sessions of a batch, as array parameters of [`COMMIT`]. A closed session has no TTL and no data.
+#[derive(Default)]
+struct SessionColumns {
+    ids: Vec<i64>,
+    versions: Vec<i64>,
+    ttls: Vec<Option<i64>>,
+    data: Vec<Option<Vec<u8>>>,
+}
+
+/// The changes of a batch, as array parameters of [`COMMIT`].
+#[derive(Default)]
+struct ChangeColumns<'a> {
+    revisions: Vec<i64>,
+    parts: Vec<i32>,
+    keys: Vec<&'a [u8]>,
+    values: Vec<Option<&'a [u8]>>,
+    create_revisions: Vec<i64>,
+    versions: Vec<i64>,
+    sessions: Vec<Option<i64>>,
 }
 
 const COMMIT: &str = "CALL quorate_commit($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17)";

@@ -1,10 +1,11 @@
 //! Locks and records. They are those of [`PostgresLocks`](crate::PostgresLocks), so a database has one lock store.
 
+use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{BootClock, Clock as _, FencingToken, Lease, Unanswered, millis};
+use quorate_core::{BootClock, Clock as _, Lease, Unanswered, millis};
 use quorate_dist_state::running::{TakeLock, TakenLock};
 use quorate_dist_state::{
     Expected, Failure, Found, Item, LockError, LockInfo, LockOp, LockReply, NotDone, Op, Reply,
@@ -18,12 +19,31 @@ use super::{RETRY, Shared, unsupported};
 use crate::connection::{Fault, Kind};
 use crate::locks::Held;
 
+/// The owner under which a call holds its lock in the database.
+enum RowOwner {
+    /// It includes the call's number, because a row cannot count the guards that share it.
+    Unique(String),
+    /// The call has no number. Another call of this owner may hold the same lock, so a cancelled call must not release it.
+    Shared(String),
+}
+
+impl RowOwner {
+    fn of(call: &TakeLock) -> Self {
+        match (&call.owner, NonZeroU64::new(call.call)) {
+            (Some(owner), Some(number)) => Self::Unique(format!("{owner}{CALL}{number:x}")),
+            (None, Some(number)) => Self::Unique(format!("{number:x}")),
+            (Some(owner), None) => Self::Shared(owner.to_string()),
+            (None, None) => Self::Shared("0".to_owned()),
+        }
+    }
+}
+
 impl Shared {
     pub(super) async fn lock_op(&self, op: &LockOp) -> Result<Result<Reply, NotDone>, Fault> {
         let Some(Ok(name)) = op.name().map(|name| str::from_utf8(name)) else {
             return Ok(Err(unsupported("lock names that are not UTF-8")));
         };
-        Ok(Ok(Reply::Lock(match op {
+        let reply = match op {
             LockOp::Acquire { owner, ttl_ms, wait_ms: 0, .. } => {
                 let Ok(owner) = str::from_utf8(owner) else {
                     return Ok(Err(unsupported("owners that are not UTF-8")));
@@ -47,7 +67,8 @@ impl Shared {
                 LockReply::Released { released: self.locks.unlock(name, *ticket).await? }
             }
             _ => return Ok(Err(unsupported("queues for locks: call `lock` or `acquire_lock`"))),
-        })))
+        };
+        Ok(Ok(Reply::Lock(reply)))
     }
 
     pub(super) async fn held_locks(&self, prefix: &str, after: &str) -> Result<Found, Fault> {
@@ -90,12 +111,9 @@ impl Shared {
         if is_reserved(call.name.as_bytes()) {
             return Err(LockError::Reserved);
         }
-        // Each guard is an owner of its own in the database, because a row cannot count the guards that share it.
-        let owner = match (&call.owner, call.call) {
-            (Some(owner), 0) => owner.to_string(),
-            (Some(owner), number) => format!("{owner}{CALL}{number:x}"),
-            (None, number) => format!("{number:x}"),
-        };
+        let row_owner = RowOwner::of(&call);
+        let is_unique = matches!(row_owner, RowOwner::Unique(_));
+        let (RowOwner::Unique(owner) | RowOwner::Shared(owner)) = row_owner;
         let ttl_ms = millis(call.ttl);
         let wait_ms = millis(call.wait);
         let op = LockOp::Acquire {
@@ -109,14 +127,12 @@ impl Shared {
         let (mut caller, mut result) = oneshot::channel();
         let waited = call.wait;
         let name = call.name.clone();
-        let is_own = call.call != 0;
         let (delivered, was_delivered) = oneshot::channel::<()>();
         self.runtime.spawn(async move {
             let taken = shared.wait_for_lock(&call, &owner, &mut caller).await;
             let may_hold = matches!(taken, Ok(_) | Err(LockError::Unknown { .. }));
             let _ = caller.send(taken);
-            // Without a call number, another call of the owner may have the same lock.
-            if was_delivered.await.is_err() && may_hold && is_own {
+            if was_delivered.await.is_err() && may_hold && is_unique {
                 shared.give_back(&name, &owner, call.ttl).await;
             }
         });
@@ -135,11 +151,10 @@ impl Shared {
         let mut seen = 0;
         let mut may_hold = false;
         loop {
-            let attempt = timeout(
-                call.wait.saturating_sub(began.elapsed()).max(ATTEMPT_MAX),
-                self.try_lock(call, owner),
-            );
-            let attempt = attempt.await.unwrap_or_else(|_| Err(Fault::late(Kind::Unknown)));
+            let patience = call.wait.saturating_sub(began.elapsed()).max(ATTEMPT_MAX);
+            let attempt = timeout(patience, self.try_lock(call, owner))
+                .await
+                .unwrap_or_else(|_| Err(Fault::late(Kind::Unknown)));
             let left = call.wait.saturating_sub(began.elapsed());
             let error = match &attempt {
                 Ok(Ok(taken)) => return Ok(*taken),
@@ -201,14 +216,10 @@ impl Shared {
     /// Releases the lock `name` if `owner` holds it.
     async fn give_back(&self, name: &str, owner: &str, ttl: Duration) {
         let release = || async {
-            let token: Option<FencingToken> = self
-                .locks
-                .held(name)
-                .await?
-                .filter(|held| held.owner == owner)
-                .map(|held| held.token);
-            if let Some(token) = token {
-                self.locks.unlock(name, token).await?;
+            if let Some(held) = self.locks.held(name).await?
+                && held.owner == owner
+            {
+                self.locks.unlock(name, held.token).await?;
             }
             Ok::<_, Unanswered>(())
         };
@@ -229,7 +240,7 @@ fn refusal(call: &TakeLock, held: &Held) -> LockError {
     LockError::Held { owner, expires_in: held.left }
 }
 
-/// The owner as its program has named it.
+/// The owner's name as the program gave it, without the call's number.
 fn shown(held: &Held) -> Bytes {
     held.owner.split(CALL).next().unwrap_or_default().to_owned().into()
 }

@@ -54,9 +54,16 @@ impl Postgres {
         let writer = Writer::start(&database);
         let (watches, requests) = mpsc::channel(WATCHES_MAX);
         runtime.spawn(watches::run(Arc::clone(&reader), requests));
-        let (pools, seen, is_stopping) = Default::default();
-        let shared =
-            Arc::new(Shared { runtime, locks, reader, writer, watches, pools, seen, is_stopping });
+        let shared = Arc::new(Shared {
+            runtime,
+            locks,
+            reader,
+            writer,
+            watches,
+            pools: Pools::default(),
+            seen: AtomicU64::default(),
+            is_stopping: watch::Sender::default(),
+        });
         // Reports a missing privilege now rather than in the first request.
         shared.revision().await?;
         shared.runtime.spawn(sweeper::run(Arc::downgrade(&shared)));
@@ -100,11 +107,8 @@ impl Shared {
             (op, _)
                 if op.check_reserved().is_ok() && (op.changes_a_key() || op.is_session_op()) =>
             {
-                Ok(self
-                    .writer
-                    .write(command.clone(), None, deadline)
-                    .await?
-                    .ok_or(NotDone::Failed(Failure::Overloaded)))
+                let reply = self.writer.write(command.clone(), None, deadline).await?;
+                Ok(reply.ok_or(NotDone::Failed(Failure::Overloaded)))
             }
             _ => Ok(Err(unsupported("this command"))),
         }
@@ -189,13 +193,9 @@ impl Link for Postgres {
         // Other records are ordinary keys. A change of any key counts.
         let deadline = deadline(wait);
         loop {
-            let now = self
-                .0
-                .locks
-                .wait(prefix, 0, Duration::ZERO)
-                .await?
-                .wrapping_add(self.0.revision().await?.0)
-                .max(1);
+            let digest = self.0.locks.wait(prefix, 0, Duration::ZERO).await?;
+            let revision = self.0.revision().await?;
+            let now = digest.wrapping_add(revision.0).max(1);
             if now != seen || Instant::now() >= deadline {
                 return Ok(now);
             }

@@ -6,7 +6,7 @@ use quorate_dist_state::{Found, Page, Query, Revision, Rows, Store, TicketState,
 use super::Shared;
 use super::rows::{Wanted, bytes, item, limits, unsigned};
 use crate::connection::{Fault, param};
-use crate::number;
+use crate::sql_values::bigint;
 
 impl Shared {
     pub(super) async fn read(&self, query: &Query) -> Result<(Found, Revision), Fault> {
@@ -58,15 +58,12 @@ impl Shared {
             .max(prefix.to_vec());
         // No key is long enough to follow this.
         let last = [prefix, &vec![u8::MAX; limits.key_bytes_max as usize][..]].concat();
-        let count = number(u64::from(limit).clamp(1, limits.page_items_max) + 1);
-        let size = number(limits.page_bytes_max);
+        let count = bigint(u64::from(limit).clamp(1, limits.page_items_max) + 1);
+        let size = bigint(limits.page_bytes_max);
         let mut revision = Revision::ZERO;
         let mut rows = Rows::default();
-        for row in self
-            .reader
-            .read(RANGE, &[param(&first), param(&last), param(&count), param(&size)])
-            .await?
-        {
+        let params = [param(&first), param(&last), param(&count), param(&size)];
+        for row in self.reader.read(RANGE, &params).await? {
             revision = Revision(unsigned(&row, "revision"));
             if row.get("is_key") {
                 rows.keys.insert(bytes(&row, "key"), (item(&row), None));

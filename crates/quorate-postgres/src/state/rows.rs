@@ -10,12 +10,12 @@ use quorate_dist_state::{
 use tokio_postgres::Row;
 
 use crate::connection::{Connection, Fault, Kind, param};
-use crate::{number, stored};
+use crate::sql_values::{bigint, escape};
 
 /// The rows to load.
 #[derive(Debug, Default)]
 pub(super) struct Wanted {
-    /// With whether the value is needed. Most writes replace it unseen.
+    /// Each key, and whether its value is needed. Most writes replace the value without reading it.
     pub(super) keys: BTreeMap<Bytes, bool>,
     pub(super) sessions: BTreeSet<SessionId>,
     /// The sessions whose keys are needed.
@@ -41,7 +41,9 @@ impl Wanted {
             *self.keys.entry(write.key.clone()).or_default() |= write.expected.is_some();
         }
         match op {
-            Op::KeepAlive { session } => _ = self.sessions.insert(*session),
+            Op::KeepAlive { session } => {
+                self.sessions.insert(*session);
+            }
             Op::Keep { session, .. } | Op::CloseSession { session } => {
                 self.sessions.insert(*session);
                 self.owners.insert(*session);
@@ -54,12 +56,14 @@ impl Wanted {
                                 matches!(expected, Expected::Value(_));
                         }
                         Condition::Lock { name, ticket } => {
-                            _ = self.locks.insert((*ticket, name.clone()));
+                            self.locks.insert((*ticket, name.clone()));
                         }
                         _ => {}
                     }
                 }
-                then.iter().chain(otherwise).for_each(|op| self.add_op(op));
+                for op in then.iter().chain(otherwise) {
+                    self.add_op(op);
+                }
             }
             _ => {}
         }
@@ -68,8 +72,8 @@ impl Wanted {
     pub(super) async fn load(&self, connection: &Connection) -> Result<Loaded, Fault> {
         let (keys, needs_value): (Vec<_>, Vec<_>) =
             self.keys.iter().map(|(key, needed)| (&key[..], *needed)).collect();
-        let [sessions, owners] = [&self.sessions, &self.owners]
-            .map(|ids| ids.iter().map(|id| number(id.0)).collect::<Vec<_>>());
+        let sessions: Vec<_> = self.sessions.iter().map(|id| bigint(id.0)).collect();
+        let owners: Vec<_> = self.owners.iter().map(|id| bigint(id.0)).collect();
         let (names, tokens) = lock_columns(self.locks.iter().map(|(token, name)| (token, name)));
         let params = [
             param(&keys),
@@ -88,7 +92,7 @@ impl Wanted {
             match (row.get("kind"), session) {
                 ("revision", _) => loaded.revision = Revision(unsigned(&row, "mod_revision")),
                 ("key", _) => {
-                    _ = loaded.rows.keys.insert(bytes(&row, "key"), (item(&row), session));
+                    loaded.rows.keys.insert(bytes(&row, "key"), (item(&row), session));
                 }
                 ("session", Some(id)) => {
                     let unreadable = |error| {
@@ -103,10 +107,11 @@ impl Wanted {
                     loaded.rows.sessions.insert(id, session);
                     loaded.session_versions.insert(id, row.get("version"));
                 }
-                ("lock", _) => loaded
-                    .rows
-                    .locks
-                    .extend(self.locks.iter().nth(unsigned(&row, "version") as usize - 1).cloned()),
+                ("lock", _) => {
+                    // For a lock, this column is its position among the parameters, counted from 1.
+                    let index = unsigned(&row, "version") as usize - 1;
+                    loaded.rows.locks.extend(self.locks.iter().nth(index).cloned());
+                }
                 _ => {}
             }
         }
@@ -117,16 +122,14 @@ impl Wanted {
 pub(super) fn lock_columns<'a>(
     locks: impl Iterator<Item = (&'a FencingToken, &'a Bytes)>,
 ) -> (Vec<String>, Vec<i64>) {
-    locks.map(|(token, name)| (stored(&String::from_utf8_lossy(name)), number(token.0))).collect()
+    locks.map(|(token, name)| (escape(&String::from_utf8_lossy(name)), bigint(token.0))).collect()
 }
 
 pub(super) fn item(row: &Row) -> Item {
-    let [create_revision, mod_revision] =
-        ["create_revision", "mod_revision"].map(|name| Revision(unsigned(row, name)));
     Item {
         value: bytes(row, "value"),
-        create_revision,
-        mod_revision,
+        create_revision: Revision(unsigned(row, "create_revision")),
+        mod_revision: Revision(unsigned(row, "mod_revision")),
         version: unsigned(row, "version"),
     }
 }

@@ -29,7 +29,7 @@ pub(super) async fn run(shared: Weak<Shared>) {
             Ok::<_, Fault>(())
         };
         let error = swept.await.err();
-        if let Some(error) = error.as_ref().filter(|_| !has_warned) {
+        if !has_warned && let Some(error) = &error {
             tracing::warn!(%error, "could not delete expired sessions and old changes; retrying");
         }
         has_warned = error.is_some();
@@ -58,7 +58,9 @@ async fn expire(shared: &Shared, before: Idle) -> Result<Idle, Fault> {
             });
         }
     }
-    closing.join_all().await.into_iter().try_for_each(|closed| closed.map(drop))?;
+    for closed in closing.join_all().await {
+        closed?;
+    }
     Ok(idle)
 }
 

@@ -14,7 +14,7 @@ use tokio_postgres::Row;
 use super::Postgres;
 use super::rows::{bytes, unsigned};
 use crate::connection::{Connection, Fault, param};
-use crate::number;
+use crate::sql_values::bigint;
 
 pub(super) struct Watch {
     link: Postgres,
@@ -91,7 +91,10 @@ pub(super) async fn run(connection: Arc<Connection>, mut requests: mpsc::Receive
                 Err(_) => break,
             }
         }
-        waiting.extend((0..requests.len()).map_while(|_| requests.try_recv().ok()));
+        for _ in 0..requests.len() {
+            let Ok(request) = requests.try_recv() else { break };
+            waiting.push(request);
+        }
         waiting.retain(|request| !request.reply.is_closed());
         next = Instant::now() + EVERY;
         let pages = poll(&connection, &waiting).await;
@@ -107,26 +110,30 @@ pub(super) async fn run(connection: Arc<Connection>, mut requests: mpsc::Receive
 
 /// The next page of each watch.
 async fn poll(connection: &Connection, watches: &[Request]) -> Vec<Page> {
-    let (prefixes, revisions, parts): (Vec<_>, Vec<_>, Vec<_>) = watches
-        .iter()
-        .map(|it| {
-            (&it.prefix[..], number(it.seen.revision.0).min(i64::MAX / 2), i64::from(it.seen.part))
-        })
-        .collect();
-    let limits = [WINDOW, PAGE_MAX as u64, PAGE_BYTES_MAX as u64].map(number);
+    let mut prefixes = Vec::with_capacity(watches.len());
+    let mut revisions = Vec::with_capacity(watches.len());
+    let mut parts = Vec::with_capacity(watches.len());
+    for watch in watches {
+        prefixes.push(&watch.prefix[..]);
+        revisions.push(bigint(watch.seen.revision.0).min(i64::MAX / 2));
+        parts.push(i64::from(watch.seen.part));
+    }
+    let window = bigint(WINDOW);
+    let page_max = bigint(PAGE_MAX as u64);
+    let page_bytes_max = bigint(PAGE_BYTES_MAX as u64);
     let params = [
         param(&prefixes),
         param(&revisions),
         param(&parts),
-        param(&limits[0]),
-        param(&limits[1]),
-        param(&limits[2]),
+        param(&window),
+        param(&page_max),
+        param(&page_bytes_max),
     ];
     let rows = match connection.read(POLL, &params).await {
         Ok(rows) => rows,
         Err(fault) => {
-            let failed = |it: &Request| Page {
-                seen: it.seen,
+            let failed = |watch: &Request| Page {
+                seen: watch.seen,
                 changes: VecDeque::new(),
                 has_more: true,
                 fault: Some(fault.clone()),
@@ -135,15 +142,17 @@ async fn poll(connection: &Connection, watches: &[Request]) -> Vec<Page> {
         }
     };
     // The places -1 and 0 are the oldest revision whose successors are retained, and the newest one.
-    let [oldest, newest] =
-        [0, 1].map(|at| Revision(rows.get(at).map_or(0, |row| unsigned(row, "revision"))));
+    let revision_at = |at: usize| Revision(rows.get(at).map_or(0, |row| unsigned(row, "revision")));
+    let oldest = revision_at(0);
+    let newest = revision_at(1);
     let mut rest = rows.get(2..).unwrap_or_default();
-    let pages = watches.iter().zip(1..).map(|(watch, place)| {
-        let rows;
-        (rows, rest) = rest.split_at(rest.partition_point(|row| unsigned(row, "place") == place));
-        page(watch.seen, rows, oldest, newest)
-    });
-    pages.collect()
+    let mut pages = Vec::with_capacity(watches.len());
+    for (watch, place) in watches.iter().zip(1..) {
+        let count = rest.partition_point(|row| unsigned(row, "place") == place);
+        pages.push(page(watch.seen, &rest[..count], oldest, newest));
+        rest = &rest[count..];
+    }
+    pages
 }
 
 fn page(seen: Seen, rows: &[Row], oldest: Revision, newest: Revision) -> Page {
@@ -168,7 +177,11 @@ fn page(seen: Seen, rows: &[Row], oldest: Revision, newest: Revision) -> Page {
     let is_full = changes.len() >= PAGE_MAX || size >= PAGE_BYTES_MAX;
     let mut page = Page { seen, changes, has_more: is_full || scanned < newest, fault: None };
     if !is_full && scanned > seen.revision {
-        *page.changes.back_mut().map_or(&mut page.seen, |(_, after)| after) = scanned.into();
+        // Nothing else changed up to `scanned`, so the next poll can begin there.
+        match page.changes.back_mut() {
+            Some((_, after)) => *after = scanned.into(),
+            None => page.seen = scanned.into(),
+        }
     }
     page
 }

@@ -105,25 +105,37 @@ async fn run(connection: Connection, mut requests: mpsc::Receiver<Request>) {
         }
         let room = QUEUE_MAX.saturating_sub(fresh.len() + contended.len());
         fresh.extend(std::iter::from_fn(|| requests.try_recv().ok()).take(room));
-        for is_fresh in [true, false] {
-            let mut batch = take_batch(if is_fresh { &mut fresh } else { &mut contended });
-            // Each round makes the batch smaller.
-            while !batch.is_empty() {
-                batch = attempt(&connection, id, batch, &mut contended).await;
-            }
-        }
+        let batch = take_batch(&mut fresh);
+        commit(&connection, id, batch, &mut contended).await;
+        let batch = take_batch(&mut contended);
+        commit(&connection, id, batch, &mut contended).await;
     }
 }
 
 fn take_batch(queue: &mut VecDeque<Request>) -> Vec<Request> {
     let mut bytes = 0;
-    let fitting = queue.iter().take(BATCH_MAX).take_while(|request| {
-        let has_room = bytes < BATCH_BYTES_MAX;
+    let mut count = 0;
+    for request in queue.iter().take(BATCH_MAX) {
+        if bytes >= BATCH_BYTES_MAX {
+            break;
+        }
         bytes += request.command.op.bytes();
-        has_room
-    });
-    let count = fitting.count();
+        count += 1;
+    }
     queue.drain(..count).collect()
+}
+
+/// Commits `batch`, except for the requests that conflict, which move to `contended`.
+async fn commit(
+    connection: &Connection,
+    id: i64,
+    mut batch: Vec<Request>,
+    contended: &mut VecDeque<Request>,
+) {
+    // Each attempt makes the batch smaller.
+    while !batch.is_empty() {
+        batch = attempt(connection, id, batch, contended).await;
+    }
 }
 
 /// Tries to commit `requests`. After a conflict, it moves those that caused it to `contended` and returns the others.
@@ -149,7 +161,9 @@ async fn attempt(
         return requests;
     }
     let mut wanted = Wanted::default();
-    requests.iter().for_each(|request| wanted.add(&request.command));
+    for request in &requests {
+        wanted.add(&request.command);
+    }
     let mut batch = match wanted.load(connection).await {
         Ok(loaded) => Batch::new(wanted, loaded),
         Err(fault) => return fail(requests, fault),
@@ -167,14 +181,8 @@ async fn attempt(
         });
     }
     let waited = requests.iter().filter_map(|request| Some(request.conflicted?.elapsed())).max();
-    match batch
-        .commit(
-            connection,
-            id,
-            waited.filter(|waited| *waited >= RESERVE_AFTER).unwrap_or_default(),
-        )
-        .await
-    {
+    let waited = waited.filter(|waited| *waited >= RESERVE_AFTER).unwrap_or_default();
+    match batch.commit(connection, id, waited).await {
         Err(fault) => fail(requests, fault),
         Ok(Committed::After(base)) => {
             for (request, mut reply) in requests.into_iter().zip(replies) {
@@ -185,18 +193,21 @@ async fn attempt(
         }
         Ok(Committed::Conflict(stale)) => {
             requests.retain(|request| request.enter(Phase::Queued));
-            requests
-                .iter_mut()
-                .for_each(|request| _ = request.conflicted.get_or_insert_with(Instant::now));
+            for request in &mut requests {
+                request.conflicted.get_or_insert_with(Instant::now);
+            }
             let (hot, cold): (Vec<_>, Vec<_>) = requests.into_iter().partition(|request| {
                 let mut wanted = Wanted::default();
                 wanted.add(&request.command);
                 stale.iter().any(|key| wanted.keys.contains_key(key))
             });
-            // If no command names the cause, all of them try again later.
-            let (later, now) = if hot.is_empty() { (cold, hot) } else { (hot, cold) };
-            contended.extend(later);
-            now
+            if hot.is_empty() {
+                // No command names the cause, so all of them try again later.
+                contended.extend(cold);
+                return Vec::new();
+            }
+            contended.extend(hot);
+            cold
         }
     }
 }

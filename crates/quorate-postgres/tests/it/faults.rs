@@ -185,7 +185,10 @@ async fn b4_the_history_is_linearizable_while_the_database_crashes() {
             let shared = Arc::clone(&shared);
             callers.spawn(async move {
                 let (history, answered, is_over) = &*shared;
-                for number in (0..).take_while(|_| !is_over.load(Ordering::SeqCst)) {
+                for number in 0.. {
+                    if is_over.load(Ordering::SeqCst) {
+                        break;
+                    }
                     answered.fetch_add(
                         call_at_random(state.clone(), caller, history, number).await.into(),
                         Ordering::SeqCst,

@@ -1,4 +1,4 @@
-//! [`Silence`]: times how long a row has stayed unchanged, on this process's own clock.
+//! Decides when a lock has expired: once its row has stayed unchanged for its TTL, on this process's own clock.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,7 +8,13 @@ use quorate_core::{BootClock, Clock as _, Instant};
 
 /// The last heartbeat that this process has seen of each lock.
 #[derive(Debug, Default)]
-pub(super) struct Silence(Mutex<(BTreeMap<String, Seen>, Instant)>);
+pub(super) struct Heartbeats(Mutex<Observed>);
+
+#[derive(Debug, Default)]
+struct Observed {
+    locks: BTreeMap<String, Seen>,
+    prune_at: Instant,
+}
 
 /// A heartbeat of a lock's holder.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,24 +31,26 @@ struct Seen {
     last: Instant,
 }
 
-impl Silence {
+impl Heartbeats {
     /// Notes a heartbeat that was just read. Returns how much of its TTL is left.
     pub(super) fn observe(&self, name: &str, beat: Beat) -> Duration {
         let now = BootClock.now();
-        let (all, prune_at) = &mut *self.0.lock();
+        let Observed { locks, prune_at } = &mut *self.0.lock();
         if now >= *prune_at {
-            all.retain(|_, seen| now.since(seen.last) < seen.beat.ttl + FORGET_AFTER);
+            locks.retain(|_, seen| now.since(seen.last) < seen.beat.ttl + FORGET_AFTER);
             *prune_at = now + FORGET_AFTER;
         }
-        let first = all.get(name).filter(|seen| seen.beat == beat).map_or(now, |seen| seen.first);
-        all.insert(name.to_owned(), Seen { beat, first, last: now });
+        let first = locks.get(name).filter(|seen| seen.beat == beat).map_or(now, |seen| seen.first);
+        locks.insert(name.to_owned(), Seen { beat, first, last: now });
         (first + beat.ttl).since(now)
     }
 
     /// The heartbeat of `name`, if it was first seen at least a TTL ago.
     pub(super) fn expired(&self, name: &str) -> Option<Beat> {
-        let all = &self.0.lock().0;
-        all.get(name)
+        let observed = self.0.lock();
+        observed
+            .locks
+            .get(name)
             .filter(|seen| BootClock.now().since(seen.first) >= seen.beat.ttl)
             .map(|seen| seen.beat)
     }
