@@ -176,7 +176,7 @@ impl Client {
                 matches!(answer, Some((200, _))) || in_doubt && matches!(answer, Some((404, _)));
             in_doubt |= answer.as_ref().is_none_or(|(_, body)| body["outcome"] == "unknown");
             last = answer;
-            is_done.then(|| last.take()).flatten()
+            if is_done { last.take() } else { None }
         });
         done.unwrap_or_else(|| panic!("{method} {path}: {last:?}")).1
     }

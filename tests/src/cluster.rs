@@ -102,10 +102,6 @@ pub struct Cluster {
 
 impl Cluster {
     /// Starts all nodes, and returns before they have formed a cluster.
-    ///
-    /// # Errors
-    ///
-    /// Those of the operating system.
     pub fn start(options: ClusterOptions) -> io::Result<Self> {
         let mut cluster = Self::prepare(options)?;
         for node in 0..cluster.slots.len() {
@@ -115,10 +111,6 @@ impl Cluster {
     }
 
     /// Chooses ports and data directories, without starting a node.
-    ///
-    /// # Errors
-    ///
-    /// Those of the operating system.
     pub fn prepare(options: ClusterOptions) -> io::Result<Self> {
         let directory = tempfile::Builder::new().prefix("quorate-").tempdir()?;
         let network = options.network.map(Network::new).transpose()?;
@@ -154,10 +146,6 @@ impl Cluster {
 
     /// Changes the cluster port of a stopped node, and returns the old address. The seed lists keep
     /// the old address, and so does the network.
-    ///
-    /// # Errors
-    ///
-    /// Those of the operating system.
     pub fn move_node(&mut self, node: usize) -> io::Result<String> {
         let slot = &mut self.slots[node];
         let old = slot.advertised.clone();
@@ -167,10 +155,6 @@ impl Cluster {
 
     /// Adds a stopped node with the same seeds, and returns its number. The node itself is not a
     /// seed.
-    ///
-    /// # Errors
-    ///
-    /// Those of the operating system.
     pub fn add_node(&mut self) -> io::Result<usize> {
         let id = format!("n{}", self.slots.len() + 1);
         let (cluster, advertised) = port(self.network.as_ref(), &id)?;
@@ -214,19 +198,11 @@ impl Cluster {
     }
 
     /// Starts a stopped node.
-    ///
-    /// # Errors
-    ///
-    /// Those of the operating system.
     pub fn start_node(&mut self, node: usize) -> io::Result<()> {
         self.start_node_with(node, &[])
     }
 
     /// Starts a node with additional flags. They replace flags with the same name.
-    ///
-    /// # Errors
-    ///
-    /// Those of the operating system.
     pub fn start_node_with(&mut self, node: usize, flags: &[String]) -> io::Result<()> {
         let mut all = self.flags(node);
         for pair in flags.chunks(2) {
@@ -346,7 +322,7 @@ impl Cluster {
             let first = leaders.first()?;
             let agreed = leaders.iter().all(|leader| leader == first);
             let ready = agreed && clients.iter().all(|client| client.probe("/readyz"));
-            ready.then(|| self.slots.iter().position(|slot| slot.id == *first)).flatten()
+            if ready { self.slots.iter().position(|slot| slot.id == *first) } else { None }
         })
     }
 

@@ -58,10 +58,6 @@ impl OrderService {
     }
 
     /// Starts a process that is not running.
-    ///
-    /// # Errors
-    ///
-    /// Those of the operating system.
     pub fn start_process(&mut self, process: usize) -> io::Result<()> {
         let cluster = &self.cluster;
         let (address, port) =
@@ -118,10 +114,6 @@ impl OrderService {
     }
 
     /// Orders a switchover, and waits until it is done. Returns the number of the new primary.
-    ///
-    /// # Errors
-    ///
-    /// As [`wait_ready`](Self::wait_ready).
     pub fn switch_over(&self) -> io::Result<usize> {
         let old = self.wait_ready()?;
         let order = json!({"to": self.cluster.id(1 - old)});

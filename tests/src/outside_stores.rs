@@ -66,7 +66,7 @@ fn write_credentials(server: &Server) -> std::io::Result<()> {
     fs::write(server.path("public.pem"), key.public_key_pem())?;
     let tokens = "admin,admin,1,system:masters\nquorate,system:serviceaccount:default:quorate,2\nstranger,stranger,3\n";
     fs::write(server.path("tokens.csv"), tokens)?;
-    ["admin", "quorate", "stranger"].into_iter().try_for_each(|user| {
+    for user in ["admin", "quorate", "stranger"] {
         let cluster = serde_json::json!({
             "server": format!("https://127.0.0.1:{}", server.port),
             "certificate-authority": server.path("certs/apiserver.crt"),
@@ -77,8 +77,9 @@ fn write_credentials(server: &Server) -> std::io::Result<()> {
             "contexts": [{ "name": "test", "context": { "cluster": "test", "user": user } }],
             "current-context": "test",
         });
-        fs::write(server.path(user), config.to_string())
-    })
+        fs::write(server.path(user), config.to_string())?;
+    }
+    Ok(())
 }
 
 /// Sends a request with a YAML body as `admin`, and returns the status of the response.

@@ -39,10 +39,6 @@ impl Daemon {
     /// Starts `program`, a `quorated`, with `arguments`, and appends its output to the file `log`.
     /// `limit` holds arguments of `ulimit`: `-n 128` limits the open files, `-Sn 128` only the soft
     /// limit.
-    ///
-    /// # Errors
-    ///
-    /// Those of the operating system.
     pub fn start(
         program: &Path,
         arguments: &[String],
@@ -77,10 +73,6 @@ impl Daemon {
     }
 
     /// Sends a signal by its name for `kill`, such as `TERM`.
-    ///
-    /// # Errors
-    ///
-    /// Those of the operating system.
     pub fn signal(&self, name: &str) -> io::Result<()> {
         let mut kill = Command::new("kill");
         let status = kill.arg(format!("-{name}")).arg(self.pid().to_string()).status()?;

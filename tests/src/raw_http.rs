@@ -57,16 +57,15 @@ impl Reply {
             && body["status"] == self.status
             && body["meta"]["node"].is_string()
             && ["type", "title", "detail"].iter().all(|field| body[field].is_string());
-        whole.then(|| Some((self.status, text("code")?, text("outcome")?))).flatten()
+        if !whole {
+            return None;
+        }
+        Some((self.status, text("code")?, text("outcome")?))
     }
 }
 
 impl RawHttp {
     /// Connects to `address`.
-    ///
-    /// # Errors
-    ///
-    /// Those of the operating system.
     pub fn connect(address: &str) -> io::Result<Self> {
         let stream = TcpStream::connect(address)?;
         stream.set_nodelay(true)?;
@@ -76,20 +75,12 @@ impl RawHttp {
     }
 
     /// Sends `bytes` unchanged.
-    ///
-    /// # Errors
-    ///
-    /// Those of the operating system.
     pub fn send(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.stream.get_mut().write_all(bytes)
     }
 
     /// Sends a request with a body. `target` is sent unchanged, and `head` holds further header
     /// lines. Without a deadline in `head` the request gets the longest one.
-    ///
-    /// # Errors
-    ///
-    /// Those of the operating system.
     pub fn ask(&mut self, method: &str, target: &str, head: &str, body: &[u8]) -> io::Result<()> {
         let length = body.len();
         let patience = "quorate-deadline-ms: 60000\r\n";
@@ -113,10 +104,6 @@ impl RawHttp {
     }
 
     /// Receives a response without its body.
-    ///
-    /// # Errors
-    ///
-    /// As [`receive`](Self::receive).
     pub fn receive_head(&mut self) -> io::Result<Reply> {
         let status = self.line()?;
         let status = status.split(' ').nth(1).and_then(|text| text.parse().ok());
@@ -131,10 +118,6 @@ impl RawHttp {
     }
 
     /// Receives the body after [`receive_head`](Self::receive_head).
-    ///
-    /// # Errors
-    ///
-    /// As [`receive`](Self::receive).
     pub fn receive_body(&mut self, reply: &mut Reply) -> io::Result<()> {
         let length = reply.header("content-length").and_then(|text| text.parse().ok());
         reply.body.resize(length.ok_or(io::ErrorKind::InvalidData)?, 0);

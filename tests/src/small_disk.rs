@@ -67,19 +67,11 @@ impl SmallDisk {
     }
 
     /// Enlarges the file system to `kilobytes`.
-    ///
-    /// # Errors
-    ///
-    /// Those of the operating system.
     pub fn grow(&mut self, kilobytes: u32) -> io::Result<()> {
         self.remount(&format!("size={kilobytes}k"))
     }
 
     /// Changes the options of the mount, such as `ro` for a read-only file system.
-    ///
-    /// # Errors
-    ///
-    /// Those of the operating system.
     pub fn remount(&mut self, options: &str) -> io::Result<()> {
         self.namespace.run(&format!("mount -o remount,{options} /tmp"))
     }

@@ -23,10 +23,6 @@ pub struct Witness {
 
 impl Witness {
     /// Creates the pipe.
-    ///
-    /// # Errors
-    ///
-    /// Those of the operating system.
     pub fn new() -> io::Result<Self> {
         let directory = tempfile::tempdir()?;
         let path = directory.path().join("pipe");

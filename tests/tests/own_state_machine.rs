@@ -39,7 +39,9 @@ fn each_sale_counts_once_when_the_leader_is_killed() {
         survivors.clone().all(|node| sales(&nodes[node]).len() > sold[node] + 50).then_some(())
     });
     assert!(go_on.is_some(), "{}", logs(&nodes));
-    nodes.iter_mut().for_each(Daemon::kill);
+    for node in &mut nodes {
+        node.kill();
+    }
 
     // Each sale leaves another rest, so a sale that counted twice would leave a gap. Only the last sale of a
     // killed process may be missing.

@@ -48,6 +48,9 @@ const PAGES_WITH_FEATURES: &[&str] = &[
     "-p=page-of-quorate-replication",
 ];
 
+/// The crates that users reach only through others. Their front pages need no example program.
+const INTERNAL: &[&str] = &["quorate-machine"];
+
 /// The features that must compile one at a time.
 const FEATURES: [(&str, &[&str]); 2] = [
     ("quorate", &["", "tokio", "health", "multi-master", "cron", "srv"]),
@@ -117,7 +120,11 @@ fn copy_programs(directory: &Path) -> io::Result<()> {
             continue;
         }
         let source = fs::read_to_string(path.join("src/lib.rs"))?;
-        let (page, name) = (head(&source), format!("page-of-{library}"));
+        let page = head(&source);
+        if INTERNAL.contains(&&*library) && blocks(&page).all(|(kind, _)| kind != "toml") {
+            continue;
+        }
+        let name = format!("page-of-{library}");
         copy(directory, &name, &page, &program(&page, &name)?)?;
         names.push(name);
     }
@@ -166,7 +173,9 @@ fn copy_tutorial(directory: &Path) -> io::Result<Vec<String>> {
         let manifest = fs::read_to_string(package.join("Cargo.toml"))?;
         fs::write(package.join("Cargo.toml"), manifest + "\n[lib]\nname = \"shop\"\n")?;
         fs::create_dir_all(package.join("tests"))?;
-        files.iter().try_for_each(|(path, code)| fs::write(package.join(path), code))?;
+        for (path, code) in &files {
+            fs::write(package.join(path), code)?;
+        }
         names.push(name);
     }
     Ok(names)

@@ -44,10 +44,6 @@ struct Proxy {
 
 impl Network {
     /// A network without faults.
-    ///
-    /// # Errors
-    ///
-    /// Those of the operating system.
     pub fn new(seed: u64) -> io::Result<Self> {
         let runtime = runtime::Builder::new_multi_thread()
             .worker_threads(1)
@@ -62,10 +58,6 @@ impl Network {
     ///
     /// A moved node gets a second proxy. The old proxy stays until it is [closed](Self::close), and
     /// does not answer, like the address of a lost machine.
-    ///
-    /// # Errors
-    ///
-    /// Those of the operating system.
     pub fn attach(&self, node: &str, bound: SocketAddr) -> io::Result<SocketAddr> {
         let Some(runtime) = &self.runtime else { return Err(io::ErrorKind::NotConnected.into()) };
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()));

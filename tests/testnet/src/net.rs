@@ -159,7 +159,9 @@ impl<W: World> Net<W> {
     /// Cuts all links between different groups. `groups` has the group of each node.
     pub fn partition(&mut self, groups: &[usize]) {
         for (a, group) in groups.iter().enumerate() {
-            (0..a).filter(|b| groups[*b] != *group).for_each(|b| self.disconnect(a, b));
+            for b in (0..a).filter(|b| groups[*b] != *group) {
+                self.disconnect(a, b);
+            }
         }
     }
 
@@ -193,7 +195,9 @@ fn sync<W: World>(world: &mut W, node: usize, number: u64) {
     let host = &mut world.net().hosts[node];
     let records = take_up_to(&mut host.writes, number);
     let held = take_up_to(&mut host.held, number);
-    held.into_iter().for_each(|action| action(world));
+    for action in held {
+        action(world);
+    }
     if !records.is_empty() {
         world.durable(node, records);
     }

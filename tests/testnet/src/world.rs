@@ -39,7 +39,9 @@ pub trait World: Sized + 'static {
         step(machine, net.now, &mut out);
         net.set_timer(node);
         self.check(node);
-        out.drain().for_each(|output| self.carry_out(node, output));
+        for output in out.drain() {
+            self.carry_out(node, output);
+        }
     }
 
     /// Passes an input to the machine of `node`, unless its process is down.
@@ -85,12 +87,15 @@ pub trait World: Sized + 'static {
             return true;
         }
         let Some((at, node)) = timer else { return false };
-        (net.now, net.hosts[node].timer) = (at, None);
+        net.now = at;
+        net.hosts[node].timer = None;
         let waiting = net.hosts[node].paused.take().unwrap_or_default();
         self.step(node, |machine, now, out| {
             machine.wake(now, out);
             assert!(machine.deadline().is_none_or(|due| due > now), "rule 4: deadlines");
-            waiting.into_iter().for_each(|input| machine.handle(now, input, out));
+            for input in waiting {
+                machine.handle(now, input, out);
+            }
         });
         true
     }

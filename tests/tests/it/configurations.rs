@@ -67,7 +67,9 @@ fn replace_primary(cluster: &mut Cluster, name: &str, killed: &[usize]) -> usize
     let client = cluster.client(killed[0]);
     client.put_with_retry("before", "the crash");
     let since = now();
-    killed.iter().for_each(|node| cluster.kill(*node));
+    for node in killed.iter() {
+        cluster.kill(*node);
+    }
     let left = cluster.running()[0];
     cluster.client(left).put_with_retry("during", "the failover");
     let written = now() - since;
@@ -153,7 +155,9 @@ fn disaster_recovery_loses_no_write_when_all_nodes_die() {
     let primary = wait_primary(&cluster, 2);
     let next = replace_primary(&mut cluster, "disaster recovery", &[primary]);
     cluster.client(next).put_with_retry("last", "write");
-    (0..3).for_each(|node| cluster.kill(node));
+    for node in 0..3 {
+        cluster.kill(node);
+    }
     for node in 0..3 {
         cluster.start_node(node).expect("it starts again");
     }

@@ -485,11 +485,8 @@ fn an_answer_has_all_changes_up_to_its_revision() {
             assert_eq!(read.header("quorate-revision"), Some(revision.to_string().as_str()));
             let one = [body.clone()];
             for item in body["items"].as_array().map_or(&one[..], Vec::as_slice) {
-                let (Some(key), Some(found)) =
-                    (item["key"].as_str(), item["mod_revision"].as_u64())
-                else {
-                    continue;
-                };
+                let Some(key) = item["key"].as_str() else { continue };
+                let Some(found) = item["mod_revision"].as_u64() else { continue };
                 let missed = written[key].iter().find(|at| (found + 1..=revision).contains(at));
                 assert_eq!(missed, None, "{key} at {revision} is of {found}");
             }

@@ -275,7 +275,10 @@ fn a_node_keeps_running_when_its_log_is_not_read() {
     let mut log = BufReader::new(node.stderr.take().expect("it is piped")).lines();
     let address = log.find_map(|line| {
         let line = line.expect("it is text");
-        let (_, api) = line.split_once("api=").filter(|_| line.contains("started"))?;
+        if !line.contains("started") {
+            return None;
+        }
+        let (_, api) = line.split_once("api=")?;
         api.split_whitespace().next().map(str::to_owned)
     });
     let mut wire =

@@ -173,8 +173,8 @@ fn check_status_in(faults: &[Fault]) {
                 // Of the nodes that this one reaches. After a failure of this node they could elect no leader.
                 let [one, other] = [(node + 1) % 3, (node + 2) % 3];
                 let is_apart = missing.is_empty() && !fault.connects(one, other);
-                let apart = [one, other].into_iter().filter(|_| is_apart);
-                let apart = apart.map(|other| cluster.id(place(&other)));
+                let apart = if is_apart { vec![one, other] } else { Vec::new() };
+                let apart = apart.into_iter().map(|other| cluster.id(place(&other)));
                 let named: Vec<&str> =
                     missing.iter().copied().chain(failing).chain(apart).collect();
                 let (level, text) = judged(&cluster, place(&node));

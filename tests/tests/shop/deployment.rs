@@ -22,7 +22,9 @@ pub(crate) fn the_shop_survives_a_rollout_with_kubernetes_discovery() {
     let directory = tempfile::tempdir().expect("a directory");
     let start = || Pod::start(&server, directory.path());
     let mut pods = [start(), start(), start()];
-    pods.iter().for_each(Pod::wait_ready);
+    for pod in &pods {
+        pod.wait_ready();
+    }
     let product = json!({ "cents": 1, "stock": STOCK });
     assert_eq!(
         pods[0].client.call("PUT", "/products/tea", Some(&product)).map(|it| it.0),
@@ -38,7 +40,11 @@ pub(crate) fn the_shop_survives_a_rollout_with_kubernetes_discovery() {
                 let client = endpoints()[n % 3].clone();
                 client.call("POST", "/products/tea/buy", None).map(|it| it.0)
             };
-            (0..).take_while(|_| !is_over.load(Ordering::Relaxed)).map(buy).collect::<Vec<_>>()
+            let mut statuses = Vec::new();
+            while !is_over.load(Ordering::Relaxed) {
+                statuses.push(buy(statuses.len()));
+            }
+            statuses
         });
         let rollout = scope.spawn(|| {
             for (index, pod) in pods.iter_mut().enumerate() {

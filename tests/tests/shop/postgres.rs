@@ -36,40 +36,39 @@ impl Model for Stock {
     }
 }
 
+fn shop_client(address: &str) -> Client {
+    Client::new(address)
+        .within(Duration::from_secs(2))
+        .with_header("content-type", "application/json")
+}
+
+/// Starts a process of the shop. As a supervisor would, it starts the process again if the database is not up yet.
+fn start_shop(address: &str, database_variable: &str, log: &Path) -> Daemon {
+    let program = std::env::current_exe().expect("this program has a path").display().to_string();
+    let arguments = ["SHOP_POSTGRES=1", database_variable, &program, address].map(str::to_owned);
+    let start = || {
+        let mut process =
+            Daemon::start(Path::new("env"), &arguments, log, None).expect("it starts");
+        let is_up = wait_until(PATIENCE, || {
+            if shop_client(address).probe("/products") {
+                return Some(true);
+            }
+            process.wait_exit(Duration::ZERO).map(|_| false)
+        });
+        is_up?.then_some(process)
+    };
+    wait_until(PATIENCE, start).expect("the shop starts")
+}
+
 pub(super) fn the_shop_oversells_nothing_while_processes_and_the_database_fail() {
     let Some(mut database) = postgres() else { return };
     start_postgres(&mut database);
     let addresses = [(); 3].map(|()| format!("127.0.0.1:{}", free_port()));
     let url = format!("DATABASE_URL=postgresql://postgres@127.0.0.1:{}/postgres", database.port);
     let logs = tempfile::tempdir().expect("a directory");
-    let client = |index: usize| {
-        Client::new(&addresses[index])
-            .within(Duration::from_secs(2))
-            .with_header("content-type", "application/json")
-    };
-    // As a supervisor would, it starts the process again if the database is not up yet.
+    let client = |index: usize| shop_client(&addresses[index]);
     let spawn = |index: usize| {
-        let program =
-            std::env::current_exe().expect("this program has a path").display().to_string();
-        let arguments =
-            ["SHOP_POSTGRES=1".to_owned(), url.clone(), program, addresses[index].clone()];
-        let start = || {
-            let mut process = Daemon::start(
-                Path::new("env"),
-                &arguments,
-                &logs.path().join(format!("{index}.log")),
-                None,
-            )
-            .expect("it starts");
-            let is_up = wait_until(PATIENCE, || {
-                client(index)
-                    .probe("/products")
-                    .then_some(true)
-                    .or_else(|| process.wait_exit(Duration::ZERO).map(|_| false))
-            });
-            is_up?.then_some(process)
-        };
-        wait_until(PATIENCE, start).expect("the shop starts")
+        start_shop(&addresses[index], &url, &logs.path().join(format!("{index}.log")))
     };
     let mut processes = [0, 1, 2].map(spawn);
     let offer = json!({ "cents": 450, "stock": STOCK });

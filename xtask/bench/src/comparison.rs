@@ -37,7 +37,10 @@ impl Comparison {
 
     /// Starts etcd with the timeouts of quorate, if the comparison is with etcd.
     pub(crate) async fn timed(&self) -> Result<Option<System>, String> {
-        match programs::find("etcd").filter(|_| !self.alone && self.beside.is_none()) {
+        if self.alone || self.beside.is_some() {
+            return Ok(None);
+        }
+        match programs::find("etcd") {
             Some(binary) => System::etcd_timed(&binary).await.map(Some),
             None => Ok(None),
         }

@@ -94,7 +94,9 @@ impl Bench {
         print(&[("planned switchover", switched)]);
         let failed = errors.len();
         say(&format!("{taken} orders during {} switchovers, {failed} failed", self.switchovers));
-        errors.iter().take(10).for_each(|error| say(error));
+        for error in errors.iter().take(10) {
+            say(error);
+        }
         Ok(())
     }
 }

@@ -157,7 +157,8 @@ async fn measure(call: Call, url: &str, size: f64, state: &State) -> anyhow::Res
 async fn work(call: Call, url: &str, keys: u64) -> anyhow::Result<u64> {
     let mut plain = Vec::new();
     let state = quorate_postgres::connect(url).await?.within(PATIENCE);
-    for _ in (0..CALLERS / 4).filter(|_| call == Call::Upsert) {
+    let plain_connections = if call == Call::Upsert { CALLERS / 4 } else { 0 };
+    for _ in 0..plain_connections {
         let client = connect(url).await?;
         let upsert = client
             .prepare("INSERT INTO plain VALUES ($1, $2) ON CONFLICT (key) DO UPDATE SET value = $2")

@@ -197,7 +197,7 @@ pub(crate) fn print_outages(what: &str, systems: &[WriteOutages]) {
             millis(stops.value_at_quantile(0.9)),
             millis(stops.value_at_quantile(0.99)),
             millis(stops.max()),
-            systems.first().filter(|_| place > 0).map_or_else(String::new, ratio),
+            if place > 0 { ratio(&systems[0]) } else { String::new() },
         ]);
     }
     align_right(&mut table, 1..=7);

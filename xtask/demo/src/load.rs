@@ -52,7 +52,7 @@ pub(crate) struct Checked {
     pub(crate) verdict: Verdict<String>,
 }
 
-enum Outcome {
+enum RequestOutcome {
     Ok(Answer<String>),
     Failed,
     Unknown,
@@ -166,38 +166,41 @@ impl Shared {
         self.count(begun, is_write, &outcome);
         let history = &mut self.record().history;
         match outcome {
-            Outcome::Ok(answer) => history.ok(call, answer),
-            Outcome::Failed => history.fail(call),
-            Outcome::Unknown => history.info(call),
+            RequestOutcome::Ok(answer) => history.ok(call, answer),
+            RequestOutcome::Failed => history.fail(call),
+            RequestOutcome::Unknown => history.info(call),
         }
     }
 
-    fn count(&self, begun: Instant, is_write: bool, outcome: &Outcome) -> bool {
+    fn count(&self, begun: Instant, is_write: bool, outcome: &RequestOutcome) -> bool {
         let mut record = self.record();
         match outcome {
-            Outcome::Ok(_) => {
+            RequestOutcome::Ok(_) => {
                 record.counts.ok += 1;
                 if is_write {
                     record.writes.push((begun, Instant::now()));
                 }
                 return true;
             }
-            Outcome::Failed => record.counts.failed += 1,
-            Outcome::Unknown => record.counts.unknown += 1,
+            RequestOutcome::Failed => record.counts.failed += 1,
+            RequestOutcome::Unknown => record.counts.unknown += 1,
         }
         false
     }
 }
 
-fn write<T>(result: Result<T, WriteError>, answer: impl FnOnce(T) -> Answer<String>) -> Outcome {
+fn write<T>(
+    result: Result<T, WriteError>,
+    answer: impl FnOnce(T) -> Answer<String>,
+) -> RequestOutcome {
     match result {
-        Ok(done) => Outcome::Ok(answer(done)),
-        Err(error) if error.unknown_outcome().is_some() => Outcome::Unknown,
-        Err(_) => Outcome::Failed,
+        Ok(done) => RequestOutcome::Ok(answer(done)),
+        Err(error) if error.unknown_outcome().is_some() => RequestOutcome::Unknown,
+        Err(_) => RequestOutcome::Failed,
     }
 }
 
-fn read(result: Result<Option<quorate::Item>, ReadError>) -> Outcome {
+fn read(result: Result<Option<quorate::Item>, ReadError>) -> RequestOutcome {
     let text = |item: quorate::Item| String::from_utf8_lossy(&item.value).into_owned();
-    result.map_or(Outcome::Failed, |item| Outcome::Ok(Answer::Value(item.map(text))))
+    result.map_or(RequestOutcome::Failed, |item| RequestOutcome::Ok(Answer::Value(item.map(text))))
 }

@@ -70,7 +70,9 @@ impl Suite {
     /// Prints the summary, and returns the exit code.
     pub(crate) fn end(self) -> ExitCode {
         let skipped = skips::all();
-        skipped.iter().for_each(|line| say(line));
+        for line in skipped.iter() {
+            say(line);
+        }
         if self.finished.is_empty() && skipped.is_empty() {
             say("no check ran: no name contains the text of `--only`");
         }

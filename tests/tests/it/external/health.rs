@@ -149,7 +149,9 @@ fn a_primary_whose_postgres_has_stopped_hands_over() {
         format!("db=postgres://127.0.0.1:{}?critical=true&every=100ms&timeout=60s", database.port);
     let own = ["--role", "primary", "--check", &check].map(str::to_owned);
     cluster.start_node_with(0, &own).expect("it starts");
-    (1..3).for_each(|node| cluster.start_node(node).expect("it starts"));
+    for node in 1..3 {
+        cluster.start_node(node).expect("it starts");
+    }
     let until = |node: usize| {
         let reached = wait_until(PATIENCE, || cluster.client(node).probe("/primary").then_some(()));
         assert!(reached.is_some(), "{node} is not primary\n{}", cluster.logs());

@@ -42,7 +42,9 @@ fn settled(cluster: &Cluster) -> usize {
 fn two_nodes_survive_kills_and_pauses_of_the_primary_and_never_have_two() {
     let Some(mut server) = postgres() else { return };
     let Some(mut cluster) = pair(&server, "peers,failover") else { return };
-    (0..2).for_each(|node| cluster.start_node(node).expect("it starts"));
+    for node in 0..2 {
+        cluster.start_node(node).expect("it starts");
+    }
     let names_the_store = |cluster: &Cluster| {
         let (_, summary) = cluster.client(0).call("GET", "/v1/cluster", None)?;
         let text = summary.to_string();

@@ -68,7 +68,9 @@ async fn check<S: LockService + Clone + 'static>(one: S, other: S, server: &mut 
     let directory = tempfile::tempdir().expect("a directory");
     let mut nodes = Vec::new();
     for starts in [3, 6] {
-        nodes.iter().for_each(Node::stop_now);
+        for node in &nodes {
+            node.stop_now();
+        }
         for node in nodes {
             node.stopped().await;
         }
@@ -89,7 +91,8 @@ async fn check<S: LockService + Clone + 'static>(one: S, other: S, server: &mut 
     let moved = async || nodes[0].cluster().transfer_leadership(other.clone(), PATIENCE).await.ok();
     let term = until("a transfer", moved).await.term;
     until("the holder leads again", async || {
-        leads().await.filter(|_| nodes[0].status().term >= term)
+        let leader = leads().await?;
+        (nodes[0].status().term >= term).then_some(leader)
     })
     .await;
 

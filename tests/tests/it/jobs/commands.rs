@@ -10,6 +10,12 @@ use super::{EACH_SECOND, FAR_AWAY, Scenes, hang, scenes, succeed};
 const HOUR: Duration = Duration::from_secs(3_600);
 
 pub(super) fn scenes() -> Scenes {
+    let mut scenes = limits_and_commands();
+    scenes.extend(shutdowns_and_failures());
+    scenes
+}
+
+fn limits_and_commands() -> Scenes {
     scenes! { scene:
         "limits of time and attempts" => {
             let job = scene.cron(EACH_SECOND).timeout(Duration::from_millis(50)).attempts(2);
@@ -65,6 +71,11 @@ pub(super) fn scenes() -> Scenes {
             assert_ne!(attempts.next().await.key("pay"), first.key("pay"));
             assert_eq!(scene.until(|_| true).await.state, JobState::Running);
         },
+    }
+}
+
+fn shutdowns_and_failures() -> Scenes {
+    scenes! { scene:
         "a shutdown that lets the run finish" => {
             let (stop, stopped) = oneshot::channel::<()>();
             let work = async |run: quorate_lock::Run<_>| {

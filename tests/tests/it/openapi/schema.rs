@@ -74,7 +74,10 @@ fn validate_part(document: &Value, part: &Value, value: &Value) -> Result<(), St
         return Err(format!("exactly one choice must match: {choices:?}"));
     }
     let Some(items) = part.get("items") else { return Ok(()) };
-    elements(value).try_for_each(|element| validate(document, items, element))
+    for element in elements(value) {
+        validate(document, items, element)?;
+    }
+    Ok(())
 }
 
 fn has_type(value: &Value, kind: &Value) -> bool {

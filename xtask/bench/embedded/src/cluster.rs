@@ -118,8 +118,10 @@ impl Cluster {
     fn find_leader(&mut self) -> Result<Option<usize>> {
         let states: Vec<Status> =
             (0..NODES).map(|node| self.ask(node, Order::Status)).collect::<Result<_>>()?;
-        let leader = states.iter().position(|status| status.is_leader);
-        Ok(leader.filter(|_| states.iter().all(|status| status.is_ready)))
+        if !states.iter().all(|status| status.is_ready) {
+            return Ok(None);
+        }
+        Ok(states.iter().position(|status| status.is_leader))
     }
 
     /// Lets the nodes run for some time without load.

@@ -4,22 +4,22 @@ use std::time::Duration;
 
 use quorate_sim::membership::{Figures, Scenario, Tally};
 
-use crate::job::{Outcome, Subject};
+use crate::job::{JobResult, Subject};
 
 /// Runs that differ only in their seeds. The time of an event that never happened is infinite.
 pub(crate) struct Group<'a> {
-    pub(crate) outcomes: Vec<&'a Outcome>,
+    pub(crate) outcomes: Vec<&'a JobResult>,
     /// The time of an empty measurement, in nanoseconds.
     overhead: f64,
 }
 
 impl<'a> Group<'a> {
     pub(crate) fn of(
-        outcomes: &'a [Outcome],
+        outcomes: &'a [JobResult],
         overhead: f64,
         (subject, scenario, nodes): (Subject, Scenario, u32),
     ) -> Self {
-        let wanted = |outcome: &&Outcome| {
+        let wanted = |outcome: &&JobResult| {
             let job = outcome.job;
             (job.subject, job.scenario, job.nodes) == (subject, scenario, nodes)
         };
@@ -52,8 +52,10 @@ impl<'a> Group<'a> {
     /// The time after which every pair had detected the event.
     pub(crate) fn last(&self, times: impl Fn(&Figures) -> &[Duration]) -> f64 {
         let all = self.pooled(times);
-        let complete = all.len() as u64 >= self.pairs();
-        all.last().copied().filter(|_| complete).unwrap_or(f64::INFINITY)
+        if (all.len() as u64) < self.pairs() {
+            return f64::INFINITY;
+        }
+        all.last().copied().unwrap_or(f64::INFINITY)
     }
 
     /// The longest time of all runs.
@@ -68,7 +70,7 @@ impl<'a> Group<'a> {
     }
 
     fn sorted(&self, time: impl Fn(&Figures) -> Option<Duration>) -> Vec<f64> {
-        let time = |outcome: &&Outcome| {
+        let time = |outcome: &&JobResult| {
             time(&outcome.figures).map_or(f64::INFINITY, |time| time.as_secs_f64())
         };
         let mut times: Vec<f64> = self.outcomes.iter().map(time).collect();

@@ -43,7 +43,7 @@ pub(crate) struct Job {
 
 /// The result of a run.
 #[derive(Debug, Clone)]
-pub(crate) struct Outcome {
+pub(crate) struct JobResult {
     pub(crate) job: Job,
     pub(crate) figures: Figures,
     /// The share of the time in which the thread had a processor.
@@ -51,19 +51,19 @@ pub(crate) struct Outcome {
 }
 
 impl Job {
-    pub(crate) fn run(self) -> Result<Outcome, String> {
+    pub(crate) fn run(self) -> Result<JobResult, String> {
         match self.subject {
             Subject::Quorate => self.run_as::<Member>(Members::default()),
             Subject::Foca => self.run_as::<InFoca>(Expected(self.nodes)),
         }
     }
 
-    fn run_as<G: Gossiper>(self, setting: G::Setting) -> Result<Outcome, String> {
+    fn run_as<G: Gossiper>(self, setting: G::Setting) -> Result<JobResult, String> {
         let size = Size { nodes: self.nodes, promises: CheckedInvariants::NONE };
         let run = || self.scenario.run::<Timed<G>>(setting, self.seed, size);
         let (figures, share) = with_share(run);
         let figures = figures.map_err(|broken| broken.to_string())?;
-        Ok(Outcome { job: self, figures, share })
+        Ok(JobResult { job: self, figures, share })
     }
 
     /// A short description for the progress bar.
@@ -152,7 +152,7 @@ fn stalls(seeds: u64) -> Vec<(Scenario, u64)> {
 mod tests {
     use super::*;
 
-    fn run(subject: Subject, topic: Topic, scenario: Scenario) -> Outcome {
+    fn run(subject: Subject, topic: Topic, scenario: Scenario) -> JobResult {
         Job { subject, topic, scenario, nodes: 20, seed: 1 }.run().unwrap()
     }
 

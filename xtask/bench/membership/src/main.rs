@@ -19,7 +19,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use clap::Parser;
 use indicatif::{ProgressBar, ProgressStyle};
-use job::{Effort, Job, Outcome, Subject, Topic};
+use job::{Effort, Job, JobResult, Subject, Topic};
 
 /// Compares quorate-membership with foca, with hundreds to thousands of nodes in a simulated
 /// network
@@ -141,7 +141,7 @@ impl Cli {
 
 /// Runs all jobs on several threads. Jobs with more than [`LARGE`] nodes run one after the other,
 /// because they need much memory.
-fn run_all(jobs: &[Job], threads: usize) -> Result<Vec<Outcome>, String> {
+fn run_all(jobs: &[Job], threads: usize) -> Result<Vec<JobResult>, String> {
     let (large, small): (Vec<Job>, Vec<Job>) = jobs.iter().partition(|job| job.nodes > LARGE);
     let bar = bar(jobs.len());
     let mut outcomes = run_some(&small, threads, &bar)?;
@@ -150,7 +150,7 @@ fn run_all(jobs: &[Job], threads: usize) -> Result<Vec<Outcome>, String> {
     Ok(outcomes)
 }
 
-fn run_some(jobs: &[Job], threads: usize, bar: &ProgressBar) -> Result<Vec<Outcome>, String> {
+fn run_some(jobs: &[Job], threads: usize, bar: &ProgressBar) -> Result<Vec<JobResult>, String> {
     let next = AtomicUsize::new(0);
     let done = Mutex::new(Vec::new());
     let work = || {

@@ -8,11 +8,11 @@ use plotters::style::RGBColor as Colour;
 use quorate_sim::membership::{Scenario, Stall};
 
 use crate::group::Group;
-use crate::job::{Outcome, Subject, Topic};
+use crate::job::{JobResult, Subject, Topic};
 use crate::rows::kinds;
 
 /// Draws a plot for each topic with results, and returns the file names.
-pub(crate) fn draw(directory: &Path, outcomes: &[Outcome]) -> Result<Vec<String>, String> {
+pub(crate) fn draw(directory: &Path, outcomes: &[JobResult]) -> Result<Vec<String>, String> {
     let mut files = Vec::new();
     let mut sizes: Vec<u32> = outcomes.iter().map(|outcome| outcome.job.nodes).collect();
     sizes.sort_unstable();
@@ -62,7 +62,7 @@ const fn name(subject: Subject) -> (&'static str, Colour) {
 }
 
 /// The share of the pairs that have detected the event, over time.
-fn informed(outcomes: &[Outcome], scenario: Scenario, nodes: u32) -> Vec<Line> {
+fn informed(outcomes: &[JobResult], scenario: Scenario, nodes: u32) -> Vec<Line> {
     let mut lines = Vec::new();
     for subject in [Subject::Quorate, Subject::Foca] {
         let group = Group::of(outcomes, 0.0, (subject, scenario, nodes));
@@ -88,7 +88,7 @@ fn informed(outcomes: &[Outcome], scenario: Scenario, nodes: u32) -> Vec<Line> {
     lines
 }
 
-fn losses(outcomes: &[Outcome], nodes: u32) -> Vec<Line> {
+fn losses(outcomes: &[JobResult], nodes: u32) -> Vec<Line> {
     let kinds = kinds(outcomes);
     let line = |subject: Subject| {
         let (name, colour) = name(subject);
@@ -162,7 +162,7 @@ fn chart(
 
 /// Draws a heat map for each protocol: the false deaths by the number of blocked nodes and the
 /// duration.
-fn stalls(file: &Path, outcomes: &[Outcome]) -> Result<(), String> {
+fn stalls(file: &Path, outcomes: &[JobResult]) -> Result<(), String> {
     let cells: Vec<_> =
         kinds(outcomes).into_iter().filter(|(topic, _, _)| *topic == Topic::Stalls).collect();
     let mut counts = Vec::new();
@@ -247,7 +247,7 @@ mod tests {
             _ => true,
         };
         let jobs = jobs.into_iter().filter(|job| is_short(&job.scenario));
-        let outcomes: Vec<Outcome> = jobs.map(|job| job.run().unwrap()).collect();
+        let outcomes: Vec<JobResult> = jobs.map(|job| job.run().unwrap()).collect();
         let directory = tempfile::tempdir().unwrap();
         let files = draw(directory.path(), &outcomes).unwrap();
         assert_eq!(files, ["crash-8.svg", "loss-8.svg"]);

@@ -6,7 +6,7 @@ use quorate_sim::membership::{Figures, Scenario, Stall};
 use serde::Serialize;
 
 use crate::group::Group;
-use crate::job::{Outcome, Subject, Topic};
+use crate::job::{JobResult, Subject, Topic};
 
 /// A row: one figure for both protocols.
 #[derive(Debug, Clone, Serialize)]
@@ -35,7 +35,7 @@ impl Row {
 }
 
 /// The rows of all runs.
-pub(crate) fn rows(outcomes: &[Outcome], overhead: f64) -> Vec<Row> {
+pub(crate) fn rows(outcomes: &[JobResult], overhead: f64) -> Vec<Row> {
     let mut rows = Vec::new();
     for (topic, scenario, nodes) in kinds(outcomes) {
         let group = |subject| Group::of(outcomes, overhead, (subject, scenario, nodes));
@@ -64,7 +64,7 @@ pub(crate) fn rows(outcomes: &[Outcome], overhead: f64) -> Vec<Row> {
 }
 
 /// The measured combinations of topic, scenario and size, sorted.
-pub(crate) fn kinds(outcomes: &[Outcome]) -> Vec<(Topic, Scenario, u32)> {
+pub(crate) fn kinds(outcomes: &[JobResult]) -> Vec<(Topic, Scenario, u32)> {
     let mut kinds: Vec<_> =
         outcomes.iter().map(|o| (o.job.topic, o.job.scenario, o.job.nodes)).collect();
     kinds.sort_unstable();
@@ -186,7 +186,9 @@ impl Part<'_, '_> {
         let word = word(how);
         let what = format!("{count:>2} {word} for {:.1} s: false deaths", time.as_secs_f64());
         self.row(&what, "", None, |g| g.mean(|tally| tally.healthy_deaths));
-        self.rows.iter_mut().rev().take(1).for_each(|row| row.is_cell = true);
+        if let Some(row) = self.rows.last_mut() {
+            row.is_cell = true;
+        }
     }
 }
 

@@ -136,8 +136,10 @@ impl EtcdCluster {
         }
         let (_, leader) = leads.first().copied().unwrap_or_default();
         let agreed = leader != 0 && leads.iter().all(|(_, theirs)| *theirs == leader);
-        let place = leads.iter().position(|(own, _)| *own == leader).filter(|_| agreed);
-        place.ok_or_else(|| "its members do not agree on a leader".to_owned())
+        match leads.iter().position(|(own, _)| *own == leader) {
+            Some(place) if agreed => Ok(place),
+            _ => Err("its members do not agree on a leader".to_owned()),
+        }
     }
 
     pub(crate) fn addresses(&self) -> Vec<String> {

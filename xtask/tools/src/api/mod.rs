@@ -35,7 +35,9 @@ impl Api {
             }
         };
         let broken = broken(&earlier, &current, COMPATIBLE);
-        broken.iter().for_each(|fact| say(&format!("no longer true: {fact}")));
+        for fact in broken.iter() {
+            say(&format!("no longer true: {fact}"));
+        }
         say(&format!("{} facts about the earlier API, {} broken", earlier.len(), broken.len()));
         if broken.is_empty() {
             return ExitCode::SUCCESS;

@@ -39,7 +39,11 @@ pub(super) fn run(seeds: Range<u64>, jobs: usize, mutant: Option<&str>) -> ExitC
             bar.inc(1);
         }
     };
-    std::thread::scope(|scope| (0..jobs).for_each(|_| _ = scope.spawn(work)));
+    std::thread::scope(|scope| {
+        for _ in 0..jobs {
+            scope.spawn(work);
+        }
+    });
     bar.finish_and_clear();
     let runs = runs.into_inner().expect("all threads have ended");
     if let Some((seed, run)) =

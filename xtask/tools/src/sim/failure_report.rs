@@ -215,9 +215,10 @@ fn quoted(text: &str) -> String {
 fn write_all(folder: &Path, files: &[(&str, String)]) -> Result<(), String> {
     let say = |error: &std::io::Error| format!("{}: {error}", folder.display());
     fs::create_dir_all(folder).map_err(|error| say(&error))?;
-    files.iter().try_for_each(|(name, text)| {
-        fs::write(folder.join(name), text).map_err(|error| say(&error))
-    })
+    for (name, text) in files {
+        fs::write(folder.join(name), text).map_err(|error| say(&error))?;
+    }
+    Ok(())
 }
 
 fn sizes(plan: &Plan<KvOperation>) -> Value {

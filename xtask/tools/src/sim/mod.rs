@@ -127,7 +127,9 @@ impl Sim {
         if self.list {
             return scenario::list();
         }
-        if let Some(nodes) = self.members.filter(|_| self.single_run.is_none()) {
+        if let Some(nodes) = self.members
+            && self.single_run.is_none()
+        {
             return members::run(nodes, self.only.as_deref(), self.seeds.as_ref(), self.jobs);
         }
         if matches!(self.scenario, Some(Chosen::Deployment)) {

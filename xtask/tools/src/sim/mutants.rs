@@ -43,7 +43,9 @@ impl Sim {
                 line += &format!("  seed {}", failure.plan.seed);
             }
             let mut reached_goal = None;
-            if let Some(failure) = failure.filter(|_| self.minimise) {
+            if self.minimise
+                && let Some(failure) = failure
+            {
                 let (text, reached) = self.minimised(mutant, failure);
                 line += &text;
                 reached_goal = Some(reached);

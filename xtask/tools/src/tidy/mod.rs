@@ -200,16 +200,19 @@ fn code_map(broken: &mut Vec<String>) {
         fs::read_to_string(root().join("docs/internals/architecture.md")).unwrap_or_default();
     let (_, map) = text.split_once("## Code map").unwrap_or_default();
     let mut found = 0;
-    for row in map.lines().take_while(|line| !line.starts_with("## ")) {
+    let section = map.lines().take_while(|line| !line.starts_with("## "));
+    for row in section.filter(|line| line.starts_with('|')) {
         let mut file = PathBuf::new();
         let mut source = String::new();
-        for name in row.split('`').skip(1).step_by(2).take_while(|_| row.starts_with('|')) {
+        for name in row.split('`').skip(1).step_by(2) {
             let is_function =
                 name.chars().all(|letter| letter.is_ascii_lowercase() || letter == '_');
             let is_file = name.ends_with(".rs");
             if is_file {
-                let folder = file.parent().filter(|_| !name.starts_with("quorate"));
-                file = folder.unwrap_or_else(|| Path::new("crates")).join(name);
+                file = match file.parent() {
+                    Some(folder) if !name.starts_with("quorate") => folder.join(name),
+                    _ => Path::new("crates").join(name),
+                };
                 source = fs::read_to_string(root().join(&file)).unwrap_or_default();
                 found += 1;
             }
