@@ -1,5 +1,6 @@
 //! `cargo xtask tidy`: checks the architecture rules.
 
+mod imports;
 mod layers;
 
 use std::collections::BTreeSet;
@@ -47,6 +48,7 @@ pub(crate) fn run() -> ExitCode {
         sources(folder, &mut broken);
         drivers(folder, &mut broken);
         invariants(folder, &mut broken);
+        broken.extend(imports::violations(&folder.join("src")));
     }
     picture(&crates, &mut broken);
     code_map(&mut broken);
