@@ -6,21 +6,19 @@
 //! fixed time: each wait polls its condition until a generous deadline. Clusters have long election
 //! timeouts, and a test retries only requests that were [`Unavailable`], never a wrong answer.
 
-mod browser;
 mod certificates;
 mod client;
 mod clock;
 mod cluster;
+mod external;
 mod load;
 mod namespace;
 mod network;
 mod order_service;
-mod outside_stores;
 mod ports;
 mod process;
 mod raw_http;
 mod say;
-mod server;
 mod skip;
 mod small_disk;
 mod stable_leader;
@@ -28,22 +26,22 @@ mod stop_flag;
 mod unavailable;
 mod witness;
 
-pub use browser::Browser;
 pub use certificates::{Authority, Certificates};
 pub use client::{Client, Item, Outcome};
 pub use clock::{PATIENCE, now, wait_until};
 pub use cluster::{Cluster, ClusterOptions};
+pub use external::browser::Browser;
+pub use external::server::{Server, pgbouncer, postgres, start_postgres, start_postgres_with};
+pub use external::stores::{apply_rbac, etcd, kubernetes, kubernetes_call};
 pub use load::{Load, LoadReport};
 pub use namespace::Namespace;
 pub use network::{DatagramFaults, Network, Traffic};
 pub use order_service::{OrderService, Orders, SERVE_ORDERS};
-pub use outside_stores::{apply_rbac, etcd, kubernetes, kubernetes_call};
 pub use ports::free_port;
 pub use process::{Daemon, binary, run_to_end};
 pub use raw_http::{RawHttp, Reply};
 pub use rcgen;
 pub use say::say;
-pub use server::{Server, pgbouncer, postgres, start_postgres, start_postgres_with};
 pub use skip::{SKIPPED, skip};
 pub use small_disk::SmallDisk;
 pub use stable_leader::with_stable_leader;

@@ -8,7 +8,7 @@ use std::process::Command;
 
 use quorate_tests::{Cluster, ClusterOptions, PATIENCE, binary, skip, wait_until};
 
-use crate::containers::pods;
+use crate::deployment::containers::pods;
 
 /// Certificates by the commands of the documentation, mounted as Kubernetes mounts a secret, and the variables of
 /// the manifest: the nodes form a cluster, and its probes and `quoratectl` reach them.

@@ -7,7 +7,7 @@ use std::process::Command;
 use quorate_tests::skip;
 use serde_json::{Value, json};
 
-use crate::monitoring::{Query, RULES, panels};
+use crate::deployment::monitoring::{Query, RULES, panels};
 
 const SCENARIOS: &str = include_str!("alert_scenarios.yaml");
 

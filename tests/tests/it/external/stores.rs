@@ -31,7 +31,7 @@ fn id(name: &str) -> NodeId {
 
 /// Starts three nodes without seeds, on new ports.
 async fn start(store: &(impl LockService + Clone + 'static), directory: &Path) -> Vec<Node> {
-    let mut nodes = Vec::new();
+    let mut nodes: Vec<Node> = Vec::new();
     for name in ["a", "b", "c"] {
         let config = Config::builder()
             .node_id(name)
@@ -66,7 +66,7 @@ async fn check<S: LockService + Clone + 'static>(one: S, other: S, server: &mut 
     );
 
     let directory = tempfile::tempdir().expect("a directory");
-    let mut nodes = Vec::new();
+    let mut nodes: Vec<Node> = Vec::new();
     for starts in [3, 6] {
         for node in &nodes {
             node.stop_now();

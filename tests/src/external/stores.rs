@@ -4,8 +4,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use crate::clock::{PATIENCE, wait_until};
+use crate::external::server::Server;
 use crate::ports::free_port;
-use crate::server::Server;
 
 const ETCD: &str = "/usr/bin/etcd";
 

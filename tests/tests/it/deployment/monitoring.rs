@@ -7,8 +7,8 @@ use serde_json::Value;
 
 use crate::common::ready_cluster;
 
-pub(crate) const RULES: &str = include_str!("../../../examples/deploy/prometheus-alerts.yaml");
-const DASHBOARD: &str = include_str!("../../../examples/deploy/grafana-dashboard.json");
+pub(crate) const RULES: &str = include_str!("../../../../examples/deploy/prometheus-alerts.yaml");
+const DASHBOARD: &str = include_str!("../../../../examples/deploy/grafana-dashboard.json");
 const TOKEN: &str = "token-of-the-clients";
 
 /// The words in the queries that are neither metrics nor functions.

@@ -61,7 +61,7 @@ impl Place {
             End::FullDisk => {
                 let small = SmallDisk::mount(u32::try_from(SIZE / 2048).expect("it is small"));
                 let small = small.inspect_err(|error| {
-                    skip("whole_or_none", &format!("cannot mount a file system: {error}"));
+                    skip("atomic_output", &format!("cannot mount a file system: {error}"));
                 });
                 path = small.as_ref().ok()?.path().clone();
                 disk = small.ok();

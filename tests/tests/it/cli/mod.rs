@@ -1,0 +1,8 @@
+//! The commands of `quoratectl`, beside running and stopped nodes.
+
+pub(crate) mod atomic_output;
+pub(crate) mod backup;
+pub(crate) mod failure_drills;
+pub(crate) mod locked_command;
+pub(crate) mod offline;
+pub(crate) mod quoratectl;

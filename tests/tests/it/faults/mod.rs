@@ -1,0 +1,6 @@
+//! Real processes on full or unusable disks, under overload, and in other trouble.
+
+pub(crate) mod bad_days;
+pub(crate) mod full_disk;
+pub(crate) mod overload;
+pub(crate) mod unusable_data_dir;
