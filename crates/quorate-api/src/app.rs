@@ -7,9 +7,9 @@ use std::time::Duration;
 use quorate::Node;
 use tokio::sync::Semaphore;
 
-use crate::events::Events;
-use crate::history::History;
 use crate::metrics::Metrics;
+use crate::metrics::event_buffer::Events;
+use crate::metrics::load_history::History;
 
 /// The state that all handlers share. Each request clones it several times.
 #[derive(Clone)]

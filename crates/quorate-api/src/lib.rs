@@ -54,71 +54,21 @@ mod documentation {
     struct Settings;
 }
 
-mod access;
-mod answer;
 mod app;
-mod backup;
-mod body;
-mod can_stop;
-mod certificates;
-mod checked;
-mod cluster;
-mod connections;
-mod dashboard;
-mod ephemeral;
-mod error;
-mod events;
-mod failover;
-mod failover_metrics;
-mod gossip_metrics;
-mod health;
-mod history;
-mod job_metrics;
-mod jobs;
-mod keyring;
-mod kv;
-mod labels;
-mod leader;
-mod limit_metrics;
-mod lock_metrics;
-mod locks;
-mod member_changes;
-mod members;
-mod merged;
-mod merged_metrics;
-mod meta;
-mod metric_set;
+mod http;
 mod metrics;
-mod openapi;
-mod params;
-mod platform;
-mod probes;
-mod problem;
-mod recorded;
-mod replication;
-mod request_head;
-mod rolled_back;
 mod routes;
-mod serve;
 mod server;
-mod sessions;
-mod starting;
-mod tracked;
-mod txn;
-mod upload;
-mod watch;
-mod write_timeout;
-mod writes;
 
 use axum::Router;
 use axum::extract::Request;
 use quorate::Node;
 
-pub use self::error::{NoToken, StartError};
 pub use self::server::{Server, start};
+pub use server::error::{NoToken, StartError};
 
 use self::app::App;
-use self::checked::Api;
+use server::middleware::Api;
 
 /// Returns the API routes, for mounting in your own [axum] server.
 ///

@@ -1,0 +1,492 @@
+//! Errors as problem details (RFC 9457): the reason, whether the request had an effect, and the
+//! fix.
+
+use std::time::Duration;
+
+use axum::http::{HeaderValue, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use quorate::{
+    ChangeRefused, ConsistencyLevel, Failure, KeyringError, LockError, LogId, NodeId, NotDone,
+    ReadError, RingError, UnknownOutcome, WriteError, merged,
+};
+use quorate_dist_state::Rejection;
+use serde::Serialize;
+
+use super::meta::{LogIdBody, Meta};
+use crate::app::App;
+
+/// Whether a request without success may have had an effect.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Outcome {
+    Failed,
+    Unknown,
+}
+
+/// An error as the client reads it. Boxed, to keep the `Result` of the handlers small.
+#[derive(Debug)]
+pub(crate) struct Problem(Box<Details>);
+
+#[derive(Debug, Serialize)]
+struct Details {
+    #[serde(rename = "type")]
+    kind: String,
+    title: &'static str,
+    status: u16,
+    detail: String,
+    code: &'static str,
+    outcome: Outcome,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    guard: Option<&'static str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    hint: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    retry_after_ms: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    leader_api: Option<String>,
+    #[serde(flatten, skip_serializing_if = "Option::is_none")]
+    write: Option<Write>,
+    meta: Meta,
+}
+
+/// The progress of a write that did not reach its consistency level.
+#[derive(Debug, Default, Serialize)]
+struct Write {
+    /// The log entry of the write, if the leader has appended one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    log_id: Option<LogIdBody>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    wanted: Option<String>,
+    /// The highest level that the write has reached.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reached: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    acked: Option<Vec<String>>,
+    /// The nodes that are unreachable or have not confirmed the write.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    missing: Option<Vec<String>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    written: Option<bool>,
+}
+
+fn names(ids: &[NodeId]) -> Option<Vec<String>> {
+    Some(ids.iter().map(ToString::to_string).collect())
+}
+
+impl Problem {
+    pub(crate) fn new(
+        app: &App,
+        (status, code, title): (u16, &'static str, &'static str),
+        outcome: Outcome,
+        detail: impl Into<String>,
+    ) -> Self {
+        Self(Box::new(Details {
+            kind: format!("urn:quorate:{code}"),
+            title,
+            status,
+            detail: detail.into(),
+            code,
+            outcome,
+            guard: None,
+            hint: None,
+            retry_after_ms: None,
+            leader_api: None,
+            write: None,
+            meta: Meta::of(app),
+        }))
+    }
+
+    fn failed(app: &App, what: (u16, &'static str, &'static str), detail: String) -> Self {
+        Self::new(app, what, Outcome::Failed, detail)
+    }
+
+    pub(crate) fn bad_request(app: &App, detail: impl Into<String>) -> Self {
+        Self::failed(app, (400, "bad_request", "the request cannot be read"), detail.into())
+    }
+
+    pub(crate) fn unknown_field(app: &App, detail: String, hint: Option<String>) -> Self {
+        Self::failed(app, (400, "unknown_field", "a field is unknown"), detail).with_hint(hint)
+    }
+
+    pub(crate) fn not_found(app: &App, detail: String) -> Self {
+        Self::failed(app, (404, "key_not_found", "not found"), detail)
+    }
+
+    pub(crate) fn too_large(app: &App, detail: String) -> Self {
+        Self::failed(app, (413, "too_large", "too large"), detail)
+    }
+
+    /// The request lacks the token that it needs. Nothing was changed.
+    pub(crate) fn unauthorised(app: &App, is_read: bool) -> Self {
+        let token = if is_read { "`api.token` or `api.read_token`" } else { "`api.token`" };
+        let detail = format!("send {token} of this node: `Authorization: Bearer TOKEN`");
+        Self::failed(app, (401, "unauthorised", "no valid token"), detail)
+    }
+
+    /// A browser sent the request for a web page. Nothing was changed.
+    pub(crate) fn from_web_page(app: &App) -> Self {
+        let detail = "web pages may only read, unless the option `api.token` is set".to_owned();
+        Self::failed(app, (403, "forbidden", "refused for web pages"), detail)
+    }
+
+    /// The client did not send the whole body in time. Nothing was changed.
+    pub(crate) fn body_late(app: &App, waited: Duration) -> Self {
+        let detail = format!("the body did not arrive within {waited:?}");
+        Self::failed(app, (408, "deadline", "the body arrived too late"), detail)
+    }
+
+    /// This node has no rolled-back writes with this id, or they were resubmitted or discarded.
+    pub(crate) fn no_rolled_back_writes(app: &App, id: LogId) -> Self {
+        Self::not_found(app, format!("this node has no rolled-back writes with the id {id}"))
+    }
+
+    /// The path does not exist. The code differs from that of an absent key.
+    pub(crate) fn no_such_path(app: &App, path: &str) -> Self {
+        let detail = format!("there is no route {path}; the state is below /v1/kv");
+        let hint = path.starts_with("/v1/kv/").then(|| "write each / of a key as %2F".to_owned());
+        Self::failed(app, (404, "bad_request", "no such path"), detail).with_hint(hint)
+    }
+
+    /// A part of the API that is not implemented yet.
+    pub(crate) fn not_implemented(app: &App, what: &str) -> Self {
+        let detail = format!("{what}: not implemented in this version");
+        Self::failed(app, (501, "feature_disabled", "not implemented"), detail)
+    }
+
+    pub(crate) fn disabled(app: &App) -> Self {
+        let detail = "the shared state is disabled: set `state.enabled`".to_owned();
+        Self::failed(app, (503, "feature_disabled", "the feature is disabled"), detail)
+    }
+
+    /// The node has no multi-master data.
+    pub(crate) fn not_merged(app: &App) -> Self {
+        let detail = "this node has no multi-master data: set `replication.mode` to `multi_master`";
+        let what = (503, "feature_disabled", "the feature is disabled");
+        Self::failed(app, what, detail.to_owned())
+    }
+
+    /// A write of multi-master data that was not confirmed.
+    pub(crate) fn of_merged(app: &App, error: &merged::WriteError) -> Self {
+        use merged::WriteError as Error;
+        let detail = error.to_string();
+        match error {
+            Error::Unavailable { .. } | Error::Empty | Error::Removed => {
+                let what = (503, "no_quorum", "too few nodes are reachable for this level");
+                Self::failed(app, what, detail).retry_after(500)
+            }
+            Error::Busy { .. } => {
+                Self::failed(app, (429, "overloaded", "overloaded"), detail).retry_after(100)
+            }
+            Error::TooLarge { .. } => Self::too_large(app, detail),
+            Error::Name { .. } | Error::Overflow => Self::bad_request(app, detail),
+            _ => Self::new(app, (504, "deadline", "no response in time"), Outcome::Unknown, detail),
+        }
+    }
+
+    /// The node does not encrypt its gossip.
+    pub(crate) fn no_keyring(app: &App) -> Self {
+        let detail = "this node has no keyring".to_owned();
+        Self::failed(app, (503, "feature_disabled", "the feature is disabled"), detail)
+    }
+
+    /// A change of the keyring that was refused. The keyring is unchanged.
+    pub(crate) fn of_keyring(app: &App, error: &KeyringError) -> Self {
+        let what = match error {
+            KeyringError::Key(_) => (400, "bad_request", "the request cannot be read"),
+            KeyringError::Ring(RingError::Unknown { .. }) => (404, "key_not_found", "not found"),
+            KeyringError::Ring(RingError::InUse { .. }) => {
+                (412, "guard_refused", "the key is in use")
+            }
+            KeyringError::Ring(_) => (409, "conflict", "the keyring does not allow it"),
+            _ => (500, "internal", "internal error"),
+        };
+        Self::failed(app, what, error.to_string())
+    }
+
+    /// An error of this node, before the request had any effect.
+    pub(crate) fn internal(app: &App, detail: String) -> Self {
+        Self::failed(app, (500, "internal", "internal error"), detail)
+    }
+
+    /// This node is not the leader, and the client forbids forwarding.
+    pub(crate) fn not_here(app: &App) -> Self {
+        let detail = "this node is not the leader, and the request forbids forwarding".to_owned();
+        let mut problem =
+            Self::failed(app, (421, "not_here", "send the request to the leader"), detail);
+        problem.0.leader_api = problem.0.meta.leader_api().map(str::to_owned);
+        problem
+    }
+
+    /// The same problem for a request that cannot have had an effect.
+    pub(crate) fn without_effect(mut self) -> Self {
+        self.0.outcome = Outcome::Failed;
+        self
+    }
+
+    /// The same problem for a request that may have had a part of its effect.
+    pub(crate) fn with_effect(mut self) -> Self {
+        self.0.outcome = Outcome::Unknown;
+        self
+    }
+
+    /// The same problem, with the `revision` at which it was found in its `meta`.
+    pub(crate) fn at(mut self, revision: u64) -> Self {
+        self.0.meta = self.0.meta.at(revision);
+        self
+    }
+
+    pub(crate) fn with_status(mut self, status: u16) -> Self {
+        self.0.status = status;
+        self
+    }
+
+    pub(crate) fn with_hint(mut self, hint: Option<String>) -> Self {
+        self.0.hint = hint;
+        self
+    }
+
+    const fn guarded(mut self, guard: &'static str) -> Self {
+        self.0.guard = Some(guard);
+        self
+    }
+
+    pub(crate) fn too_many_waits(app: &App) -> Self {
+        let detail = "watches, event streams and waits for locks may use at most three quarters of this node's \
+                      connections: close some, use another node, or raise the open-file limit";
+        Self::failed(app, (429, "overloaded", "overloaded"), detail.to_owned()).retry_after(1_000)
+    }
+
+    fn retry_after(mut self, millis: u64) -> Self {
+        self.0.retry_after_ms = Some(millis);
+        self
+    }
+
+    /// A request that did not succeed.
+    pub(crate) fn not_done(app: &App, error: &NotDone) -> Self {
+        match error {
+            NotDone::Failed(failure) => Self::of_failure(app, failure),
+            NotDone::Unknown(outcome) => Self::of_unknown_outcome(app, outcome),
+        }
+    }
+
+    /// A request that had no effect.
+    pub(crate) fn of_failure(app: &App, failure: &Failure) -> Self {
+        let detail = failure.to_string();
+        match failure {
+            Failure::NoLeader | Failure::NotLeading => {
+                Self::failed(app, (503, "no_leader", "no leader"), detail).retry_after(200)
+            }
+            Failure::NoQuorum => {
+                Self::failed(app, (503, "no_quorum", "no quorum"), detail).retry_after(500)
+            }
+            Failure::Overloaded => {
+                Self::failed(app, (429, "overloaded", "overloaded"), detail).retry_after(100)
+            }
+            Failure::Rejected(rejection) => Self::of_rejection(app, rejection),
+            Failure::Change(refused) => Self::of_change(app, refused, detail),
+            Failure::Stopping => Self::failed(app, (503, "stopping", "stopping"), detail),
+            Failure::ForwardLost => {
+                Self::failed(app, (503, "forward_lost", "the leader was lost"), detail)
+                    .retry_after(200)
+            }
+            Failure::NoTransferTarget => {
+                Self::failed(app, (412, "guard_refused", "no node can take over"), detail)
+            }
+            Failure::TransferInProgress | Failure::TransferTimedOut => {
+                let what = (409, "conflict", "leadership was not transferred");
+                Self::failed(app, what, detail).retry_after(500)
+            }
+            Failure::Unavailable { level, missing } => {
+                let what = (503, "no_quorum", "too few nodes are reachable for this level");
+                Self::failed(app, what, detail).retry_after(500).of_write(Write {
+                    wanted: Some(level.to_string()),
+                    missing: names(missing),
+                    written: Some(false),
+                    ..Write::default()
+                })
+            }
+            Failure::Behind => Self::failed(app, (504, "deadline", "the node is behind"), detail),
+            Failure::LevelNotOffered { .. } | Failure::OlderRelease => {
+                Self::failed(app, (501, "feature_disabled", "not implemented"), detail)
+            }
+            _ => Self::failed(app, (500, "internal", "internal error"), detail),
+        }
+    }
+
+    /// Another owner held the lock for the whole time to wait.
+    pub(crate) fn lock_held(app: &App, name: &str) -> Self {
+        let detail = format!("another owner holds `{name}`: `GET /v1/locks/{name}` shows it");
+        Self::failed(app, (409, "lock_held", "the lock is held"), detail).retry_after(500)
+    }
+
+    /// A lock that was not acquired.
+    pub(crate) fn of_lock(app: &App, error: &LockError) -> Self {
+        let detail = error.to_string();
+        match error {
+            LockError::Failed(failure) => Self::of_failure(app, failure),
+            LockError::Deadlock { .. } => {
+                Self::failed(app, (409, "deadlock", "waiting would deadlock"), detail)
+            }
+            LockError::Disabled => Self::disabled(app),
+            LockError::Reserved => Self::bad_request(app, detail),
+            _ => Self::new(app, (504, "deadline", "no response in time"), Outcome::Unknown, detail),
+        }
+    }
+
+    /// A read without an answer.
+    pub(crate) fn from_read_error(app: &App, error: &ReadError) -> Self {
+        match error {
+            ReadError::Failed(failure) => Self::of_failure(app, failure),
+            ReadError::Disabled => Self::disabled(app),
+            error => Self::internal(app, error.to_string()),
+        }
+    }
+
+    /// A write that did not succeed.
+    pub(crate) fn of_write_error(app: &App, error: &WriteError) -> Self {
+        match error {
+            WriteError::Failed(failure) => Self::of_failure(app, failure),
+            WriteError::Unknown(outcome) => Self::of_unknown_outcome(app, outcome),
+            WriteError::Disabled => Self::disabled(app),
+            error => Self::internal(app, error.to_string()),
+        }
+    }
+
+    /// The same problem of a request that may have taken effect before.
+    pub(crate) fn with_unknown_outcome(mut self) -> Self {
+        self.0.outcome = Outcome::Unknown;
+        self
+    }
+
+    fn of_write(mut self, write: Write) -> Self {
+        self.0.write = Some(write);
+        self
+    }
+
+    /// A change of the members that was refused. The members are unchanged.
+    fn of_change(app: &App, refused: &ChangeRefused, detail: String) -> Self {
+        match refused {
+            ChangeRefused::UnderWay | ChangeRefused::NotReady => {
+                let what = (409, "conflict", "not possible now");
+                Self::failed(app, what, detail).retry_after(500)
+            }
+            ChangeRefused::UnknownNode { .. } => {
+                Self::failed(app, (404, "key_not_found", "no such member"), detail)
+            }
+            ChangeRefused::AlreadyMember { .. } => {
+                Self::failed(app, (409, "conflict", "already a member"), detail)
+            }
+            ChangeRefused::NotCaughtUp { .. } => {
+                let what = (412, "guard_refused", "the learner is behind");
+                Self::failed(app, what, detail).guarded("caught_up").retry_after(1_000)
+            }
+            ChangeRefused::NotConnected { .. } => {
+                Self::failed(app, (412, "guard_refused", "the node is not connected"), detail)
+                    .guarded("connected")
+                    .retry_after(1_000)
+            }
+            ChangeRefused::OlderRelease { .. } => {
+                let what = (412, "guard_refused", "the node runs an older release");
+                Self::failed(app, what, detail).guarded("release")
+            }
+            ChangeRefused::WouldLoseQuorum { .. } | ChangeRefused::LastVoter { .. } => {
+                let what = (412, "guard_refused", "the quorum would be lost");
+                Self::failed(app, what, detail).guarded("quorum")
+            }
+            ChangeRefused::TooManyMembers { .. } => {
+                Self::failed(app, (412, "guard_refused", "too many members"), detail)
+                    .guarded("members")
+            }
+            _ => Self::failed(app, (400, "bad_request", "the change is invalid"), detail),
+        }
+    }
+
+    fn of_rejection(app: &App, rejection: &Rejection) -> Self {
+        let detail = rejection.to_string();
+        match rejection {
+            Rejection::SeqReused => {
+                let what = (422, "seq_reused", "the number belongs to another command");
+                Self::failed(app, what, detail)
+            }
+            Rejection::TooManySessions { .. } | Rejection::TooManyLocks { .. } => {
+                Self::failed(app, (429, "overloaded", "overloaded"), detail).retry_after(1_000)
+            }
+            Rejection::TooLarge { .. } => Self::too_large(app, detail),
+            Rejection::Full { .. } => {
+                Self::failed(app, (507, "state_full", "the state is full"), detail)
+            }
+            Rejection::LockLost => {
+                Self::failed(app, (409, "lock_lost", "the lock was lost"), detail)
+            }
+            Rejection::AlreadyApplied => {
+                Self::failed(app, (409, "conflict", "already applied"), detail)
+            }
+            _ => Self::bad_request(app, detail),
+        }
+    }
+
+    /// A request that may have had an effect.
+    pub(crate) fn of_unknown_outcome(app: &App, unknown: &UnknownOutcome) -> Self {
+        let what = match unknown {
+            UnknownOutcome::Deadline => (504, "deadline", "no response in time"),
+            UnknownOutcome::Deposed { .. } => (504, "deposed", "the leader changed"),
+            UnknownOutcome::ForwardLost => (504, "forward_lost", "the leader was lost"),
+            UnknownOutcome::TransferPending => {
+                (504, "deadline", "leadership is still being transferred")
+            }
+            UnknownOutcome::Stopping => (503, "stopping", "stopping"),
+            UnknownOutcome::Session(Rejection::SeqForgotten) => {
+                (409, "seq_forgotten", "the response is no longer stored")
+            }
+            UnknownOutcome::Indeterminate { .. } => {
+                (504, "indeterminate", "the level was not reached in time")
+            }
+            UnknownOutcome::Session(_) => (410, "session_expired", "the session has ended"),
+            _ => (500, "internal", "internal error"),
+        };
+        let hint = "in a session, retry with the same Quorate-Seq; otherwise read before you retry";
+        let problem = Self::new(app, what, Outcome::Unknown, unknown.to_string());
+        let write_query = |at: LogId| format!("GET /v1/writes/{}-{}", at.term.0, at.index.0);
+        match unknown {
+            UnknownOutcome::Indeterminate { log_id, wanted, reached, acked, missing } => {
+                let hint = format!("{}?level={wanted}&wait_ms= waits for it", write_query(*log_id));
+                problem.with_hint(Some(hint)).of_write(Write {
+                    log_id: Some((*log_id).into()),
+                    wanted: Some(wanted.to_string()),
+                    reached: reached.as_ref().map(ConsistencyLevel::to_string),
+                    acked: names(acked),
+                    missing: names(missing),
+                    written: None,
+                })
+            }
+            UnknownOutcome::Deposed { at: Some(at) } => {
+                let hint = format!("{} shows whether it was committed", write_query(*at));
+                let log_id = Some((*at).into());
+                problem.with_hint(Some(hint)).of_write(Write { log_id, ..Write::default() })
+            }
+            // The session or the stored answer is gone, so a retry would get the same error.
+            UnknownOutcome::Session(_) => {
+                let hint = "read whether the write took effect; then use a new session or number";
+                problem.with_hint(Some(hint.to_owned()))
+            }
+            _ => problem.with_hint(Some(hint.to_owned())),
+        }
+    }
+}
+
+impl IntoResponse for Problem {
+    fn into_response(self) -> Response {
+        let details = self.0;
+        let status =
+            StatusCode::from_u16(details.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+        let body = serde_json::to_vec(&details).unwrap_or_default();
+        let kind = [(header::CONTENT_TYPE, "application/problem+json")];
+        let mut response = (status, kind, body).into_response();
+        if let Some(millis) = details.retry_after_ms {
+            // Whole seconds, for clients that know only the header.
+            let seconds = HeaderValue::from(millis.div_ceil(1_000));
+            response.headers_mut().insert(header::RETRY_AFTER, seconds);
+        }
+        response
+    }
+}

@@ -1,0 +1,326 @@
+//! What a node records about itself: Prometheus metrics, recent events, and the load of the last minutes.
+//!
+//! This file has the registry and the metrics of Raft, replication and HTTP. Every other group of metrics has a file of
+//! its own. The handlers that serve all this are in `routes::monitoring`.
+
+mod certificates;
+pub(crate) mod event_buffer;
+mod failover;
+mod gossip;
+mod jobs;
+pub(crate) mod labels;
+mod limits;
+pub(crate) mod load_history;
+mod locks;
+mod merged;
+mod metric_set;
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use prometheus_client::encoding::EncodeLabelSet;
+use prometheus_client::encoding::text::encode;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::metrics::info::Info;
+use prometheus_client::registry::Registry;
+use quorate::{Answer, Node, NodeEvent, OperationKindStats, OperationStats, Replica, Request};
+use tokio::sync::broadcast::Receiver;
+use tokio::sync::broadcast::error::RecvError;
+
+use self::certificates::CertificateMetrics;
+use self::failover::FailoverMetrics;
+use self::gossip::GossipMetrics;
+use self::jobs::JobMetrics;
+use self::labels::{Peer, escaped};
+use self::limits::LimitMetrics;
+use self::locks::LockMetrics;
+use self::merged::MergedMetrics;
+use self::metric_set::metric_set;
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct Status {
+    status: u16,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct Operation {
+    kind: &'static str,
+    outcome: &'static str,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct Reason {
+    reason: &'static str,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct Component {
+    component: String,
+}
+
+metric_set! {
+    struct NodeMetrics {
+        /// HTTP answers by status
+        answers: Family<Status, Counter> = "quorate_http_answers",
+        /// operations on the shared state by kind and outcome
+        operations: Family<Operation, Counter> = "quorate_state_operations",
+        /// current term
+        term: Gauge = "quorate_term",
+        /// 1 on the leader
+        is_leader: Gauge = "quorate_is_leader",
+        /// 1 if a leader is known
+        has_leader: Gauge = "quorate_has_leader",
+        /// last entry known to be committed
+        commit: Gauge = "quorate_commit_index",
+        /// last entry applied
+        applied: Gauge = "quorate_applied_index",
+        /// revision of the shared state
+        revision: Gauge = "quorate_revision",
+        /// open requests at this node
+        open: Gauge = "quorate_requests_open",
+        /// members of the configuration
+        members: Gauge = "quorate_members",
+        /// voters, during a change those of both configurations
+        voters: Gauge = "quorate_voters",
+        /// 1 while a change of the voters is in progress
+        changing: Gauge = "quorate_membership_changing",
+        /// 1 while this node waits for the data of the other nodes
+        repairing: Gauge = "quorate_repairing",
+        /// state differences between this node and a peer, found since the start
+        states_differ: Gauge = "quorate_states_differ",
+        /// 1 while only one node stores new writes, because a witness replaces the other
+        single_copy: Gauge = "quorate_single_copy",
+        /// leaders seen, one per term
+        leader_changes: Counter = "quorate_leader_changes",
+        /// protocol violations by peers
+        distrusted: Counter = "quorate_distrusted",
+        /// writes that were rolled back from the log of this node and saved for the operator
+        rolled_back_writes: Counter = "quorate_rejected_writes",
+        /// committed entries that a replica has not applied; only on the leader
+        lag_entries: Family<Peer, Gauge> = "quorate_replication_lag_entries",
+        /// size of those entries
+        lag_bytes: Family<Peer, Gauge> = "quorate_replication_lag_bytes",
+        /// age of the oldest of those entries; 0 if there is none
+        lag_seconds: Family<Peer, Gauge<f64, AtomicU64>> = "quorate_replication_lag_seconds",
+        /// frames refused since the start, by reason
+        rejected: Family<Reason, Gauge> = "quorate_rejected_frames",
+        /// failed health checks by component
+        health_check_failures: Family<Component, Counter> = "quorate_health_check_failures",
+    }
+}
+
+/// The metrics of one node.
+#[derive(Debug, Default)]
+pub(crate) struct Metrics {
+    registry: Mutex<Registry>,
+    own: NodeMetrics,
+    gossip: GossipMetrics,
+    locks: LockMetrics,
+    jobs: JobMetrics,
+    limits: LimitMetrics,
+    certificates: CertificateMetrics,
+    failover: FailoverMetrics,
+    merged: MergedMetrics,
+    /// The highest term with a counted leader.
+    counted_term: AtomicU64,
+}
+
+impl Metrics {
+    pub(crate) const fn failover(&self) -> &FailoverMetrics {
+        &self.failover
+    }
+
+    pub(crate) fn new(node: &Node) -> Self {
+        let metrics = Self::default();
+        metrics.register(node);
+        metrics
+    }
+
+    fn register(&self, node: &Node) {
+        let mut registry = self.registry.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        let r = &mut *registry;
+        // Without common labels: some metrics have a label `node` for a peer, and Prometheus
+        // refuses the whole page if a series has a label twice.
+        let cluster = escaped(&node.config().cluster.name);
+        let itself = Info::new(vec![("node", node.id().to_string()), ("cluster", cluster)]);
+        r.register("quorate_node", "id and cluster name of this node", itself);
+        self.own.register(r);
+        self.gossip.register(r);
+        self.locks.register(r);
+        self.jobs.register(r);
+        self.limits.register(r);
+        self.certificates.register(r);
+        self.failover.register(r);
+        self.merged.register(r);
+    }
+
+    pub(crate) fn answered(&self, status: u16) {
+        self.own.answers.get_or_create(&Status { status }).inc();
+    }
+
+    /// Counts the leaders that the node reports, until the node has stopped. Comparing two scrapes
+    /// would miss leaders between them.
+    pub(crate) async fn count_leaders(self: Arc<Self>, mut events: Receiver<NodeEvent>) {
+        loop {
+            match events.recv().await {
+                Ok(
+                    NodeEvent::BecameLeader { term }
+                    | NodeEvent::BecameFollower { term, leader: Some(_) },
+                ) => self.count_leader(term.0),
+                Ok(NodeEvent::Distrusted { .. }) => drop(self.own.distrusted.inc()),
+                Ok(NodeEvent::Rejected { writes, .. }) => {
+                    self.own.rolled_back_writes.inc_by(writes.try_into().unwrap_or(u64::MAX));
+                }
+                Ok(_) | Err(RecvError::Lagged(_)) => {}
+                Err(RecvError::Closed) => return,
+            }
+        }
+    }
+
+    fn count_leader(&self, term: u64) {
+        if self.counted_term.fetch_max(term, Ordering::Relaxed) < term {
+            self.own.leader_changes.inc();
+        }
+    }
+
+    /// Updates the gauges.
+    fn observe(&self, node: &Node, replicas: &[Replica]) {
+        let status = node.status();
+        let gauge = |gauge: &Gauge, value: u64| {
+            gauge.set(value.try_into().unwrap_or(i64::MAX));
+        };
+        gauge(&self.own.term, status.term.0);
+        gauge(&self.own.is_leader, u64::from(status.leader.as_ref() == Some(&status.node)));
+        gauge(&self.own.has_leader, u64::from(status.leader.is_some()));
+        gauge(&self.own.commit, status.commit.0);
+        gauge(&self.own.applied, status.applied.index.0);
+        gauge(&self.own.revision, status.revision.0);
+        gauge(&self.own.open, status.open as u64);
+        gauge(&self.own.members, status.configuration.ids().count() as u64);
+        gauge(&self.own.voters, status.configuration.voters().count() as u64);
+        gauge(&self.own.changing, u64::from(status.configuration.is_joint()));
+        gauge(&self.own.repairing, u64::from(status.is_repairing));
+        gauge(&self.own.states_differ, status.states_differ);
+        gauge(&self.own.single_copy, u64::from(status.has_single_copy));
+        // A leader may have been elected before the events were subscribed.
+        if status.leader.is_some() {
+            self.count_leader(status.term.0);
+        }
+        self.own.lag_entries.clear();
+        self.own.lag_bytes.clear();
+        self.own.lag_seconds.clear();
+        for Replica { id, applied, .. } in replicas {
+            let peer = Peer { node: id.to_string() };
+            gauge(&self.own.lag_entries.get_or_create(&peer), applied.lag.entries);
+            gauge(&self.own.lag_bytes.get_or_create(&peer), applied.lag.bytes);
+            self.own.lag_seconds.get_or_create(&peer).set(applied.lag.age.as_secs_f64());
+        }
+        self.own.health_check_failures.clear();
+        for (component, health) in node.health().checked() {
+            let component = Component { component: escaped(&component) };
+            self.own.health_check_failures.get_or_create(&component).inc_by(health.failures);
+        }
+        let OperationStats { reads, writes, .. } = node.operation_stats();
+        for (kind, counts) in [("read", reads), ("write", writes)] {
+            let OperationKindStats { ok, failed, unknown, .. } = counts;
+            for (outcome, count) in [("ok", ok), ("failed", failed), ("unknown", unknown)] {
+                let counter = self.own.operations.get_or_create(&Operation { kind, outcome });
+                counter.inner().store(count, Ordering::Relaxed);
+            }
+        }
+        self.gossip.observe(&status, node.now());
+        self.locks.observe(node);
+        self.certificates.observe(node);
+        self.merged.observe(node);
+        for (reason, count) in node.transport_stats().rejected_frames {
+            gauge(&self.own.rejected.get_or_create(&Reason { reason }), count);
+        }
+    }
+
+    /// All metrics of `node`, in the format `OpenMetrics`.
+    pub(crate) async fn page(&self, node: &Node) -> String {
+        let replicas = replicas(node).await;
+        let failover = node.failover().last_status().await;
+        // As this node knows them.
+        let jobs = node.state().jobs_as_known_here().list().await.unwrap_or_default();
+        // Locked before `observe` clears the families. Otherwise a concurrent request could write a
+        // page without them.
+        let registry = self.registry.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        self.observe(node, &replicas);
+        self.jobs.observe(&jobs);
+        self.limits.observe(&node.limits());
+        if let Ok(failover) = &failover {
+            self.failover.observe(node.id(), failover);
+        }
+        let mut text = String::new();
+        // Writing to a `String` cannot fail.
+        let _ = encode(&mut text, &registry);
+        text
+    }
+}
+
+/// The progress of the replicas, if this node is the leader. So only one node exports each lag.
+async fn replicas(node: &Node) -> Vec<Replica> {
+    let status = node.status();
+    if status.leader.as_ref() != Some(&status.node) {
+        return Vec::new();
+    }
+    match node.request(Request::Replicas, Duration::from_secs(1)).await {
+        Answer::Replicas { leader, replicas } if leader == status.node => replicas,
+        _ => Vec::new(),
+    }
+}
+
+/// A page of `OpenMetrics` in the older text format of Prometheus, which all other collectors read. There
+/// the type belongs to the name of the series, and the type `info` does not exist.
+pub(crate) fn plain_text(page: &str) -> String {
+    let mut types = BTreeMap::new();
+    for line in page.lines() {
+        if let Some((name, kind)) = line.strip_prefix("# TYPE ").and_then(|it| it.split_once(' ')) {
+            types.insert(name, kind);
+        }
+    }
+    let mut text = String::with_capacity(page.len());
+    for line in page.lines() {
+        let words: Vec<&str> = line.splitn(4, ' ').collect();
+        let line = match words[..] {
+            ["#", "EOF"] | ["#", "UNIT", ..] => continue,
+            ["#", what, name, rest] => match types.get(name) {
+                Some(&"counter") => format!("# {what} {name}_total {rest}"),
+                Some(&"info") if what == "TYPE" => format!("# TYPE {name}_info gauge"),
+                Some(&"info") => format!("# {what} {name}_info {rest}"),
+                _ => line.to_owned(),
+            },
+            _ => line.to_owned(),
+        };
+        text.push_str(&line);
+        text.push('\n');
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::plain_text;
+    use crate::metrics::labels::escaped;
+
+    #[test]
+    fn the_older_format_has_the_types_of_its_series() {
+        let page = "# HELP q_answers answers.\n# TYPE q_answers counter\nq_answers_total 1\n\
+                    # HELP q_node id.\n# TYPE q_node info\nq_node_info{node=\"a\"} 1\n\
+                    # HELP q_term term.\n# TYPE q_term gauge\nq_term 3\n# EOF\n";
+        let plain = "# HELP q_answers_total answers.\n# TYPE q_answers_total counter\nq_answers_total 1\n\
+                     # HELP q_node_info id.\n# TYPE q_node_info gauge\nq_node_info{node=\"a\"} 1\n\
+                     # HELP q_term term.\n# TYPE q_term gauge\nq_term 3\n";
+        assert_eq!(plain_text(page), plain);
+    }
+
+    #[test]
+    fn quotes_backslashes_and_newlines_in_labels_are_escaped() {
+        assert_eq!(escaped("my \"own\"\\\n"), r#"my \"own\"\\\n"#);
+    }
+}

@@ -1,0 +1,11 @@
+//! Routes that inspect and manage the cluster: its members, its leader, its primary and its gossip keys, and the
+//! status and configuration of this node.
+
+pub(crate) mod can_stop;
+pub(crate) mod ephemeral;
+pub(crate) mod failover;
+pub(crate) mod info;
+pub(crate) mod keyring;
+pub(crate) mod leader_transfer;
+pub(crate) mod member_changes;
+pub(crate) mod members;

@@ -1,0 +1,131 @@
+//! The route table, which maps each path and method to its handler.
+//!
+//! The handlers are grouped by subject: the shared `state`, the `cluster` and its members, `replication`, and
+//! `monitoring`.
+
+pub(crate) mod cluster;
+mod monitoring;
+mod openapi;
+mod replication;
+pub(crate) mod state;
+
+use axum::Router;
+use axum::extract::{Request, State};
+use axum::handler::Handler;
+use axum::routing::{MethodRouter, delete, get, post};
+
+use self::cluster::{
+    can_stop, ephemeral, failover, info, keyring, leader_transfer, member_changes, members,
+};
+use self::monitoring::{dashboard, events, health, probes};
+use self::replication::{lag, rolled_back, write_status};
+use self::state::{backup, jobs, kv, locks, merged, sessions, txn, watch};
+use crate::app::App;
+use crate::http::problem::Problem;
+
+/// The routes of the API.
+pub(crate) fn routes(app: App) -> Router {
+    Router::new()
+        .route("/", get(dashboard::page))
+        .route("/livez", probe(probes::live))
+        .route("/readyz", probe(probes::ready))
+        .route("/startupz", probe(probes::started))
+        .route("/healthz", probe(probes::live))
+        .route("/leader", probe(probes::leader))
+        .route("/read-only", probe(probes::read_only))
+        .route("/merged", probe(probes::merged))
+        .route("/primary", probe(failover::primary))
+        .route("/secondary", probe(failover::secondary))
+        .route("/v1/failover", get(failover::status))
+        .route("/v1/failover/switchover", post(failover::switch_over))
+        .route("/v1/failover/failover", post(failover::fail_over))
+        .route("/v1/failover/failback", post(failover::fail_back))
+        .route("/v1/failover/pause", post(failover::pause))
+        .route("/v1/failover/resume", post(failover::resume))
+        .route("/v1/leader/transfer", post(leader_transfer::transfer))
+        .route("/metrics", get(events::metrics))
+        .route("/openapi.json", get(openapi::document))
+        .route("/v1/cluster", get(info::info))
+        .route("/v1/members", get(members::members).post(member_changes::add))
+        .route("/v1/members/{id}", delete(member_changes::remove))
+        .route("/v1/members/{id}/promote", post(member_changes::promote))
+        .route("/v1/members/{id}/replace", post(member_changes::replace))
+        .route("/v1/members/{id}/priority", post(member_changes::set_priority))
+        .route("/v1/members/{id}/kind", post(member_changes::set_kind))
+        .route("/v1/init", post(ephemeral::init))
+        .route("/v1/restore", post(ephemeral::restore))
+        .route("/v1/recover", post(ephemeral::recover))
+        .route("/v1/backup", get(backup::download))
+        .route("/v1/can-stop/{node}", get(can_stop::can_stop))
+        .route("/v1/dashboard", get(dashboard::view))
+        .route("/v1/events", get(events::events))
+        .route("/v1/health", get(health::overall))
+        .route("/v1/health/{component}", get(health::component))
+        .route("/v1/history", get(events::history))
+        .route("/v1/status", get(info::status))
+        .route("/v1/config", get(info::config))
+        .route("/v1/keyring", get(keyring::show))
+        .route("/v1/keyring/install", post(keyring::install))
+        .route("/v1/keyring/use", post(keyring::use_key))
+        .route("/v1/keyring/remove", post(keyring::remove))
+        .route("/v1/keyring/plain", post(keyring::plain))
+        .route("/v1/kv", get(kv::range))
+        .route("/v1/kv/{key}", get(kv::read).put(kv::put).delete(kv::remove))
+        .route("/v1/kv/{key}/cas", post(kv::compare_and_swap))
+        .route("/v1/locks", get(locks::list))
+        .route("/v1/jobs", get(jobs::list))
+        .route("/v1/jobs/{name}", get(jobs::show).delete(jobs::forget))
+        .route("/v1/jobs/{name}/{command}", post(jobs::command))
+        .route("/v1/locks/{name}", get(locks::read))
+        .route("/v1/locks/{name}/acquire", post(locks::acquire))
+        .route("/v1/locks/{name}/extend", post(locks::extend))
+        .route("/v1/locks/{name}/release", post(locks::release))
+        .route("/v1/merged", get(merged::status))
+        .route("/v1/merged/register/{name}", get(merged::register).post(merged::write_register))
+        .route("/v1/merged/counter/{name}", get(merged::counter).post(merged::write_counter))
+        .route("/v1/merged/set/{name}", get(merged::set).post(merged::write_set))
+        .route("/v1/txn", post(txn::run))
+        .route("/v1/watch", get(watch::stream))
+        .route("/v1/writes/{log_id}", get(write_status::status))
+        .route("/v1/replication", get(lag::status))
+        .route("/v1/replication/rejected", get(rolled_back::list))
+        .route("/v1/replication/rejected/{id}", get(rolled_back::read))
+        .route("/v1/replication/rejected/{id}/resubmit", post(rolled_back::resubmit))
+        .route("/v1/replication/rejected/{id}/discard", post(rolled_back::discard))
+        .route("/v1/sessions", post(sessions::open))
+        .route("/v1/sessions/{session}/keepalive", post(sessions::keep_alive))
+        .route("/v1/sessions/{session}", delete(sessions::close))
+        .fallback(unknown_path)
+        .method_not_allowed_fallback(wrong_method)
+        .with_state(app)
+}
+
+/// The route of a probe. Load balancers ask by OPTIONS, too, and want the same status.
+fn probe<H: Handler<T, App>, T: 'static>(handler: H) -> MethodRouter<App> {
+    get(handler.clone()).options(handler)
+}
+
+async fn unknown_path(State(app): State<App>, request: Request) -> Problem {
+    let path = request.uri().path();
+    if PLANNED_ROUTES.iter().any(|part| path.strip_prefix(part).is_some_and(is_part)) {
+        let sessions = "POST /v1/sessions opens a session; its keys expire with it";
+        let hint = (path == "/v1/leases").then_some(sessions);
+        return Problem::not_implemented(&app, path).with_hint(hint.map(str::to_owned));
+    }
+    Problem::no_such_path(&app, path)
+}
+
+/// Whether the rest of a path begins at the end of a path segment.
+fn is_part(rest: &str) -> bool {
+    rest.is_empty() || rest.starts_with('/')
+}
+
+async fn wrong_method(State(app): State<App>, request: Request) -> Problem {
+    let method = request.method();
+    let path = request.uri().path();
+    Problem::bad_request(&app, format!("{path} does not take {method}")).with_status(405)
+}
+
+/// Routes that are specified but not implemented yet. They are answered with 501 instead of 404.
+const PLANNED_ROUTES: &[&str] =
+    &["/v1/leases", "/v1/members", "/v1/writes", "/v1/replication", "/v1/crdt", "/v1/config"];

@@ -1,0 +1,7 @@
+//! Routes for orchestrators, monitoring systems and operators: probes, health checks, metrics, events and the
+//! dashboard. None of them changes anything.
+
+pub(crate) mod dashboard;
+pub(crate) mod events;
+pub(crate) mod health;
+pub(crate) mod probes;

@@ -1,0 +1,145 @@
+//! `/v1/jobs`: the jobs of the cluster, and the commands of operators.
+
+use std::collections::BTreeMap;
+
+use axum::extract::rejection::PathRejection;
+use axum::extract::{Path, State};
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::{IntoResponse as _, Response};
+use bytes::Bytes;
+use quorate::Unanswered;
+use quorate::jobs::{JobError, JobStatus, Jobs};
+use quorate_core::reserved_names::JOB_PREFIX;
+use serde::{Deserialize, Serialize};
+
+use super::kv::refuse_forwarding;
+use super::locks::held;
+use crate::app::App;
+use crate::http::body;
+use crate::http::meta::ok;
+use crate::http::params::{deadline, path};
+use crate::http::problem::{Outcome, Problem};
+
+type Name = Result<Path<String>, PathRejection>;
+
+#[derive(Debug, Serialize)]
+struct JobsBody {
+    jobs: Vec<JobStatus>,
+}
+
+#[derive(Debug, Serialize)]
+struct NameBody<'a> {
+    name: &'a str,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct NoFields {}
+
+/// `GET /v1/jobs`
+pub(crate) async fn list(State(app): State<App>, headers: HeaderMap) -> Result<Response, Problem> {
+    // An older release lists only its cron jobs in the index, so the others are found by their locks.
+    let mut locked = Vec::new();
+    let mut after = None;
+    let mut more = true;
+    while more {
+        let locks;
+        (locks, more) =
+            held(&app, &headers, Bytes::from_static(JOB_PREFIX.as_bytes()), after).await?;
+        locked.extend(locks.iter().filter_map(|lock| {
+            Some(str::from_utf8(&lock.name).ok()?.strip_prefix(JOB_PREFIX)?.to_owned())
+        }));
+        after = locks.last().map(|lock| lock.name.clone());
+        more &= after.is_some();
+    }
+    let jobs = jobs(&app, &headers)?;
+    let all = async {
+        let mut all: BTreeMap<_, _> =
+            jobs.list().await?.into_iter().map(|job| (job.name.clone(), job)).collect();
+        locked.retain(|name| !all.contains_key(name));
+        for name in locked {
+            match jobs.get(&name).await {
+                Err(JobError::NotFound(_)) => {}
+                job => _ = all.insert(name, job?),
+            }
+        }
+        Ok(all.into_values().collect())
+    };
+    Ok(ok(&app, JobsBody { jobs: in_time(&app, &headers, Outcome::Failed, all).await? }))
+}
+
+/// `GET /v1/jobs/{name}`
+pub(crate) async fn show(
+    State(app): State<App>,
+    name: Name,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    let name = path(&app, name)?;
+    let jobs = jobs(&app, &headers)?;
+    Ok(ok(&app, in_time(&app, &headers, Outcome::Failed, jobs.get(&name)).await?))
+}
+
+/// `DELETE /v1/jobs/{name}`
+pub(crate) async fn forget(
+    State(app): State<App>,
+    name: Name,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    let name = path(&app, name)?;
+    let jobs = jobs(&app, &headers)?;
+    in_time(&app, &headers, Outcome::Unknown, jobs.forget(&name)).await?;
+    Ok(ok(&app, NameBody { name: &name }))
+}
+
+/// `POST /v1/jobs/{name}/{command}`
+pub(crate) async fn command(
+    State(app): State<App>,
+    names: Result<Path<(String, String)>, PathRejection>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Result<Response, Problem> {
+    let (name, command) = path(&app, names)?;
+    let jobs = jobs(&app, &headers)?;
+    let NoFields {} = body::json(&app, &body)?;
+    let stored: quorate_core::BoxFuture<'_, _> = match command.as_str() {
+        "pause" => Box::pin(jobs.pause(&name)),
+        "resume" => Box::pin(jobs.resume(&name)),
+        "run" => Box::pin(jobs.run_now(&name)),
+        "cancel" => Box::pin(jobs.cancel(&name)),
+        _ => return Err(Problem::no_such_path(&app, &format!("/v1/jobs/{name}/{command}"))),
+    };
+    in_time(&app, &headers, Outcome::Unknown, stored).await?;
+    Ok((StatusCode::ACCEPTED, ok(&app, NameBody { name: &name })).into_response())
+}
+
+fn jobs(app: &App, headers: &HeaderMap) -> Result<Jobs<quorate::State>, Problem> {
+    refuse_forwarding(app, headers)?;
+    Ok(app.node.state().within(deadline(app, headers)?).jobs())
+}
+
+/// Runs `call` within the deadline of the request. `in_doubt` is its outcome if there is no response.
+async fn in_time<T>(
+    app: &App,
+    headers: &HeaderMap,
+    in_doubt: Outcome,
+    call: impl Future<Output = Result<T, JobError>>,
+) -> Result<T, Problem> {
+    let late = |_| Err(Unanswered::Unknown("the deadline has passed".to_owned()).into());
+    let result = tokio::time::timeout(deadline(app, headers)?, call).await.unwrap_or_else(late);
+    result.map_err(|error| {
+        let (what, outcome) = match &error {
+            JobError::NotFound(_) => return Problem::not_found(app, error.to_string()),
+            JobError::Unanswered(Unanswered::Refused(_)) if !app.node.config().state.enabled => {
+                return Problem::disabled(app);
+            }
+            JobError::Unanswered(Unanswered::Unknown(_)) => {
+                ((504, "deadline", "no response in time"), in_doubt)
+            }
+            JobError::Unanswered(Unanswered::Stopped) => {
+                ((503, "stopping", "stopping"), Outcome::Failed)
+            }
+            _ => ((409, "conflict", "the job's state forbids this"), Outcome::Failed),
+        };
+        Problem::new(app, what, outcome, error.to_string())
+    })
+}

@@ -1,0 +1,407 @@
+//! `/v1/kv`: reads and writes of the key-value state.
+
+use axum::extract::rejection::PathRejection;
+use axum::extract::{Path, State};
+use axum::http::{HeaderMap, HeaderValue, Uri, header};
+use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
+use quorate::{
+    Command, ConsistencyLevel, Expected, Failure, Found, Item, Op, Query, Ran, ReadLevel, Reply,
+    Revision, SessionId, WriteError,
+};
+use serde::{Deserialize, Serialize};
+
+use super::response_bodies::{CopiesBody, ItemBody};
+use crate::app::App;
+use crate::http::body;
+use crate::http::meta::{ok, ok_at};
+use crate::http::params::{
+    self, Encoding, KeyEncoding, bytes_of, deadline, forbids_forwarding, key_of, key_text,
+    refuse_conditions, tag,
+};
+use crate::http::problem::Problem;
+
+/// The media type of a body that is the value itself, without JSON.
+const RAW: &str = "application/octet-stream";
+
+/// The maximum number of items in a page.
+const PAGE_MAX: u32 = 1_000;
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct ReadParams {
+    consistency: Consistency,
+    key_encoding: KeyEncoding,
+    max_age_ms: Option<u64>,
+    max_entries: Option<u64>,
+    session: Option<u64>,
+    revision: Option<u64>,
+}
+
+/// Parameters that belong to certain read levels.
+#[derive(Debug)]
+struct Freshness {
+    max_age_ms: Option<u64>,
+    max_entries: Option<u64>,
+    session: Option<u64>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Consistency {
+    #[default]
+    Linearizable,
+    Local,
+    Lease,
+    Bounded,
+    Session,
+    Dirty,
+}
+
+impl Consistency {
+    fn level(
+        self,
+        app: &App,
+        Freshness { max_age_ms, max_entries, session }: Freshness,
+    ) -> Result<ReadLevel, Problem> {
+        let wrong = |detail: &str| Err(Problem::bad_request(app, detail));
+        if max_entries.is_some() && self != Self::Bounded {
+            return wrong("`max_entries` requires `consistency=bounded`");
+        }
+        match (self, max_age_ms, session) {
+            (Self::Bounded, Some(max_age_ms), None) => {
+                Ok(ReadLevel::Bounded { max_age_ms, max_entries: max_entries.unwrap_or(0) })
+            }
+            (Self::Session, None, Some(seen)) => Ok(ReadLevel::Session { seen: Revision(seen) }),
+            (Self::Bounded, ..) => {
+                wrong("`consistency=bounded` takes `max_age_ms`, and no `session`")
+            }
+            (Self::Session, ..) => wrong(
+                "`consistency=session` takes `session`, the highest `meta.revision` that you have \
+                 received, and no `max_age_ms`",
+            ),
+            (_, Some(_), _) => wrong("`max_age_ms` requires `consistency=bounded`"),
+            (_, _, Some(_)) => wrong("`session` requires `consistency=session`"),
+            (Self::Linearizable, ..) => Ok(ReadLevel::Linearizable),
+            (Self::Local, ..) => Ok(ReadLevel::Local),
+            (Self::Lease, ..) => Ok(ReadLevel::Lease),
+            (Self::Dirty, ..) => Ok(ReadLevel::Dirty),
+        }
+    }
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct KeyParams {
+    key_encoding: KeyEncoding,
+    /// How many nodes must store the write before it is acknowledged.
+    consistency: Option<ConsistencyLevel>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct RangeParams {
+    prefix: String,
+    limit: Option<u32>,
+    after: Option<String>,
+    consistency: Consistency,
+    max_age_ms: Option<u64>,
+    max_entries: Option<u64>,
+    session: Option<u64>,
+    key_encoding: KeyEncoding,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct PutBody {
+    value: String,
+    #[serde(default)]
+    encoding: Encoding,
+    /// The key ends with this session.
+    #[serde(alias = "lease")]
+    session: Option<u64>,
+    consistency: Option<ConsistencyLevel>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct CasBody {
+    /// The expected value; `null` expects an absent key. Without the field, `expected_revision`
+    /// counts.
+    #[serde(default, deserialize_with = "deserialize_present")]
+    expected: Option<Option<String>>,
+    expected_revision: Option<u64>,
+    #[serde(default, deserialize_with = "deserialize_present")]
+    value: Option<Option<String>>,
+    #[serde(default)]
+    encoding: Encoding,
+    #[serde(default)]
+    expected_encoding: Encoding,
+}
+
+/// Distinguishes `null` from a missing field.
+fn deserialize_present<'de, D, T>(deserializer: D) -> Result<Option<T>, D::Error>
+where
+    D: serde::Deserializer<'de>,
+    T: Deserialize<'de>,
+{
+    T::deserialize(deserializer).map(Some)
+}
+
+#[derive(Debug, Serialize)]
+struct WrittenBody {
+    /// `null` if the write is not applied yet.
+    mod_revision: Option<u64>,
+    version: Option<u64>,
+    #[serde(flatten)]
+    copies: CopiesBody,
+}
+
+#[derive(Debug, Serialize)]
+struct DeletedBody {
+    deleted: bool,
+    #[serde(flatten)]
+    copies: CopiesBody,
+}
+
+#[derive(Debug, Serialize)]
+struct SwappedBody {
+    swapped: bool,
+    current: Option<ItemBody>,
+    #[serde(flatten)]
+    copies: CopiesBody,
+}
+
+#[derive(Debug, Serialize)]
+struct PageBody {
+    items: Vec<ItemBody>,
+    more: bool,
+}
+
+/// `GET /v1/kv/{key}`
+pub(crate) async fn read(
+    State(app): State<App>,
+    key: Result<Path<String>, PathRejection>,
+    uri: Uri,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    let ReadParams { consistency, key_encoding, max_age_ms, max_entries, session, revision } =
+        params::query(&app, &uri)?;
+    if revision.is_some() {
+        return Err(Problem::not_implemented(&app, "reads of an earlier revision"));
+    }
+    let key = params::one_key(&app, params::path(&app, key)?, key_encoding)?;
+    let level = consistency.level(&app, Freshness { max_age_ms, max_entries, session })?;
+    let (found, revision) = read_at(&app, &headers, Query::Get { key: key.clone() }, level).await?;
+    let Found::Item(item) = found else { return Err(wrong_reply(&app).without_effect()) };
+    let is_raw = prefers_raw(&headers);
+    let mut response = match item {
+        Some(item) if is_raw => raw_item(item),
+        Some(item) => ok_at(&app, revision.0, ItemBody::of(&key, &item, key_encoding)),
+        None => {
+            let (text, _) = key_text(&key, key_encoding);
+            let problem = Problem::not_found(&app, format!("there is no key `{text}`"));
+            problem.at(revision.0).into_response()
+        }
+    };
+    // A raw body has no `meta`, and the answer to HEAD has no body.
+    response.headers_mut().insert("quorate-revision", HeaderValue::from(revision.0));
+    Ok(response)
+}
+
+/// Whether a media type is [`RAW`]. Its parameters and the case of its letters do not matter.
+fn is_raw(kind: &[u8]) -> bool {
+    let name = kind.split(|byte| matches!(byte, b';' | b',')).next().unwrap_or_default();
+    name.trim_ascii().eq_ignore_ascii_case(RAW.as_bytes())
+}
+
+/// Whether the client lists [`RAW`] first among the media types that it accepts.
+fn prefers_raw(headers: &HeaderMap) -> bool {
+    headers.get(header::ACCEPT).is_some_and(|accept| is_raw(accept.as_bytes()))
+}
+
+fn raw_item(item: Item) -> Response {
+    let numbers = [
+        ("quorate-create-revision", item.create_revision.0),
+        ("quorate-mod-revision", item.mod_revision.0),
+        ("quorate-version", item.version),
+    ];
+    let mut response = ([(header::CONTENT_TYPE, RAW)], item.value).into_response();
+    for (name, number) in numbers {
+        response.headers_mut().insert(name, HeaderValue::from(number));
+    }
+    response
+}
+
+/// `GET /v1/kv?prefix=`
+pub(crate) async fn range(
+    State(app): State<App>,
+    uri: Uri,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    let RangeParams {
+        prefix,
+        limit,
+        after,
+        consistency,
+        max_age_ms,
+        max_entries,
+        session,
+        key_encoding,
+    } = params::query(&app, &uri)?;
+    let level = consistency.level(&app, Freshness { max_age_ms, max_entries, session })?;
+    let prefix = key_of(&app, prefix, key_encoding)?;
+    let after = after.map(|after| key_of(&app, after, key_encoding)).transpose()?;
+    let limit = limit.unwrap_or(PAGE_MAX).min(PAGE_MAX);
+    let query = Query::Range { prefix, after, limit };
+    let (found, revision) = read_at(&app, &headers, query, level).await?;
+    let Found::Page { items, more } = found else {
+        return Err(wrong_reply(&app).without_effect());
+    };
+    let items = items.iter().map(|(key, item)| ItemBody::of(key, item, key_encoding)).collect();
+    let mut response = ok_at(&app, revision.0, PageBody { items, more });
+    response.headers_mut().insert("quorate-revision", HeaderValue::from(revision.0));
+    Ok(response)
+}
+
+pub(crate) async fn read_at(
+    app: &App,
+    headers: &HeaderMap,
+    query: Query,
+    level: ReadLevel,
+) -> Result<(Found, Revision), Problem> {
+    if matches!(level, ReadLevel::Linearizable | ReadLevel::Lease | ReadLevel::Dirty) {
+        refuse_forwarding(app, headers)?;
+    }
+    let state = app.node.state().within(deadline(app, headers)?);
+    state.read_at(query, level).await.map_err(|error| Problem::from_read_error(app, &error))
+}
+
+/// `PUT /v1/kv/{key}`
+pub(crate) async fn put(
+    State(app): State<App>,
+    key: Result<Path<String>, PathRejection>,
+    uri: Uri,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Result<Response, Problem> {
+    let KeyParams { key_encoding, consistency: mut level } = params::query(&app, &uri)?;
+    let key = params::one_key(&app, params::path(&app, key)?, key_encoding)?;
+    let raw = headers.get(header::CONTENT_TYPE).is_some_and(|kind| is_raw(kind.as_bytes()));
+    let op = if raw {
+        Op::Set { key, value: body }
+    } else {
+        let PutBody { value, encoding, session, consistency } = body::json(&app, &body)?;
+        level = consistency.or(level);
+        let value = bytes_of(&app, value, encoding)?;
+        match session {
+            Some(session) => Op::Keep { session: SessionId(session), key, value },
+            None => Op::Set { key, value },
+        }
+    };
+    let ran = write(&app, &headers, op, level).await?;
+    let copies = CopiesBody::of(&ran);
+    let (mod_revision, version) = match ran.reply {
+        Reply::Set { mod_revision, version } => (Some(mod_revision.0), Some(version)),
+        Reply::Pending => (None, None),
+        _ => return Err(wrong_reply(&app)),
+    };
+    let body = WrittenBody { mod_revision, version, copies };
+    Ok(match mod_revision {
+        Some(revision) => ok_at(&app, revision, body),
+        None => ok(&app, body),
+    })
+}
+
+/// `DELETE /v1/kv/{key}`
+pub(crate) async fn remove(
+    State(app): State<App>,
+    key: Result<Path<String>, PathRejection>,
+    uri: Uri,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    let KeyParams { key_encoding, consistency } = params::query(&app, &uri)?;
+    let key = params::one_key(&app, params::path(&app, key)?, key_encoding)?;
+    let ran = write(&app, &headers, Op::Delete { key }, consistency).await?;
+    let copies = CopiesBody::of(&ran);
+    match ran.reply {
+        Reply::Deleted { deleted, revision } => {
+            Ok(ok_at(&app, revision.0, DeletedBody { deleted, copies }))
+        }
+        _ => Err(wrong_reply(&app)),
+    }
+}
+
+/// `POST /v1/kv/{key}/cas`
+pub(crate) async fn compare_and_swap(
+    State(app): State<App>,
+    key: Result<Path<String>, PathRejection>,
+    uri: Uri,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Result<Response, Problem> {
+    let KeyParams { key_encoding, consistency } = params::query(&app, &uri)?;
+    let key = params::one_key(&app, params::path(&app, key)?, key_encoding)?;
+    let cas: CasBody = body::json(&app, &body)?;
+    let Some(value) = cas.value else {
+        return Err(Problem::bad_request(&app, "`value` is missing; null deletes the key"));
+    };
+    let expected = match (cas.expected, cas.expected_revision) {
+        (Some(None), None) => Expected::Absent,
+        (Some(Some(text)), None) => Expected::Value(bytes_of(&app, text, cas.expected_encoding)?),
+        (None, Some(revision)) => Expected::Revision(Revision(revision)),
+        _ => {
+            let detail = "give either `expected` (null = absent) or `expected_revision`";
+            return Err(Problem::bad_request(&app, detail));
+        }
+    };
+    let new = value.map(|text| bytes_of(&app, text, cas.encoding)).transpose()?;
+    let op = Op::CompareAndSwap { key: key.clone(), expected, new };
+    let ran = write(&app, &headers, op, consistency).await?;
+    let copies = CopiesBody::of(&ran);
+    match ran.reply {
+        Reply::Swapped { swapped, current, revision } => {
+            let current = current.map(|item| ItemBody::of(&key, &item, key_encoding));
+            Ok(ok_at(&app, revision.0, SwappedBody { swapped, current, copies }))
+        }
+        _ => Err(wrong_reply(&app)),
+    }
+}
+
+/// Runs a write with the deadline, session and forwarding rule from the headers. Without `level`
+/// the configured consistency level applies.
+pub(crate) async fn write(
+    app: &App,
+    headers: &HeaderMap,
+    op: Op,
+    level: Option<ConsistencyLevel>,
+) -> Result<Ran, Problem> {
+    refuse_conditions(app, headers)?;
+    let tag = tag(app, headers)?;
+    refuse_forwarding(app, headers)?;
+    let mut state = app.node.state().within(deadline(app, headers)?);
+    if let Some(level) = level {
+        state = state.at_level(level);
+    }
+    state.write(Command { tag, op }).await.map_err(|error| {
+        let problem = Problem::of_write_error(app, &error);
+        // An earlier try with this number may have taken effect. Only the state machine knows.
+        let is_certain = tag.is_none() || matches!(error, WriteError::Failed(Failure::Rejected(_)));
+        if is_certain { problem } else { problem.with_unknown_outcome() }
+    })
+}
+
+pub(crate) fn refuse_forwarding(app: &App, headers: &HeaderMap) -> Result<(), Problem> {
+    let status = app.node.status();
+    if forbids_forwarding(headers) && status.leader.as_ref() != Some(&status.node) {
+        return Err(Problem::not_here(app));
+    }
+    Ok(())
+}
+
+/// The reply does not match the request, which is a bug of the node.
+pub(crate) fn wrong_reply(app: &App) -> Problem {
+    let what = (500, "internal", "internal error");
+    let detail = "the reply does not match the request; please report this bug";
+    Problem::new(app, what, crate::http::problem::Outcome::Unknown, detail)
+}

@@ -1,0 +1,200 @@
+//! `/v1/locks`: locks with a TTL.
+
+use std::time::Duration;
+
+use axum::extract::rejection::PathRejection;
+use axum::extract::{Path, State};
+use axum::http::{HeaderMap, Uri};
+use axum::response::Response;
+use bytes::Bytes;
+use quorate::{FencingToken, Found, LockInfo, LockOp, LockReply, Op, Query, ReadLevel, Reply};
+use serde::{Deserialize, Serialize};
+
+use super::kv::{read_at, refuse_forwarding, write, wrong_reply};
+use crate::app::App;
+use crate::app::DEADLINE_MAX;
+use crate::http::body;
+use crate::http::meta::ok;
+use crate::http::params::{self, text_of};
+use crate::http::problem::Problem;
+use quorate_core::millis;
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct AcquireBody {
+    /// The lock expires after this time, unless it is extended.
+    ttl_ms: u64,
+    /// How long to wait for the lock.
+    #[serde(default)]
+    timeout_ms: u64,
+    /// Calls with one owner share the lock. Without it each call is an owner.
+    owner: Option<String>,
+}
+
+#[derive(Debug, Serialize)]
+struct AcquiredBody {
+    /// Other systems can refuse a lower token than they have seen.
+    fencing_token: u64,
+    /// The former name of `fencing_token`.
+    lock_id: u64,
+    /// Less than `ttl_ms` if the owner holds the lock already, for a shorter TTL.
+    expires_in_ms: u64,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct TokenBody {
+    #[serde(alias = "lock_id")]
+    fencing_token: u64,
+}
+
+#[derive(Debug, Serialize)]
+struct ExtendedBody {
+    /// Whether the lock was still held, and is extended.
+    extended: bool,
+}
+
+#[derive(Debug, Serialize)]
+struct ReleasedBody {
+    /// Whether the lock was still held.
+    released: bool,
+}
+
+#[derive(Debug, Serialize)]
+struct LockBody {
+    name: String,
+    owner: String,
+    fencing_token: u64,
+    /// The former name of `fencing_token`.
+    lock_id: u64,
+    expires_in_ms: u64,
+    waiters: u64,
+}
+
+impl From<&LockInfo> for LockBody {
+    fn from(lock: &LockInfo) -> Self {
+        let LockInfo { name, owner, ticket, expires_in_ms, waiters } = lock;
+        let name = text_of(name).0;
+        let owner = text_of(owner).0;
+        let fencing_token = ticket.0;
+        let expires_in_ms = *expires_in_ms;
+        let lock_id = fencing_token;
+        let waiters = *waiters;
+        Self { name, owner, fencing_token, lock_id, expires_in_ms, waiters }
+    }
+}
+
+#[derive(Debug, Serialize)]
+struct LocksBody {
+    locks: Vec<LockBody>,
+    more: bool,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct ListParams {
+    prefix: String,
+    after: Option<String>,
+}
+
+/// `POST /v1/locks/{name}/acquire`
+pub(crate) async fn acquire(
+    State(app): State<App>,
+    name: Result<Path<String>, PathRejection>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Result<Response, Problem> {
+    let name = params::path(&app, name)?;
+    let AcquireBody { ttl_ms, timeout_ms, owner } = body::json(&app, &body)?;
+    refuse_forwarding(&app, &headers)?;
+    let state = match owner {
+        Some(owner) => app.node.state().owner(owner),
+        None => app.node.state(),
+    };
+    let ttl = Duration::from_millis(ttl_ms);
+    let timeout = Duration::from_millis(timeout_ms);
+    let permit = app.waits.try_acquire();
+    // A free lock needs no wait.
+    let wait = if permit.is_ok() { timeout.min(DEADLINE_MAX) } else { Duration::ZERO };
+    match state.acquire_lock_up_to(name.clone(), ttl, wait).await {
+        Ok(Some((FencingToken(token), ttl))) => {
+            let expires_in_ms = millis(ttl);
+            Ok(ok(&app, AcquiredBody { fencing_token: token, lock_id: token, expires_in_ms }))
+        }
+        Ok(None) if permit.is_err() && !timeout.is_zero() => Err(Problem::too_many_waits(&app)),
+        Ok(None) => Err(Problem::lock_held(&app, &name)),
+        Err(error) => Err(Problem::of_lock(&app, &error)),
+    }
+}
+
+/// `POST /v1/locks/{name}/extend`
+pub(crate) async fn extend(
+    State(app): State<App>,
+    name: Result<Path<String>, PathRejection>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Result<Response, Problem> {
+    let name = params::path(&app, name)?.into();
+    let ticket = fencing_token(&app, &body)?;
+    match write(&app, &headers, Op::Lock(LockOp::Extend { name, ticket }), None).await?.reply {
+        Reply::Lock(LockReply::Extended { extended }) => Ok(ok(&app, ExtendedBody { extended })),
+        _ => Err(wrong_reply(&app)),
+    }
+}
+
+/// `POST /v1/locks/{name}/release`
+pub(crate) async fn release(
+    State(app): State<App>,
+    name: Result<Path<String>, PathRejection>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Result<Response, Problem> {
+    let name = params::path(&app, name)?.into();
+    let ticket = fencing_token(&app, &body)?;
+    match write(&app, &headers, Op::Lock(LockOp::Release { name, ticket }), None).await?.reply {
+        Reply::Lock(LockReply::Released { released }) => Ok(ok(&app, ReleasedBody { released })),
+        _ => Err(wrong_reply(&app)),
+    }
+}
+
+fn fencing_token(app: &App, body: &Bytes) -> Result<FencingToken, Problem> {
+    body::json(app, body).map(|TokenBody { fencing_token }| FencingToken(fencing_token))
+}
+
+/// `GET /v1/locks`
+pub(crate) async fn list(
+    State(app): State<App>,
+    uri: Uri,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    let ListParams { prefix, after } = params::query(&app, &uri)?;
+    let (locks, more) = held(&app, &headers, prefix.into(), after.map(Bytes::from)).await?;
+    Ok(ok(&app, LocksBody { locks: locks.iter().map(LockBody::from).collect(), more }))
+}
+
+/// `GET /v1/locks/{name}`
+pub(crate) async fn read(
+    State(app): State<App>,
+    name: Result<Path<String>, PathRejection>,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    let name = params::path(&app, name)?;
+    let (locks, _) = held(&app, &headers, name.clone().into(), None).await?;
+    match locks.first().filter(|lock| lock.name == name.as_bytes()) {
+        Some(lock) => Ok(ok(&app, LockBody::from(lock))),
+        None => Err(Problem::not_found(&app, format!("the lock `{name}` is free"))),
+    }
+}
+
+pub(crate) async fn held(
+    app: &App,
+    headers: &HeaderMap,
+    prefix: Bytes,
+    after: Option<Bytes>,
+) -> Result<(Vec<LockInfo>, bool), Problem> {
+    let query = Query::Locks { prefix, after };
+    match read_at(app, headers, query, ReadLevel::Linearizable).await? {
+        (Found::Locks { locks, more }, _) => Ok((locks, more)),
+        _ => Err(wrong_reply(app).without_effect()),
+    }
+}

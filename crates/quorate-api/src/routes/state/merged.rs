@@ -1,0 +1,201 @@
+//! `/v1/merged`: registers, counters and sets that every data node writes at once.
+
+use axum::extract::rejection::PathRejection;
+use axum::extract::{Path, State};
+use axum::http::{HeaderMap, Uri};
+use axum::response::Response;
+use bytes::Bytes;
+use quorate::merged::{ConsistencyLevel, MasterStatus, Merged, Write};
+use serde::{Deserialize, Serialize};
+
+use crate::app::App;
+use crate::http::body;
+use crate::http::meta::ok;
+use crate::http::params::{self, Encoding, bytes_of, deadline, text_of};
+use crate::http::problem::Problem;
+
+/// The most elements in an answer.
+const PAGE_MAX: usize = 1_000;
+
+type Name = Result<Path<String>, PathRejection>;
+
+#[derive(Debug, Serialize)]
+struct StatusBody {
+    masters: Vec<MasterBody>,
+    /// How far the latest write is ahead of the clock of this node.
+    clock_ahead_seconds: f64,
+}
+
+#[derive(Debug, Serialize)]
+struct MasterBody {
+    node: String,
+    reachable: bool,
+    /// The writes of the asked node that this one is not known to have.
+    lag_writes: Option<u64>,
+}
+
+impl From<MasterStatus> for MasterBody {
+    fn from(MasterStatus { master, reachable, lag }: MasterStatus) -> Self {
+        Self { node: master.to_string(), reachable, lag_writes: lag }
+    }
+}
+
+#[derive(Debug, Serialize)]
+struct ValueBody {
+    value: String,
+    encoding: Encoding,
+}
+
+#[derive(Debug, Serialize)]
+struct CountBody {
+    count: i64,
+}
+
+#[derive(Debug, Serialize)]
+struct ElementsBody {
+    elements: Vec<ValueBody>,
+    more: bool,
+}
+
+#[derive(Debug, Serialize)]
+struct WrittenBody {
+    written: bool,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct SetParams {
+    after: Option<String>,
+}
+
+/// A value is set; `null` deletes the register.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct RegisterBody {
+    value: Option<String>,
+    #[serde(default)]
+    encoding: Encoding,
+    #[serde(default)]
+    consistency: ConsistencyLevel,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct CounterBody {
+    add: i64,
+    #[serde(default)]
+    consistency: ConsistencyLevel,
+}
+
+/// Exactly one of `insert` and `remove`.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct SetBody {
+    insert: Option<String>,
+    remove: Option<String>,
+    #[serde(default)]
+    encoding: Encoding,
+    #[serde(default)]
+    consistency: ConsistencyLevel,
+}
+
+fn data(app: &App) -> Result<Merged, Problem> {
+    app.node.merged().ok_or_else(|| Problem::not_merged(app))
+}
+
+fn value(bytes: &[u8]) -> ValueBody {
+    let (value, encoding) = text_of(bytes);
+    ValueBody { value, encoding }
+}
+
+async fn write(
+    app: &App,
+    headers: &HeaderMap,
+    write: Write,
+    level: ConsistencyLevel,
+) -> Result<Response, Problem> {
+    let data = data(app)?.at_level(level).within(deadline(app, headers)?);
+    let written = data.write(write).await;
+    written.map_err(|error| Problem::of_merged(app, &error))?;
+    Ok(ok(app, WrittenBody { written: true }))
+}
+
+/// `GET /v1/merged`
+pub(crate) async fn status(State(app): State<App>) -> Result<Response, Problem> {
+    let data = data(&app)?;
+    let masters = data.status().into_iter().map(MasterBody::from).collect();
+    let clock_ahead_seconds = data.clock_ahead().as_secs_f64();
+    Ok(ok(&app, StatusBody { masters, clock_ahead_seconds }))
+}
+
+/// `GET /v1/merged/register/{name}`
+pub(crate) async fn register(State(app): State<App>, name: Name) -> Result<Response, Problem> {
+    let name = params::path(&app, name)?;
+    match data(&app)?.get(&name) {
+        Some(bytes) => Ok(ok(&app, value(&bytes))),
+        None => Err(Problem::not_found(&app, format!("there is no register `{name}`"))),
+    }
+}
+
+/// `POST /v1/merged/register/{name}`
+pub(crate) async fn write_register(
+    State(app): State<App>,
+    name: Name,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Result<Response, Problem> {
+    let name = params::path(&app, name)?.into();
+    let RegisterBody { value, encoding, consistency } = body::json(&app, &body)?;
+    let change = match value {
+        Some(value) => Write::Set { name, value: bytes_of(&app, value, encoding)? },
+        None => Write::Delete { name },
+    };
+    write(&app, &headers, change, consistency).await
+}
+
+/// `GET /v1/merged/counter/{name}`
+pub(crate) async fn counter(State(app): State<App>, name: Name) -> Result<Response, Problem> {
+    let name = params::path(&app, name)?;
+    Ok(ok(&app, CountBody { count: data(&app)?.count(&name) }))
+}
+
+/// `POST /v1/merged/counter/{name}`
+pub(crate) async fn write_counter(
+    State(app): State<App>,
+    name: Name,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Result<Response, Problem> {
+    let name = params::path(&app, name)?.into();
+    let CounterBody { add, consistency } = body::json(&app, &body)?;
+    write(&app, &headers, Write::Add { name, by: add }, consistency).await
+}
+
+/// `GET /v1/merged/set/{name}`
+pub(crate) async fn set(State(app): State<App>, name: Name, uri: Uri) -> Result<Response, Problem> {
+    let name = params::path(&app, name)?;
+    let SetParams { after } = params::query(&app, &uri)?;
+    let after = after.as_ref().map(String::as_bytes);
+    let mut elements = data(&app)?.elements(&name, after, PAGE_MAX + 1);
+    let more = elements.len() > PAGE_MAX;
+    elements.truncate(PAGE_MAX);
+    let elements = elements.iter().map(|element| value(element)).collect();
+    Ok(ok(&app, ElementsBody { elements, more }))
+}
+
+/// `POST /v1/merged/set/{name}`
+pub(crate) async fn write_set(
+    State(app): State<App>,
+    name: Name,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Result<Response, Problem> {
+    let name = params::path(&app, name)?.into();
+    let SetBody { insert, remove, encoding, consistency } = body::json(&app, &body)?;
+    let change = match (insert, remove) {
+        (Some(insert), None) => Write::Insert { name, element: bytes_of(&app, insert, encoding)? },
+        (None, Some(remove)) => Write::Remove { name, element: bytes_of(&app, remove, encoding)? },
+        _ => return Err(Problem::bad_request(&app, "send either `insert` or `remove`")),
+    };
+    write(&app, &headers, change, consistency).await
+}

@@ -1,0 +1,12 @@
+//! Routes for application data: keys, transactions, watches, sessions, locks, jobs, multi-master data, and backups
+//! of the shared state.
+
+pub(crate) mod backup;
+pub(crate) mod jobs;
+pub(crate) mod kv;
+pub(crate) mod locks;
+pub(crate) mod merged;
+mod response_bodies;
+pub(crate) mod sessions;
+pub(crate) mod txn;
+pub(crate) mod watch;

@@ -1,0 +1,58 @@
+//! JSON bodies that several answers share: items, log ids, and the copies of a write.
+
+use quorate::{ConsistencyLevel, Item, NodeId, Ran};
+use serde::Serialize;
+
+use crate::http::meta::LogIdBody;
+use crate::http::params::{Encoding, KeyEncoding, key_text, text_of};
+
+/// A key with its value and revisions.
+#[derive(Debug, Serialize)]
+pub(crate) struct ItemBody {
+    key: String,
+    /// The encoding of `key`, unless `key` is plain text.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_encoding: Option<KeyEncoding>,
+    value: String,
+    encoding: Encoding,
+    create_revision: u64,
+    mod_revision: u64,
+    version: u64,
+}
+
+impl ItemBody {
+    pub(crate) fn of(key: &[u8], item: &Item, keys: KeyEncoding) -> Self {
+        let (value, encoding) = text_of(&item.value);
+        let (key, keys) = key_text(key, keys);
+        Self {
+            key,
+            key_encoding: (keys != KeyEncoding::Utf8).then_some(keys),
+            value,
+            encoding,
+            create_revision: item.create_revision.0,
+            mod_revision: item.mod_revision.0,
+            version: item.version,
+        }
+    }
+}
+
+/// The log entry of a write, and the nodes that confirmed it.
+#[derive(Debug, Serialize)]
+pub(crate) struct CopiesBody {
+    log_id: LogIdBody,
+    /// The consistency level that the write has reached: the requested one.
+    reached: ConsistencyLevel,
+    copies: usize,
+    acked: Vec<NodeId>,
+}
+
+impl CopiesBody {
+    pub(crate) fn of(ran: &Ran) -> Self {
+        Self {
+            log_id: ran.log_id.into(),
+            reached: ran.reached,
+            copies: ran.acked.len(),
+            acked: ran.acked.clone(),
+        }
+    }
+}

@@ -1,0 +1,120 @@
+//! `/v1/txn`: several changes of the shared state at once, under conditions.
+
+use axum::extract::State;
+use axum::http::HeaderMap;
+use axum::response::Response;
+use bytes::Bytes;
+use quorate::{Condition, Expected, FencingToken, Op, Reply, Revision};
+use serde::{Deserialize, Serialize};
+
+use super::kv::{write, wrong_reply};
+use super::response_bodies::CopiesBody;
+use crate::app::App;
+use crate::http::body;
+use crate::http::meta::ok_at;
+use crate::http::params::{Encoding, bytes_of};
+use crate::http::problem::Problem;
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct TxnBody {
+    #[serde(default)]
+    conditions: Vec<ConditionBody>,
+    then: Vec<OpBody>,
+    #[serde(default)]
+    otherwise: Vec<OpBody>,
+}
+
+/// One of the forms of a condition; `value: null` expects an absent key.
+#[derive(Debug, Deserialize)]
+#[serde(
+    untagged,
+    deny_unknown_fields,
+    expecting = "a condition has the fields `lock` and `fencing_token`, or `key` and `revision`, or `key` and \
+                 `value` (`null` for an absent key), and no others but `encoding`"
+)]
+enum ConditionBody {
+    Lock {
+        lock: String,
+        #[serde(alias = "lock_id")]
+        fencing_token: u64,
+    },
+    Revision {
+        key: String,
+        revision: u64,
+    },
+    Value {
+        key: String,
+        // Without the attribute, a missing field would expect an absent key.
+        #[serde(deserialize_with = "Option::deserialize")]
+        value: Option<String>,
+        #[serde(default)]
+        encoding: Encoding,
+    },
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "lowercase", deny_unknown_fields)]
+enum OpBody {
+    Set {
+        key: String,
+        value: String,
+        #[serde(default)]
+        encoding: Encoding,
+    },
+    Delete {
+        key: String,
+    },
+}
+
+#[derive(Debug, Serialize)]
+struct TxnAnswerBody {
+    /// Whether all conditions were true, so that `then` was executed.
+    succeeded: bool,
+    #[serde(flatten)]
+    copies: CopiesBody,
+}
+
+/// `POST /v1/txn`
+pub(crate) async fn run(
+    State(app): State<App>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Result<Response, Problem> {
+    let TxnBody { conditions, then, otherwise } = body::json(&app, &body)?;
+    let conditions =
+        conditions.into_iter().map(|it| condition(&app, it)).collect::<Result<_, _>>()?;
+    let ops = |ops: Vec<OpBody>| ops.into_iter().map(|it| op(&app, it)).collect::<Result<_, _>>();
+    let op = Op::Txn { conditions, then: ops(then)?, otherwise: ops(otherwise)? };
+    let ran = write(&app, &headers, op, None).await?;
+    let copies = CopiesBody::of(&ran);
+    match ran.reply {
+        Reply::Txn { succeeded, revision, .. } => {
+            Ok(ok_at(&app, revision.0, TxnAnswerBody { succeeded, copies }))
+        }
+        _ => Err(wrong_reply(&app)),
+    }
+}
+
+fn condition(app: &App, body: ConditionBody) -> Result<Condition, Problem> {
+    let (key, expected) = match body {
+        ConditionBody::Lock { lock, fencing_token } => {
+            return Ok(Condition::Lock { name: lock.into(), ticket: FencingToken(fencing_token) });
+        }
+        ConditionBody::Revision { key, revision } => (key, Expected::Revision(Revision(revision))),
+        ConditionBody::Value { key, value: None, .. } => (key, Expected::Absent),
+        ConditionBody::Value { key, value: Some(value), encoding } => {
+            (key, Expected::Value(bytes_of(app, value, encoding)?))
+        }
+    };
+    Ok(Condition::Key { key: key.into(), expected })
+}
+
+fn op(app: &App, body: OpBody) -> Result<Op, Problem> {
+    Ok(match body {
+        OpBody::Set { key, value, encoding } => {
+            Op::Set { key: key.into(), value: bytes_of(app, value, encoding)? }
+        }
+        OpBody::Delete { key } => Op::Delete { key: key.into() },
+    })
+}

@@ -1,0 +1,52 @@
+//! Refuses requests because of their headers.
+
+use axum::extract::Request;
+use axum::http::uri::Authority;
+use axum::http::{HeaderMap, HeaderValue, Version, header};
+use axum::response::{IntoResponse as _, Response};
+
+use crate::app::App;
+use crate::http::problem::Problem;
+
+/// The refusal of a request because of its headers.
+pub(super) fn refuse(app: &App, request: &Request) -> Option<Response> {
+    let headers = request.headers();
+    if !names_host(headers, request.version()) {
+        let detail = "send exactly one valid `Host` header";
+        return Some(Problem::bad_request(app, detail).into_response());
+    }
+    if !request.method().is_safe() {
+        // Otherwise any page that an operator opens could change a node that only listens on
+        // loopback. Browsers mark the requests of pages. With `api.token`, only a page that knows the token
+        // passes the other checks.
+        let has_token = app.node.config().api.token.is_some();
+        if headers.contains_key(header::ORIGIN) && !has_token {
+            return Some(Problem::from_web_page(app).into_response());
+        }
+        if is_encoded(headers) {
+            let detail = "content-encoding: a value is stored as it is sent, so send it plain";
+            let problem = Problem::bad_request(app, detail).with_status(415);
+            let accepted = (header::ACCEPT_ENCODING, HeaderValue::from_static("identity"));
+            return Some(([accepted], problem).into_response());
+        }
+    }
+    None
+}
+
+/// RFC 9112, section 3.2: a server must refuse a request without or with several `Host` headers.
+fn names_host(headers: &HeaderMap, version: Version) -> bool {
+    let mut hosts = headers.get_all(header::HOST).iter();
+    match (hosts.next(), hosts.next()) {
+        // HTTP/2 sends the host in another field.
+        (None, _) => version != Version::HTTP_11,
+        (Some(host), None) => host.is_empty() || Authority::try_from(host.as_bytes()).is_ok(),
+        (Some(_), Some(_)) => false,
+    }
+}
+
+/// The API does not store the coding, so a reader would get compressed bytes as the value.
+fn is_encoded(headers: &HeaderMap) -> bool {
+    let codings = headers.get_all(header::CONTENT_ENCODING).iter();
+    let mut codings = codings.flat_map(|value| value.as_bytes().split(|byte| *byte == b','));
+    codings.any(|coding| !coding.trim_ascii().eq_ignore_ascii_case(b"identity"))
+}

@@ -1,0 +1,124 @@
+//! The checks for every request, and the headers of every answer.
+
+use std::fmt::{self, Display};
+
+use axum::Router;
+use axum::body::{Body, HttpBody};
+use axum::extract::{DefaultBodyLimit, Request};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
+use axum::response::{IntoResponse as _, Response};
+use bytes::Bytes;
+use hyper::service::Service as _;
+use hyper_util::service::TowerToHyperService;
+use tokio::sync::SemaphorePermit;
+
+use super::idle_tracking::TrackedBody;
+use super::{auth, backup_upload, header_checks};
+use crate::app::App;
+use crate::http::body;
+use crate::http::meta::Meta;
+use crate::http::problem::Problem;
+use crate::routes::routes;
+
+/// The API of a started node.
+#[derive(Clone)]
+pub(crate) struct Api {
+    app: App,
+    routes: TowerToHyperService<Router>,
+}
+
+impl fmt::Debug for Api {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Api").field("node", &self.app.node).finish_non_exhaustive()
+    }
+}
+
+impl Api {
+    pub(crate) fn new(app: App) -> Self {
+        Self { routes: TowerToHyperService::new(routes(app.clone())), app }
+    }
+
+    /// Checks a request and runs its handler. Counts every answer by its status, forbids caching, and adds
+    /// the address of the leader to 421.
+    ///
+    /// This is no layer of the router: each layer moves every request and its answer to the heap.
+    pub(crate) async fn answer<B>(&self, request: hyper::Request<B>) -> Response
+    where
+        B: HttpBody<Data = Bytes> + Unpin,
+        B::Error: Display,
+    {
+        let app = &self.app;
+        let target = request.uri().path_and_query().cloned();
+        let scheme = scheme(app, request.headers());
+        let mut response = match check(app, request).await {
+            // The memory of the body is released when the request is answered.
+            Ok((request, _room)) => {
+                let Ok(response) = self.routes.call(request).await;
+                response
+            }
+            Err(refused) => refused,
+        };
+        let kind = response.headers().get(header::CONTENT_TYPE);
+        if kind.is_some_and(|kind| kind.as_bytes().starts_with(b"text/event-stream")) {
+            response = admit_stream(app, response);
+        }
+        app.metrics.answered(response.status().as_u16());
+        // Some proxies cache answers without this header for minutes, which breaks linearizable reads.
+        response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
+        if response.status() == StatusCode::MISDIRECTED_REQUEST
+            && let (Some(leader), Some(target)) = (Meta::of(app).leader_api(), target)
+            && let Ok(location) = HeaderValue::from_str(&format!("{scheme}://{leader}{target}"))
+        {
+            response.headers_mut().insert(header::LOCATION, location);
+        }
+        response
+    }
+}
+
+/// Counts a stream of events as a wait for as long as it is open, or refuses it.
+fn admit_stream(app: &App, mut response: Response) -> Response {
+    let Ok(permit) = app.waits.clone().try_acquire_owned() else {
+        return Problem::too_many_waits(app).into_response();
+    };
+    // Otherwise nginx collects events before it passes them on.
+    response.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
+    response.map(|body| Body::new(TrackedBody::new(body, permit)))
+}
+
+/// The request with its whole body and the permit for its memory, or the refusal.
+async fn check<B>(
+    app: &App,
+    request: hyper::Request<B>,
+) -> Result<(Request, Option<SemaphorePermit<'_>>), Response>
+where
+    B: HttpBody<Data = Bytes> + Unpin,
+    B::Error: Display,
+{
+    if let Some(refused) = auth::refuse(app, &request) {
+        // With `Expect: 100-continue` the client waits for this answer, and sends no body after it.
+        if !request.headers().contains_key(header::EXPECT) {
+            body::discard(app, request.into_body()).await;
+        }
+        return Err(refused);
+    }
+    let (mut request, room) = if backup_upload::is_backup(&request) {
+        let (request, room) =
+            backup_upload::read(app, request).await.map_err(Problem::into_response)?;
+        (request, Some(room))
+    } else {
+        body::read(app, request).await?
+    };
+    // The body has passed the limits of this API.
+    DefaultBodyLimit::disable().apply(&mut request);
+    header_checks::refuse(app, &request).map_or(Ok((request, room)), Err)
+}
+
+/// How the client reaches the API: directly, or through a proxy that adds TLS.
+fn scheme(app: &App, headers: &HeaderMap) -> &'static str {
+    let proxy = headers.get("x-forwarded-proto").and_then(|scheme| scheme.to_str().ok());
+    let is_https = match proxy {
+        Some(scheme) => scheme.trim().eq_ignore_ascii_case("https"),
+        None => app.node.config().api.tls_cert.is_some(),
+    };
+    if is_https { "https" } else { "http" }
+}

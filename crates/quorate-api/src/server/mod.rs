@@ -1,0 +1,213 @@
+//! The HTTP server, which listens on the address in the `api` options from before the node starts until it stops.
+//!
+//! `accept_loop` accepts connections, and `middleware` authenticates and checks each request before it reaches the
+//! routes. This file binds the port and drains the server at shutdown.
+
+mod accept_loop;
+mod auth;
+mod backup_upload;
+mod connection_limit;
+mod during_startup;
+pub(crate) mod error;
+mod header_checks;
+mod idle_tracking;
+pub(crate) mod middleware;
+mod platform;
+mod write_timeout;
+
+use std::io;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::time::Duration;
+
+use quorate::{Config, Node, NodeBuilder};
+use quorate_tls::ServerTls;
+use tokio::net::TcpListener;
+use tokio::sync::{oneshot, watch};
+use tokio::task::JoinHandle;
+use tokio::time::{sleep, timeout};
+
+use self::error::StartError;
+use self::middleware::Api;
+use crate::app::App;
+
+/// Starts a node and serves its API at `api.address` and `api.port`: dashboard, metrics, probes, and the routes
+/// of `quoratectl`.
+///
+/// A stop of the node lets open requests finish first, for up to 15 s. Before that, the API accepts new
+/// connections for `api.drain_grace`, so that load balancers notice the stop.
+///
+/// # Errors
+///
+/// [`StartError`] with the fix in its text. Nothing runs then.
+///
+/// # Cancel safety
+///
+/// As [`NodeBuilder::start`].
+///
+/// # Panics
+///
+/// As [`NodeBuilder::start`].
+pub async fn start<S>(node: NodeBuilder<S>) -> Result<Node<S>, StartError> {
+    Server::bind(node.config()).await?.start(node).await
+}
+
+/// The API of a node that has not started yet. Probes are answered, other requests wait. Use [`start`] unless
+/// something must happen between the two steps.
+#[derive(Debug)]
+pub struct Server {
+    address: SocketAddr,
+    tls: Option<ServerTls>,
+    drain_max: Duration,
+    /// The API, once the node has started. Without a sender the server ends.
+    started: watch::Sender<Option<Api>>,
+    closing: watch::Sender<bool>,
+    /// Ready when the port is closed.
+    unbound: oneshot::Receiver<()>,
+    serving: JoinHandle<()>,
+}
+
+impl Server {
+    /// Binds the port, and answers probes from now on.
+    ///
+    /// # Errors
+    ///
+    /// [`StartError::Bind`], or [`StartError::Tls`] if the certificate cannot be used.
+    ///
+    /// # Panics
+    ///
+    /// Outside of a tokio runtime with time and I/O enabled.
+    pub async fn bind(config: &Config) -> Result<Self, StartError> {
+        let tls = match (&config.api.tls_cert, &config.api.tls_key) {
+            (Some(certificate), Some(key)) => Some(ServerTls::load(certificate, key)?),
+            _ => None,
+        };
+        let address = config.api_bind();
+        let wrong = |source| StartError::Bind { address, source };
+        let listener = listen(address).await.map_err(wrong)?;
+        quorate_core::descriptors::note(&listener);
+        let address = listener.local_addr().map_err(wrong)?;
+        let (started, is_started) = watch::channel(None);
+        let (closing, mut closed) = watch::channel(false);
+        let used = tls.clone();
+        let (bound, unbound) = oneshot::channel();
+        let serving = tokio::spawn(async move {
+            // An error means that the node did not start.
+            let until = async move { drop(closed.wait_for(|closed| *closed).await) };
+            let server = accept_loop::serve(
+                (listener, bound),
+                is_started,
+                tls.clone(),
+                connections_max(),
+                until,
+            );
+            match tls {
+                None => server.await,
+                Some(tls) => tokio::select! {
+                    biased;
+                    () = server => {}
+                    () = tls.follow_files() => {}
+                },
+            }
+        });
+        Ok(Self { address, tls: used, drain_max: DRAIN_MAX, started, closing, unbound, serving })
+    }
+
+    /// The address of the port.
+    #[must_use]
+    pub const fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    /// Sets how long a stopping node lets open requests finish. Default 15 s.
+    #[must_use]
+    pub const fn drain_max(mut self, wait: Duration) -> Self {
+        self.drain_max = wait;
+        self
+    }
+
+    /// Starts the node, and serves its API until it stops.
+    ///
+    /// # Errors
+    ///
+    /// [`StartError::Node`].
+    ///
+    /// # Cancel safety
+    ///
+    /// As [`NodeBuilder::start`].
+    ///
+    /// # Panics
+    ///
+    /// As [`NodeBuilder::start`].
+    pub async fn start<S>(self, node: NodeBuilder<S>) -> Result<Node<S>, StartError> {
+        let published = node.config().api_address(self.address);
+        let node = match node.api_address(published).start().await {
+            Ok(node) => node,
+            Err(error) => {
+                self.closing.send_replace(true);
+                let _ = self.unbound.await;
+                return Err(error.into());
+            }
+        };
+        if let Some(tls) = &self.tls {
+            node.set_api_certificate(tls.clone());
+        }
+        let own = node.config().api.advertise.clone();
+        let own = own.unwrap_or_else(|| self.address.to_string());
+        // The other connections are left for probes and short requests.
+        let waits_max = connections_max() / 4 * 3;
+        self.started.send_replace(Some(Api::new(App::new(node.untyped(), own, waits_max))));
+        tokio::spawn(self.end_with(node.untyped(), node.hold_port()));
+        Ok(node)
+    }
+
+    /// Ends the server when the node stops. The node answers the open requests first.
+    async fn end_with(self, node: Node, mut port: watch::Receiver<bool>) {
+        let grace = node.drain_grace();
+        let delay = node.delay_stop(grace.saturating_add(self.drain_max));
+        let drained = async {
+            delay.stopping().await;
+            // Load balancers still send requests until they have read `/readyz` again.
+            sleep(grace).await;
+        };
+        tokio::select! {
+            biased;
+            () = drained => {}
+            _ = port.wait_for(|must_close| *must_close) => {}
+            _ = node.stopped() => {}
+        }
+        self.closing.send_replace(true);
+        let _ = self.unbound.await;
+        drop(port);
+        let mut serving = self.serving;
+        if timeout(self.drain_max, &mut serving).await.is_err() {
+            serving.abort();
+        }
+        drop(delay);
+    }
+}
+
+/// Binds `address`. As `[::]` stands for all addresses, it also works on a machine without IPv6.
+async fn listen(address: SocketAddr) -> io::Result<TcpListener> {
+    let bound = TcpListener::bind(address).await;
+    let lacks_ipv6 = |error: &io::Error| {
+        !matches!(error.kind(), io::ErrorKind::AddrInUse | io::ErrorKind::PermissionDenied)
+    };
+    if address.ip() == Ipv6Addr::UNSPECIFIED && bound.as_ref().is_err_and(lacks_ipv6) {
+        return TcpListener::bind((Ipv4Addr::UNSPECIFIED, address.port())).await;
+    }
+    bound
+}
+
+/// How long open requests may take after the node was asked to stop, if nothing else is set.
+const DRAIN_MAX: Duration = Duration::from_secs(15);
+
+/// The number of connections that the API accepts: at most half of the files that this process may open. The
+/// rest is for the journal and the peers, because a node stops when its journal cannot open the next segment.
+fn connections_max() -> usize {
+    let files = platform::open_files_max();
+    let connections = files.map_or(CONNECTIONS_MAX, |files| (files / 2).min(CONNECTIONS_MAX));
+    usize::try_from(connections).unwrap_or(usize::MAX)
+}
+
+/// The maximum number of connections, even if the system allows more open files.
+const CONNECTIONS_MAX: u64 = 16_384;
