@@ -16,7 +16,7 @@ use quorate_tokio::{BootClock, entropy, sleep_until};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
-use crate::chain::chain;
+use crate::error_chain::chain;
 use crate::exit::Exit;
 
 /// Small journal segments: each sync sends the whole journal to the other cluster.

@@ -1,14 +1,14 @@
 //! `quorated`: a quorate node as a process, with its HTTP API.
 
 mod arbiter;
-mod chain;
 mod cli;
+mod error_chain;
 mod exit;
-mod flags;
+mod external_store;
+mod flag_hints;
 mod logging;
 mod platform;
 mod primary;
-mod store;
 
 use std::io::Write as _;
 use std::path::PathBuf;
@@ -21,10 +21,10 @@ use quorate_api::Server;
 use quorate_tokio::StopSignals;
 use tracing_appender::non_blocking::WorkerGuard;
 
-use crate::chain::chain;
 use crate::cli::Cli;
+use crate::error_chain::chain;
 use crate::exit::Exit;
-use crate::platform::{file_limit, process_one, systemd};
+use crate::platform::{file_limit, pid_one, systemd};
 
 /// Requests allocate many small pieces: with it a node answers more of them than with the system's allocator.
 /// Other systems than Linux are for development, and are spared its build.
@@ -48,7 +48,7 @@ fn main() -> ExitCode {
             return if error.use_stderr() { Exit::Usage.into() } else { ExitCode::SUCCESS };
         }
     };
-    if let Some(code) = process_one::run() {
+    if let Some(code) = pid_one::run() {
         return code;
     }
     let log = logging::start(cli.log);
@@ -56,7 +56,7 @@ fn main() -> ExitCode {
         Ok(End::Requested) => ExitCode::SUCCESS,
         Ok(End::Rejoin) => restart_process(log),
         Err((exit, error)) => {
-            let error = flags::named_in(&error);
+            let error = flag_hints::named_in(&error);
             if tracing::enabled!(tracing::Level::ERROR) {
                 tracing::error!(%error, "quorated stops");
             } else {
@@ -127,18 +127,18 @@ async fn check_config(config: quorate::Config) -> Result<End, (Exit, String)> {
         let _ = writeln!(std::io::stdout(), "{name:<32}{value:<31} {origin}");
     }
     for note in config.notes() {
-        tracing::warn!("{}", flags::named_in(&note));
+        tracing::warn!("{}", flag_hints::named_in(&note));
     }
-    checked_builder(config, store::Purpose::Check).await.map(|_| End::Requested)
+    checked_builder(config, external_store::Purpose::Check).await.map(|_| End::Requested)
 }
 
 async fn checked_builder(
     config: quorate::Config,
-    purpose: store::Purpose,
+    purpose: external_store::Purpose,
 ) -> Result<NodeBuilder, (Exit, String)> {
     // Nothing in this program blocks the runtime.
     let node = Node::builder(config).share_runtime();
-    let node = store::plug_in(node, purpose).await.map_err(|why| (Exit::Usage, why))?;
+    let node = external_store::plug_in(node, purpose).await.map_err(|why| (Exit::Usage, why))?;
     node.check().map_err(|error| (Exit::Usage, chain(&error)))?;
     Ok(node)
 }
@@ -247,7 +247,7 @@ async fn start(server: Server, mut config: quorate::Config) -> Result<Node, (Exi
         config.storage = arbiter::STORAGE;
         disk = Some(arbiter::open(config.arbiter.clone()).await?);
     }
-    let mut node = checked_builder(config, store::Purpose::Start).await?;
+    let mut node = checked_builder(config, external_store::Purpose::Start).await?;
     if let Some((disk, lease)) = disk {
         node = node.disk(disk).disk_lease(lease);
     }

@@ -3,9 +3,9 @@
 use pyo3::prelude::*;
 use quorate::ConfigError;
 
+use crate::bridge::Call;
+use crate::fork_safety::Process;
 use crate::node::Node;
-use crate::process::Process;
-use crate::queue::Call;
 use crate::value::{Raise, Value};
 
 type Pairs = Vec<(String, String)>;

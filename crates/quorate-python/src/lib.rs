@@ -5,29 +5,29 @@
 //! at any time.
 #![cfg(unix)]
 
+mod bridge;
 mod config;
+mod fork_safety;
 mod loan;
 mod log;
 mod node;
-mod process;
-mod queue;
 mod state;
 mod value;
 
 #[pyo3::pymodule(gil_used = false)]
 mod _native {
     #[pymodule_export]
+    use super::bridge::{Call, Queue};
+    #[pymodule_export]
     use super::config::{Config, check_environment, variables};
+    #[pymodule_export]
+    use super::fork_safety::descriptors;
     #[pymodule_export]
     use super::loan::Loan;
     #[pymodule_export]
     use super::log::log_lines;
     #[pymodule_export]
     use super::node::Node;
-    #[pymodule_export]
-    use super::process::descriptors;
-    #[pymodule_export]
-    use super::queue::{Call, Queue};
     #[pymodule_export]
     use super::state::{State, Watch, check_schedule, connect};
 }

@@ -12,8 +12,8 @@ use quorate_lock::Lock;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot, watch};
 use tokio::time::Instant;
 
-use crate::process::{Owned, lock};
-use crate::queue::{Call, Caller};
+use crate::bridge::{Call, Caller};
+use crate::fork_safety::{Owned, lock};
 use crate::state::State;
 use crate::value::{Outcome, Raise, Value};
 

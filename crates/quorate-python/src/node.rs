@@ -9,9 +9,9 @@ use quorate_health::{ComponentType, Recovery};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
+use crate::bridge::Call;
+use crate::fork_safety::Owned;
 use crate::loan::Borrower;
-use crate::process::Owned;
-use crate::queue::Call;
 use crate::state::{State, seconds};
 use crate::value::{Outcome, Raise, Value};
 

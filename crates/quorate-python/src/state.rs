@@ -13,9 +13,9 @@ use quorate_dist_state::{Query, ReadLevel};
 use tokio::sync::{Mutex, watch};
 use tokio::time::timeout;
 
+use crate::bridge::Call;
+use crate::fork_safety::Owned;
 use crate::loan::{Borrower, give_up};
-use crate::process::Owned;
-use crate::queue::Call;
 use crate::value::{Outcome, Raise, Value};
 
 #[pyclass(frozen)]

@@ -42,7 +42,7 @@ impl TlsError {
         file: &std::path::Path,
         why: &(impl std::error::Error + 'static),
     ) -> Self {
-        let fix = crate::fixes::fix(why).unwrap_or(
+        let fix = crate::error_hints::fix(why).unwrap_or(
             "It needs the key of the same pair, and between nodes a signature from the configured \
              certificate authority for server and client use",
         );

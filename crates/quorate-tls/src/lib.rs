@@ -43,37 +43,37 @@
 //!
 //! RFC 8446 (TLS 1.3). The cryptography comes from `rustls` and `ring`.
 
-#[cfg(quorate_without_tls)]
-mod absent;
+#[cfg(not(quorate_without_tls))]
+mod certificate_dates;
 mod error;
 #[cfg(not(quorate_without_tls))]
-mod files;
+mod error_hints;
 #[cfg(not(quorate_without_tls))]
-mod fixes;
-#[cfg(not(quorate_without_tls))]
-mod limits;
+mod https;
 #[cfg(not(quorate_without_tls))]
 mod peers;
 #[cfg(not(quorate_without_tls))]
-mod server;
+mod pem;
 mod stream;
 mod validity;
 #[cfg(not(quorate_without_tls))]
 mod verifier;
-
 #[cfg(quorate_without_tls)]
-pub use absent::{PeerTls, ServerTls, connect};
+mod without_tls;
+
 pub use error::{TlsError, reason};
 #[cfg(not(quorate_without_tls))]
-pub use fixes::fix;
+pub use error_hints::fix;
+#[cfg(not(quorate_without_tls))]
+pub use https::ServerTls;
 #[cfg(not(quorate_without_tls))]
 pub use peers::{PeerTls, connect};
-#[cfg(not(quorate_without_tls))]
-pub use server::ServerTls;
 #[cfg(feature = "simulated")]
 pub use stream::SimulatedStream;
 pub use stream::Stream;
 pub use validity::Validity;
+#[cfg(quorate_without_tls)]
+pub use without_tls::{PeerTls, ServerTls, connect};
 
 /// Reads the CA certificates in a PEM file and returns them in DER format, for use with `rustls`.
 ///

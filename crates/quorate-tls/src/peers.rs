@@ -14,7 +14,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use crate::error::TlsError;
-use crate::files::{FromFiles, Pem};
+use crate::pem::{FromFiles, Pem};
 use crate::provider;
 use crate::stream::Stream;
 use crate::validity::Validity;

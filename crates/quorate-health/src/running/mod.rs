@@ -3,6 +3,7 @@
 mod blocking;
 mod check;
 mod command;
+mod command_output;
 mod conformance;
 mod descendants;
 mod disk;
@@ -10,7 +11,6 @@ mod driver;
 mod health;
 mod parse;
 mod platform;
-mod printed;
 mod process_group;
 mod recovery;
 mod servers;

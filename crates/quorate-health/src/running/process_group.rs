@@ -7,9 +7,9 @@ use std::time::Duration;
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::{Child, ChildStderr, ChildStdout, Command};
 
+use super::command_output::Printed;
 use super::descendants;
 use super::platform::{join_group, kill, kill_group};
-use super::printed::Printed;
 
 /// A command and the processes that it started. They are killed on drop, and also when this process dies.
 ///

@@ -1,16 +1,16 @@
 //! `quoratectl`: inspects and manages a running cluster, and repairs the data directory of a stopped node.
 
-#[cfg(target_os = "linux")]
-#[path = "../platform/adopted.rs"]
-mod adopted;
-#[path = "../chain.rs"]
-mod chain;
 mod completions;
+#[path = "../error_chain.rs"]
+mod error_chain;
 mod exit;
 mod offline;
 mod online;
 mod output;
 mod platform;
+#[cfg(target_os = "linux")]
+#[path = "../platform/reaper.rs"]
+mod reaper;
 
 use std::io::{self, Write as _};
 use std::process::ExitCode;

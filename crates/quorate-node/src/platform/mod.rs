@@ -4,11 +4,11 @@ use std::io;
 use std::process::Command;
 
 #[cfg(unix)]
-mod adopted;
-#[cfg(unix)]
 pub(crate) mod file_limit;
 #[cfg(unix)]
-pub(crate) mod process_one;
+pub(crate) mod pid_one;
+#[cfg(unix)]
+mod reaper;
 #[cfg(unix)]
 pub(crate) mod systemd;
 
@@ -32,7 +32,7 @@ pub(crate) mod file_limit {
 
 /// Windows has no process that must reap orphans.
 #[cfg(windows)]
-pub(crate) mod process_one {
+pub(crate) mod pid_one {
     pub(crate) const fn run() -> Option<std::process::ExitCode> {
         None
     }

@@ -1,7 +1,7 @@
 //! Reads a check from text, for command lines and files.
 
-mod command_text;
 mod options;
+mod shell_quoting;
 #[cfg(test)]
 mod tests;
 

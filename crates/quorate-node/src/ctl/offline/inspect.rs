@@ -9,7 +9,7 @@ use quorate_core::{BootstrapProposal, ClusterId, Member, MemberKind, NodeId};
 use serde_json::{Value, json};
 
 use super::join_names;
-use crate::chain::chain;
+use crate::error_chain::chain;
 use crate::exit::CommandError;
 use crate::output::{Output, print_line};
 

@@ -17,7 +17,7 @@ pub(crate) use inspect::Inspect;
 pub(crate) use recover::Recover;
 pub(crate) use restore::Restore;
 
-use crate::chain::chain;
+use crate::error_chain::chain;
 use crate::exit::CommandError;
 use crate::output::print_line;
 

@@ -2,7 +2,7 @@
 
 use clap::Args;
 
-use super::api::encode;
+use super::http_client::encode;
 use super::{Api, texts};
 use crate::exit::CommandError;
 use crate::output::{print_line, print_wrapped};

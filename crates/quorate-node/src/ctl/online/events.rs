@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 use clap::Args;
 use serde_json::Value;
 
-use super::api::encode;
+use super::http_client::encode;
 use super::{Api, pause};
 use crate::exit::CommandError;
 use crate::output::print_line;

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 use clap::{Args, Subcommand};
 use serde_json::Value;
 
-use super::api::encode;
+use super::http_client::encode;
 use super::{Api, rows};
 use crate::exit::CommandError;
 use crate::output::{print_line, print_table};

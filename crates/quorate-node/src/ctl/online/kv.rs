@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
-use super::api::encode;
+use super::http_client::encode;
 use super::{Api, rows};
 use crate::exit::CommandError;
 use crate::output::print_line;

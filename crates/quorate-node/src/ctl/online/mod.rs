@@ -1,44 +1,44 @@
 //! Commands that ask a running node over its HTTP API.
 
 mod add;
-mod api;
 mod backup;
 mod can_stop;
-mod ephemeral;
 mod events;
 mod failover;
 mod health;
+mod http_client;
+mod init;
 mod jobs;
 mod kv;
 mod lock;
+#[cfg(target_os = "linux")]
+mod lock_supervision;
 mod members;
 mod probe;
 mod remove;
 mod status;
-#[cfg(target_os = "linux")]
-mod supervision;
 
 use std::time::Duration;
 
 use serde_json::Value;
 
 pub(crate) use add::Add;
-pub(crate) use api::Api;
 pub(crate) use backup::Backup;
 pub(crate) use can_stop::CanStop;
-pub(crate) use ephemeral::{Init, recover_live};
 pub(crate) use events::Events;
 pub(crate) use failover::{Failover, Order, Switchover};
 pub(crate) use health::Health;
+pub(crate) use http_client::Api;
+pub(crate) use init::{Init, recover_live};
 pub(crate) use jobs::Jobs;
 pub(crate) use kv::Kv;
 pub(crate) use lock::Lock;
+#[cfg(target_os = "linux")]
+pub(crate) use lock_supervision::LockedCommand;
 pub(crate) use members::Members;
 pub(crate) use probe::Probe;
 pub(crate) use remove::Remove;
 pub(crate) use status::Status;
-#[cfg(target_os = "linux")]
-pub(crate) use supervision::LockedCommand;
 
 /// Waits before the next poll of a process or an API.
 #[expect(clippy::disallowed_methods, reason = "the end of a process and an API can only be polled")]

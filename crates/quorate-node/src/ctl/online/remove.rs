@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 
-use super::api::encode;
+use super::http_client::encode;
 use super::{Api, rows};
 use crate::exit::CommandError;
 use crate::output::{print_line, print_wrapped};

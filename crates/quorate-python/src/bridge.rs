@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 
-use crate::process::{Owned, Process, lock};
+use crate::fork_safety::{Owned, Process, lock};
 use crate::value::{Outcome, Raise, Value};
 
 /// The ID of a call, and `ok`, an event or a class of errors, with its value.

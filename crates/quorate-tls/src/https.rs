@@ -10,7 +10,7 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
 use crate::error::TlsError;
-use crate::files::{FromFiles, Pem};
+use crate::pem::{FromFiles, Pem};
 use crate::provider;
 use crate::validity::Validity;
 

@@ -1,8 +1,8 @@
 //! Holds the lock of `quoratectl lock`, and stops the command before the lock expires. Linux only.
 
-mod groups;
 mod lock_deadline;
 mod locked_command;
+mod process_groups;
 mod running_command;
 mod signals;
 
@@ -17,7 +17,7 @@ use self::locked_command::KILL;
 pub(crate) use self::locked_command::LockedCommand;
 use self::running_command::RunningCommand;
 use self::signals::{Received, Signals};
-use super::api::encode;
+use super::http_client::encode;
 use super::{Api, Lock, pause};
 use crate::exit::CommandError;
 

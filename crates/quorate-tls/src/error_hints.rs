@@ -6,7 +6,7 @@ use std::io;
 use rustls::CertificateError as Refused;
 use rustls::OtherError;
 
-use crate::files::DER;
+use crate::pem::DER;
 
 /// How to solve an error of TLS, if it is `error` or one of its causes: certificates that common guides make
 /// are refused for reasons that their messages do not explain.

@@ -12,7 +12,7 @@ use quorate_tokio::StopSignals;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::signal::unix::{SignalKind, signal};
 
-use super::adopted::Adopted;
+use super::reaper::Adopted;
 use crate::exit::Exit;
 
 /// Runs the node as a child if this is process 1. Returns its exit code.

@@ -12,11 +12,11 @@ use quorate_health::descendants;
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, getpid, getppid, kill_process};
 
-use super::groups::outside;
 use super::lock_deadline::at_deadline;
+use super::process_groups::outside;
 use super::signals::Signals;
-use crate::adopted::Adopted;
 use crate::exit::CommandError;
+use crate::reaper::Adopted;
 
 /// Runs a command, and ends when the command and everything that it started have ended.
 ///

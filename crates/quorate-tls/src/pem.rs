@@ -13,7 +13,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use crate::error::TlsError;
 use crate::validity::Validity;
-use crate::{fixes, limits, provider};
+use crate::{certificate_dates, error_hints, provider};
 
 /// The content of a file.
 pub(crate) struct Pem {
@@ -34,7 +34,7 @@ impl Pem {
 
     fn has_no(&self, wanted: &'static str) -> TlsError {
         let file = self.file.clone();
-        match fixes::of_content(&self.bytes, wanted) {
+        match error_hints::of_content(&self.bytes, wanted) {
             Some(why) => TlsError::Certificate { file, why: why.to_owned() },
             None => TlsError::Content { file, wanted },
         }
@@ -51,9 +51,10 @@ impl Pem {
         let key = key.map_err(|_| self.has_no("private key"))?;
         match provider().key_provider.load_private_key(key.clone_key()) {
             Ok(_) => Ok(key),
-            Err(_) => {
-                Err(TlsError::Certificate { file: self.file.clone(), why: fixes::KEYS.to_owned() })
-            }
+            Err(_) => Err(TlsError::Certificate {
+                file: self.file.clone(),
+                why: error_hints::KEYS.to_owned(),
+            }),
         }
     }
 
@@ -102,7 +103,7 @@ impl<T: Clone> FromFiles<T> {
     /// The time in which the certificate of the file with this index is valid.
     pub(crate) fn validity_of(&self, index: usize) -> Option<Validity> {
         let chain = self.current.read().0.get(index)?.chain().ok()?;
-        limits::of_chain(&chain)
+        certificate_dates::of_chain(&chain)
     }
 
     /// Reads the files again. Returns `true` if they have changed. After an error the value is as

@@ -8,9 +8,9 @@ use quorate_core::Instant;
 use quorate_health::descendants;
 use rustix::process::{Pid, Signal, WaitOptions, kill_process, waitpid};
 
-use super::groups::in_foreground;
 use super::lock_deadline::{self, LockDeadline};
 use super::locked_command::{LockedCommand, adopt_orphans, pid};
+use super::process_groups::in_foreground;
 
 pub(super) struct RunningCommand {
     /// The process of the [`LockedCommand`].
