@@ -2,7 +2,6 @@
 
 use std::ops::Deref;
 use std::sync::Arc;
-use std::time::Duration;
 
 use quorate::Node;
 use tokio::sync::Semaphore;
@@ -10,6 +9,7 @@ use tokio::sync::Semaphore;
 use crate::metrics::Metrics;
 use crate::metrics::event_buffer::Events;
 use crate::metrics::load_history::History;
+use crate::request_limits::BODIES_MAX;
 
 /// The state that all handlers share. Each request clones it several times.
 #[derive(Clone)]
@@ -20,7 +20,7 @@ pub(crate) struct Shared {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) events: Arc<Events>,
     pub(crate) history: Arc<History>,
-    /// The address of this API, `host:port` and perhaps a path; empty if it is unknown.
+    /// The address of this API, as `host:port` with an optional path. Empty if it is unknown.
     pub(crate) address: String,
     /// The free memory for request bodies, in KiB.
     pub(crate) bodies: Arc<Semaphore>,
@@ -54,14 +54,3 @@ impl App {
         Self(Arc::new(Shared { node, metrics, events, history, address, bodies, uploads, waits }))
     }
 }
-
-/// The memory for the bodies of all open requests, in bytes. The cluster port has the same limit
-/// for the requests of its clients.
-const BODIES_MAX: usize = 128 << 20;
-
-/// The largest request body, in bytes. It leaves room for JSON around a value of the largest size.
-pub(crate) const BODY_MAX: usize = 4 << 20;
-
-/// The default deadline of a request, and the longest deadline that a client may set.
-pub(crate) const DEADLINE: Duration = Duration::from_secs(5);
-pub(crate) const DEADLINE_MAX: Duration = Duration::from_secs(60);

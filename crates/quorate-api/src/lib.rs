@@ -57,6 +57,7 @@ mod documentation {
 mod app;
 mod http;
 mod metrics;
+mod request_limits;
 mod routes;
 mod server;
 
@@ -64,11 +65,11 @@ use axum::Router;
 use axum::extract::Request;
 use quorate::Node;
 
+pub use self::server::error::{NoToken, StartError};
 pub use self::server::{Server, start};
-pub use server::error::{NoToken, StartError};
 
 use self::app::App;
-use server::middleware::Api;
+use self::server::middleware::Api;
 
 /// Returns the API routes, for mounting in your own [axum] server.
 ///
@@ -88,9 +89,9 @@ pub fn router<S>(node: &Node<S>) -> Result<Router, NoToken> {
     if config.token.is_none() && !config.insecure {
         return Err(NoToken);
     }
-    let own = config.advertise.clone().unwrap_or_default();
+    let address = config.advertise.clone().unwrap_or_default();
     // The program's own server decides how many connections it accepts.
-    let api = Api::new(App::new(node.untyped(), own, tokio::sync::Semaphore::MAX_PERMITS));
+    let api = Api::new(App::new(node.untyped(), address, tokio::sync::Semaphore::MAX_PERMITS));
     let answer = move |request: Request| async move { api.answer(request).await };
     Ok(Router::new().fallback(answer))
 }

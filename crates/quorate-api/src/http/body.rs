@@ -17,12 +17,13 @@ use tokio::sync::SemaphorePermit;
 use tokio::time::timeout;
 
 use super::problem::Problem;
-use crate::app::{App, BODY_MAX, DEADLINE_MAX};
+use crate::app::App;
+use crate::request_limits::{BODY_MAX, DEADLINE_MAX};
 
 /// Receives the whole body before the handler runs. Returns the permit for its memory.
 ///
 /// If a server answers before it has read the body, the connection closes, and a client that is
-/// still sending may never see the answer. Bodies are small, so reading them first costs little.
+/// still sending may never see the response. Bodies are small, so reading them first costs little.
 pub(crate) async fn read<B>(
     app: &App,
     request: hyper::Request<B>,
@@ -36,7 +37,9 @@ where
         return Ok((Request::from_parts(parts, Body::empty()), None));
     }
     match timeout(BODY_WAIT, collect_body(app, body, app.bodies.try_acquire().ok())).await {
-        Ok(Ok((bytes, room))) => Ok((Request::from_parts(parts, Body::from(bytes)), Some(room))),
+        Ok(Ok((bytes, permit))) => {
+            Ok((Request::from_parts(parts, Body::from(bytes)), Some(permit)))
+        }
         Ok(Err(problem)) => Err(problem.into_response()),
         Err(_) => {
             let close = (header::CONNECTION, HeaderValue::from_static("close"));
@@ -45,12 +48,12 @@ where
     }
 }
 
-/// The whole body, and the permit `room`, extended to its size. If the body is too large or there is no
-/// room, up to [`READ_MAX`] bytes are read and dropped.
+/// Reads the whole body, and extends `permit` to its size. If the body is too large or no memory is free, up to
+/// [`READ_MAX`] bytes are read and dropped.
 async fn collect_body<'a, B>(
     app: &'a App,
     mut body: B,
-    mut room: Option<SemaphorePermit<'a>>,
+    mut permit: Option<SemaphorePermit<'a>>,
 ) -> Result<(Bytes, SemaphorePermit<'a>), Problem>
 where
     B: HttpBody<Data = Bytes> + Unpin,
@@ -63,8 +66,11 @@ where
         if size > READ_MAX {
             break;
         }
-        room = room.filter(|_| size <= BODY_MAX).and_then(|room| reserve(app, room, size));
-        if room.is_some() {
+        permit = match permit {
+            Some(permit) if size <= BODY_MAX => reserve(app, permit, size),
+            _ => None,
+        };
+        if permit.is_some() {
             bytes.extend_from_slice(&data);
         } else {
             bytes = BytesMut::new();
@@ -76,8 +82,8 @@ where
             format!("a request body may have at most {BODY_MAX} bytes"),
         ));
     }
-    let room = room.ok_or_else(|| Problem::of_failure(app, &Failure::Overloaded))?;
-    Ok((bytes.freeze(), room))
+    let permit = permit.ok_or_else(|| Problem::of_failure(app, &Failure::Overloaded))?;
+    Ok((bytes.freeze(), permit))
 }
 
 /// The next piece of `body`; `None` at its end. Trailers are ignored.
@@ -92,7 +98,7 @@ where
     }
 }
 
-/// Receives and drops the body of a refused request, so that its sender sees the answer.
+/// Receives and drops the body of a refused request, so that its sender sees the response.
 pub(crate) async fn discard<B>(app: &App, body: B)
 where
     B: HttpBody<Data = Bytes> + Unpin,
@@ -105,13 +111,13 @@ where
 /// Extends the permit to `size` bytes, if that much memory is free.
 fn reserve<'a>(
     app: &'a App,
-    mut room: SemaphorePermit<'a>,
+    mut permit: SemaphorePermit<'a>,
     size: usize,
 ) -> Option<SemaphorePermit<'a>> {
-    let missing = size.div_ceil(1 << 10).saturating_sub(room.num_permits());
+    let missing = size.div_ceil(1 << 10).saturating_sub(permit.num_permits());
     let more = app.bodies.try_acquire_many(u32::try_from(missing).ok()?).ok()?;
-    room.merge(more);
-    Some(room)
+    permit.merge(more);
+    Some(permit)
 }
 
 /// Parses the body as a JSON object. An empty body is an empty object.
@@ -124,7 +130,7 @@ pub(crate) fn json<T: DeserializeOwned>(app: &App, body: &[u8]) -> Result<T, Pro
     serde_json::from_slice(text).map_err(|error| unreadable(app, error.to_string()))
 }
 
-/// The problem for an error text of serde. An unknown field gets a code of its own and a hint.
+/// Converts an error message from serde to a problem. An unknown field gets a code of its own and a hint.
 pub(crate) fn unreadable(app: &App, detail: String) -> Problem {
     match detail.split_once("unknown field `") {
         Some((_, rest)) => {
@@ -152,7 +158,7 @@ fn closest_field(rest: &str) -> Option<String> {
         .map(|(_, field)| format!("did you mean `{field}`?"))
 }
 
-/// A rough distance between two names: the letters behind their common prefix.
+/// A rough distance between two names: the number of letters after their common prefix.
 fn name_distance(a: &str, b: &str) -> usize {
     let common = a.chars().zip(b.chars()).take_while(|(x, y)| x == y).count();
     a.len().max(b.len()) - common
@@ -161,7 +167,7 @@ fn name_distance(a: &str, b: &str) -> usize {
 /// How long a body may take to arrive: the longest deadline of a request.
 const BODY_WAIT: Duration = DEADLINE_MAX;
 
-/// How many bytes of an oversized body are read, so that its sender sees the answer.
+/// How many bytes of an oversized body are read, so that its sender sees the response.
 const READ_MAX: usize = 4 * BODY_MAX;
 
 #[cfg(test)]

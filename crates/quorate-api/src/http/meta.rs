@@ -1,5 +1,4 @@
-//! `meta`: the node that answered, its leader, term, revision and applied index, in every JSON
-//! answer.
+//! The `meta` object of every JSON response: the responding node, its leader, term, revision and applied index.
 
 use axum::Json;
 use axum::response::{IntoResponse, Response};
@@ -8,7 +7,7 @@ use serde::Serialize;
 
 use crate::app::App;
 
-/// The state of the answering node. Unknown values are `null`.
+/// The state of the responding node. Unknown values are `null`.
 #[derive(Debug, Clone, Serialize)]
 pub(crate) struct Meta {
     node: NodeId,
@@ -37,7 +36,7 @@ impl Meta {
         }
     }
 
-    /// Sets the revision to that of the answer. The node may have a newer one by now: a client that
+    /// Sets the revision to that of the response. The node may have a newer one by now: a client that
     /// watched from there would miss the changes in between.
     pub(crate) const fn at(mut self, revision: u64) -> Self {
         self.revision = revision;
@@ -49,30 +48,33 @@ impl Meta {
     }
 }
 
-/// An answer with its `meta`.
+/// A response with its `meta`.
 #[derive(Debug, Serialize)]
 pub(crate) struct WithMeta<T> {
     #[serde(flatten)]
-    answer: T,
+    body: T,
     meta: Meta,
 }
 
-/// `answer` as JSON, with `meta`.
-pub(crate) fn ok<T: Serialize>(app: &App, answer: T) -> Response {
-    Json(WithMeta { answer, meta: Meta::of(app) }).into_response()
+/// Responds with `body` as JSON, and adds `meta`.
+pub(crate) fn ok<T: Serialize>(app: &App, body: T) -> Response {
+    Json(WithMeta { body, meta: Meta::of(app) }).into_response()
 }
 
-/// `answer` as JSON, with the `revision` that it has all changes up to.
-pub(crate) fn ok_at<T: Serialize>(app: &App, revision: u64, answer: T) -> Response {
-    Json(WithMeta { answer, meta: Meta::of(app).at(revision) }).into_response()
+/// Like [`ok`], for a body that reflects all changes up to `revision`.
+pub(crate) fn ok_at<T: Serialize>(app: &App, revision: u64, body: T) -> Response {
+    Json(WithMeta { body, meta: Meta::of(app).at(revision) }).into_response()
 }
 
 /// The address of the API of `id`, if that node has announced it.
 pub(crate) fn api_address(app: &App, id: &NodeId) -> Option<String> {
     let status = app.node.status();
-    let said = status.neighbours.get(id).map(|peer| &peer.tags.api_address);
-    let own = (id == app.node.id()).then_some(&app.address);
-    said.into_iter().chain(own).find(|address| !address.is_empty()).cloned()
+    if let Some(peer) = status.neighbours.get(id)
+        && !peer.tags.api_address.is_empty()
+    {
+        return Some(peer.tags.api_address.clone());
+    }
+    (id == app.node.id() && !app.address.is_empty()).then(|| app.address.clone())
 }
 
 /// Term and index of a log entry.

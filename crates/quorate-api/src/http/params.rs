@@ -1,4 +1,4 @@
-//! Reads the path, query and headers of a request: keys, deadline, session, forwarding.
+//! Parses the path, the query and the headers of a request, including its deadline and its session.
 
 use std::fmt::Display;
 use std::str::FromStr;
@@ -8,24 +8,20 @@ use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, Query};
 use axum::http::header::{CONTENT_RANGE, HeaderName, IF_MATCH, IF_NONE_MATCH, IF_UNMODIFIED_SINCE};
 use axum::http::{HeaderMap, HeaderValue, Uri};
-use base64::Engine as _;
-use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
-use bytes::Bytes;
 use quorate::{SessionId, Tag};
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 
 use super::body;
 use super::problem::Problem;
-use crate::app::{App, DEADLINE, DEADLINE_MAX};
+use crate::app::App;
+use crate::request_limits::{DEADLINE, DEADLINE_MAX};
 
 static DEADLINE_MS: HeaderName = HeaderName::from_static("quorate-deadline-ms");
-static FORWARD: HeaderName = HeaderName::from_static("quorate-forward");
 static SESSION: HeaderName = HeaderName::from_static("quorate-session");
 static SEQ: HeaderName = HeaderName::from_static("quorate-seq");
 static ACKED: HeaderName = HeaderName::from_static("quorate-acked");
 
-/// The number in the header `name`.
+/// Parses the header `name` as a number, if it is present.
 fn number<T: FromStr>(
     app: &App,
     headers: &HeaderMap,
@@ -36,26 +32,26 @@ where
 {
     let Some(value) = headers.get(name) else { return Ok(None) };
     let text = value.to_str().unwrap_or_default();
-    let wrong = |error: T::Err| Problem::bad_request(app, format!("{name}: {error}"));
-    text.trim().parse().map(Some).map_err(wrong)
+    let invalid = |error: T::Err| Problem::bad_request(app, format!("{name}: {error}"));
+    text.trim().parse().map(Some).map_err(invalid)
 }
 
 /// The variable part of the path. Each route has one.
 pub(crate) fn path<T>(app: &App, path: Result<Path<T>, PathRejection>) -> Result<T, Problem> {
-    path.map(|Path(part)| part).map_err(|error| no_text(app, error.body_text()))
+    path.map(|Path(part)| part).map_err(|error| not_utf8(app, error.body_text()))
 }
 
 /// The query parameters.
 pub(crate) fn query<T: DeserializeOwned>(app: &App, uri: &Uri) -> Result<T, Problem> {
     if uri.query().is_some_and(|query| !is_text(query)) {
-        return Err(no_text(app, "the query is not UTF-8"));
+        return Err(not_utf8(app, "the query is not UTF-8"));
     }
     let query = Query::try_from_uri(uri).map(|Query(query)| query);
     query.map_err(|error| body::unreadable(app, error.body_text()))
 }
 
 /// Whether the percent-encoded bytes of `query` are UTF-8. The query parser replaces invalid bytes
-/// by U+FFFD, and would so confuse different keys.
+/// with U+FFFD, so different keys would look the same.
 fn is_text(query: &str) -> bool {
     let mut bytes = Vec::with_capacity(query.len());
     for part in query.split('%').skip(1) {
@@ -67,27 +63,20 @@ fn is_text(query: &str) -> bool {
     std::str::from_utf8(&bytes).is_ok()
 }
 
-fn no_text(app: &App, detail: impl Into<String>) -> Problem {
+fn not_utf8(app: &App, detail: impl Into<String>) -> Problem {
     let hint = "send a binary key as base64url with `?key_encoding=base64url`";
     Problem::bad_request(app, detail).with_hint(Some(hint.to_owned()))
 }
 
-/// How long the client waits for the answer: `Quorate-Deadline-Ms`.
+/// How long the client waits for the response: `Quorate-Deadline-Ms`.
 pub(crate) fn deadline(app: &App, headers: &HeaderMap) -> Result<Duration, Problem> {
     // A number too large for `u64` is capped like any other large number.
-    let digits = |value: &HeaderValue| value.as_bytes().iter().all(u8::is_ascii_digit);
-    if headers.get(&DEADLINE_MS).is_some_and(|value| value.len() > 19 && digits(value)) {
+    let is_digits = |value: &HeaderValue| value.as_bytes().iter().all(u8::is_ascii_digit);
+    if headers.get(&DEADLINE_MS).is_some_and(|value| value.len() > 19 && is_digits(value)) {
         return Ok(DEADLINE_MAX);
     }
-    let asked = number::<u64>(app, headers, &DEADLINE_MS)?.map(Duration::from_millis);
-    Ok(asked.unwrap_or(DEADLINE).min(DEADLINE_MAX))
-}
-
-/// Whether the client forbids forwarding: `Quorate-Forward: never`.
-pub(crate) fn forbids_forwarding(headers: &HeaderMap) -> bool {
-    headers
-        .get(&FORWARD)
-        .is_some_and(|value| value.as_bytes().trim_ascii().eq_ignore_ascii_case(b"never"))
+    let requested = number::<u64>(app, headers, &DEADLINE_MS)?.map(Duration::from_millis);
+    Ok(requested.unwrap_or(DEADLINE).min(DEADLINE_MAX))
 }
 
 /// Refuses conditional writes such as `If-Match`. Ignoring the condition would overwrite newer
@@ -107,7 +96,7 @@ pub(crate) fn refuse_conditions(app: &App, headers: &HeaderMap) -> Result<(), Pr
         .with_hint(Some(hint)))
 }
 
-/// The session and number of a retried mutation: `Quorate-Session`, `-Seq`, `-Acked`.
+/// The session and sequence number that make a retried write idempotent: `Quorate-Session`, `-Seq`, `-Acked`.
 pub(crate) fn tag(app: &App, headers: &HeaderMap) -> Result<Option<Tag>, Problem> {
     let session = number::<u64>(app, headers, &SESSION)?;
     let seq = number::<u64>(app, headers, &SEQ)?;
@@ -123,76 +112,6 @@ pub(crate) fn tag(app: &App, headers: &HeaderMap) -> Result<Option<Tag>, Problem
         _ => {
             Err(Problem::bad_request(app, "Quorate-Session and Quorate-Seq must be sent together"))
         }
-    }
-}
-
-/// How an answer or request represents bytes as text.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum Encoding {
-    #[default]
-    Utf8,
-    Base64,
-}
-
-/// The bytes of `text`.
-pub(crate) fn bytes_of(app: &App, text: String, encoding: Encoding) -> Result<Bytes, Problem> {
-    match encoding {
-        Encoding::Utf8 => Ok(Bytes::from(text)),
-        Encoding::Base64 => STANDARD.decode(text).map(Bytes::from).map_err(|error| {
-            Problem::bad_request(app, format!("the value is not base64: {error}"))
-        }),
-    }
-}
-
-/// `bytes` as text: unchanged if they are UTF-8, else as base64.
-pub(crate) fn text_of(bytes: &[u8]) -> (String, Encoding) {
-    match std::str::from_utf8(bytes) {
-        Ok(text) => (text.to_owned(), Encoding::Utf8),
-        Err(_) => (STANDARD.encode(bytes), Encoding::Base64),
-    }
-}
-
-/// The encoding of keys in paths and answers.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum KeyEncoding {
-    #[default]
-    Utf8,
-    Base64url,
-}
-
-/// The bytes of a key from the path, which is percent-decoded already.
-pub(crate) fn key_of(app: &App, text: String, encoding: KeyEncoding) -> Result<Bytes, Problem> {
-    match encoding {
-        KeyEncoding::Utf8 => Ok(Bytes::from(text)),
-        KeyEncoding::Base64url => {
-            URL_SAFE_NO_PAD.decode(text.trim_end_matches('=')).map(Bytes::from).map_err(|error| {
-                Problem::bad_request(app, format!("the key is not base64url: {error}"))
-            })
-        }
-    }
-}
-
-/// The bytes of a key that is read or written. It must not be empty or too long.
-pub(crate) fn one_key(app: &App, text: String, encoding: KeyEncoding) -> Result<Bytes, Problem> {
-    let key = key_of(app, text, encoding)?;
-    if key.is_empty() {
-        // No path can name an empty key.
-        return Err(Problem::bad_request(app, "a key has at least one byte"));
-    }
-    let limit = quorate_dist_state::Limits::default().key_bytes_max;
-    if key.len() as u64 > limit {
-        return Err(Problem::too_large(app, format!("a key has at most {limit} bytes")));
-    }
-    Ok(key)
-}
-
-/// A key as text in the requested encoding, or as base64url if it is not UTF-8.
-pub(crate) fn key_text(key: &[u8], encoding: KeyEncoding) -> (String, KeyEncoding) {
-    match (std::str::from_utf8(key), encoding) {
-        (Ok(text), KeyEncoding::Utf8) => (text.to_owned(), encoding),
-        _ => (URL_SAFE_NO_PAD.encode(key), KeyEncoding::Base64url),
     }
 }
 

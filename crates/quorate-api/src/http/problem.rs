@@ -15,10 +15,10 @@ use serde::Serialize;
 use super::meta::{LogIdBody, Meta};
 use crate::app::App;
 
-/// Whether a request without success may have had an effect.
+/// Whether an unsuccessful request may have had an effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Outcome {
+pub(crate) enum RequestOutcome {
     Failed,
     Unknown,
 }
@@ -35,7 +35,7 @@ struct Details {
     status: u16,
     detail: String,
     code: &'static str,
-    outcome: Outcome,
+    outcome: RequestOutcome,
     #[serde(skip_serializing_if = "Option::is_none")]
     guard: Option<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -45,13 +45,13 @@ struct Details {
     #[serde(skip_serializing_if = "Option::is_none")]
     leader_api: Option<String>,
     #[serde(flatten, skip_serializing_if = "Option::is_none")]
-    write: Option<Write>,
+    write: Option<WriteProgress>,
     meta: Meta,
 }
 
 /// The progress of a write that did not reach its consistency level.
 #[derive(Debug, Default, Serialize)]
-struct Write {
+struct WriteProgress {
     /// The log entry of the write, if the leader has appended one.
     #[serde(skip_serializing_if = "Option::is_none")]
     log_id: Option<LogIdBody>,
@@ -62,7 +62,7 @@ struct Write {
     reached: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     acked: Option<Vec<String>>,
-    /// The nodes that are unreachable or have not confirmed the write.
+    /// The nodes that are unreachable or have not acknowledged the write.
     #[serde(skip_serializing_if = "Option::is_none")]
     missing: Option<Vec<String>>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -77,7 +77,7 @@ impl Problem {
     pub(crate) fn new(
         app: &App,
         (status, code, title): (u16, &'static str, &'static str),
-        outcome: Outcome,
+        outcome: RequestOutcome,
         detail: impl Into<String>,
     ) -> Self {
         Self(Box::new(Details {
@@ -97,7 +97,7 @@ impl Problem {
     }
 
     fn failed(app: &App, what: (u16, &'static str, &'static str), detail: String) -> Self {
-        Self::new(app, what, Outcome::Failed, detail)
+        Self::new(app, what, RequestOutcome::Failed, detail)
     }
 
     pub(crate) fn bad_request(app: &App, detail: impl Into<String>) -> Self {
@@ -165,7 +165,7 @@ impl Problem {
         Self::failed(app, what, detail.to_owned())
     }
 
-    /// A write of multi-master data that was not confirmed.
+    /// A write of multi-master data that was not acknowledged.
     pub(crate) fn of_merged(app: &App, error: &merged::WriteError) -> Self {
         use merged::WriteError as Error;
         let detail = error.to_string();
@@ -179,7 +179,12 @@ impl Problem {
             }
             Error::TooLarge { .. } => Self::too_large(app, detail),
             Error::Name { .. } | Error::Overflow => Self::bad_request(app, detail),
-            _ => Self::new(app, (504, "deadline", "no response in time"), Outcome::Unknown, detail),
+            _ => Self::new(
+                app,
+                (504, "deadline", "no response in time"),
+                RequestOutcome::Unknown,
+                detail,
+            ),
         }
     }
 
@@ -203,7 +208,7 @@ impl Problem {
         Self::failed(app, what, error.to_string())
     }
 
-    /// An error of this node, before the request had any effect.
+    /// An internal error that occurred before the request had any effect.
     pub(crate) fn internal(app: &App, detail: String) -> Self {
         Self::failed(app, (500, "internal", "internal error"), detail)
     }
@@ -219,13 +224,13 @@ impl Problem {
 
     /// The same problem for a request that cannot have had an effect.
     pub(crate) fn without_effect(mut self) -> Self {
-        self.0.outcome = Outcome::Failed;
+        self.0.outcome = RequestOutcome::Failed;
         self
     }
 
-    /// The same problem for a request that may have had a part of its effect.
-    pub(crate) fn with_effect(mut self) -> Self {
-        self.0.outcome = Outcome::Unknown;
+    /// The same problem for a request that may have taken effect, in part or in an earlier attempt.
+    pub(crate) fn with_unknown_outcome(mut self) -> Self {
+        self.0.outcome = RequestOutcome::Unknown;
         self
     }
 
@@ -298,11 +303,11 @@ impl Problem {
             }
             Failure::Unavailable { level, missing } => {
                 let what = (503, "no_quorum", "too few nodes are reachable for this level");
-                Self::failed(app, what, detail).retry_after(500).of_write(Write {
+                Self::failed(app, what, detail).retry_after(500).with_write(WriteProgress {
                     wanted: Some(level.to_string()),
                     missing: names(missing),
                     written: Some(false),
-                    ..Write::default()
+                    ..WriteProgress::default()
                 })
             }
             Failure::Behind => Self::failed(app, (504, "deadline", "the node is behind"), detail),
@@ -313,7 +318,7 @@ impl Problem {
         }
     }
 
-    /// Another owner held the lock for the whole time to wait.
+    /// Another owner held the lock for the whole wait.
     pub(crate) fn lock_held(app: &App, name: &str) -> Self {
         let detail = format!("another owner holds `{name}`: `GET /v1/locks/{name}` shows it");
         Self::failed(app, (409, "lock_held", "the lock is held"), detail).retry_after(500)
@@ -329,11 +334,16 @@ impl Problem {
             }
             LockError::Disabled => Self::disabled(app),
             LockError::Reserved => Self::bad_request(app, detail),
-            _ => Self::new(app, (504, "deadline", "no response in time"), Outcome::Unknown, detail),
+            _ => Self::new(
+                app,
+                (504, "deadline", "no response in time"),
+                RequestOutcome::Unknown,
+                detail,
+            ),
         }
     }
 
-    /// A read without an answer.
+    /// A read that failed.
     pub(crate) fn from_read_error(app: &App, error: &ReadError) -> Self {
         match error {
             ReadError::Failed(failure) => Self::of_failure(app, failure),
@@ -352,13 +362,7 @@ impl Problem {
         }
     }
 
-    /// The same problem of a request that may have taken effect before.
-    pub(crate) fn with_unknown_outcome(mut self) -> Self {
-        self.0.outcome = Outcome::Unknown;
-        self
-    }
-
-    fn of_write(mut self, write: Write) -> Self {
+    fn with_write(mut self, write: WriteProgress) -> Self {
         self.0.write = Some(write);
         self
     }
@@ -445,12 +449,12 @@ impl Problem {
             _ => (500, "internal", "internal error"),
         };
         let hint = "in a session, retry with the same Quorate-Seq; otherwise read before you retry";
-        let problem = Self::new(app, what, Outcome::Unknown, unknown.to_string());
+        let problem = Self::new(app, what, RequestOutcome::Unknown, unknown.to_string());
         let write_query = |at: LogId| format!("GET /v1/writes/{}-{}", at.term.0, at.index.0);
         match unknown {
             UnknownOutcome::Indeterminate { log_id, wanted, reached, acked, missing } => {
                 let hint = format!("{}?level={wanted}&wait_ms= waits for it", write_query(*log_id));
-                problem.with_hint(Some(hint)).of_write(Write {
+                problem.with_hint(Some(hint)).with_write(WriteProgress {
                     log_id: Some((*log_id).into()),
                     wanted: Some(wanted.to_string()),
                     reached: reached.as_ref().map(ConsistencyLevel::to_string),
@@ -462,9 +466,11 @@ impl Problem {
             UnknownOutcome::Deposed { at: Some(at) } => {
                 let hint = format!("{} shows whether it was committed", write_query(*at));
                 let log_id = Some((*at).into());
-                problem.with_hint(Some(hint)).of_write(Write { log_id, ..Write::default() })
+                problem
+                    .with_hint(Some(hint))
+                    .with_write(WriteProgress { log_id, ..WriteProgress::default() })
             }
-            // The session or the stored answer is gone, so a retry would get the same error.
+            // The session or the stored response is gone, so a retry would get the same error.
             UnknownOutcome::Session(_) => {
                 let hint = "read whether the write took effect; then use a new session or number";
                 problem.with_hint(Some(hint.to_owned()))

@@ -15,8 +15,8 @@ struct File {
 pub(super) struct CertificateMetrics(Family<File, Gauge>);
 
 impl CertificateMetrics {
-    pub(super) fn register(&self, r: &mut Registry) {
-        r.register(
+    pub(super) fn register(&self, registry: &mut Registry) {
+        registry.register(
             "quorate_certificate_expiration_timestamp_seconds",
             "when the certificate of an option expires, in seconds since 1970",
             self.0.clone(),

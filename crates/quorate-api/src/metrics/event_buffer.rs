@@ -6,13 +6,12 @@ use std::sync::Arc;
 use axum::response::sse::Event;
 use parking_lot::Mutex;
 use quorate::{MemberEvent, Node, NodeEvent};
+use quorate_core::{millis, since_1970};
 use serde_json::{Value, json};
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::watch;
 use tracing::Level;
-
-use quorate_core::{millis, since_1970};
 
 /// The latest events of a node, numbered from 1.
 #[derive(Debug)]
@@ -37,30 +36,28 @@ impl Events {
     /// Stores the events of the node until the node has stopped.
     pub(crate) async fn keep(self: Arc<Self>, mut events: Receiver<NodeEvent>) {
         loop {
-            let describe = match events.recv().await {
-                Ok(event) => fields(&event).map(|mut fields| {
-                    let about = event.describe();
-                    fields["type"] = about.name.into();
-                    // Dashboard and `quoratectl events` show only events with a text.
-                    fields["text"] = (about.level <= Level::INFO).then_some(about.text).into();
-                    fields
-                }),
+            let event = match events.recv().await {
+                Ok(event) => to_json(&event),
                 Err(RecvError::Lagged(count)) => Some(missed(count)),
                 Err(RecvError::Closed) => return,
             };
-            if let Some(mut event) = describe {
-                event["time_ms"] = wall_clock_ms().into();
-                let mut buffer = self.buffer.lock();
-                buffer.push_back(event);
-                if buffer.len() > BUFFERED_EVENTS_MAX {
-                    buffer.pop_front();
-                }
-                self.newest.send_modify(|newest| *newest += 1);
+            if let Some(event) = event {
+                self.push(event);
             }
         }
     }
 
-    /// The number of the newest event, now and in the future.
+    fn push(&self, mut event: Value) {
+        event["time_ms"] = wall_clock_ms().into();
+        let mut buffer = self.buffer.lock();
+        buffer.push_back(event);
+        if buffer.len() > BUFFERED_EVENTS_MAX {
+            buffer.pop_front();
+        }
+        self.newest.send_modify(|newest| *newest += 1);
+    }
+
+    /// Subscribes to the number of the newest event.
     pub(crate) fn newest(&self) -> watch::Receiver<u64> {
         self.newest.subscribe()
     }
@@ -89,7 +86,7 @@ impl Events {
     }
 }
 
-/// Reports that this client has missed events, with their number if it is known.
+/// Reports that this client has missed events, and how many if that is known.
 pub(crate) fn missed(events: impl Into<Option<u64>>) -> Value {
     json!({ "type": "missed", "text": "earlier events are missing", "events": events.into() })
 }
@@ -98,7 +95,17 @@ pub(crate) fn wall_clock_ms() -> u64 {
     millis(since_1970())
 }
 
-/// The fields of an event in the API; `None` for events that are only logged and counted.
+/// An event as the API shows it; `None` for events that are only logged and counted.
+fn to_json(event: &NodeEvent) -> Option<Value> {
+    let mut json = fields(event)?;
+    let about = event.describe();
+    json["type"] = about.name.into();
+    // The dashboard and `quoratectl events` show only events that have a text.
+    json["text"] = (about.level <= Level::INFO).then_some(about.text).into();
+    Some(json)
+}
+
+/// The fields that are specific to the kind of an event.
 fn fields(event: &NodeEvent) -> Option<Value> {
     Some(match event {
         NodeEvent::PrimaryChanged { from, to, reason } => {
@@ -132,7 +139,7 @@ fn fields(event: &NodeEvent) -> Option<Value> {
         }
         NodeEvent::Installed { last } => json!({ "index": last.index.0 }),
         NodeEvent::Compacted { index } => json!({ "index": index.0 }),
-        // A node of another cluster is only logged, as all packets from outside.
+        // A node of another cluster is only logged, like all packets from outside.
         NodeEvent::Member(MemberEvent::ForeignCluster { .. }) => return None,
         NodeEvent::Member(_) => json!({ "node_id": event.node()? }),
         _ => return None,

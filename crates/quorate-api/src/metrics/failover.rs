@@ -22,7 +22,7 @@ pub(crate) struct FailoverMetrics {
     events: Family<Event, Counter>,
     without_primary: Gauge<f64, AtomicU64>,
     is_primary: Gauge,
-    /// The wall clock at the start. Earlier changes belong to an earlier life of this node.
+    /// The wall clock at the start. Earlier changes belong to an earlier run of this node.
     started_ms: u64,
     /// The newest counted epoch.
     counted: AtomicU64,
@@ -43,14 +43,18 @@ impl Default for FailoverMetrics {
 }
 
 impl FailoverMetrics {
-    pub(crate) fn register(&self, r: &mut Registry) {
-        r.register("quorate_failover_events", "moves of the primary's role", self.events.clone());
-        r.register(
+    pub(crate) fn register(&self, registry: &mut Registry) {
+        registry.register(
+            "quorate_failover_events",
+            "moves of the primary's role",
+            self.events.clone(),
+        );
+        registry.register(
             "quorate_failover_without_primary_seconds",
             "time without a primary before this node took over",
             self.without_primary.clone(),
         );
-        r.register(
+        registry.register(
             "quorate_failover_is_primary",
             "1 if this node is the primary",
             self.is_primary.clone(),
@@ -73,7 +77,7 @@ impl FailoverMetrics {
         }
     }
 
-    /// Counts an order that did not succeed.
+    /// Counts a manual move of the role that did not succeed.
     pub(crate) fn not_moved(&self, kind: FailoverKind, is_unknown: bool) {
         self.count(kind, if is_unknown { "unknown" } else { "failed" });
     }

@@ -78,8 +78,8 @@ impl GossipMetrics {
             set(&self.changes.get_or_create(&State { state }), count);
         }
         for state in ["alive", "suspect", "dead", "left"] {
-            let those = status.neighbours.values();
-            let count = those.filter(|n| gossip_state(n.state) == state).count();
+            let neighbours = status.neighbours.values();
+            let count = neighbours.filter(|peer| gossip_state(peer.state) == state).count();
             self.nodes.get_or_create(&State { state }).set(count.try_into().unwrap_or(i64::MAX));
         }
         self.health.set(gossip.health_multiplier.into());

@@ -38,11 +38,12 @@ impl JobMetrics {
         }
         for job in jobs {
             let label = Job { job: escaped(&job.name) };
+            // A paused job is not late.
+            let next_ms = if job.is_paused { None } else { job.next_ms };
             for (family, value) in [
                 (&self.failed_attempts, Some(job.failed_attempts.into())),
                 (&self.last_success, job.last.as_ref().map(|last| last.ended_ms / 1_000)),
-                // A paused job is not late.
-                (&self.next_run, job.next_ms.filter(|_| !job.is_paused).map(|next| next / 1_000)),
+                (&self.next_run, next_ms.map(|next| next / 1_000)),
                 (&self.missed, Some(job.missed)),
                 (&self.paused, Some(job.is_paused.into())),
             ] {

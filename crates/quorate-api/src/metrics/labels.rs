@@ -8,8 +8,8 @@ pub(crate) struct Peer {
     pub(crate) node: String,
 }
 
-/// Escapes the value of a label. The library does not, and Prometheus refuses a page with a bare
-/// quote.
+/// Escapes the value of a label. `prometheus_client` doesn't, and Prometheus rejects a page with an
+/// unescaped quote.
 pub(crate) fn escaped(text: &str) -> String {
     text.replace('\\', r"\\").replace('"', r#"\""#).replace('\n', r"\n")
 }
@@ -21,5 +21,15 @@ pub(crate) const fn gossip_state(state: GossipState) -> &'static str {
         GossipState::Suspect => "suspect",
         GossipState::Dead => "dead",
         GossipState::Left => "left",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::escaped;
+
+    #[test]
+    fn quotes_backslashes_and_newlines_in_labels_are_escaped() {
+        assert_eq!(escaped("my \"own\"\\\n"), r#"my \"own\"\\\n"#);
     }
 }

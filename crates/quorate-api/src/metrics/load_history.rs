@@ -11,7 +11,7 @@ use tokio::time::sleep;
 
 use super::event_buffer::wall_clock_ms;
 
-/// The samples of the last minutes, the oldest first.
+/// The samples of the last minutes, oldest first.
 #[derive(Debug, Default)]
 pub(crate) struct History(Mutex<VecDeque<Sample>>);
 
@@ -21,7 +21,7 @@ pub(crate) struct Sample {
     time_ms: u64,
     /// Changes of the shared state, from all nodes.
     writes_per_second: f64,
-    /// The mean time of the writes that this node was asked for; `null` without any.
+    /// The mean time of the writes that this node received; `null` if there were none.
     write_ms: Option<f64>,
     /// How far each replica is behind the leader; empty without a leader.
     lag_seconds: BTreeMap<NodeId, f64>,
@@ -29,13 +29,13 @@ pub(crate) struct Sample {
 
 /// The counters of a node at one moment.
 #[derive(Debug, Clone, Copy)]
-struct Counted {
+struct Counters {
     at: Instant,
     revision: Revision,
     operations: OperationStats,
 }
 
-impl Counted {
+impl Counters {
     fn of(node: &Node) -> Self {
         let operations = node.operation_stats();
         Self { at: node.now(), revision: node.status().revision, operations }
@@ -43,24 +43,27 @@ impl Counted {
 }
 
 impl History {
-    /// The samples, the oldest first.
+    /// The samples, oldest first.
     pub(crate) fn samples(&self) -> Vec<Sample> {
         self.0.lock().iter().cloned().collect()
     }
 
-    /// Takes a sample again and again, until the node has stopped.
+    /// Takes samples periodically until the node has stopped.
     pub(crate) async fn record(self: Arc<Self>, node: Node) {
-        let mut before = Counted::of(&node);
+        let mut before = Counters::of(&node);
         loop {
             tokio::select! {
                 biased;
                 () = sleep(EVERY) => {}
                 _ = node.stopped() => return,
             }
-            let lags = node.replication().status(LAG_WAIT).await.ok();
-            let lags = lags.into_iter().flat_map(|status| status.nodes);
-            let lag_seconds = lags.map(|(id, lag)| (id, lag.lag_seconds)).collect();
-            let now = Counted::of(&node);
+            let lag_seconds = match node.replication().status(LAG_WAIT).await {
+                Ok(status) => {
+                    status.nodes.into_iter().map(|(id, lag)| (id, lag.lag_seconds)).collect()
+                }
+                Err(_) => BTreeMap::new(),
+            };
+            let now = Counters::of(&node);
             let sample = Sample::between(&before, &now, lag_seconds);
             before = now;
             let mut samples = self.0.lock();
@@ -73,7 +76,7 @@ impl History {
 }
 
 impl Sample {
-    fn between(before: &Counted, now: &Counted, lag_seconds: BTreeMap<NodeId, f64>) -> Self {
+    fn between(before: &Counters, now: &Counters, lag_seconds: BTreeMap<NodeId, f64>) -> Self {
         let seconds = now.at.since(before.at).as_secs_f64().max(f64::MIN_POSITIVE);
         let changes = now.revision.0.saturating_sub(before.revision.0);
         let writes = now.operations.writes.ok - before.operations.writes.ok;
@@ -87,7 +90,7 @@ impl Sample {
     }
 }
 
-/// `number` with two decimals.
+/// Rounds to two decimals.
 fn rounded(number: f64) -> f64 {
     (number * 100.0).round() / 100.0
 }
@@ -105,18 +108,18 @@ mod tests {
 
     #[test]
     fn a_sample_has_the_rate_and_the_mean_time_since_the_previous_one() {
-        let counted = |seconds: u64, revision, writes: u64, took| {
+        let counters = |seconds: u64, revision, writes: u64, took| {
             let mut operations = OperationStats::default();
             operations.writes.ok = writes;
             operations.write_time = Duration::from_millis(took);
             let at = Instant::from_nanos(seconds * 1_000_000_000);
-            Counted { at, revision: Revision(revision), operations }
+            Counters { at, revision: Revision(revision), operations }
         };
-        let before = counted(10, 100, 5, 50);
-        let busy = Sample::between(&before, &counted(12, 130, 9, 56), BTreeMap::new());
+        let before = counters(10, 100, 5, 50);
+        let busy = Sample::between(&before, &counters(12, 130, 9, 56), BTreeMap::new());
         assert_eq!((busy.writes_per_second, busy.write_ms), (15.0, Some(1.5)));
         // A node that installed an older backup begins again.
-        let idle = Sample::between(&before, &counted(12, 3, 5, 50), BTreeMap::new());
+        let idle = Sample::between(&before, &counters(12, 3, 5, 50), BTreeMap::new());
         assert_eq!((idle.writes_per_second, idle.write_ms), (0.0, None));
     }
 }

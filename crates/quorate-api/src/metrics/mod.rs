@@ -14,8 +14,8 @@ pub(crate) mod load_history;
 mod locks;
 mod merged;
 mod metric_set;
+pub(crate) mod text_format;
 
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -142,23 +142,23 @@ impl Metrics {
 
     fn register(&self, node: &Node) {
         let mut registry = self.registry.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-        let r = &mut *registry;
-        // Without common labels: some metrics have a label `node` for a peer, and Prometheus
-        // refuses the whole page if a series has a label twice.
+        let registry = &mut *registry;
+        // There are no common labels: some metrics use the label `node` for a peer, and Prometheus
+        // rejects the whole page if a series has a label twice.
         let cluster = escaped(&node.config().cluster.name);
-        let itself = Info::new(vec![("node", node.id().to_string()), ("cluster", cluster)]);
-        r.register("quorate_node", "id and cluster name of this node", itself);
-        self.own.register(r);
-        self.gossip.register(r);
-        self.locks.register(r);
-        self.jobs.register(r);
-        self.limits.register(r);
-        self.certificates.register(r);
-        self.failover.register(r);
-        self.merged.register(r);
+        let info = Info::new(vec![("node", node.id().to_string()), ("cluster", cluster)]);
+        registry.register("quorate_node", "id and cluster name of this node", info);
+        self.own.register(registry);
+        self.gossip.register(registry);
+        self.locks.register(registry);
+        self.jobs.register(registry);
+        self.limits.register(registry);
+        self.certificates.register(registry);
+        self.failover.register(registry);
+        self.merged.register(registry);
     }
 
-    pub(crate) fn answered(&self, status: u16) {
+    pub(crate) fn count_response(&self, status: u16) {
         self.own.answers.get_or_create(&Status { status }).inc();
     }
 
@@ -171,7 +171,9 @@ impl Metrics {
                     NodeEvent::BecameLeader { term }
                     | NodeEvent::BecameFollower { term, leader: Some(_) },
                 ) => self.count_leader(term.0),
-                Ok(NodeEvent::Distrusted { .. }) => drop(self.own.distrusted.inc()),
+                Ok(NodeEvent::Distrusted { .. }) => {
+                    self.own.distrusted.inc();
+                }
                 Ok(NodeEvent::Rejected { writes, .. }) => {
                     self.own.rolled_back_writes.inc_by(writes.try_into().unwrap_or(u64::MAX));
                 }
@@ -206,7 +208,7 @@ impl Metrics {
         gauge(&self.own.repairing, u64::from(status.is_repairing));
         gauge(&self.own.states_differ, status.states_differ);
         gauge(&self.own.single_copy, u64::from(status.has_single_copy));
-        // A leader may have been elected before the events were subscribed.
+        // A leader may have been elected before we subscribed to the events.
         if status.leader.is_some() {
             self.count_leader(status.term.0);
         }
@@ -241,11 +243,11 @@ impl Metrics {
         }
     }
 
-    /// All metrics of `node`, in the format `OpenMetrics`.
+    /// All metrics of `node`, in the `OpenMetrics` format.
     pub(crate) async fn page(&self, node: &Node) -> String {
         let replicas = replicas(node).await;
         let failover = node.failover().last_status().await;
-        // As this node knows them.
+        // The jobs as this node knows them.
         let jobs = node.state().jobs_as_known_here().list().await.unwrap_or_default();
         // Locked before `observe` clears the families. Otherwise a concurrent request could write a
         // page without them.
@@ -263,7 +265,7 @@ impl Metrics {
     }
 }
 
-/// The progress of the replicas, if this node is the leader. So only one node exports each lag.
+/// The progress of the replicas, if this node is the leader. That way only one node exports each lag.
 async fn replicas(node: &Node) -> Vec<Replica> {
     let status = node.status();
     if status.leader.as_ref() != Some(&status.node) {
@@ -272,55 +274,5 @@ async fn replicas(node: &Node) -> Vec<Replica> {
     match node.request(Request::Replicas, Duration::from_secs(1)).await {
         Answer::Replicas { leader, replicas } if leader == status.node => replicas,
         _ => Vec::new(),
-    }
-}
-
-/// A page of `OpenMetrics` in the older text format of Prometheus, which all other collectors read. There
-/// the type belongs to the name of the series, and the type `info` does not exist.
-pub(crate) fn plain_text(page: &str) -> String {
-    let mut types = BTreeMap::new();
-    for line in page.lines() {
-        if let Some((name, kind)) = line.strip_prefix("# TYPE ").and_then(|it| it.split_once(' ')) {
-            types.insert(name, kind);
-        }
-    }
-    let mut text = String::with_capacity(page.len());
-    for line in page.lines() {
-        let words: Vec<&str> = line.splitn(4, ' ').collect();
-        let line = match words[..] {
-            ["#", "EOF"] | ["#", "UNIT", ..] => continue,
-            ["#", what, name, rest] => match types.get(name) {
-                Some(&"counter") => format!("# {what} {name}_total {rest}"),
-                Some(&"info") if what == "TYPE" => format!("# TYPE {name}_info gauge"),
-                Some(&"info") => format!("# {what} {name}_info {rest}"),
-                _ => line.to_owned(),
-            },
-            _ => line.to_owned(),
-        };
-        text.push_str(&line);
-        text.push('\n');
-    }
-    text
-}
-
-#[cfg(test)]
-mod tests {
-    use super::plain_text;
-    use crate::metrics::labels::escaped;
-
-    #[test]
-    fn the_older_format_has_the_types_of_its_series() {
-        let page = "# HELP q_answers answers.\n# TYPE q_answers counter\nq_answers_total 1\n\
-                    # HELP q_node id.\n# TYPE q_node info\nq_node_info{node=\"a\"} 1\n\
-                    # HELP q_term term.\n# TYPE q_term gauge\nq_term 3\n# EOF\n";
-        let plain = "# HELP q_answers_total answers.\n# TYPE q_answers_total counter\nq_answers_total 1\n\
-                     # HELP q_node_info id.\n# TYPE q_node_info gauge\nq_node_info{node=\"a\"} 1\n\
-                     # HELP q_term term.\n# TYPE q_term gauge\nq_term 3\n";
-        assert_eq!(plain_text(page), plain);
-    }
-
-    #[test]
-    fn quotes_backslashes_and_newlines_in_labels_are_escaped() {
-        assert_eq!(escaped("my \"own\"\\\n"), r#"my \"own\"\\\n"#);
     }
 }

@@ -7,7 +7,7 @@ pub(crate) mod cluster;
 mod monitoring;
 mod openapi;
 mod replication;
-pub(crate) mod state;
+mod state;
 
 use axum::Router;
 use axum::extract::{Request, State};
@@ -15,9 +15,10 @@ use axum::handler::Handler;
 use axum::routing::{MethodRouter, delete, get, post};
 
 use self::cluster::{
-    can_stop, ephemeral, failover, info, keyring, leader_transfer, member_changes, members,
+    can_stop, config, ephemeral, failover, info, keyring, leader_transfer, member_changes, members,
+    node_status,
 };
-use self::monitoring::{dashboard, events, health, probes};
+use self::monitoring::{dashboard, events, health, history, metrics, probes};
 use self::replication::{lag, rolled_back, write_status};
 use self::state::{backup, jobs, kv, locks, merged, sessions, txn, watch};
 use crate::app::App;
@@ -34,8 +35,8 @@ pub(crate) fn routes(app: App) -> Router {
         .route("/leader", probe(probes::leader))
         .route("/read-only", probe(probes::read_only))
         .route("/merged", probe(probes::merged))
-        .route("/primary", probe(failover::primary))
-        .route("/secondary", probe(failover::secondary))
+        .route("/primary", probe(probes::primary))
+        .route("/secondary", probe(probes::secondary))
         .route("/v1/failover", get(failover::status))
         .route("/v1/failover/switchover", post(failover::switch_over))
         .route("/v1/failover/failover", post(failover::fail_over))
@@ -43,7 +44,7 @@ pub(crate) fn routes(app: App) -> Router {
         .route("/v1/failover/pause", post(failover::pause))
         .route("/v1/failover/resume", post(failover::resume))
         .route("/v1/leader/transfer", post(leader_transfer::transfer))
-        .route("/metrics", get(events::metrics))
+        .route("/metrics", get(metrics::metrics))
         .route("/openapi.json", get(openapi::document))
         .route("/v1/cluster", get(info::info))
         .route("/v1/members", get(members::members).post(member_changes::add))
@@ -61,9 +62,9 @@ pub(crate) fn routes(app: App) -> Router {
         .route("/v1/events", get(events::events))
         .route("/v1/health", get(health::overall))
         .route("/v1/health/{component}", get(health::component))
-        .route("/v1/history", get(events::history))
-        .route("/v1/status", get(info::status))
-        .route("/v1/config", get(info::config))
+        .route("/v1/history", get(history::history))
+        .route("/v1/status", get(node_status::status))
+        .route("/v1/config", get(config::config))
         .route("/v1/keyring", get(keyring::show))
         .route("/v1/keyring/install", post(keyring::install))
         .route("/v1/keyring/use", post(keyring::use_key))
@@ -100,24 +101,24 @@ pub(crate) fn routes(app: App) -> Router {
         .with_state(app)
 }
 
-/// The route of a probe. Load balancers ask by OPTIONS, too, and want the same status.
+/// The route of a probe. Some load balancers send OPTIONS, and expect the same status as for GET.
 fn probe<H: Handler<T, App>, T: 'static>(handler: H) -> MethodRouter<App> {
     get(handler.clone()).options(handler)
 }
 
 async fn unknown_path(State(app): State<App>, request: Request) -> Problem {
     let path = request.uri().path();
-    if PLANNED_ROUTES.iter().any(|part| path.strip_prefix(part).is_some_and(is_part)) {
+    if PLANNED_ROUTES.iter().any(|route| is_below(path, route)) {
         let sessions = "POST /v1/sessions opens a session; its keys expire with it";
-        let hint = (path == "/v1/leases").then_some(sessions);
-        return Problem::not_implemented(&app, path).with_hint(hint.map(str::to_owned));
+        let hint = (path == "/v1/leases").then(|| sessions.to_owned());
+        return Problem::not_implemented(&app, path).with_hint(hint);
     }
     Problem::no_such_path(&app, path)
 }
 
-/// Whether the rest of a path begins at the end of a path segment.
-fn is_part(rest: &str) -> bool {
-    rest.is_empty() || rest.starts_with('/')
+/// Whether `path` is `route` itself or lies below it.
+fn is_below(path: &str, route: &str) -> bool {
+    path.strip_prefix(route).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
 async fn wrong_method(State(app): State<App>, request: Request) -> Problem {

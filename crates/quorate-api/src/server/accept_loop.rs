@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 use std::future::Future;
+use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,11 +13,11 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::graceful::{GracefulShutdown, Watcher};
 use quorate_tls::ServerTls;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-use super::connection_limit::{Activity, Connections};
+use super::connection_limit::{Activity, Connections, Slot};
 use super::during_startup::{self, Started};
 use super::idle_tracking::{Responding, TrackedBody, TrackedStream};
 use super::write_timeout::WriteTimeout;
@@ -51,43 +52,55 @@ pub(crate) async fn serve(
             }
         };
         quorate_core::descriptors::note(&stream);
-        let place = tokio::select! {
+        let slot = tokio::select! {
             biased;
             () = &mut stop => break,
-            place = connections.admit() => place,
+            slot = connections.admit() => slot,
         };
-        // Each answer is written at once, so Nagle's algorithm would only delay it.
+        // Each response is written at once, so Nagle's algorithm would only delay it.
         let _ = stream.set_nodelay(true);
         let stream = WriteTimeout::new(stream, PIECE_MAX);
-        let api = api.clone();
-        let tls = tls.clone();
-        let watcher = graceful.watcher();
-        tokio::spawn(async move {
-            let activity = place.activity();
-            let served = async {
-                let Some(tls) = tls else { return converse(stream, api, activity, watcher).await };
-                match timeout(HANDSHAKE_MAX, tls.accept(stream)).await {
-                    Ok(Ok(stream)) => converse(stream, api, activity, watcher).await,
-                    Ok(Err(error)) => {
-                        tracing::debug!(%from, %error, "an API connection without TLS");
-                    }
-                    Err(_) => {}
-                }
-            };
-            tokio::select! {
-                // A request that has just arrived keeps the connection open.
-                biased;
-                () = served => {}
-                () = activity.must_close() => {}
-            }
-        });
+        tokio::spawn(serve_connection(
+            stream,
+            from,
+            slot,
+            api.clone(),
+            tls.clone(),
+            graceful.watcher(),
+        ));
     }
     drop((listener, bound));
     graceful.shutdown().await;
 }
 
+/// Serves one connection until it ends or has to make room for another one.
+async fn serve_connection(
+    stream: WriteTimeout<TcpStream>,
+    from: SocketAddr,
+    slot: Slot,
+    api: Started,
+    tls: Option<ServerTls>,
+    watcher: Watcher,
+) {
+    let activity = slot.activity();
+    let served = async {
+        let Some(tls) = tls else { return serve_http(stream, api, activity, watcher).await };
+        match timeout(HANDSHAKE_MAX, tls.accept(stream)).await {
+            Ok(Ok(stream)) => serve_http(stream, api, activity, watcher).await,
+            Ok(Err(error)) => tracing::debug!(%from, %error, "an API connection without TLS"),
+            Err(_) => {}
+        }
+    };
+    tokio::select! {
+        // A request that has just arrived keeps the connection open.
+        biased;
+        () = served => {}
+        () = activity.must_close() => {}
+    }
+}
+
 /// Answers the requests of one connection.
-async fn converse<S>(stream: S, api: Started, activity: &Arc<Activity>, watcher: Watcher)
+async fn serve_http<S>(stream: S, api: Started, activity: &Arc<Activity>, watcher: Watcher)
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
@@ -103,11 +116,11 @@ where
         }
     });
     let stream = TrackedStream::new(stream, Arc::clone(activity));
-    // An error is the client's: it closed the connection or sent invalid HTTP.
+    // Errors are the client's fault: it closed the connection or sent invalid HTTP.
     let _ = watcher.watch(http.serve_connection(TokioIo::new(stream), service)).await;
 }
 
-/// How long the handshake of TLS may take.
+/// How long the TLS handshake may take.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
 
 /// How long a connection may be idle, or may take to send the head of a request. Common clients
@@ -115,7 +128,7 @@ const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
 /// close first.
 const IDLE_MAX: Duration = Duration::from_secs(620);
 
-/// How long a client may take to read 256 KiB of an answer. The limit also applies to a terminal
+/// How long a client may take to read 256 KiB of a response. The limit also applies to a terminal
 /// pager that waits for its user.
 const PIECE_MAX: Duration = Duration::from_secs(30);
 

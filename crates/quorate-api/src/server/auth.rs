@@ -1,4 +1,4 @@
-//! Tokens: who may use the API.
+//! Authenticates requests by their bearer token.
 
 use axum::http::{HeaderMap, HeaderValue, Request, header};
 use axum::response::{IntoResponse as _, Response};
@@ -8,9 +8,9 @@ use quorate_wire::ClientToken;
 use crate::app::App;
 use crate::http::problem::Problem;
 
-/// The routes that need no token: the page for browsers, which asks for one, and the probes of
+/// The routes that need no token: the dashboard page, which prompts for one, and the probes of
 /// orchestrators and load balancers, which cannot send one.
-const OPEN: [&str; 10] = [
+const OPEN_ROUTES: [&str; 10] = [
     "/",
     "/livez",
     "/readyz",
@@ -23,10 +23,10 @@ const OPEN: [&str; 10] = [
     "/secondary",
 ];
 
-/// The refusal of a request without the token that it needs. Without a configured token every client may do
-/// everything.
+/// Returns a 401 response if the request lacks the token that it needs. If no token is configured, every request is
+/// allowed.
 pub(super) fn refuse<B>(app: &App, request: &Request<B>) -> Option<Response> {
-    if may_pass(&app.node.config().api, request) {
+    if is_authorised(&app.node.config().api, request) {
         return None;
     }
     let mut refused = Problem::unauthorised(app, request.method().is_safe()).into_response();
@@ -36,21 +36,21 @@ pub(super) fn refuse<B>(app: &App, request: &Request<B>) -> Option<Response> {
     Some(refused)
 }
 
-fn may_pass<B>(config: &ApiConfig, request: &Request<B>) -> bool {
+fn is_authorised<B>(config: &ApiConfig, request: &Request<B>) -> bool {
     let is_read = request.method().is_safe();
-    if config.token.is_none() || (is_read && OPEN.contains(&request.uri().path())) {
+    if config.token.is_none() || (is_read && OPEN_ROUTES.contains(&request.uri().path())) {
         return true;
     }
-    let Some(sent) = sent(request.headers()) else { return false };
-    let is = |token: &Option<Secret>| {
+    let Some(sent) = sent_token(request.headers()) else { return false };
+    let was_sent = |token: &Option<Secret>| {
         token.as_ref().is_some_and(|token| sent == ClientToken::new(token.reveal()))
     };
-    is(&config.token) || (is_read && is(&config.read_token))
+    was_sent(&config.token) || (is_read && was_sent(&config.read_token))
 }
 
-/// The token in `Quorate-Token: TOKEN` or `Authorization: Bearer TOKEN`. The first leaves `Authorization` to a proxy.
+/// The token in `Quorate-Token: TOKEN` or `Authorization: Bearer TOKEN`. The first leaves `Authorization` for a proxy.
 /// Comparing tokens takes constant time.
-fn sent(headers: &HeaderMap) -> Option<ClientToken> {
+fn sent_token(headers: &HeaderMap) -> Option<ClientToken> {
     if let Some(token) = headers.get("quorate-token") {
         return str::from_utf8(token.as_bytes()).ok().map(ClientToken::new);
     }

@@ -20,7 +20,7 @@ pub(crate) fn is_backup<B>(request: &hyper::Request<B>) -> bool {
     request.method() == Method::POST && request.uri().path() == "/v1/restore"
 }
 
-/// The request with its whole body, and the permit for the one backup that a node holds at a time.
+/// Reads the whole body. Returns the request, and the permit that limits a node to one backup at a time.
 pub(crate) async fn read<B>(
     app: &App,
     request: hyper::Request<B>,
@@ -65,7 +65,7 @@ where
     Ok(())
 }
 
-/// The largest state, with room for the head and the checksum of the file.
+/// The largest state, with room for the header and the checksum of the file.
 const BACKUP_MAX: usize = (1 << 30) + 1024;
 
 /// Enough for the largest backup over a slow network.

@@ -9,6 +9,8 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout};
 
+use super::platform::open_files_max;
+
 /// A connection that has been idle for less than this is probably about to send a request.
 const IDLE_MIN: Duration = Duration::from_millis(250);
 
@@ -17,13 +19,24 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 const WARN_EVERY: Duration = Duration::from_secs(60);
 
-type Open = Mutex<BTreeMap<u64, Arc<Activity>>>;
+type OpenConnections = Mutex<BTreeMap<u64, Arc<Activity>>>;
+
+/// The number of connections that the API accepts: at most half of the files that this process may open. The
+/// rest is for the journal and the peers, because a node stops when its journal cannot open the next segment.
+pub(super) fn connections_max() -> usize {
+    let files = open_files_max();
+    let connections = files.map_or(CONNECTIONS_MAX, |files| (files / 2).min(CONNECTIONS_MAX));
+    usize::try_from(connections).unwrap_or(usize::MAX)
+}
+
+/// The maximum number of connections, even if the system allows more open files.
+const CONNECTIONS_MAX: u64 = 16_384;
 
 /// The open connections of a server.
 pub(super) struct Connections {
     limit: usize,
     room: Arc<Semaphore>,
-    open: Arc<Open>,
+    open: Arc<OpenConnections>,
     next_id: u64,
     warned_at: Option<Instant>,
 }
@@ -35,12 +48,12 @@ impl Connections {
     }
 
     /// Makes room for another connection. Waits while all others are in use.
-    pub(super) async fn admit(&mut self) -> Place {
+    pub(super) async fn admit(&mut self) -> Slot {
         let permit = self.make_room().await;
         let activity = Arc::new(Activity::new());
         self.next_id += 1;
         self.open.lock().insert(self.next_id, Arc::clone(&activity));
-        Place { id: self.next_id, activity, open: Arc::clone(&self.open), _permit: permit }
+        Slot { id: self.next_id, activity, open: Arc::clone(&self.open), _permit: permit }
     }
 
     async fn make_room(&mut self) -> OwnedSemaphorePermit {
@@ -81,21 +94,21 @@ impl Connections {
     }
 }
 
-/// The right of a connection to be open. Dropping it makes room for another one.
-pub(super) struct Place {
+/// A connection's slot under the limit. Dropping it makes room for another connection.
+pub(super) struct Slot {
     id: u64,
     activity: Arc<Activity>,
-    open: Arc<Open>,
+    open: Arc<OpenConnections>,
     _permit: OwnedSemaphorePermit,
 }
 
-impl Place {
+impl Slot {
     pub(super) const fn activity(&self) -> &Arc<Activity> {
         &self.activity
     }
 }
 
-impl Drop for Place {
+impl Drop for Slot {
     fn drop(&mut self) {
         self.open.lock().remove(&self.id);
     }

@@ -1,4 +1,4 @@
-//! Answers probes while the node still reads its data. Other requests wait until it has started.
+//! Answers probes while the node is still reading its data. Other requests wait until it has started.
 
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
@@ -24,7 +24,7 @@ pub(super) async fn answer(mut started: Started, request: Request<Incoming>) -> 
             }
             _ => match started.wait_for(Option::is_some).await.map(|api| api.clone()) {
                 Ok(Some(api)) => api,
-                // The node could not start, and the process ends.
+                // The node could not start, and the process is about to exit.
                 _ => return StatusCode::SERVICE_UNAVAILABLE.into_response(),
             },
         },

@@ -1,11 +1,11 @@
-//! Why the API does not start.
+//! Errors from starting or mounting the API.
 
 use std::io;
 use std::net::SocketAddr;
 
 use quorate_tls::TlsError;
 
-/// Why a node with an API did not start. Nothing runs.
+/// Why a node with an API did not start. Nothing is left running.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StartError {
@@ -25,7 +25,7 @@ pub enum StartError {
     Node(#[from] quorate::StartError),
 }
 
-/// Any client that reaches the server of the program could change everything.
+/// No token is configured, so any client that can reach the program's server could change everything.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
     "without a token, anyone who can reach this server could read and change everything: set api.token, or \

@@ -1,4 +1,4 @@
-//! Refuses requests because of their headers.
+//! Rejects requests with an invalid `Host`, cross-origin writes from browsers, and writes with a `Content-Encoding`.
 
 use axum::extract::Request;
 use axum::http::uri::Authority;
@@ -8,17 +8,17 @@ use axum::response::{IntoResponse as _, Response};
 use crate::app::App;
 use crate::http::problem::Problem;
 
-/// The refusal of a request because of its headers.
+/// Returns an error response if the request's headers are not acceptable.
 pub(super) fn refuse(app: &App, request: &Request) -> Option<Response> {
     let headers = request.headers();
-    if !names_host(headers, request.version()) {
+    if !has_valid_host(headers, request.version()) {
         let detail = "send exactly one valid `Host` header";
         return Some(Problem::bad_request(app, detail).into_response());
     }
     if !request.method().is_safe() {
         // Otherwise any page that an operator opens could change a node that only listens on
-        // loopback. Browsers mark the requests of pages. With `api.token`, only a page that knows the token
-        // passes the other checks.
+        // loopback. Browsers add `Origin` to such requests. With `api.token`, only a page that knows the
+        // token passes the other checks.
         let has_token = app.node.config().api.token.is_some();
         if headers.contains_key(header::ORIGIN) && !has_token {
             return Some(Problem::from_web_page(app).into_response());
@@ -34,7 +34,7 @@ pub(super) fn refuse(app: &App, request: &Request) -> Option<Response> {
 }
 
 /// RFC 9112, section 3.2: a server must refuse a request without or with several `Host` headers.
-fn names_host(headers: &HeaderMap, version: Version) -> bool {
+fn has_valid_host(headers: &HeaderMap, version: Version) -> bool {
     let mut hosts = headers.get_all(header::HOST).iter();
     match (hosts.next(), hosts.next()) {
         // HTTP/2 sends the host in another field.

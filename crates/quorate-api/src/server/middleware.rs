@@ -1,4 +1,5 @@
-//! The checks for every request, and the headers of every answer.
+//! The middleware around all routes: checks each request before its handler runs, and adds the common response
+//! headers.
 
 use std::fmt::{self, Display};
 
@@ -38,10 +39,10 @@ impl Api {
         Self { routes: TowerToHyperService::new(routes(app.clone())), app }
     }
 
-    /// Checks a request and runs its handler. Counts every answer by its status, forbids caching, and adds
-    /// the address of the leader to 421.
+    /// Checks a request and runs its handler. Counts every response by its status, forbids caching, and adds the
+    /// leader's address to a 421 response.
     ///
-    /// This is no layer of the router: each layer moves every request and its answer to the heap.
+    /// This is not a tower layer on the router, because each layer boxes every request and its response.
     pub(crate) async fn answer<B>(&self, request: hyper::Request<B>) -> Response
     where
         B: HttpBody<Data = Bytes> + Unpin,
@@ -52,7 +53,7 @@ impl Api {
         let scheme = scheme(app, request.headers());
         let mut response = match check(app, request).await {
             // The memory of the body is released when the request is answered.
-            Ok((request, _room)) => {
+            Ok((request, _permit)) => {
                 let Ok(response) = self.routes.call(request).await;
                 response
             }
@@ -62,11 +63,12 @@ impl Api {
         if kind.is_some_and(|kind| kind.as_bytes().starts_with(b"text/event-stream")) {
             response = admit_stream(app, response);
         }
-        app.metrics.answered(response.status().as_u16());
-        // Some proxies cache answers without this header for minutes, which breaks linearizable reads.
+        app.metrics.count_response(response.status().as_u16());
+        // Some proxies cache responses without this header for minutes, which breaks linearizable reads.
         response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
         if response.status() == StatusCode::MISDIRECTED_REQUEST
-            && let (Some(leader), Some(target)) = (Meta::of(app).leader_api(), target)
+            && let Some(leader) = Meta::of(app).leader_api()
+            && let Some(target) = target
             && let Ok(location) = HeaderValue::from_str(&format!("{scheme}://{leader}{target}"))
         {
             response.headers_mut().insert(header::LOCATION, location);
@@ -75,17 +77,18 @@ impl Api {
     }
 }
 
-/// Counts a stream of events as a wait for as long as it is open, or refuses it.
+/// Counts an event stream against the limit of long-lived requests while it is open, or rejects it at the limit.
 fn admit_stream(app: &App, mut response: Response) -> Response {
     let Ok(permit) = app.waits.clone().try_acquire_owned() else {
         return Problem::too_many_waits(app).into_response();
     };
-    // Otherwise nginx collects events before it passes them on.
+    // Otherwise nginx buffers events before it passes them on.
     response.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
     response.map(|body| Body::new(TrackedBody::new(body, permit)))
 }
 
-/// The request with its whole body and the permit for its memory, or the refusal.
+/// Authenticates a request, reads its body and checks its headers. Returns the request with the permit for the
+/// memory of its body, or the response that rejects it.
 async fn check<B>(
     app: &App,
     request: hyper::Request<B>,
@@ -95,22 +98,25 @@ where
     B::Error: Display,
 {
     if let Some(refused) = auth::refuse(app, &request) {
-        // With `Expect: 100-continue` the client waits for this answer, and sends no body after it.
+        // With `Expect: 100-continue` the client waits for this response, and sends no body after it.
         if !request.headers().contains_key(header::EXPECT) {
             body::discard(app, request.into_body()).await;
         }
         return Err(refused);
     }
-    let (mut request, room) = if backup_upload::is_backup(&request) {
-        let (request, room) =
-            backup_upload::read(app, request).await.map_err(Problem::into_response)?;
-        (request, Some(room))
+    let (mut request, permit) = if backup_upload::is_backup(&request) {
+        let uploaded = backup_upload::read(app, request).await;
+        let (request, permit) = uploaded.map_err(Problem::into_response)?;
+        (request, Some(permit))
     } else {
         body::read(app, request).await?
     };
     // The body has passed the limits of this API.
     DefaultBodyLimit::disable().apply(&mut request);
-    header_checks::refuse(app, &request).map_or(Ok((request, room)), Err)
+    if let Some(refused) = header_checks::refuse(app, &request) {
+        return Err(refused);
+    }
+    Ok((request, permit))
 }
 
 /// How the client reaches the API: directly, or through a proxy that adds TLS.

@@ -26,6 +26,8 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
+use self::connection_limit::connections_max;
+use self::during_startup::Started;
 use self::error::StartError;
 use self::middleware::Api;
 use crate::app::App;
@@ -33,35 +35,31 @@ use crate::app::App;
 /// Starts a node and serves its API at `api.address` and `api.port`: dashboard, metrics, probes, and the routes
 /// of `quoratectl`.
 ///
-/// A stop of the node lets open requests finish first, for up to 15 s. Before that, the API accepts new
-/// connections for `api.drain_grace`, so that load balancers notice the stop.
+/// When the node shuts down, the API keeps accepting connections for `api.drain_grace`, so that load balancers notice
+/// the shutdown. It then gives open requests up to 15 s to finish.
 ///
 /// # Errors
 ///
-/// [`StartError`] with the fix in its text. Nothing runs then.
-///
-/// # Cancel safety
-///
-/// As [`NodeBuilder::start`].
+/// Returns a [`StartError`] whose message says how to fix the problem. Nothing is left running.
 ///
 /// # Panics
 ///
-/// As [`NodeBuilder::start`].
+/// Panics in the same cases as [`NodeBuilder::start`], and has the same cancel safety.
 pub async fn start<S>(node: NodeBuilder<S>) -> Result<Node<S>, StartError> {
     Server::bind(node.config()).await?.start(node).await
 }
 
-/// The API of a node that has not started yet. Probes are answered, other requests wait. Use [`start`] unless
-/// something must happen between the two steps.
+/// The API of a node that has not started yet. It answers probes, and other requests wait. Use [`start`]
+/// unless you need to do something between binding the port and starting the node.
 #[derive(Debug)]
 pub struct Server {
     address: SocketAddr,
     tls: Option<ServerTls>,
     drain_max: Duration,
-    /// The API, once the node has started. Without a sender the server ends.
+    /// The API, once the node has started. Dropping the sender ends the server.
     started: watch::Sender<Option<Api>>,
     closing: watch::Sender<bool>,
-    /// Ready when the port is closed.
+    /// Completes when the port is closed.
     unbound: oneshot::Receiver<()>,
     serving: JoinHandle<()>,
 }
@@ -71,54 +69,36 @@ impl Server {
     ///
     /// # Errors
     ///
-    /// [`StartError::Bind`], or [`StartError::Tls`] if the certificate cannot be used.
+    /// Returns [`StartError::Bind`] if the port cannot be bound, or [`StartError::Tls`] if the certificate cannot be
+    /// used.
     ///
     /// # Panics
     ///
-    /// Outside of a tokio runtime with time and I/O enabled.
+    /// Panics if called outside a tokio runtime with time and I/O enabled.
     pub async fn bind(config: &Config) -> Result<Self, StartError> {
         let tls = match (&config.api.tls_cert, &config.api.tls_key) {
             (Some(certificate), Some(key)) => Some(ServerTls::load(certificate, key)?),
             _ => None,
         };
         let address = config.api_bind();
-        let wrong = |source| StartError::Bind { address, source };
-        let listener = listen(address).await.map_err(wrong)?;
+        let cannot_bind = |source| StartError::Bind { address, source };
+        let listener = listen(address).await.map_err(cannot_bind)?;
         quorate_core::descriptors::note(&listener);
-        let address = listener.local_addr().map_err(wrong)?;
+        let address = listener.local_addr().map_err(cannot_bind)?;
         let (started, is_started) = watch::channel(None);
-        let (closing, mut closed) = watch::channel(false);
-        let used = tls.clone();
+        let (closing, closed) = watch::channel(false);
         let (bound, unbound) = oneshot::channel();
-        let serving = tokio::spawn(async move {
-            // An error means that the node did not start.
-            let until = async move { drop(closed.wait_for(|closed| *closed).await) };
-            let server = accept_loop::serve(
-                (listener, bound),
-                is_started,
-                tls.clone(),
-                connections_max(),
-                until,
-            );
-            match tls {
-                None => server.await,
-                Some(tls) => tokio::select! {
-                    biased;
-                    () = server => {}
-                    () = tls.follow_files() => {}
-                },
-            }
-        });
-        Ok(Self { address, tls: used, drain_max: DRAIN_MAX, started, closing, unbound, serving })
+        let serving = tokio::spawn(run(listener, bound, is_started, tls.clone(), closed));
+        Ok(Self { address, tls, drain_max: DRAIN_MAX, started, closing, unbound, serving })
     }
 
-    /// The address of the port.
+    /// The address that the server listens on.
     #[must_use]
     pub const fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Sets how long a stopping node lets open requests finish. Default 15 s.
+    /// Sets how long a stopping node lets open requests finish. The default is 15 s.
     #[must_use]
     pub const fn drain_max(mut self, wait: Duration) -> Self {
         self.drain_max = wait;
@@ -127,17 +107,8 @@ impl Server {
 
     /// Starts the node, and serves its API until it stops.
     ///
-    /// # Errors
-    ///
+    /// Errors, panics and cancel safety are those of [`NodeBuilder::start`]. Its error is wrapped in
     /// [`StartError::Node`].
-    ///
-    /// # Cancel safety
-    ///
-    /// As [`NodeBuilder::start`].
-    ///
-    /// # Panics
-    ///
-    /// As [`NodeBuilder::start`].
     pub async fn start<S>(self, node: NodeBuilder<S>) -> Result<Node<S>, StartError> {
         let published = node.config().api_address(self.address);
         let node = match node.api_address(published).start().await {
@@ -151,11 +122,12 @@ impl Server {
         if let Some(tls) = &self.tls {
             node.set_api_certificate(tls.clone());
         }
-        let own = node.config().api.advertise.clone();
-        let own = own.unwrap_or_else(|| self.address.to_string());
+        let advertised = node.config().api.advertise.clone();
+        let address = advertised.unwrap_or_else(|| self.address.to_string());
         // The other connections are left for probes and short requests.
         let waits_max = connections_max() / 4 * 3;
-        self.started.send_replace(Some(Api::new(App::new(node.untyped(), own, waits_max))));
+        let api = Api::new(App::new(node.untyped(), address, waits_max));
+        self.started.send_replace(Some(api));
         tokio::spawn(self.end_with(node.untyped(), node.hold_port()));
         Ok(node)
     }
@@ -186,7 +158,30 @@ impl Server {
     }
 }
 
-/// Binds `address`. As `[::]` stands for all addresses, it also works on a machine without IPv6.
+/// Serves connections until `closed` becomes true, and reloads the certificate meanwhile.
+async fn run(
+    listener: TcpListener,
+    bound: oneshot::Sender<()>,
+    api: Started,
+    tls: Option<ServerTls>,
+    mut closed: watch::Receiver<bool>,
+) {
+    let stop = async move {
+        // An error means that the node did not start.
+        let _ = closed.wait_for(|closed| *closed).await;
+    };
+    let server = accept_loop::serve((listener, bound), api, tls.clone(), connections_max(), stop);
+    match tls {
+        None => server.await,
+        Some(tls) => tokio::select! {
+            biased;
+            () = server => {}
+            () = tls.follow_files() => {}
+        },
+    }
+}
+
+/// Binds `address`. `[::]` stands for all addresses, so it falls back to IPv4 on a machine without IPv6.
 async fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     let bound = TcpListener::bind(address).await;
     let lacks_ipv6 = |error: &io::Error| {
@@ -198,16 +193,5 @@ async fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     bound
 }
 
-/// How long open requests may take after the node was asked to stop, if nothing else is set.
+/// The default time that open requests get to finish at shutdown.
 const DRAIN_MAX: Duration = Duration::from_secs(15);
-
-/// The number of connections that the API accepts: at most half of the files that this process may open. The
-/// rest is for the journal and the peers, because a node stops when its journal cannot open the next segment.
-fn connections_max() -> usize {
-    let files = platform::open_files_max();
-    let connections = files.map_or(CONNECTIONS_MAX, |files| (files / 2).min(CONNECTIONS_MAX));
-    usize::try_from(connections).unwrap_or(usize::MAX)
-}
-
-/// The maximum number of connections, even if the system allows more open files.
-const CONNECTIONS_MAX: u64 = 16_384;

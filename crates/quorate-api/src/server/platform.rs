@@ -1,6 +1,6 @@
 //! The limits that differ between operating systems.
 
-/// The soft limit of open files of this process, if there is one.
+/// The soft limit on this process's open files, if there is one.
 #[cfg(unix)]
 pub(crate) fn open_files_max() -> Option<u64> {
     rustix::process::getrlimit(rustix::process::Resource::Nofile).current

@@ -1,4 +1,4 @@
-//! A write timeout against clients that do not read their answers.
+//! A write timeout against clients that do not read their responses.
 
 use std::future::Future as _;
 use std::io::{self, IoSlice};
@@ -10,14 +10,14 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep};
 
 /// Wraps a connection, and fails its writes if the client reads too slowly. Without this limit a
-/// client that never reads would occupy the connection and the memory of the answer forever.
+/// client that never reads would occupy the connection and the memory of the response forever.
 pub(super) struct WriteTimeout<S> {
     stream: S,
-    /// How long the client may take to read [`PIECE_BYTES`], or the rest of the answer.
+    /// How long the client may take to read [`PIECE_BYTES`], or the rest of the response.
     piece_max: Duration,
-    /// Runs since the socket was full.
+    /// Starts when the socket's send buffer becomes full.
     expiry: Option<Pin<Box<Sleep>>>,
-    /// Bytes that the client has taken since then.
+    /// Bytes that the client has read since then.
     taken: usize,
 }
 
@@ -88,7 +88,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for WriteTimeout<S> {
         self.stream.is_write_vectored()
     }
 
-    /// Called after the whole answer has been written, which ends the timeout.
+    /// Called after the whole response has been written, which ends the timeout.
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         this.reset();

@@ -15,7 +15,7 @@ use crate::http::problem::Problem;
 #[derive(Debug, Serialize)]
 struct CanStopBody {
     can_stop: bool,
-    /// The reasons against a stop.
+    /// The reasons why the node must keep running.
     because: Vec<String>,
 }
 

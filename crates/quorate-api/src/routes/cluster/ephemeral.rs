@@ -10,7 +10,7 @@ use serde_json::json;
 
 use crate::app::App;
 use crate::http::meta::ok;
-use crate::http::problem::{Outcome, Problem};
+use crate::http::problem::{Problem, RequestOutcome};
 
 /// `POST /v1/init`
 pub(crate) async fn init(State(app): State<App>) -> Result<Response, Problem> {
@@ -42,9 +42,9 @@ fn created(app: &App, cluster: Result<ClusterId, InitError>) -> Result<Response,
 fn not_created(app: &App, error: &InitError) -> Problem {
     let (what, outcome) = match error {
         InitError::Unknown => {
-            ((504, "deadline", "the new cluster is not confirmed"), Outcome::Unknown)
+            ((504, "deadline", "the new cluster is not confirmed"), RequestOutcome::Unknown)
         }
-        _ => ((409, "conflict", "no cluster can be created here"), Outcome::Failed),
+        _ => ((409, "conflict", "no cluster can be created here"), RequestOutcome::Failed),
     };
     Problem::new(app, what, outcome, error.to_string())
 }
@@ -55,6 +55,6 @@ pub(crate) async fn recover(State(app): State<App>) -> Result<Response, Problem>
     app.node
         .recover_live()
         .await
-        .map_err(|error| Problem::new(&app, refused, Outcome::Failed, error.to_string()))?;
+        .map_err(|error| Problem::new(&app, refused, RequestOutcome::Failed, error.to_string()))?;
     Ok(ok(&app, json!({ "node_id": app.node.id() })))
 }

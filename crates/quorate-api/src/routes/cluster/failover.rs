@@ -1,7 +1,6 @@
-//! `/v1/failover`: the primary, and manual moves of its role. `/primary` and `/secondary`: probes.
+//! `/v1/failover`: the primary, and manual moves of its role.
 
 use axum::extract::State;
-use axum::http::StatusCode;
 use axum::response::Response;
 use bytes::Bytes;
 use quorate::{FailoverError, FailoverKind, NodeId, Unanswered};
@@ -10,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::app::App;
 use crate::http::body;
 use crate::http::meta::ok;
-use crate::http::problem::{Outcome, Problem};
+use crate::http::problem::{Problem, RequestOutcome};
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -91,26 +90,6 @@ pub(crate) async fn resume(State(app): State<App>, body: Bytes) -> Result<Respon
     Ok(ok(&app, Paused { is_paused: false }))
 }
 
-/// `/primary`: this node is the primary, and the service beside it may act.
-pub(crate) async fn primary(State(app): State<App>) -> (StatusCode, String) {
-    match app.node.failover().last_status().await {
-        Ok(status) if status.is_primary => (StatusCode::OK, "primary".to_owned()),
-        Ok(status) => (StatusCode::SERVICE_UNAVAILABLE, status.reason),
-        Err(error) => (StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
-    }
-}
-
-/// `/secondary`: this node is ready to become primary.
-pub(crate) async fn secondary(State(app): State<App>) -> (StatusCode, String) {
-    match app.node.failover().last_status().await {
-        Ok(status) if status.secondary_nodes.contains(app.node.id()) => {
-            (StatusCode::OK, "secondary".to_owned())
-        }
-        Ok(status) => (StatusCode::SERVICE_UNAVAILABLE, status.reason),
-        Err(error) => (StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
-    }
-}
-
 fn not_moved(app: &App, kind: FailoverKind, error: &FailoverError) -> Problem {
     app.metrics.failover().not_moved(kind, matches!(error, FailoverError::Unknown { .. }));
     problem(app, error)
@@ -120,12 +99,15 @@ fn problem(app: &App, error: &FailoverError) -> Problem {
     let detail = error.to_string();
     match error {
         FailoverError::NotRunning(error) => not_running(app, error),
-        FailoverError::Unknown { .. } => {
-            Problem::new(app, (504, "deadline", "no response in time"), Outcome::Unknown, detail)
-        }
+        FailoverError::Unknown { .. } => Problem::new(
+            app,
+            (504, "deadline", "no response in time"),
+            RequestOutcome::Unknown,
+            detail,
+        ),
         _ => {
             let what = (409, "conflict", "the role did not move");
-            Problem::new(app, what, Outcome::Failed, detail)
+            Problem::new(app, what, RequestOutcome::Failed, detail)
         }
     }
 }
@@ -135,5 +117,5 @@ fn not_running(app: &App, error: &Unanswered) -> Problem {
         Unanswered::Refused(_) => (503, "feature_disabled", "the feature is disabled"),
         _ => (503, "stopping", "stopping"),
     };
-    Problem::new(app, what, Outcome::Failed, error.to_string())
+    Problem::new(app, what, RequestOutcome::Failed, error.to_string())
 }

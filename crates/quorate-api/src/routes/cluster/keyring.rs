@@ -37,7 +37,7 @@ impl From<&Keyring> for KeyringBody {
     }
 }
 
-/// Without `Debug`, because it contains a key.
+/// This has no `Debug`, because it contains a key.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct InstallBody {
@@ -64,7 +64,7 @@ pub(crate) async fn show(State(app): State<App>) -> Result<Response, Problem> {
 
 /// `POST /v1/keyring/install`
 pub(crate) async fn install(State(app): State<App>, body: Bytes) -> Result<Response, Problem> {
-    // The error text of serde is dropped, because it may contain the key.
+    // serde's error message is dropped, because it may contain the key.
     let InstallBody { key } = body::json(&app, &body)
         .map_err(|_| Problem::bad_request(&app, "the body must be `{ \"key\": \"..\" }`"))?;
     change(app, move |keyring| keyring.install(&key).map(drop)).await
@@ -99,7 +99,7 @@ fn keyring(app: &App) -> Result<Keyring, Problem> {
     })
 }
 
-/// Changes the keyring, and answers with its new state.
+/// Changes the keyring, and responds with its new state.
 async fn change(
     app: App,
     change: impl FnOnce(&Keyring) -> Result<(), KeyringError> + Send + 'static,

@@ -5,15 +5,15 @@ use axum::http::HeaderMap;
 use axum::response::Response;
 use bytes::Bytes;
 use quorate::{NodeId, TransferError};
+use quorate_core::millis;
 use serde::{Deserialize, Serialize};
 
 use crate::app::App;
 use crate::http::body;
+use crate::http::forwarding::refuse_forwarding;
 use crate::http::meta::ok;
 use crate::http::params::deadline;
 use crate::http::problem::Problem;
-use crate::routes::state::kv::refuse_forwarding;
-use quorate_core::millis;
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -44,17 +44,17 @@ pub(crate) async fn transfer(
     let wait = deadline(&app, &headers)?;
     let began = app.node.now();
     match app.node.cluster().transfer_leadership(to, wait).await {
-        Ok(handed) => {
+        Ok(transferred) => {
             let took_ms = millis(app.node.now().since(began));
-            let leader = handed.leader.to_string();
-            Ok(ok(&app, TransferredBody { leader, term: handed.term.0, took_ms }))
+            let leader = transferred.leader.to_string();
+            Ok(ok(&app, TransferredBody { leader, term: transferred.term.0, took_ms }))
         }
         Err(TransferError::Failed(failure)) => Err(Problem::of_failure(&app, &failure)),
-        Err(TransferError::Unknown(unknown)) => Err(Problem::of_unknown_outcome(&app, &unknown)
-            .with_hint(Some(
-                "check `meta.leader`, and repeat the request if it is not the node you chose"
-                    .to_owned(),
-            ))),
+        Err(TransferError::Unknown(unknown)) => {
+            let hint =
+                "check `meta.leader`, and repeat the request if it is not the node you chose";
+            Err(Problem::of_unknown_outcome(&app, &unknown).with_hint(Some(hint.to_owned())))
+        }
         Err(error) => Err(Problem::internal(&app, error.to_string())),
     }
 }

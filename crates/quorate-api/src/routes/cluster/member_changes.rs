@@ -10,19 +10,19 @@ use quorate::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::info::{kind, split_address, strip_brackets};
+use super::member_fields::{kind, split_address, strip_brackets};
 use crate::app::App;
 use crate::http::body;
+use crate::http::forwarding::refuse_forwarding;
 use crate::http::meta::ok;
 use crate::http::params::{deadline, path};
 use crate::http::problem::Problem;
-use crate::routes::state::kv::refuse_forwarding;
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct AddBody {
     node_id: String,
-    /// The address and the port of a node that runs are known by gossip.
+    /// Optional for a running node, whose address and port are known from gossip.
     address: Option<String>,
     port: Option<u16>,
     kind: Option<String>,

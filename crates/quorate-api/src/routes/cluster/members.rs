@@ -8,7 +8,7 @@ use quorate::{DiskId, GossipStatus, PeerStatus};
 use quorate_core::{Instant, millis};
 use serde::Serialize;
 
-use super::info::{kind, split_address};
+use super::member_fields::{kind, split_address};
 use crate::app::App;
 use crate::http::meta::{api_address, ok};
 use crate::metrics::labels::gossip_state;
@@ -16,7 +16,7 @@ use crate::metrics::labels::gossip_state;
 #[derive(Debug, Serialize)]
 struct MembersBody {
     members: Vec<MemberBody>,
-    gossip: OwnBody,
+    gossip: OwnGossipBody,
 }
 
 #[derive(Debug, Serialize)]
@@ -46,9 +46,9 @@ struct GossipBody {
     rtt_ms: Option<f64>,
     /// Estimated from the network coordinates of both nodes.
     rtt_expected_ms: Option<f64>,
-    /// The share of recent pings without an answer.
+    /// The share of recent pings without a response.
     loss: f64,
-    /// How long this node itself has not reached the member.
+    /// How long this node has been unable to reach the member.
     unreached_ms: Option<u64>,
     /// How long the member has been suspected in the cluster.
     suspected_ms: Option<u64>,
@@ -78,7 +78,7 @@ impl GossipBody {
 
 /// The gossip of this node itself.
 #[derive(Debug, Serialize)]
-struct OwnBody {
+struct OwnGossipBody {
     /// Two nodes have the same hash if they know the same live members in the same incarnations.
     view_hash: String,
     /// Lifeguard's local health multiplier: 1 is healthy, 8 is the worst.
@@ -101,7 +101,7 @@ struct BytesBody {
     join: u64,
 }
 
-impl From<GossipStatus> for OwnBody {
+impl From<GossipStatus> for OwnGossipBody {
     fn from(status: GossipStatus) -> Self {
         Self {
             view_hash: format!("{:016x}", status.view_hash),
@@ -132,22 +132,25 @@ pub(crate) async fn members(State(app): State<App>) -> Response {
         let address = neighbour.map(|n| &n.address).or_else(|| member.map(|m| &m.address));
         let (address, port) = split_address(address.map_or("", String::as_str));
         let tags = neighbour.map(|n| &n.tags);
-        let itself = id == status.node;
+        let is_this_node = id == status.node;
         MemberBody {
             address,
             port,
             api_address: api_address(&app, &id),
             state: state.to_string(),
             kind: committed.kind(&id).map(kind),
-            // For a member the priority in the log counts, not the configuration of its node.
+            // A member's priority comes from the log, not from the configuration of its node.
             priority: committed
                 .member(&id)
                 .map(|m| m.priority)
                 .or_else(|| tags.map(|tags| tags.priority)),
-            disk: committed.disk(&id).filter(|disk| *disk != DiskId::NONE).map(|it| it.to_string()),
+            disk: committed
+                .disk(&id)
+                .filter(|disk| *disk != DiskId::NONE)
+                .map(|disk| disk.to_string()),
             health: None,
             tags: tags.map(|tags| tags.extra.clone()).unwrap_or_default(),
-            last_seen_ms: if itself {
+            last_seen_ms: if is_this_node {
                 Some(0)
             } else {
                 neighbour.and_then(|n| n.heard_at).map(|at| millis(now.since(at)))

@@ -2,10 +2,13 @@
 //! status and configuration of this node.
 
 pub(crate) mod can_stop;
+pub(crate) mod config;
 pub(crate) mod ephemeral;
 pub(crate) mod failover;
 pub(crate) mod info;
 pub(crate) mod keyring;
 pub(crate) mod leader_transfer;
 pub(crate) mod member_changes;
+mod member_fields;
 pub(crate) mod members;
+pub(crate) mod node_status;

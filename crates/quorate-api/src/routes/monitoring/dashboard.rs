@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use axum::Json;
 use axum::body::{Body, to_bytes};
 use axum::extract::State;
 use axum::http::{Request, header};
 use axum::response::{IntoResponse, Response};
+use axum::{Json, Router};
 use hyper::service::Service as _;
 use hyper_util::service::TowerToHyperService;
 use serde_json::{Map, Value};
@@ -52,16 +52,26 @@ pub(crate) async fn view(State(app): State<App>) -> Json<Map<String, Value>> {
     let routes = TowerToHyperService::new(routes(app));
     let mut parts = JoinSet::new();
     for name in PARTS {
-        let routes = routes.clone();
-        let part = async move {
-            let request =
-                Request::get(format!("/v1/{name}")).header(header::ACCEPT, "application/json");
-            let request = request.header("quorate-deadline-ms", "700").body(Body::empty()).ok()?;
-            let response = routes.call(request).await.ok().filter(|it| it.status().is_success())?;
-            let body = to_bytes(response.into_body(), usize::MAX).await.ok()?;
-            Some((name.to_owned(), serde_json::from_slice(&body).ok()?))
-        };
+        let part = fetch_part(routes.clone(), name);
         parts.spawn(async { tokio::time::timeout(PART_MAX, part).await.ok().flatten() });
     }
     Json(parts.join_all().await.into_iter().flatten().collect())
+}
+
+/// Calls `GET /v1/{name}` within this process. Returns the name and the response body, or `None` on any error.
+async fn fetch_part(
+    routes: TowerToHyperService<Router>,
+    name: &'static str,
+) -> Option<(String, Value)> {
+    let request = Request::get(format!("/v1/{name}"))
+        .header(header::ACCEPT, "application/json")
+        .header("quorate-deadline-ms", "700")
+        .body(Body::empty())
+        .ok()?;
+    let response = routes.call(request).await.ok()?;
+    if !response.status().is_success() {
+        return None;
+    }
+    let body = to_bytes(response.into_body(), usize::MAX).await.ok()?;
+    Some((name.to_owned(), serde_json::from_slice(&body).ok()?))
 }

@@ -16,7 +16,7 @@ use crate::http::problem::Problem;
 struct OverallBody {
     #[serde(flatten)]
     overall: Overall,
-    /// The reason for the status of a component, where there is one to tell.
+    /// The reason for the status of a component, if it has one.
     reasons: BTreeMap<String, String>,
 }
 

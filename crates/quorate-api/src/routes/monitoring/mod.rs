@@ -4,4 +4,6 @@
 pub(crate) mod dashboard;
 pub(crate) mod events;
 pub(crate) mod health;
+pub(crate) mod history;
+pub(crate) mod metrics;
 pub(crate) mod probes;

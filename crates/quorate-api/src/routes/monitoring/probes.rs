@@ -17,22 +17,22 @@ type Probe = (StatusCode, Cow<'static, str>);
 /// `/livez`: the event loop is running, and no health check asks for a restart of the process.
 pub(crate) async fn live(State(app): State<App>) -> Probe {
     match app.node.liveness() {
-        Ok(()) => verdict(true, "alive", ""),
-        stuck => answer(stuck),
+        Ok(()) => pass("alive"),
+        stuck => from_readiness(stuck),
     }
 }
 
 /// `/readyz`: the node has data, knows a leader, has applied all committed entries, is not stopping,
 /// and its critical components work.
 pub(crate) async fn ready(State(app): State<App>) -> Probe {
-    answer(app.node.readiness())
+    from_readiness(app.node.readiness())
 }
 
-/// 200, or 503 with the reason. The probe needs no token, so the answer omits the details of a component, which
+/// 200, or 503 with the reason. The probe needs no token, so the response omits the details of a component, which
 /// follow a colon. `/v1/health/{component}` shows them.
-fn answer(readiness: Result<(), NotReady>) -> Probe {
+fn from_readiness(readiness: Result<(), NotReady>) -> Probe {
     let text = match readiness {
-        Ok(()) => return verdict(true, "ready", ""),
+        Ok(()) => return pass("ready"),
         Err(NotReady::Component(text)) => text.split(':').next().unwrap_or_default().to_owned(),
         Err(why) => why.to_string(),
     };
@@ -41,25 +41,47 @@ fn answer(readiness: Result<(), NotReady>) -> Probe {
 
 /// `/startupz`: the node belongs to a cluster.
 pub(crate) async fn started(State(app): State<App>) -> Probe {
-    verdict(!app.node.status().configuration.is_empty(), "started", "no cluster yet")
+    let has_cluster = !app.node.status().configuration.is_empty();
+    if has_cluster { pass("started") } else { fail("no cluster yet") }
 }
 
-/// `/merged`: the node takes writes of multi-master data, also without a leader.
+/// `/merged`: the node accepts writes of multi-master data, even without a leader.
 pub(crate) async fn merged(State(app): State<App>) -> Probe {
     if app.node.merged().is_none() {
-        return verdict(false, "", "this node has no merged data");
+        return fail("this node has no merged data");
     }
     match app.node.readiness() {
         // These concern the shared state only.
-        Err(NotReady::Repairing | NotReady::NoLeader | NotReady::Behind) => answer(Ok(())),
-        readiness => answer(readiness),
+        Err(NotReady::Repairing | NotReady::NoLeader | NotReady::Behind) => from_readiness(Ok(())),
+        readiness => from_readiness(readiness),
     }
 }
 
 /// `/leader`: the node is the leader.
 pub(crate) async fn leader(State(app): State<App>) -> Probe {
     let status = app.node.status();
-    verdict(status.leader.as_ref() == Some(&status.node), "leader", "not the leader")
+    let is_leader = status.leader.as_ref() == Some(&status.node);
+    if is_leader { pass("leader") } else { fail("not the leader") }
+}
+
+/// `/primary`: this node is the primary, and the service beside it may act.
+pub(crate) async fn primary(State(app): State<App>) -> (StatusCode, String) {
+    match app.node.failover().last_status().await {
+        Ok(status) if status.is_primary => (StatusCode::OK, "primary".to_owned()),
+        Ok(status) => (StatusCode::SERVICE_UNAVAILABLE, status.reason),
+        Err(error) => (StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
+    }
+}
+
+/// `/secondary`: this node is ready to become primary.
+pub(crate) async fn secondary(State(app): State<App>) -> (StatusCode, String) {
+    match app.node.failover().last_status().await {
+        Ok(status) if status.secondary_nodes.contains(app.node.id()) => {
+            (StatusCode::OK, "secondary".to_owned())
+        }
+        Ok(status) => (StatusCode::SERVICE_UNAVAILABLE, status.reason),
+        Err(error) => (StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
+    }
 }
 
 #[derive(Debug, Deserialize)]
@@ -71,28 +93,28 @@ struct ReadOnlyQuery {
 /// `/read-only?max_lag=64KiB`: the node has data, and the leader reports no larger lag.
 pub(crate) async fn read_only(State(app): State<App>, uri: Uri) -> Result<Probe, Problem> {
     let ReadOnlyQuery { max_lag } = query(&app, &uri)?;
-    let max_lag = max_lag.as_deref().map(bytes).transpose();
+    let max_lag = max_lag.as_deref().map(parse_size).transpose();
     let max_lag =
         max_lag.map_err(|error| Problem::bad_request(&app, format!("max_lag: {error}")))?;
     let status = app.node.status();
     let me = &status.node;
     if app.node.readiness() == Err(NotReady::Stopping) {
-        return Ok(verdict(false, "", "draining"));
+        return Ok(fail("draining"));
     }
     let kind = status.configuration.kind(me);
     if status.is_repairing || kind.is_none_or(|kind| kind == MemberKind::Witness) {
-        return Ok(verdict(false, "", "this node has no data"));
+        return Ok(fail("this node has no data"));
     }
-    let Some(max_lag) = max_lag else { return Ok(verdict(true, "readable", "")) };
+    let Some(max_lag) = max_lag else { return Ok(pass("readable")) };
     let Ok(replication) = app.node.replication().status(LAG_WAIT).await else {
-        return Ok(verdict(false, "", "no leader reports the lag"));
+        return Ok(fail("no leader reports the lag"));
     };
     let lag = replication.nodes.get(me).map(|node| node.replica.applied.lag.bytes);
-    Ok(verdict(lag.is_some_and(|lag| lag <= max_lag), "readable", "behind"))
+    Ok(if lag.is_some_and(|lag| lag <= max_lag) { pass("readable") } else { fail("behind") })
 }
 
-/// A size as `65536`, `64KiB`, `1MiB` or `1GiB`.
-fn bytes(text: &str) -> Result<u64, String> {
+/// Parses a size such as `65536`, `64KiB`, `1MiB` or `1GiB`.
+fn parse_size(text: &str) -> Result<u64, String> {
     let units = [("KiB", 10), ("MiB", 20), ("GiB", 30), ("", 0)];
     let number = units.iter().find_map(|(unit, shift)| Some((text.strip_suffix(unit)?, shift)));
     let size =
@@ -100,24 +122,26 @@ fn bytes(text: &str) -> Result<u64, String> {
     size.ok_or_else(|| format!("`{text}` is not a size: write 65536, 64KiB or 1MiB"))
 }
 
-/// How long `/read-only` waits for the leader. Orchestrators wait one second for the answer.
+/// How long `/read-only` waits for the leader. Orchestrators wait one second for the response.
 const LAG_WAIT: Duration = Duration::from_millis(500);
 
-const fn verdict(good: bool, yes: &'static str, no: &'static str) -> Probe {
-    let (status, text) =
-        if good { (StatusCode::OK, yes) } else { (StatusCode::SERVICE_UNAVAILABLE, no) };
-    (status, Cow::Borrowed(text))
+const fn pass(text: &'static str) -> Probe {
+    (StatusCode::OK, Cow::Borrowed(text))
+}
+
+const fn fail(reason: &'static str) -> Probe {
+    (StatusCode::SERVICE_UNAVAILABLE, Cow::Borrowed(reason))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::bytes;
+    use super::parse_size;
 
     #[test]
     fn an_invalid_size_is_refused_by_name() {
-        assert_eq!(["7", "64KiB", "2MiB"].map(bytes), [Ok(7), Ok(64 << 10), Ok(2 << 20)]);
+        assert_eq!(["7", "64KiB", "2MiB"].map(parse_size), [Ok(7), Ok(64 << 10), Ok(2 << 20)]);
         for wrong in ["", "KiB", "-1", "64kb", "1e9GiB", "99999999999GiB"] {
-            assert!(bytes(wrong).unwrap_err().contains(wrong));
+            assert!(parse_size(wrong).unwrap_err().contains(wrong));
         }
     }
 }

@@ -6,14 +6,15 @@ use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::Response;
 use quorate::{NodeLag, PeerState, Position};
+use quorate_core::millis;
 use serde::Serialize;
 
 use super::rolled_back::{RolledBackSummary, rolled_back_batches};
 use crate::app::App;
+use crate::http::forwarding::refuse_forwarding;
 use crate::http::meta::ok;
 use crate::http::params::deadline;
 use crate::http::problem::Problem;
-use quorate_core::millis;
 
 #[derive(Debug, Serialize)]
 struct ReplicationBody {
@@ -21,7 +22,7 @@ struct ReplicationBody {
     consistency: String,
     master_node: String,
     nodes: BTreeMap<String, NodeBody>,
-    /// The rolled-back writes of the answering node.
+    /// The rolled-back writes of the responding node.
     rejected_tails: Vec<RolledBackSummary>,
 }
 
@@ -33,7 +34,7 @@ struct NodeBody {
     lag_seconds: f64,
     position: PositionsBody,
     state: &'static str,
-    /// Time since its last answer. `null` if it has not answered in this term, so that its
+    /// Time since its last response. `null` if it has not answered in this term, so that its
     /// positions are unknown.
     silent_ms: Option<u64>,
 }
@@ -92,7 +93,7 @@ pub(crate) async fn status(
     State(app): State<App>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    crate::routes::state::kv::refuse_forwarding(&app, &headers)?;
+    refuse_forwarding(&app, &headers)?;
     let wait = deadline(&app, &headers)?;
     let status = app
         .node

@@ -13,8 +13,11 @@ use quorate::{
 use serde::{Deserialize, Serialize};
 
 use crate::app::App;
+use crate::http::body;
+use crate::http::encoding::{Encoding, KeyEncoding, key_text, text_of};
+use crate::http::forwarding::refuse_forwarding;
 use crate::http::meta::{LogIdBody, ok};
-use crate::http::params::{self, Encoding, KeyEncoding, deadline, key_text, text_of};
+use crate::http::params::{self, deadline};
 use crate::http::problem::Problem;
 
 #[derive(Debug, Serialize)]
@@ -155,15 +158,14 @@ fn name(id: LogId) -> String {
 
 /// The rolled-back batches of this node.
 pub(crate) async fn rolled_back_batches(app: &App) -> Result<Vec<RolledBackSummary>, Problem> {
-    let rolled_back_batches = app.node.replication().rolled_back_writes().list().await;
-    let rolled_back_batches =
-        rolled_back_batches.map_err(|failure| Problem::of_failure(app, &failure))?;
-    Ok(rolled_back_batches.into_iter().map(RolledBackSummary::from).collect())
+    let batches = app.node.replication().rolled_back_writes().list().await;
+    let batches = batches.map_err(|failure| Problem::of_failure(app, &failure))?;
+    Ok(batches.into_iter().map(RolledBackSummary::from).collect())
 }
 
 fn id(app: &App, path: Result<Path<String>, PathRejection>) -> Result<LogId, Problem> {
     let text = params::path(app, path)?;
-    crate::routes::replication::write_status::log_id(&text).ok_or_else(|| {
+    super::write_status::log_id(&text).ok_or_else(|| {
         let detail =
             format!("`{text}` is not an id of rolled-back writes: use term-index, as in `id`");
         Problem::bad_request(app, detail)
@@ -195,10 +197,10 @@ pub(crate) async fn resubmit(
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<Response, Problem> {
-    let EmptyBody {} = crate::http::body::json(&app, &body)?;
+    let EmptyBody {} = body::json(&app, &body)?;
     let id = id(&app, path)?;
     let wait = deadline(&app, &headers)?;
-    crate::routes::state::kv::refuse_forwarding(&app, &headers)?;
+    refuse_forwarding(&app, &headers)?;
     let hint = "repeat the request: no write takes effect twice";
     let done = app.node.replication().rolled_back_writes().resubmit(id, wait).await;
     let done = done.map_err(|error| match error {
@@ -206,8 +208,9 @@ pub(crate) async fn resubmit(
         WriteError::Unknown(unknown) => Problem::of_unknown_outcome(&app, &unknown),
         error => Problem::internal(&app, error.to_string()),
     });
-    // A part of the writes may have taken effect.
-    let done = done.map_err(|problem| problem.with_effect().with_hint(Some(hint.to_owned())))?;
+    // Some of the writes may have taken effect.
+    let done =
+        done.map_err(|problem| problem.with_unknown_outcome().with_hint(Some(hint.to_owned())))?;
     let Resubmitted { written, present, in_doubt } =
         done.ok_or_else(|| Problem::no_rolled_back_writes(&app, id))?;
     Ok(ok(&app, ResubmittedBody { written, present, in_doubt }))
@@ -219,14 +222,16 @@ pub(crate) async fn discard(
     path: Result<Path<String>, PathRejection>,
     body: Bytes,
 ) -> Result<Response, Problem> {
-    let EmptyBody {} = crate::http::body::json(&app, &body)?;
+    let EmptyBody {} = body::json(&app, &body)?;
     let id = id(&app, path)?;
     let discarded = app.node.replication().rolled_back_writes().discard(id).await;
-    // The node may have discarded the writes, and only the answer was late.
-    match discarded.map_err(|failure| Problem::of_failure(&app, &failure).with_effect())? {
-        true => Ok(ok(&app, DiscardedBody { discarded: true })),
-        false => Err(Problem::no_rolled_back_writes(&app, id)),
+    // The node may have discarded the writes, and only the response was late.
+    let discarded =
+        discarded.map_err(|failure| Problem::of_failure(&app, &failure).with_unknown_outcome())?;
+    if !discarded {
+        return Err(Problem::no_rolled_back_writes(&app, id));
     }
+    Ok(ok(&app, DiscardedBody { discarded: true }))
 }
 
 #[cfg(test)]
@@ -249,7 +254,7 @@ mod tests {
         let write = RolledBackWrite { log_id: LogId::new(1, 5), command: Command { tag, op } };
         let listed = WriteBody::of(write);
         let listed: Vec<_> =
-            listed.iter().map(|it| (it.op, it.value.as_deref(), it.otherwise)).collect();
+            listed.iter().map(|body| (body.op, body.value.as_deref(), body.otherwise)).collect();
         let set = ("set", Some("v"), false);
         assert_eq!(listed, [set, set, ("delete", None, false), ("cas", None, true)]);
     }

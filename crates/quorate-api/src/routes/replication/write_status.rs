@@ -9,10 +9,12 @@ use axum::response::Response;
 use quorate::{ConsistencyLevel, LogId, WriteError, WriteState, WriteStatus};
 use serde::{Deserialize, Serialize};
 
-use crate::app::{App, DEADLINE_MAX};
+use crate::app::App;
+use crate::http::forwarding::refuse_forwarding;
 use crate::http::meta::{LogIdBody, ok};
 use crate::http::params::{self, deadline};
 use crate::http::problem::Problem;
+use crate::request_limits::DEADLINE_MAX;
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -69,7 +71,7 @@ pub(crate) async fn status(
         Some(millis) => Duration::from_millis(millis).min(DEADLINE_MAX),
         None => deadline(&app, &headers)?,
     };
-    crate::routes::state::kv::refuse_forwarding(&app, &headers)?;
+    refuse_forwarding(&app, &headers)?;
     let replication = app.node.replication();
     let status = match level {
         None => replication

@@ -1,4 +1,4 @@
-//! `/v1/backup`: the shared state of one moment, as a file.
+//! `/v1/backup`: a consistent snapshot of the shared state, as a file.
 
 use axum::extract::State;
 use axum::http::header;
@@ -17,9 +17,9 @@ pub(crate) async fn download(State(app): State<App>) -> Result<Response, Problem
     let Ok(Ok(bytes)) = bytes else {
         return Err(Problem::internal(&app, BackupError::TooLarge.to_string()));
     };
-    let about = [
+    let headers = [
         (header::CONTENT_TYPE, "application/octet-stream"),
         (header::CONTENT_DISPOSITION, "attachment; filename=\"quorate.backup\""),
     ];
-    Ok((about, bytes).into_response())
+    Ok((headers, bytes).into_response())
 }

@@ -1,4 +1,4 @@
-//! `/v1/jobs`: the jobs of the cluster, and the commands of operators.
+//! `/v1/jobs`: the jobs of the cluster, and the commands that control them.
 
 use std::collections::BTreeMap;
 
@@ -12,13 +12,13 @@ use quorate::jobs::{JobError, JobStatus, Jobs};
 use quorate_core::reserved_names::JOB_PREFIX;
 use serde::{Deserialize, Serialize};
 
-use super::kv::refuse_forwarding;
 use super::locks::held;
 use crate::app::App;
 use crate::http::body;
+use crate::http::forwarding::refuse_forwarding;
 use crate::http::meta::ok;
 use crate::http::params::{deadline, path};
-use crate::http::problem::{Outcome, Problem};
+use crate::http::problem::{Problem, RequestOutcome};
 
 type Name = Result<Path<String>, PathRejection>;
 
@@ -39,19 +39,7 @@ struct NoFields {}
 /// `GET /v1/jobs`
 pub(crate) async fn list(State(app): State<App>, headers: HeaderMap) -> Result<Response, Problem> {
     // An older release lists only its cron jobs in the index, so the others are found by their locks.
-    let mut locked = Vec::new();
-    let mut after = None;
-    let mut more = true;
-    while more {
-        let locks;
-        (locks, more) =
-            held(&app, &headers, Bytes::from_static(JOB_PREFIX.as_bytes()), after).await?;
-        locked.extend(locks.iter().filter_map(|lock| {
-            Some(str::from_utf8(&lock.name).ok()?.strip_prefix(JOB_PREFIX)?.to_owned())
-        }));
-        after = locks.last().map(|lock| lock.name.clone());
-        more &= after.is_some();
-    }
+    let mut locked = locked_job_names(&app, &headers).await?;
     let jobs = jobs(&app, &headers)?;
     let all = async {
         let mut all: BTreeMap<_, _> =
@@ -60,12 +48,38 @@ pub(crate) async fn list(State(app): State<App>, headers: HeaderMap) -> Result<R
         for name in locked {
             match jobs.get(&name).await {
                 Err(JobError::NotFound(_)) => {}
-                job => _ = all.insert(name, job?),
+                job => {
+                    all.insert(name, job?);
+                }
             }
         }
         Ok(all.into_values().collect())
     };
-    Ok(ok(&app, JobsBody { jobs: in_time(&app, &headers, Outcome::Failed, all).await? }))
+    Ok(ok(
+        &app,
+        JobsBody { jobs: within_deadline(&app, &headers, RequestOutcome::Failed, all).await? },
+    ))
+}
+
+/// The names of all jobs whose lock is held.
+async fn locked_job_names(app: &App, headers: &HeaderMap) -> Result<Vec<String>, Problem> {
+    let mut names = Vec::new();
+    let mut after = None;
+    loop {
+        let prefix = Bytes::from_static(JOB_PREFIX.as_bytes());
+        let (locks, more) = held(app, headers, prefix, after).await?;
+        for lock in &locks {
+            if let Ok(lock_name) = str::from_utf8(&lock.name)
+                && let Some(name) = lock_name.strip_prefix(JOB_PREFIX)
+            {
+                names.push(name.to_owned());
+            }
+        }
+        after = locks.last().map(|lock| lock.name.clone());
+        if !more || after.is_none() {
+            return Ok(names);
+        }
+    }
 }
 
 /// `GET /v1/jobs/{name}`
@@ -76,7 +90,7 @@ pub(crate) async fn show(
 ) -> Result<Response, Problem> {
     let name = path(&app, name)?;
     let jobs = jobs(&app, &headers)?;
-    Ok(ok(&app, in_time(&app, &headers, Outcome::Failed, jobs.get(&name)).await?))
+    Ok(ok(&app, within_deadline(&app, &headers, RequestOutcome::Failed, jobs.get(&name)).await?))
 }
 
 /// `DELETE /v1/jobs/{name}`
@@ -87,7 +101,7 @@ pub(crate) async fn forget(
 ) -> Result<Response, Problem> {
     let name = path(&app, name)?;
     let jobs = jobs(&app, &headers)?;
-    in_time(&app, &headers, Outcome::Unknown, jobs.forget(&name)).await?;
+    within_deadline(&app, &headers, RequestOutcome::Unknown, jobs.forget(&name)).await?;
     Ok(ok(&app, NameBody { name: &name }))
 }
 
@@ -108,7 +122,7 @@ pub(crate) async fn command(
         "cancel" => Box::pin(jobs.cancel(&name)),
         _ => return Err(Problem::no_such_path(&app, &format!("/v1/jobs/{name}/{command}"))),
     };
-    in_time(&app, &headers, Outcome::Unknown, stored).await?;
+    within_deadline(&app, &headers, RequestOutcome::Unknown, stored).await?;
     Ok((StatusCode::ACCEPTED, ok(&app, NameBody { name: &name })).into_response())
 }
 
@@ -118,14 +132,16 @@ fn jobs(app: &App, headers: &HeaderMap) -> Result<Jobs<quorate::State>, Problem>
 }
 
 /// Runs `call` within the deadline of the request. `in_doubt` is its outcome if there is no response.
-async fn in_time<T>(
+async fn within_deadline<T>(
     app: &App,
     headers: &HeaderMap,
-    in_doubt: Outcome,
+    in_doubt: RequestOutcome,
     call: impl Future<Output = Result<T, JobError>>,
 ) -> Result<T, Problem> {
-    let late = |_| Err(Unanswered::Unknown("the deadline has passed".to_owned()).into());
-    let result = tokio::time::timeout(deadline(app, headers)?, call).await.unwrap_or_else(late);
+    let result = match tokio::time::timeout(deadline(app, headers)?, call).await {
+        Ok(result) => result,
+        Err(_) => Err(Unanswered::Unknown("the deadline has passed".to_owned()).into()),
+    };
     result.map_err(|error| {
         let (what, outcome) = match &error {
             JobError::NotFound(_) => return Problem::not_found(app, error.to_string()),
@@ -136,9 +152,9 @@ async fn in_time<T>(
                 ((504, "deadline", "no response in time"), in_doubt)
             }
             JobError::Unanswered(Unanswered::Stopped) => {
-                ((503, "stopping", "stopping"), Outcome::Failed)
+                ((503, "stopping", "stopping"), RequestOutcome::Failed)
             }
-            _ => ((409, "conflict", "the job's state forbids this"), Outcome::Failed),
+            _ => ((409, "conflict", "the job's state forbids this"), RequestOutcome::Failed),
         };
         Problem::new(app, what, outcome, error.to_string())
     })

@@ -6,19 +6,17 @@ use axum::http::{HeaderMap, HeaderValue, Uri, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use quorate::{
-    Command, ConsistencyLevel, Expected, Failure, Found, Item, Op, Query, Ran, ReadLevel, Reply,
-    Revision, SessionId, WriteError,
+    ConsistencyLevel, Expected, Found, Item, Op, Query, ReadLevel, Reply, Revision, SessionId,
 };
 use serde::{Deserialize, Serialize};
 
+use super::execute::{read_at, write, wrong_reply};
 use super::response_bodies::{CopiesBody, ItemBody};
 use crate::app::App;
 use crate::http::body;
+use crate::http::encoding::{Encoding, KeyEncoding, bytes_of, key_of, key_text, one_key};
 use crate::http::meta::{ok, ok_at};
-use crate::http::params::{
-    self, Encoding, KeyEncoding, bytes_of, deadline, forbids_forwarding, key_of, key_text,
-    refuse_conditions, tag,
-};
+use crate::http::params;
 use crate::http::problem::Problem;
 
 /// The media type of a body that is the value itself, without JSON.
@@ -38,7 +36,7 @@ struct ReadParams {
     revision: Option<u64>,
 }
 
-/// Parameters that belong to certain read levels.
+/// The parameters that only some read levels accept.
 #[derive(Debug)]
 struct Freshness {
     max_age_ms: Option<u64>,
@@ -64,9 +62,9 @@ impl Consistency {
         app: &App,
         Freshness { max_age_ms, max_entries, session }: Freshness,
     ) -> Result<ReadLevel, Problem> {
-        let wrong = |detail: &str| Err(Problem::bad_request(app, detail));
+        let invalid = |detail: &str| Err(Problem::bad_request(app, detail));
         if max_entries.is_some() && self != Self::Bounded {
-            return wrong("`max_entries` requires `consistency=bounded`");
+            return invalid("`max_entries` requires `consistency=bounded`");
         }
         match (self, max_age_ms, session) {
             (Self::Bounded, Some(max_age_ms), None) => {
@@ -74,14 +72,14 @@ impl Consistency {
             }
             (Self::Session, None, Some(seen)) => Ok(ReadLevel::Session { seen: Revision(seen) }),
             (Self::Bounded, ..) => {
-                wrong("`consistency=bounded` takes `max_age_ms`, and no `session`")
+                invalid("`consistency=bounded` takes `max_age_ms`, and no `session`")
             }
-            (Self::Session, ..) => wrong(
+            (Self::Session, ..) => invalid(
                 "`consistency=session` takes `session`, the highest `meta.revision` that you have \
                  received, and no `max_age_ms`",
             ),
-            (_, Some(_), _) => wrong("`max_age_ms` requires `consistency=bounded`"),
-            (_, _, Some(_)) => wrong("`session` requires `consistency=session`"),
+            (_, Some(_), _) => invalid("`max_age_ms` requires `consistency=bounded`"),
+            (_, _, Some(_)) => invalid("`session` requires `consistency=session`"),
             (Self::Linearizable, ..) => Ok(ReadLevel::Linearizable),
             (Self::Local, ..) => Ok(ReadLevel::Local),
             (Self::Lease, ..) => Ok(ReadLevel::Lease),
@@ -117,7 +115,7 @@ struct PutBody {
     value: String,
     #[serde(default)]
     encoding: Encoding,
-    /// The key ends with this session.
+    /// The key is deleted when this session ends.
     #[serde(alias = "lease")]
     session: Option<u64>,
     consistency: Option<ConsistencyLevel>,
@@ -127,7 +125,7 @@ struct PutBody {
 #[serde(deny_unknown_fields)]
 struct CasBody {
     /// The expected value; `null` expects an absent key. Without the field, `expected_revision`
-    /// counts.
+    /// applies.
     #[serde(default, deserialize_with = "deserialize_present")]
     expected: Option<Option<String>>,
     expected_revision: Option<u64>,
@@ -190,7 +188,7 @@ pub(crate) async fn read(
     if revision.is_some() {
         return Err(Problem::not_implemented(&app, "reads of an earlier revision"));
     }
-    let key = params::one_key(&app, params::path(&app, key)?, key_encoding)?;
+    let key = one_key(&app, params::path(&app, key)?, key_encoding)?;
     let level = consistency.level(&app, Freshness { max_age_ms, max_entries, session })?;
     let (found, revision) = read_at(&app, &headers, Query::Get { key: key.clone() }, level).await?;
     let Found::Item(item) = found else { return Err(wrong_reply(&app).without_effect()) };
@@ -204,12 +202,12 @@ pub(crate) async fn read(
             problem.at(revision.0).into_response()
         }
     };
-    // A raw body has no `meta`, and the answer to HEAD has no body.
+    // A raw body has no `meta`, and the response to HEAD has no body.
     response.headers_mut().insert("quorate-revision", HeaderValue::from(revision.0));
     Ok(response)
 }
 
-/// Whether a media type is [`RAW`]. Its parameters and the case of its letters do not matter.
+/// Whether a media type is [`RAW`]. The comparison ignores case and parameters.
 fn is_raw(kind: &[u8]) -> bool {
     let name = kind.split(|byte| matches!(byte, b';' | b',')).next().unwrap_or_default();
     name.trim_ascii().eq_ignore_ascii_case(RAW.as_bytes())
@@ -264,19 +262,6 @@ pub(crate) async fn range(
     Ok(response)
 }
 
-pub(crate) async fn read_at(
-    app: &App,
-    headers: &HeaderMap,
-    query: Query,
-    level: ReadLevel,
-) -> Result<(Found, Revision), Problem> {
-    if matches!(level, ReadLevel::Linearizable | ReadLevel::Lease | ReadLevel::Dirty) {
-        refuse_forwarding(app, headers)?;
-    }
-    let state = app.node.state().within(deadline(app, headers)?);
-    state.read_at(query, level).await.map_err(|error| Problem::from_read_error(app, &error))
-}
-
 /// `PUT /v1/kv/{key}`
 pub(crate) async fn put(
     State(app): State<App>,
@@ -286,9 +271,10 @@ pub(crate) async fn put(
     body: Bytes,
 ) -> Result<Response, Problem> {
     let KeyParams { key_encoding, consistency: mut level } = params::query(&app, &uri)?;
-    let key = params::one_key(&app, params::path(&app, key)?, key_encoding)?;
-    let raw = headers.get(header::CONTENT_TYPE).is_some_and(|kind| is_raw(kind.as_bytes()));
-    let op = if raw {
+    let key = one_key(&app, params::path(&app, key)?, key_encoding)?;
+    let has_raw_body =
+        headers.get(header::CONTENT_TYPE).is_some_and(|kind| is_raw(kind.as_bytes()));
+    let op = if has_raw_body {
         Op::Set { key, value: body }
     } else {
         let PutBody { value, encoding, session, consistency } = body::json(&app, &body)?;
@@ -321,7 +307,7 @@ pub(crate) async fn remove(
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     let KeyParams { key_encoding, consistency } = params::query(&app, &uri)?;
-    let key = params::one_key(&app, params::path(&app, key)?, key_encoding)?;
+    let key = one_key(&app, params::path(&app, key)?, key_encoding)?;
     let ran = write(&app, &headers, Op::Delete { key }, consistency).await?;
     let copies = CopiesBody::of(&ran);
     match ran.reply {
@@ -341,7 +327,7 @@ pub(crate) async fn compare_and_swap(
     body: Bytes,
 ) -> Result<Response, Problem> {
     let KeyParams { key_encoding, consistency } = params::query(&app, &uri)?;
-    let key = params::one_key(&app, params::path(&app, key)?, key_encoding)?;
+    let key = one_key(&app, params::path(&app, key)?, key_encoding)?;
     let cas: CasBody = body::json(&app, &body)?;
     let Some(value) = cas.value else {
         return Err(Problem::bad_request(&app, "`value` is missing; null deletes the key"));
@@ -366,42 +352,4 @@ pub(crate) async fn compare_and_swap(
         }
         _ => Err(wrong_reply(&app)),
     }
-}
-
-/// Runs a write with the deadline, session and forwarding rule from the headers. Without `level`
-/// the configured consistency level applies.
-pub(crate) async fn write(
-    app: &App,
-    headers: &HeaderMap,
-    op: Op,
-    level: Option<ConsistencyLevel>,
-) -> Result<Ran, Problem> {
-    refuse_conditions(app, headers)?;
-    let tag = tag(app, headers)?;
-    refuse_forwarding(app, headers)?;
-    let mut state = app.node.state().within(deadline(app, headers)?);
-    if let Some(level) = level {
-        state = state.at_level(level);
-    }
-    state.write(Command { tag, op }).await.map_err(|error| {
-        let problem = Problem::of_write_error(app, &error);
-        // An earlier try with this number may have taken effect. Only the state machine knows.
-        let is_certain = tag.is_none() || matches!(error, WriteError::Failed(Failure::Rejected(_)));
-        if is_certain { problem } else { problem.with_unknown_outcome() }
-    })
-}
-
-pub(crate) fn refuse_forwarding(app: &App, headers: &HeaderMap) -> Result<(), Problem> {
-    let status = app.node.status();
-    if forbids_forwarding(headers) && status.leader.as_ref() != Some(&status.node) {
-        return Err(Problem::not_here(app));
-    }
-    Ok(())
-}
-
-/// The reply does not match the request, which is a bug of the node.
-pub(crate) fn wrong_reply(app: &App) -> Problem {
-    let what = (500, "internal", "internal error");
-    let detail = "the reply does not match the request; please report this bug";
-    Problem::new(app, what, crate::http::problem::Outcome::Unknown, detail)
 }

@@ -8,16 +8,18 @@ use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use bytes::Bytes;
 use quorate::{FencingToken, Found, LockInfo, LockOp, LockReply, Op, Query, ReadLevel, Reply};
+use quorate_core::millis;
 use serde::{Deserialize, Serialize};
 
-use super::kv::{read_at, refuse_forwarding, write, wrong_reply};
+use super::execute::{read_at, write, wrong_reply};
 use crate::app::App;
-use crate::app::DEADLINE_MAX;
 use crate::http::body;
+use crate::http::encoding::text_of;
+use crate::http::forwarding::refuse_forwarding;
 use crate::http::meta::ok;
-use crate::http::params::{self, text_of};
+use crate::http::params;
 use crate::http::problem::Problem;
-use quorate_core::millis;
+use crate::request_limits::DEADLINE_MAX;
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -27,13 +29,13 @@ struct AcquireBody {
     /// How long to wait for the lock.
     #[serde(default)]
     timeout_ms: u64,
-    /// Calls with one owner share the lock. Without it each call is an owner.
+    /// Requests with the same owner share the lock. Without it, each request is a separate owner.
     owner: Option<String>,
 }
 
 #[derive(Debug, Serialize)]
 struct AcquiredBody {
-    /// Other systems can refuse a lower token than they have seen.
+    /// Other systems can reject a token that is lower than one they have seen.
     fencing_token: u64,
     /// The former name of `fencing_token`.
     lock_id: u64,
@@ -73,14 +75,14 @@ struct LockBody {
 
 impl From<&LockInfo> for LockBody {
     fn from(lock: &LockInfo) -> Self {
-        let LockInfo { name, owner, ticket, expires_in_ms, waiters } = lock;
-        let name = text_of(name).0;
-        let owner = text_of(owner).0;
-        let fencing_token = ticket.0;
-        let expires_in_ms = *expires_in_ms;
-        let lock_id = fencing_token;
-        let waiters = *waiters;
-        Self { name, owner, fencing_token, lock_id, expires_in_ms, waiters }
+        Self {
+            name: text_of(&lock.name).0,
+            owner: text_of(&lock.owner).0,
+            fencing_token: lock.ticket.0,
+            lock_id: lock.ticket.0,
+            expires_in_ms: lock.expires_in_ms,
+            waiters: lock.waiters,
+        }
     }
 }
 
@@ -114,7 +116,7 @@ pub(crate) async fn acquire(
     let ttl = Duration::from_millis(ttl_ms);
     let timeout = Duration::from_millis(timeout_ms);
     let permit = app.waits.try_acquire();
-    // A free lock needs no wait.
+    // At the limit of waiting requests, a free lock can still be acquired.
     let wait = if permit.is_ok() { timeout.min(DEADLINE_MAX) } else { Duration::ZERO };
     match state.acquire_lock_up_to(name.clone(), ttl, wait).await {
         Ok(Some((FencingToken(token), ttl))) => {
@@ -186,7 +188,8 @@ pub(crate) async fn read(
     }
 }
 
-pub(crate) async fn held(
+/// One page of the held locks whose names begin with `prefix`, and whether more follow.
+pub(super) async fn held(
     app: &App,
     headers: &HeaderMap,
     prefix: Bytes,

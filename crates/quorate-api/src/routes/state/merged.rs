@@ -1,4 +1,4 @@
-//! `/v1/merged`: registers, counters and sets that every data node writes at once.
+//! `/v1/merged`: multi-master registers, counters and sets (CRDTs), which every data node can write.
 
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
@@ -10,11 +10,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::app::App;
 use crate::http::body;
+use crate::http::encoding::{Encoding, bytes_of, text_of};
 use crate::http::meta::ok;
-use crate::http::params::{self, Encoding, bytes_of, deadline, text_of};
+use crate::http::params::{self, deadline};
 use crate::http::problem::Problem;
 
-/// The most elements in an answer.
+/// The maximum number of elements in a response.
 const PAGE_MAX: usize = 1_000;
 
 type Name = Result<Path<String>, PathRejection>;
@@ -30,7 +31,7 @@ struct StatusBody {
 struct MasterBody {
     node: String,
     reachable: bool,
-    /// The writes of the asked node that this one is not known to have.
+    /// How many of the responding node's writes this master is not known to have.
     lag_writes: Option<u64>,
 }
 
@@ -68,7 +69,7 @@ struct SetParams {
     after: Option<String>,
 }
 
-/// A value is set; `null` deletes the register.
+/// Sets a register, or deletes it if `value` is `null`.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct RegisterBody {

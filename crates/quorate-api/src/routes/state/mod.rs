@@ -2,6 +2,7 @@
 //! of the shared state.
 
 pub(crate) mod backup;
+mod execute;
 pub(crate) mod jobs;
 pub(crate) mod kv;
 pub(crate) mod locks;

@@ -1,14 +1,14 @@
-//! JSON bodies that several answers share: items, log ids, and the copies of a write.
+//! JSON bodies that several responses share: items, log ids, and the copies of a write.
 
 use quorate::{ConsistencyLevel, Item, NodeId, Ran};
 use serde::Serialize;
 
+use crate::http::encoding::{Encoding, KeyEncoding, key_text, text_of};
 use crate::http::meta::LogIdBody;
-use crate::http::params::{Encoding, KeyEncoding, key_text, text_of};
 
 /// A key with its value and revisions.
 #[derive(Debug, Serialize)]
-pub(crate) struct ItemBody {
+pub(super) struct ItemBody {
     key: String,
     /// The encoding of `key`, unless `key` is plain text.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -21,7 +21,7 @@ pub(crate) struct ItemBody {
 }
 
 impl ItemBody {
-    pub(crate) fn of(key: &[u8], item: &Item, keys: KeyEncoding) -> Self {
+    pub(super) fn of(key: &[u8], item: &Item, keys: KeyEncoding) -> Self {
         let (value, encoding) = text_of(&item.value);
         let (key, keys) = key_text(key, keys);
         Self {
@@ -36,9 +36,9 @@ impl ItemBody {
     }
 }
 
-/// The log entry of a write, and the nodes that confirmed it.
+/// The log entry of a write, and the nodes that acknowledged it.
 #[derive(Debug, Serialize)]
-pub(crate) struct CopiesBody {
+pub(super) struct CopiesBody {
     log_id: LogIdBody,
     /// The consistency level that the write has reached: the requested one.
     reached: ConsistencyLevel,
@@ -47,7 +47,7 @@ pub(crate) struct CopiesBody {
 }
 
 impl CopiesBody {
-    pub(crate) fn of(ran: &Ran) -> Self {
+    pub(super) fn of(ran: &Ran) -> Self {
         Self {
             log_id: ran.log_id.into(),
             reached: ran.reached,

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use quorate::{Op, Reply, SessionId};
 use serde::{Deserialize, Serialize};
 
-use super::kv::{write, wrong_reply};
+use super::execute::{write, wrong_reply};
 use crate::app::App;
 use crate::http::body;
 use crate::http::meta::ok;

@@ -1,4 +1,4 @@
-//! `/v1/txn`: several changes of the shared state at once, under conditions.
+//! `/v1/txn`: transactions, which change several keys atomically if their conditions hold.
 
 use axum::extract::State;
 use axum::http::HeaderMap;
@@ -7,12 +7,12 @@ use bytes::Bytes;
 use quorate::{Condition, Expected, FencingToken, Op, Reply, Revision};
 use serde::{Deserialize, Serialize};
 
-use super::kv::{write, wrong_reply};
+use super::execute::{write, wrong_reply};
 use super::response_bodies::CopiesBody;
 use crate::app::App;
 use crate::http::body;
+use crate::http::encoding::{Encoding, bytes_of};
 use crate::http::meta::ok_at;
-use crate::http::params::{Encoding, bytes_of};
 use crate::http::problem::Problem;
 
 #[derive(Debug, Deserialize)]
@@ -68,7 +68,7 @@ enum OpBody {
 }
 
 #[derive(Debug, Serialize)]
-struct TxnAnswerBody {
+struct TxnResponseBody {
     /// Whether all conditions were true, so that `then` was executed.
     succeeded: bool,
     #[serde(flatten)]
@@ -83,14 +83,13 @@ pub(crate) async fn run(
 ) -> Result<Response, Problem> {
     let TxnBody { conditions, then, otherwise } = body::json(&app, &body)?;
     let conditions =
-        conditions.into_iter().map(|it| condition(&app, it)).collect::<Result<_, _>>()?;
-    let ops = |ops: Vec<OpBody>| ops.into_iter().map(|it| op(&app, it)).collect::<Result<_, _>>();
-    let op = Op::Txn { conditions, then: ops(then)?, otherwise: ops(otherwise)? };
+        conditions.into_iter().map(|body| condition(&app, body)).collect::<Result<_, _>>()?;
+    let op = Op::Txn { conditions, then: ops(&app, then)?, otherwise: ops(&app, otherwise)? };
     let ran = write(&app, &headers, op, None).await?;
     let copies = CopiesBody::of(&ran);
     match ran.reply {
         Reply::Txn { succeeded, revision, .. } => {
-            Ok(ok_at(&app, revision.0, TxnAnswerBody { succeeded, copies }))
+            Ok(ok_at(&app, revision.0, TxnResponseBody { succeeded, copies }))
         }
         _ => Err(wrong_reply(&app)),
     }
@@ -108,6 +107,10 @@ fn condition(app: &App, body: ConditionBody) -> Result<Condition, Problem> {
         }
     };
     Ok(Condition::Key { key: key.into(), expected })
+}
+
+fn ops(app: &App, bodies: Vec<OpBody>) -> Result<Vec<Op>, Problem> {
+    bodies.into_iter().map(|body| op(app, body)).collect()
 }
 
 fn op(app: &App, body: OpBody) -> Result<Op, Problem> {

@@ -15,7 +15,8 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::app::App;
-use crate::http::params::{KeyEncoding, key_of, key_text, query, text_of};
+use crate::http::encoding::{KeyEncoding, key_of, key_text, text_of};
+use crate::http::params::query;
 use crate::http::problem::Problem;
 
 #[derive(Debug, Default, Deserialize)]
@@ -58,14 +59,14 @@ pub(crate) async fn stream(
     let first = Event::default()
         .id(watch.seen().to_string())
         .data(json!({ "type": "watching" }).to_string());
-    // This node cannot report further changes once it stops or is cut off. The stream ends then, so that the client
-    // connects to another node.
+    // This node cannot report further changes once it stops or is partitioned. The stream ends then, so that the
+    // client connects to another node.
     let node = app.node.clone();
     let ends = Box::pin(async move {
         tokio::select! {
             biased;
             () = node.stopping() => {}
-            () = cut_off(&node) => {}
+            () = partitioned(&node) => {}
         }
     });
     let later = unfold((watch, ends), move |(mut watch, mut ends)| async move {
@@ -83,11 +84,12 @@ pub(crate) async fn stream(
 }
 
 /// Returns when the node has known no leader for longer than an election takes.
-async fn cut_off(node: &Node) {
-    let mut without_leader = 0;
-    while without_leader < CUT_OFF_AFTER_S {
+async fn partitioned(node: &Node) {
+    let mut seconds_without_leader = 0;
+    while seconds_without_leader < PARTITIONED_AFTER_S {
         tokio::time::sleep(Duration::from_secs(1)).await;
-        without_leader = if node.status().leader.is_none() { without_leader + 1 } else { 0 };
+        seconds_without_leader =
+            if node.status().leader.is_none() { seconds_without_leader + 1 } else { 0 };
     }
 }
 
@@ -112,5 +114,5 @@ fn describe(watched: &Watched, keys: KeyEncoding) -> Value {
     }
 }
 
-/// A node that has known no leader for so many seconds is cut off.
-const CUT_OFF_AFTER_S: u32 = 5;
+/// A node that has known no leader for this many seconds is considered partitioned.
+const PARTITIONED_AFTER_S: u32 = 5;

@@ -1,0 +1,55 @@
+//! Executes a read or a write of the shared state, with the deadline, session and forwarding rule from the request's
+//! headers.
+
+use axum::http::HeaderMap;
+use quorate::{
+    Command, ConsistencyLevel, Failure, Found, Op, Query, Ran, ReadLevel, Revision, WriteError,
+};
+
+use crate::app::App;
+use crate::http::forwarding::refuse_forwarding;
+use crate::http::params::{deadline, refuse_conditions, tag};
+use crate::http::problem::{Problem, RequestOutcome};
+
+/// Runs a query, and returns its result with the revision that it was read at.
+pub(super) async fn read_at(
+    app: &App,
+    headers: &HeaderMap,
+    query: Query,
+    level: ReadLevel,
+) -> Result<(Found, Revision), Problem> {
+    if matches!(level, ReadLevel::Linearizable | ReadLevel::Lease | ReadLevel::Dirty) {
+        refuse_forwarding(app, headers)?;
+    }
+    let state = app.node.state().within(deadline(app, headers)?);
+    state.read_at(query, level).await.map_err(|error| Problem::from_read_error(app, &error))
+}
+
+/// Runs a write. Without `level`, the configured consistency level applies.
+pub(super) async fn write(
+    app: &App,
+    headers: &HeaderMap,
+    op: Op,
+    level: Option<ConsistencyLevel>,
+) -> Result<Ran, Problem> {
+    refuse_conditions(app, headers)?;
+    let tag = tag(app, headers)?;
+    refuse_forwarding(app, headers)?;
+    let mut state = app.node.state().within(deadline(app, headers)?);
+    if let Some(level) = level {
+        state = state.at_level(level);
+    }
+    state.write(Command { tag, op }).await.map_err(|error| {
+        let problem = Problem::of_write_error(app, &error);
+        // An earlier attempt with this sequence number may have taken effect. Only the state machine knows.
+        let is_certain = tag.is_none() || matches!(error, WriteError::Failed(Failure::Rejected(_)));
+        if is_certain { problem } else { problem.with_unknown_outcome() }
+    })
+}
+
+/// The problem for a reply that does not match its request, which is a bug in the node.
+pub(super) fn wrong_reply(app: &App) -> Problem {
+    let what = (500, "internal", "internal error");
+    let detail = "the reply does not match the request; please report this bug";
+    Problem::new(app, what, RequestOutcome::Unknown, detail)
+}
