@@ -17,25 +17,18 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
 use crate::error_chain::chain;
-use crate::exit::Exit;
+use crate::exit::{Exit, Failure};
 
 /// Small journal segments: each sync sends the whole journal to the other cluster.
 pub(crate) const STORAGE: StorageConfig =
     StorageConfig { segment_bytes: 8 << 10, compact_bytes: 4 << 10 };
 
 /// Takes over the key, and waits until the lease of its previous owner has expired.
-///
-/// # Errors
-///
-/// The exit code of the process, and the reason.
-pub(crate) async fn open(
-    config: ArbiterConfig,
-) -> Result<(Box<dyn Disk>, DiskLease), (Exit, String)> {
+pub(crate) async fn open(config: ArbiterConfig) -> Result<(Box<dyn Disk>, DiskLease), Failure> {
     let name = config.key.clone().unwrap_or_default();
     let place = format!("key `{name}` of cluster `{}`", config.cluster_name);
     let lease = DiskLease::of(&place);
-    let (asks, asked) = mpsc::channel(1);
-    let (connected, is_connected) = oneshot::channel();
+    let (requests, received) = mpsc::channel(1);
     let owner = KeyOwner {
         key: name.into(),
         place: place.clone(),
@@ -43,33 +36,8 @@ pub(crate) async fn open(
         version: 0,
         tried: Bytes::new(),
     };
-    // A runtime of its own: a disk operation blocks a thread of the main runtime until this one
-    // has answered.
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| (Exit::Internal, chain(&error)))?;
-    let keep = move || {
-        runtime.block_on(async {
-            match connect(&config).await {
-                Ok(client) => {
-                    let _ = connected.send(Ok(()));
-                    owner.keep(&client, asked).await;
-                }
-                Err(error) => drop(connected.send(Err(error))),
-            }
-        });
-    };
-    let started = thread::Builder::new().name("arbiter".to_owned()).spawn(keep);
-    started.map_err(|error| (Exit::Internal, chain(&error)))?;
-    match is_connected.await {
-        Ok(Ok(())) => {}
-        Ok(Err(error)) => {
-            let lasting = matches!(&error.why, DialError::Refused(why) if why.is_lasting());
-            let exit = if lasting { Exit::Usage } else { Exit::Internal };
-            return Err((exit, format!("cannot reach {place}: {error}")));
-        }
-        Err(_) => return Err((Exit::Internal, format!("cannot reach {place}"))),
-    }
-    let cell = Box::new(KeyCell { place: place.clone(), asks });
+    start_owner(owner, config, received).await?;
+    let cell = Box::new(KeyCell { place: place.clone(), requests });
     let disk = tokio::task::spawn_blocking(move || CellDisk::open(cell, entropy())).await;
     let disk = disk.map_err(|error| (Exit::Internal, chain(&error)))?;
     let disk = disk.map_err(|error| (exit_of(&error), chain(&error)))?;
@@ -79,6 +47,42 @@ pub(crate) async fn open(
         sleep_until(&clock, clock.now() + LEASE_EXPIRED_AFTER).await;
     }
     Ok((Box::new(disk), lease))
+}
+
+/// Runs `owner` on a new thread, and waits until it has connected to the other cluster.
+async fn start_owner(
+    owner: KeyOwner,
+    config: ArbiterConfig,
+    requests: mpsc::Receiver<CellRequest>,
+) -> Result<(), Failure> {
+    let place = owner.place.clone();
+    let (connected, is_connected) = oneshot::channel();
+    // The owner needs its own runtime, because a disk operation blocks a thread of the main runtime until the owner
+    // has responded.
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| (Exit::Internal, chain(&error)))?;
+    let run = move || {
+        runtime.block_on(async {
+            match connect(&config).await {
+                Ok(client) => {
+                    let _ = connected.send(Ok(()));
+                    owner.run(&client, requests).await;
+                }
+                Err(error) => drop(connected.send(Err(error))),
+            }
+        });
+    };
+    let started = thread::Builder::new().name("arbiter".to_owned()).spawn(run);
+    started.map_err(|error| (Exit::Internal, chain(&error)))?;
+    match is_connected.await {
+        Ok(Ok(())) => Ok(()),
+        Ok(Err(error)) => {
+            let is_lasting = matches!(&error.why, DialError::Refused(why) if why.is_lasting());
+            let exit = if is_lasting { Exit::Usage } else { Exit::Internal };
+            Err((exit, format!("cannot reach {place}: {error}")))
+        }
+        Err(_) => Err((Exit::Internal, format!("cannot reach {place}"))),
+    }
 }
 
 const fn exit_of(error: &CellError) -> Exit {
@@ -98,7 +102,7 @@ async fn connect(config: &ArbiterConfig) -> Result<Client, Unreachable> {
         client = client.tls_ca(file);
     }
     let client = client.connect(config.seeds.iter().cloned()).await?;
-    // Not the default level of the other cluster: a vote must survive a failover there.
+    // Don't use the other cluster's default level, because a vote must survive a failover there.
     Ok(client.within(CALL_MAX).at_level(ConsistencyLevel::Quorum))
 }
 
@@ -112,15 +116,18 @@ enum CellRequest {
 /// result.
 struct KeyCell {
     place: String,
-    asks: mpsc::Sender<CellRequest>,
+    requests: mpsc::Sender<CellRequest>,
 }
 
 impl KeyCell {
-    fn ask<T>(&self, ask: impl FnOnce(SyncSender<io::Result<T>>) -> CellRequest) -> io::Result<T> {
-        let (answer, answered) = sync_channel(1);
-        self.asks.try_send(ask(answer)).map_err(|_| io::ErrorKind::ResourceBusy)?;
+    fn call<T>(
+        &self,
+        request: impl FnOnce(SyncSender<io::Result<T>>) -> CellRequest,
+    ) -> io::Result<T> {
+        let (reply, replied) = sync_channel(1);
+        self.requests.try_send(request(reply)).map_err(|_| io::ErrorKind::ResourceBusy)?;
         // The owner may have to finish a renewal of the lease first.
-        answered.recv_timeout(3 * CALL_MAX).map_err(|_| io::ErrorKind::TimedOut)?
+        replied.recv_timeout(3 * CALL_MAX).map_err(|_| io::ErrorKind::TimedOut)?
     }
 }
 
@@ -130,11 +137,11 @@ impl Cell for KeyCell {
     }
 
     fn read(&mut self) -> io::Result<Option<(u64, Bytes)>> {
-        self.ask(CellRequest::Read)
+        self.call(CellRequest::Read)
     }
 
     fn swap(&mut self, expected: u64, value: Bytes) -> io::Result<Option<u64>> {
-        self.ask(|answer| CellRequest::Swap(expected, value, answer))
+        self.call(|reply| CellRequest::Swap(expected, value, reply))
     }
 }
 
@@ -145,21 +152,23 @@ struct KeyOwner {
     lease: DiskLease,
     /// The revision of the last value that this process wrote; zero before the first write.
     version: u64,
-    /// The last value that this process tried to write. After a lost answer it may be in the key.
+    /// The last value that this process tried to write. After a lost response it may be in the key.
     tried: Bytes,
 }
 
 impl KeyOwner {
-    async fn keep(mut self, client: &Client, mut asked: mpsc::Receiver<CellRequest>) {
+    async fn run(mut self, client: &Client, mut requests: mpsc::Receiver<CellRequest>) {
         let mut pause = RENEW_EVERY;
         loop {
-            match timeout(std::mem::replace(&mut pause, RENEW_EVERY), asked.recv()).await {
+            let request = timeout(pause, requests.recv()).await;
+            pause = RENEW_EVERY;
+            match request {
                 // The disk was closed.
                 Ok(None) => return,
                 // The disk may have stopped waiting for the result.
-                Ok(Some(CellRequest::Read(answer))) => drop(answer.send(self.read(client).await)),
-                Ok(Some(CellRequest::Swap(expected, value, answer))) => {
-                    drop(answer.send(self.swap(client, expected, value).await));
+                Ok(Some(CellRequest::Read(reply))) => drop(reply.send(self.read(client).await)),
+                Ok(Some(CellRequest::Swap(expected, value, reply))) => {
+                    drop(reply.send(self.swap(client, expected, value).await));
                 }
                 Err(_) if self.tried.is_empty() => {}
                 Err(_) => {
@@ -223,7 +232,7 @@ const LEASE: Duration = Duration::from_secs(5);
 const LEASE_EXPIRED_AFTER: Duration = Duration::from_millis(5_250);
 /// How often the key is read to renew the lease while nothing is written.
 const RENEW_EVERY: Duration = Duration::from_secs(1);
-/// How soon a failed renewal is repeated: the lease is running out.
+/// How soon a failed renewal is retried. It is short, because the lease is running out.
 const RETRY_AFTER: Duration = Duration::from_millis(50);
 /// The deadline of one call to the other cluster.
 const CALL_MAX: Duration = Duration::from_secs(2);

@@ -46,9 +46,10 @@ impl Cli {
     pub(crate) fn config(&self) -> Result<Config, Box<dyn std::error::Error>> {
         let mut builder = Config::builder();
         if let Some(path) = &self.config {
-            let wrong = |why: &dyn std::fmt::Display| format!("--config {}: {why}", path.display());
-            let bytes = std::fs::read(path).map_err(|error| wrong(&error))?;
-            builder = builder.file(&text_of_file(&bytes).map_err(|why| wrong(&why))?);
+            let invalid =
+                |why: &dyn std::fmt::Display| format!("--config {}: {why}", path.display());
+            let bytes = std::fs::read(path).map_err(|error| invalid(&error))?;
+            builder = builder.file(&text_of_file(&bytes).map_err(|why| invalid(&why))?);
         }
         // No option has a name that is not UTF-8. A value that is not UTF-8 becomes invalid text,
         // which the option refuses.
@@ -84,7 +85,10 @@ impl Args for OptionFlags {
                 Some(_) => ArgAction::Set,
             };
             let arg = Arg::new(flag.name).long(flag.name).help(flag.about).action(action);
-            flag.value.into_iter().fold(arg, Arg::value_name)
+            match flag.value {
+                Some(name) => arg.value_name(name),
+                None => arg,
+            }
         }))
     }
 
@@ -100,8 +104,10 @@ impl FromArgMatches for OptionFlags {
                 let texts: Vec<&str> =
                     matches.get_many::<String>(flag.name)?.map(String::as_str).collect();
                 texts.join("\n")
+            } else if matches.get_flag(flag.name) {
+                "true".to_owned()
             } else {
-                matches.get_flag(flag.name).then(|| "true".to_owned())?
+                return None;
             };
             Some((flag.name.replace('-', "_"), text))
         };

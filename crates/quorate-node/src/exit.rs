@@ -5,6 +5,9 @@ use std::process::ExitCode;
 
 use quorate::{DataDirError, KeyringError, NodeError, OpenError, StartError, StopReason, merged};
 
+/// The exit code of a failed process, and its error message.
+pub(crate) type Failure = (Exit, String);
+
 /// Why the process failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Exit {
@@ -19,8 +22,8 @@ pub(crate) enum Exit {
     DuplicateId = 67,
     /// The data directory belongs to another node.
     Foreign = 68,
-    /// An address, a port, a certificate or the keyring file is not available, perhaps only now: a restart
-    /// can help.
+    /// An address, a port, a certificate or the keyring file is not available, perhaps only temporarily, so a
+    /// restart can help.
     Unavailable = 69,
     /// Any other reason: the data directory cannot be used at the moment, or a bug.
     Internal = 70,

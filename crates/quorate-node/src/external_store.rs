@@ -1,4 +1,4 @@
-//! Connects to the store of `store.url`, and plugs it into the node.
+//! Connects to the external store at `store.url`, and plugs it into the node.
 
 use std::sync::Arc;
 
@@ -10,11 +10,12 @@ use quorate::{Config, LockService, NodeBuilder};
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Purpose {
     Start,
-    /// `--check-config`, which may run on another machine than the node.
+    /// `--check-config`, which may run on a machine other than the node's.
     Check,
 }
 
-/// Plugs in the parts of `store.uses`. It does not wait for the store, because a node must start while that is down.
+/// Plugs in the parts of `store.uses`. It does not wait for the store, because a node must be able to start
+/// while the store is down.
 pub(crate) async fn plug_in(
     mut node: NodeBuilder,
     purpose: Purpose,
@@ -32,14 +33,12 @@ pub(crate) async fn plug_in(
     if store.uses.contains(&StoreUse::Leader) {
         let me =
             own.id.ok_or("`leader` in store.uses needs a fixed name for this node: set node.id")?;
-        node = match cluster.witness || cluster.observer {
-            true => {
-                return Err(
-                    "a witness or observer cannot lead: remove `leader` from its store.uses".into(),
-                );
-            }
-            false => node.master(LockMaster::new(service.clone(), &cluster.name, me)),
-        };
+        if cluster.witness || cluster.observer {
+            return Err(
+                "a witness or observer cannot lead: remove `leader` from its store.uses".into()
+            );
+        }
+        node = node.master(LockMaster::new(service.clone(), &cluster.name, me));
     }
     if store.uses.contains(&StoreUse::Failover) {
         node = node.failover_over(service);
@@ -47,7 +46,7 @@ pub(crate) async fn plug_in(
     Ok(node)
 }
 
-/// No error repeats `url`, which may contain a password.
+/// Connects to the store at `url`. Errors never include the URL, because it may contain a password.
 async fn connect(url: &str, purpose: Purpose) -> Result<Arc<dyn LockService>, String> {
     let (scheme, rest) = url.split_once("://").unwrap_or_default();
     let feature = match scheme.to_ascii_lowercase().as_str() {

@@ -1,5 +1,5 @@
-//! The flags and environment variables of options in the texts of `quorated`. The library names only the options,
-//! because other programs have no flags.
+//! Adds the flags and environment variables of options to the messages of `quorated`. The library's messages name only
+//! the options, because other programs don't have these flags.
 
 use std::collections::BTreeSet;
 

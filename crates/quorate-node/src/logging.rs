@@ -39,8 +39,8 @@ pub(crate) fn start(form: LogForm) -> WorkerGuard {
     guard
 }
 
-/// The filter of `QUORATE_LOG`, or `info` and the part of `text` that is wrong. An unset variable of Compose is an
-/// empty text.
+/// Parses `QUORATE_LOG`. If it is invalid, returns `info` and the invalid part. Docker Compose passes an unset variable
+/// as an empty string.
 fn filter_of(text: &str) -> (EnvFilter, Option<String>) {
     let parts = bare(text).split(',').map(str::trim).filter(|part| !part.is_empty());
     let parts: Vec<String> = parts.map(with_known_level).collect();

@@ -23,11 +23,12 @@ use tracing_appender::non_blocking::WorkerGuard;
 
 use crate::cli::Cli;
 use crate::error_chain::chain;
-use crate::exit::Exit;
+use crate::exit::{Exit, Failure};
+use crate::external_store::Purpose;
 use crate::platform::{file_limit, pid_one, systemd};
 
-/// Requests allocate many small pieces: with it a node answers more of them than with the system's allocator.
-/// Other systems than Linux are for development, and are spared its build.
+/// Requests make many small allocations, so a node serves more of them with mimalloc than with the system allocator.
+/// Systems other than Linux are only for development, and don't have to build it.
 #[cfg(target_os = "linux")]
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -60,7 +61,7 @@ fn main() -> ExitCode {
             if tracing::enabled!(tracing::Level::ERROR) {
                 tracing::error!(%error, "quorated stops");
             } else {
-                // `QUORATE_LOG` hides the log, but not the reason of an exit.
+                // `QUORATE_LOG` hides the log, but not the reason for an exit.
                 let _ = writeln!(std::io::stderr(), "quorated stops: {error}");
             }
             exit.into()
@@ -77,13 +78,17 @@ enum End {
     Rejoin,
 }
 
-/// Replaces this process by a new one with the same arguments. The process id stays the same, so a
+/// Replaces this process with a new one with the same arguments. The process id stays the same, so a
 /// service manager sees no exit. Returns only if that fails.
 fn restart_process(log: WorkerGuard) -> ExitCode {
     tracing::info!("restarting, to join the cluster again");
     drop(log);
-    let again = |program| platform::exec(Command::new(program).args(std::env::args_os().skip(1)));
-    let error = std::env::current_exe().map_or_else(|error| error, |path| again(replaced(path)));
+    let error = match std::env::current_exe() {
+        Ok(path) => {
+            platform::exec(Command::new(program_to_restart(path)).args(std::env::args_os().skip(1)))
+        }
+        Err(error) => error,
+    };
     let _ =
         writeln!(std::io::stderr(), "quorated cannot restart itself: {error}; start it manually");
     Exit::Internal.into()
@@ -92,7 +97,7 @@ fn restart_process(log: WorkerGuard) -> ExitCode {
 /// The program to restart, if `path` is that of this process. After an upgrade Linux appends
 /// ` (deleted)` to the path of the file that was replaced. If there is no new file, the running one is
 /// still available.
-fn replaced(path: PathBuf) -> PathBuf {
+fn program_to_restart(path: PathBuf) -> PathBuf {
     match path.to_str().and_then(|text| text.strip_suffix(" (deleted)")).map(PathBuf::from) {
         Some(new) if new.is_file() => new,
         Some(_) => PathBuf::from("/proc/self/exe"),
@@ -101,7 +106,7 @@ fn replaced(path: PathBuf) -> PathBuf {
 }
 
 /// Runs a node until a signal stops it or it fails.
-fn run(cli: &Cli) -> Result<End, (Exit, String)> {
+fn run(cli: &Cli) -> Result<End, Failure> {
     let config = cli.config().map_err(|error| (Exit::Usage, chain(&*error)))?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(workers())
@@ -120,7 +125,7 @@ fn run(cli: &Cli) -> Result<End, (Exit, String)> {
 }
 
 /// Prints the options, and runs the checks of a real start that need no file, port or other machine.
-async fn check_config(config: quorate::Config) -> Result<End, (Exit, String)> {
+async fn check_config(config: quorate::Config) -> Result<End, Failure> {
     for ConfigOption { name, value, origin, .. } in config.options() {
         let origin = origin.map_or_else(|| "default".to_owned(), |origin| origin.to_string());
         // The reader may have closed the pipe, as `head` does.
@@ -129,13 +134,13 @@ async fn check_config(config: quorate::Config) -> Result<End, (Exit, String)> {
     for note in config.notes() {
         tracing::warn!("{}", flag_hints::named_in(&note));
     }
-    checked_builder(config, external_store::Purpose::Check).await.map(|_| End::Requested)
+    checked_builder(config, Purpose::Check).await.map(|_| End::Requested)
 }
 
 async fn checked_builder(
     config: quorate::Config,
-    purpose: external_store::Purpose,
-) -> Result<NodeBuilder, (Exit, String)> {
+    purpose: Purpose,
+) -> Result<NodeBuilder, Failure> {
     // Nothing in this program blocks the runtime.
     let node = Node::builder(config).share_runtime();
     let node = external_store::plug_in(node, purpose).await.map_err(|why| (Exit::Usage, why))?;
@@ -153,21 +158,18 @@ fn workers() -> usize {
 /// The event loop is a single task, so more threads would mostly wake one another.
 const WORKERS_MAX: usize = 4;
 
-async fn serve(config: quorate::Config, drain: Duration) -> Result<End, (Exit, String)> {
+/// Starts the node with its API, and runs it until it stops.
+async fn serve(config: quorate::Config, drain: Duration) -> Result<End, Failure> {
     // Installed first, so that a signal also stops a node that is still starting.
     let mut signals = StopSignals::new().map_err(|error| (Exit::Internal, chain(&error)))?;
     file_limit::raise();
-    let patience = drain.max(DISK_WAIT);
-    let leave =
-        if config.ephemeral.enabled { config.ephemeral.leave_timeout } else { Duration::ZERO };
-    let drain_all =
-        config.api.drain_grace.saturating_add(drain).max(leave).saturating_add(patience);
+    let waits = ShutdownWaits::new(&config, drain);
     // Bound before the node starts: without its API port a node must not join the cluster.
     let server =
         Server::bind(&config).await.map_err(|error| (Exit::of_api(&error), chain(&error)))?;
     let api = server.address();
     tracing::info!(fault_switches = quorate_core::HAS_FAULT_SWITCHES.then_some(true), "starting");
-    // A task of its own: reading a long journal blocks its thread.
+    // This needs its own task, because reading a long journal blocks its thread.
     let starting = tokio::spawn(start(server.drain_max(drain), config));
     let node = tokio::select! {
         biased;
@@ -198,6 +200,15 @@ async fn serve(config: quorate::Config, drain: Duration) -> Result<End, (Exit, S
         let node = node.clone();
         tokio::spawn(async move { primary::hold(&node).await });
     }
+    run_until_stopped(&node, &mut signals, waits).await
+}
+
+/// Waits until the node stops by itself, or shuts it down at a signal.
+async fn run_until_stopped(
+    node: &Node,
+    signals: &mut StopSignals,
+    waits: ShutdownWaits,
+) -> Result<End, Failure> {
     let stopped = tokio::select! {
         biased;
         reason = node.stopped() => Some(reason),
@@ -206,20 +217,7 @@ async fn serve(config: quorate::Config, drain: Duration) -> Result<End, (Exit, S
     let is_requested = stopped.is_none();
     let reason = match stopped {
         Some(reason) => reason,
-        None => {
-            tracing::info!("draining");
-            systemd::stopping();
-            node.stop();
-            tokio::select! {
-                biased;
-                reason = ended(&node, drain_all) => reason?,
-                () = signals.next() => {
-                    tracing::info!("second signal: no longer waiting for clients");
-                    node.stop_now();
-                    ended(&node, patience).await?
-                }
-            }
-        }
+        None => shut_down(node, signals, waits).await?,
     };
     match reason {
         StopReason::Asked => {
@@ -234,20 +232,60 @@ async fn serve(config: quorate::Config, drain: Duration) -> Result<End, (Exit, S
     }
 }
 
-/// Waits for the end of a stopping node.
-async fn ended(node: &Node, patience: Duration) -> Result<StopReason, (Exit, String)> {
+/// How long the process waits for a node that is shutting down.
+#[derive(Clone, Copy)]
+struct ShutdownWaits {
+    /// After the first signal, when the node drains its clients and an ephemeral node leaves the cluster.
+    graceful: Duration,
+    /// After a second signal, when only the last writes to the disk remain.
+    disk: Duration,
+}
+
+impl ShutdownWaits {
+    fn new(config: &quorate::Config, drain: Duration) -> Self {
+        let disk = drain.max(DISK_WAIT);
+        let clients = config.api.drain_grace.saturating_add(drain);
+        let leave =
+            if config.ephemeral.enabled { config.ephemeral.leave_timeout } else { Duration::ZERO };
+        Self { graceful: clients.max(leave).saturating_add(disk), disk }
+    }
+}
+
+/// Shuts the node down gracefully. A second signal stops it without waiting for clients.
+async fn shut_down(
+    node: &Node,
+    signals: &mut StopSignals,
+    waits: ShutdownWaits,
+) -> Result<StopReason, Failure> {
+    tracing::info!("draining");
+    systemd::stopping();
+    node.stop();
+    tokio::select! {
+        biased;
+        reason = stopped_within(node, waits.graceful) => reason,
+        () = signals.next() => {
+            tracing::info!("second signal: no longer waiting for clients");
+            node.stop_now();
+            stopped_within(node, waits.disk).await
+        }
+    }
+}
+
+/// Waits up to `wait` for a stopping node to finish.
+async fn stopped_within(node: &Node, wait: Duration) -> Result<StopReason, Failure> {
     let text = "the disk has not finished the last writes; acknowledged writes are stored";
-    let ended = tokio::time::timeout(patience, node.stopped()).await;
+    let ended = tokio::time::timeout(wait, node.stopped()).await;
     ended.map_err(|_| (Exit::Internal, text.to_owned()))
 }
 
-async fn start(server: Server, mut config: quorate::Config) -> Result<Node, (Exit, String)> {
+/// Opens the arbiter's disk and the external store if they are configured, and starts the node.
+async fn start(server: Server, mut config: quorate::Config) -> Result<Node, Failure> {
     let mut disk = None;
     if config.arbiter.key.is_some() {
         config.storage = arbiter::STORAGE;
         disk = Some(arbiter::open(config.arbiter.clone()).await?);
     }
-    let mut node = checked_builder(config, external_store::Purpose::Start).await?;
+    let mut node = checked_builder(config, Purpose::Start).await?;
     if let Some((disk, lease)) = disk {
         node = node.disk(disk).disk_lease(lease);
     }
@@ -265,9 +303,9 @@ mod tests {
     fn a_node_restarts_although_its_program_file_was_replaced() {
         let file = std::env::current_exe().unwrap();
         let deleted = |path: &str| PathBuf::from(format!("{path} (deleted)"));
-        assert_eq!(replaced(file.clone()), file);
-        assert_eq!(replaced(deleted(file.to_str().unwrap())), file, "the new file");
-        let running = replaced(deleted("/no/such/file"));
+        assert_eq!(program_to_restart(file.clone()), file);
+        assert_eq!(program_to_restart(deleted(file.to_str().unwrap())), file, "the new file");
+        let running = program_to_restart(deleted("/no/such/file"));
         assert_eq!(running.canonicalize().unwrap(), file, "the running program");
     }
 }

@@ -1,10 +1,10 @@
-//! The role of the primary, on behalf of a service beside this process.
+//! Holds the primary role on behalf of a service that runs next to this process.
 
 use quorate::{Node, Unanswered};
 
-/// Takes the role whenever it is this node's turn. The service beside asks `/primary` whether it may act.
+/// Takes the role whenever it is this node's turn. The service polls `/primary` to learn whether it may act.
 ///
-/// When the role shall move, or is lost, `/primary` fails at once. The node releases the role a third of
+/// When the role has to move, or is lost, `/primary` fails at once. The node releases the role a third of
 /// the lease later, because the service needs time to notice it and to stop.
 pub(crate) async fn hold(node: &Node) {
     let grace = node.failover().lease() / 3;

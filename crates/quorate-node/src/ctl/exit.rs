@@ -5,13 +5,13 @@
 pub(crate) enum CommandError {
     /// The command was carried out and failed.
     Failed(String),
-    /// The node did nothing, because of a state that may pass.
+    /// The node did nothing, because of a condition that may be temporary.
     Later(String),
     /// Another owner has the lock.
     Held(String),
     /// The command would do harm, or was not confirmed. Nothing was changed.
     Refused(String),
-    /// The answer did not arrive. The change may have taken effect.
+    /// The response did not arrive. The change may have taken effect.
     Unknown(String),
     /// The arguments are wrong. Nothing was changed.
     Usage(String),

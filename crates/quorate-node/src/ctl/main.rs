@@ -121,10 +121,10 @@ fn main() -> ExitCode {
 fn exit_code(done: Result<(), CommandError>) -> ExitCode {
     match done {
         Ok(()) => ExitCode::SUCCESS,
-        Err(stop) => {
-            // An error is ignored: nobody may read standard error.
-            let _ = writeln!(io::stderr(), "quoratectl: {}", stop.text());
-            stop.code().into()
+        Err(error) => {
+            // Ignore errors, because standard error may be closed.
+            let _ = writeln!(io::stderr(), "quoratectl: {}", error.text());
+            error.code().into()
         }
     }
 }

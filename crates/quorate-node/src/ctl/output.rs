@@ -66,7 +66,7 @@ pub(crate) fn print_wrapped(first: &str, text: &str) {
 
 const WIDTH: usize = 80;
 
-/// Prints the rows below their heads, in columns.
+/// Prints the rows below their headings, in columns.
 pub(crate) fn print_table<const N: usize>(heads: [&str; N], rows: Vec<[String; N]>) {
     let rows = rows.into_iter().map(|row| row.map(|cell| printable(&cell)));
     let rows: Vec<_> = std::iter::once(heads.map(str::to_owned)).chain(rows).collect();
@@ -81,12 +81,15 @@ pub(crate) fn print_table<const N: usize>(heads: [&str; N], rows: Vec<[String; N
 
 /// Escapes the characters with which a name could forge a row, reorder it, or control the terminal.
 fn printable(text: &str) -> String {
-    let is_unsafe = |it: char| {
-        it.is_control() || matches!(it, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
-    };
-    text.chars()
-        .map(|it| if is_unsafe(it) { it.escape_default().to_string() } else { it.to_string() })
-        .collect()
+    let mut printable = String::new();
+    for c in text.chars() {
+        if c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}') {
+            printable.extend(c.escape_default());
+        } else {
+            printable.push(c);
+        }
+    }
+    printable
 }
 
 #[cfg(test)]

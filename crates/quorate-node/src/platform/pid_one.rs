@@ -1,8 +1,8 @@
-//! `quorated` as process 1 of a container.
+//! `quorated` as PID 1 of a container.
 //!
-//! Process 1 is the parent of all orphans in the container, such as those that a health check leaves behind. It must
-//! wait for their end. Otherwise they fill the process table. The node cannot do that itself: it might take the
-//! exit status of a command that it waits for. So process 1 only reaps, and the node is its child.
+//! PID 1 is the parent of all orphans in the container, such as those that a health check leaves behind. It must reap
+//! them, or they fill the process table. The node cannot do that itself, because it might take the exit status of a
+//! command that it is waiting for. So PID 1 only reaps, and runs the node as its child.
 
 use std::io::{self, Write as _};
 use std::os::unix::process::CommandExt as _;
@@ -15,7 +15,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use super::reaper::Adopted;
 use crate::exit::Exit;
 
-/// Runs the node as a child if this is process 1. Returns its exit code.
+/// Runs the node as a child if this process is PID 1. Returns its exit code.
 pub(crate) fn run() -> Option<ExitCode> {
     if std::process::id() != 1 {
         return None;
@@ -32,7 +32,7 @@ async fn run_child() -> io::Result<i32> {
     let mut stops = StopSignals::new()?;
     let mut ended = signal(SignalKind::child())?;
     let mut node = Command::new(std::env::current_exe()?);
-    // A group of its own: Ctrl-C in a terminal would reach the node twice, which hurries its stop.
+    // The node gets its own group. Otherwise Ctrl-C would reach it twice, which cuts its shutdown short.
     let node = node.args(std::env::args_os().skip(1)).process_group(0).spawn()?;
     let node = Pid::from_child(&node);
     let mut adopted = Adopted::new(node);
@@ -40,10 +40,10 @@ async fn run_child() -> io::Result<i32> {
         tokio::select! {
             biased;
             _ = ended.recv() => adopted.reap(),
-            // An error means that the node has just ended.
+            // An error means that the node has just exited.
             () = stops.next() => drop(kill_process(node, Signal::TERM)),
         }
-        // The end of process 1 ends all other processes of the container.
+        // When PID 1 exits, all other processes in the container are killed.
         if let Some(code) = adopted.code {
             return Ok(code);
         }

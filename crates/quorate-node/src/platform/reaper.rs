@@ -1,4 +1,4 @@
-//! A command and the processes that it leaves behind.
+//! Reaps a command and the orphans that it leaves behind.
 
 use rustix::process::{Pid, Signal, WaitOptions, WaitStatus, kill_process, wait};
 
@@ -7,7 +7,7 @@ pub(crate) struct Adopted {
     command: Pid,
     /// The exit code of the command, as a shell reports it.
     pub(crate) code: Option<i32>,
-    /// Whether a process of the command runs.
+    /// Whether any of the command's processes is still running.
     pub(crate) is_running: bool,
 }
 
@@ -16,14 +16,14 @@ impl Adopted {
         Self { command, code: None, is_running: true }
     }
 
-    /// Waits for all children that have ended. This process must have no other children.
+    /// Waits for all children that have exited. This process must have no other children.
     pub(crate) fn reap(&mut self) {
         loop {
             match wait(WaitOptions::NOHANG | WaitOptions::UNTRACED) {
-                // Ctrl-Z must not stop it: it would go on without its lock or its lease.
+                // Ctrl-Z must not stop it: it would later resume without its lock or its lease.
                 Ok(Some((stopped, status))) if status.stopped() => {
                     if status.stopping_signal() == Some(Signal::TSTP.as_raw()) {
-                        // An error means that it has just ended.
+                        // An error means that it has just exited.
                         let _ = kill_process(stopped, Signal::CONT);
                     }
                 }

@@ -7,26 +7,26 @@ use quorate::{Node, NotReady};
 use sd_notify::{NotifyState, notify, watchdog_enabled};
 use tokio::time::{Instant, sleep};
 
-/// Asks for more time while the node reads its data, which may take longer than `TimeoutStartSec`. Does not end.
+/// Asks for more time while the node reads its data, which may take longer than `TimeoutStartSec`. Never returns.
 ///
-/// After a restart by itself the process still has the watchdog of its first start.
+/// After restarting itself, the process still has the watchdog of its first start.
 pub(crate) async fn extend_start() {
     loop {
         let micros = u32::try_from(START_MAX.as_micros()).unwrap_or(u32::MAX);
-        tell(&[NotifyState::Status("reading the data"), NotifyState::ExtendTimeoutUsec(micros)]);
-        tell(&[NotifyState::Watchdog]);
+        send(&[NotifyState::Status("reading the data"), NotifyState::ExtendTimeoutUsec(micros)]);
+        send(&[NotifyState::Watchdog]);
         sleep(pause(START_MAX / 3)).await;
     }
 }
 
 /// Reports the state of a running node until it stops.
 ///
-/// `systemctl start` ends once the node is ready, or after [`READY_WAIT`]: a node of a new cluster waits for the
+/// `systemctl start` returns once the node is ready, or after [`READY_WAIT`]: a node of a new cluster waits for the
 /// others, which the same person may start next.
 pub(crate) async fn report(node: Node) {
     let started = Instant::now();
     let mut is_started = false;
-    let mut told = String::new();
+    let mut reported = String::new();
     loop {
         let readiness = node.readiness();
         let state = match &readiness {
@@ -39,14 +39,14 @@ pub(crate) async fn report(node: Node) {
         };
         if !is_started && (readiness.is_ok() || started.elapsed() >= READY_WAIT) {
             is_started = true;
-            tell(&[NotifyState::Ready]);
+            send(&[NotifyState::Ready]);
         }
         if node.liveness().is_ok() {
-            tell(&[NotifyState::Watchdog]);
+            send(&[NotifyState::Watchdog]);
         }
-        if state != told {
-            tell(&[NotifyState::Status(&state)]);
-            told = state;
+        if state != reported {
+            send(&[NotifyState::Status(&state)]);
+            reported = state;
         }
         if readiness == Err(NotReady::Stopping) {
             return;
@@ -62,16 +62,16 @@ fn pause(longest: Duration) -> Duration {
 
 /// Reports that the process is exiting permanently.
 pub(crate) fn stopping() {
-    tell(&[NotifyState::Stopping]);
+    send(&[NotifyState::Stopping]);
 }
 
-fn tell(states: &[NotifyState<'_>]) {
+fn send(states: &[NotifyState<'_>]) {
     if let Err(error) = notify(states) {
         tracing::debug!(%error, "cannot report to systemd");
     }
 }
 
-/// How long systemd waits for the next sign of a start.
+/// How long systemd waits for the next report from a starting node.
 const START_MAX: Duration = Duration::from_secs(30);
 
 /// How long `systemctl start` waits for a node that is not ready.

@@ -33,13 +33,13 @@ pub(crate) struct Inspect {
 
 impl Inspect {
     pub(crate) fn run(self, output: Output) -> Result<(), CommandError> {
-        let found = inspect(&self.data_dir)?;
-        if !output.print_json(&json(&found)) {
-            for (name, text) in rows(&found) {
+        let inspection = inspect(&self.data_dir)?;
+        if !output.print_json(&json(&inspection)) {
+            for (name, text) in rows(&inspection) {
                 print_line(&format!("{name:<10}{text}"));
             }
         }
-        match &found.damage {
+        match &inspection.damage {
             None => Ok(()),
             // The data is intact, and the error has the fix.
             Some(
@@ -47,7 +47,7 @@ impl Inspect {
                 | OpenError::RestoreUnfinished
                 | OpenError::Disk { .. }),
             ) => Err(CommandError::Failed(chain(why))),
-            Some(_) if found.in_use => Err(CommandError::Failed(
+            Some(_) if inspection.in_use => Err(CommandError::Failed(
                 "the running node changed its files during the inspection, or the data directory is \
                  damaged: stop the node and inspect again"
                     .to_owned(),
@@ -62,17 +62,17 @@ impl Inspect {
 }
 
 /// The lines of the table: a name and its value. A continuation line has an empty name.
-fn rows(found: &Inspection) -> Vec<(&'static str, String)> {
+fn rows(inspection: &Inspection) -> Vec<(&'static str, String)> {
     let mut rows = Vec::new();
     let mut row = |name, text: String| rows.push((name, text));
-    if found.in_use {
+    if inspection.in_use {
         row("in use", "by a running node: the values below may be outdated".to_owned());
     }
-    if let Some(damage) = &found.damage {
+    if let Some(damage) = &inspection.damage {
         row("damage", chain(damage));
         row("", "the values below come from the records before the damage".to_owned());
     }
-    match &found.identity {
+    match &inspection.identity {
         None => row("node", "unknown".to_owned()),
         Some(identity) => {
             row("node", identity.node.to_string());
@@ -83,38 +83,38 @@ fn rows(found: &Inspection) -> Vec<(&'static str, String)> {
             row("boot", identity.boot.to_string());
         }
     }
-    let vote = match &found.ballot.vote {
+    let vote = match &inspection.ballot.vote {
         Some(vote) => format!("voted for {vote}"),
         None => "not voted".to_owned(),
     };
-    row("term", format!("{}, {vote}", found.ballot.term));
-    row("log", format!("up to {} (term-index)", found.tip));
-    row("commit", format!("{} or later", found.commit));
-    if let Some((last, bytes)) = found.snapshot {
+    row("term", format!("{}, {vote}", inspection.ballot.term));
+    row("log", format!("up to {} (term-index)", inspection.tip));
+    row("commit", format!("{} or later", inspection.commit));
+    if let Some((last, bytes)) = inspection.snapshot {
         row("snapshot", format!("up to {last}, {bytes} bytes"));
     }
-    if let Some(torn) = &found.torn {
+    if let Some(torn) = &inspection.torn {
         let file = &torn.segment;
         let at = torn.offset;
         row("torn end", format!("{file}, from byte {at}: a write that a crash interrupted;"));
         row("", "it was never acknowledged, and the next start removes it".to_owned());
     }
     let mut name = "members";
-    for (id, member) in &found.configuration.members {
-        row(std::mem::take(&mut name), describe(found, id, member));
+    for (id, member) in &inspection.configuration.members {
+        row(std::mem::take(&mut name), describe(inspection, id, member));
     }
-    if found.configuration.is_joint() {
+    if inspection.configuration.is_joint() {
         row("", "joint configuration: a change of the voters is in progress".to_owned());
     }
-    if found.configuration.is_empty() {
-        row("bootstrap", format!("promised round {}", found.pledge.promised.round));
-        if let Some(proposal) = accepted(found) {
+    if inspection.configuration.is_empty() {
+        row("bootstrap", format!("promised round {}", inspection.pledge.promised.round));
+        if let Some(proposal) = accepted(inspection) {
             let named = join_names(proposal.configuration.members.keys());
             row("", format!("accepted cluster {} with {named}", proposal.cluster));
         }
     }
     let mut name = "aside";
-    for aside in &found.aside {
+    for aside in &inspection.aside {
         let files = &aside.prefix;
         let tip = aside.tip;
         let commit = aside.commit;
@@ -126,21 +126,21 @@ fn rows(found: &Inspection) -> Vec<(&'static str, String)> {
         );
     }
     let mut name = "recovered";
-    for line in &found.recoveries {
+    for line in &inspection.recoveries {
         row(std::mem::take(&mut name), line.clone());
     }
     rows
 }
 
 /// Describes a member in one line.
-fn describe(found: &Inspection, id: &NodeId, member: &Member) -> String {
+fn describe(inspection: &Inspection, id: &NodeId, member: &Member) -> String {
     let Member { priority, address, disk, kind } = member;
     let mut text = format!("{id}: {}, priority {priority}, disk {disk}", kind_name(*kind));
     if !address.is_empty() {
         text.push_str(&format!(", {address}"));
     }
-    if let Some(identity) = found.identity.as_ref().filter(|identity| identity.node == *id) {
-        let own = found.configuration.accepts_disk(id, identity.disk);
+    if let Some(identity) = inspection.identity.as_ref().filter(|identity| identity.node == *id) {
+        let own = inspection.configuration.accepts_disk(id, identity.disk);
         let note = if own {
             "this data directory"
         } else {
@@ -162,58 +162,59 @@ const fn kind_name(kind: MemberKind) -> &'static str {
     }
 }
 
-fn accepted(found: &Inspection) -> Option<&BootstrapProposal> {
-    found.pledge.accepted.as_ref().map(|(_, proposal)| proposal)
+fn accepted(inspection: &Inspection) -> Option<&BootstrapProposal> {
+    inspection.pledge.accepted.as_ref().map(|(_, proposal)| proposal)
 }
 
 /// The JSON output. Ids are strings, because many JSON readers round large numbers.
-fn json(found: &Inspection) -> Value {
-    let identity = found.identity.as_ref();
-    let cluster = identity.map(|it| it.cluster).filter(|it| *it != ClusterId::NONE);
-    let disk = identity.map(|it| it.disk);
-    let members = found.configuration.members.iter().map(|(id, member)| {
+fn json(inspection: &Inspection) -> Value {
+    let identity = inspection.identity.as_ref();
+    let cluster =
+        identity.map(|identity| identity.cluster).filter(|cluster| *cluster != ClusterId::NONE);
+    let disk = identity.map(|identity| identity.disk);
+    let members = inspection.configuration.members.iter().map(|(id, member)| {
         json!({
             "node_id": id.as_str(),
             "kind": kind_name(member.kind),
             "priority": member.priority,
             "address": member.address,
             "disk": member.disk.to_string(),
-            "is_this_folder": identity.is_some_and(|it| {
-                it.node == *id && found.configuration.accepts_disk(id, it.disk)
+            "is_this_folder": identity.is_some_and(|identity| {
+                identity.node == *id && inspection.configuration.accepts_disk(id, identity.disk)
             }),
         })
     });
     json!({
-        "in_use": found.in_use,
-        "damage": found.damage.as_ref().map(|damage| chain(damage)),
-        "torn_end": found.torn.as_ref().map(|torn| {
+        "in_use": inspection.in_use,
+        "damage": inspection.damage.as_ref().map(|damage| chain(damage)),
+        "torn_end": inspection.torn.as_ref().map(|torn| {
             json!({ "file": torn.segment, "offset": torn.offset })
         }),
-        "node_id": identity.map(|it| it.node.as_str()),
-        "cluster_id": cluster.map(|it| it.to_string()),
-        "disk": disk.map(|it| it.to_string()),
-        "boot": identity.map(|it| it.boot.0),
+        "node_id": identity.map(|identity| identity.node.as_str()),
+        "cluster_id": cluster.map(|cluster| cluster.to_string()),
+        "disk": disk.map(|disk| disk.to_string()),
+        "boot": identity.map(|identity| identity.boot.0),
         "ballot": {
-            "term": found.ballot.term.0,
-            "vote": found.ballot.vote.as_ref().map(NodeId::as_str),
+            "term": inspection.ballot.term.0,
+            "vote": inspection.ballot.vote.as_ref().map(NodeId::as_str),
         },
         "birth": {
-            "promised_round": found.pledge.promised.round,
-            "accepted": accepted(found).map(|proposal| {
+            "promised_round": inspection.pledge.promised.round,
+            "accepted": accepted(inspection).map(|proposal| {
                 let named: Vec<&str> =
                     proposal.configuration.members.keys().map(NodeId::as_str).collect();
                 json!({ "cluster_id": proposal.cluster.to_string(), "members": named })
             }),
         },
         "log": {
-            "tip": found.tip.to_string(),
-            "commit": found.commit.0,
-            "snapshot": found.snapshot.map(|(last, bytes)| {
+            "tip": inspection.tip.to_string(),
+            "commit": inspection.commit.0,
+            "snapshot": inspection.snapshot.map(|(last, bytes)| {
                 json!({ "last": last.to_string(), "bytes": bytes })
             }),
         },
         "members": members.collect::<Vec<Value>>(),
-        "aside": found.aside.iter().map(|aside| {
+        "aside": inspection.aside.iter().map(|aside| {
             json!({
                 "files": format!("{}*", aside.prefix),
                 "tip": aside.tip.to_string(),
@@ -221,6 +222,6 @@ fn json(found: &Inspection) -> Value {
                 "damage": aside.damage.as_ref().map(|damage| chain(damage)),
             })
         }).collect::<Vec<Value>>(),
-        "recoveries": found.recoveries,
+        "recoveries": inspection.recoveries,
     })
 }

@@ -64,7 +64,7 @@ impl Restore {
     }
 }
 
-/// The first bytes of each file of `gzip`.
+/// The magic number of `gzip` files.
 const GZIP: &[u8] = &[0x1f, 0x8b];
 
 fn read_stdin() -> io::Result<Vec<u8>> {

@@ -59,7 +59,7 @@ impl Backup {
     }
 }
 
-/// Writes the new file `path`. If this fails or the process ends early, there is no such file. Only its
+/// Writes the new file `path`. If this fails or the process exits early, there is no such file. Only its
 /// owner can read it.
 fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let mut draft = path.as_os_str().to_owned();
@@ -70,15 +70,7 @@ fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
     if matches!(part.try_lock(), Err(TryLockError::WouldBlock)) {
         return Err(io::Error::other("another backup to this file is running"));
     }
-    let written = (|| {
-        if path.exists() {
-            return Err(ErrorKind::AlreadyExists.into());
-        }
-        part.set_len(0)?;
-        part.write_all(bytes)?;
-        part.sync_all()?;
-        fs::rename(&draft, path)
-    })();
+    let written = complete_draft(&mut part, Path::new(&draft), path, bytes);
     if written.is_err() {
         // The draft may have filled the disk. If this fails, the next backup overwrites it.
         let _ = fs::remove_file(&draft);
@@ -86,8 +78,20 @@ fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
     written?;
     let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty());
     // Some file systems cannot sync a directory. The backup is complete nevertheless.
-    let _ = File::open(directory.unwrap_or_else(|| Path::new("."))).and_then(|it| it.sync_all());
+    let _ = File::open(directory.unwrap_or_else(|| Path::new(".")))
+        .and_then(|directory| directory.sync_all());
     Ok(())
+}
+
+/// Writes `bytes` to `file`, which is open at `draft`, and renames it to `path`.
+fn complete_draft(file: &mut File, draft: &Path, path: &Path, bytes: &[u8]) -> io::Result<()> {
+    if path.exists() {
+        return Err(ErrorKind::AlreadyExists.into());
+    }
+    file.set_len(0)?;
+    file.write_all(bytes)?;
+    file.sync_all()?;
+    fs::rename(draft, path)
 }
 
 /// Enough for the largest state over a slow network.

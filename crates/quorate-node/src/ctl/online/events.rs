@@ -20,7 +20,7 @@ pub(crate) struct Events {
     watch: bool,
 }
 
-/// The interval between attempts to reach a node that does not answer.
+/// The interval between attempts to reach a node that does not respond.
 const RETRY: Duration = Duration::from_secs(1);
 
 /// An event with its id.
@@ -38,7 +38,7 @@ impl Events {
         loop {
             let mut stream = match api.follow(&format!("/v1/events?after={}", encode(&last))) {
                 Ok(stream) => stream,
-                // The node restarts, or the network is cut.
+                // The node is restarting, or the network is partitioned.
                 Err(CommandError::Failed(_) | CommandError::Later(_))
                     if self.watch && last != "0" =>
                 {

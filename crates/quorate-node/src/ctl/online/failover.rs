@@ -63,8 +63,8 @@ impl Failover {
             return Err(CommandError::Failed("no node is primary".to_owned()));
         };
         if !is_json && texts(&status["secondary_nodes"]).next().is_some() {
-            let [permanent, temporary] =
-                ["switchover", "failover trigger"].map(|it| api.command(it));
+            let permanent = api.command("switchover");
+            let temporary = api.command("failover trigger");
             let next = format!(
                 "`{permanent}` moves the role permanently, and `{temporary}` until {primary} has been \
                  healthy for a while."

@@ -1,8 +1,8 @@
-//! Calls to the HTTP API of a node.
+//! The client for the HTTP API of a node, with the options `--api`, `--token` and `--ca`. If a node is unavailable, it
+//! tries the next one.
 
 use std::convert::Infallible;
 use std::io::{BufRead, BufReader};
-use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -10,14 +10,14 @@ use std::time::Duration;
 
 use clap::Args;
 use clap::builder::{OsStringValueParser, TypedValueParser as _};
-use hyper_util::client::proxy::matcher::Matcher;
 use quorate_core::{BootClock, Clock as _, bare};
 use serde_json::Value;
 use ureq::http::uri::Authority;
-use ureq::http::{HeaderValue, Response, StatusCode, Uri};
+use ureq::http::{HeaderValue, Response, StatusCode};
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
 use ureq::{Agent, Body, Proxy, Timeout};
 
+use super::proxy::is_direct;
 use crate::exit::CommandError;
 use crate::output::Output;
 
@@ -39,11 +39,21 @@ pub(crate) struct Api {
             None => PathBuf::from(file),
         }))]
     ca: Option<PathBuf>,
-    /// The place of the address that answered last, for all clones.
+    /// The index of the address that responded last. All clones share it.
     #[arg(skip)]
     current: Arc<AtomicUsize>,
     #[command(flatten)]
     pub(crate) output: Output,
+}
+
+/// The timeouts of a request to one node.
+#[derive(Clone, Copy)]
+struct Timeouts {
+    connect: Duration,
+    /// Until the response begins.
+    response: Duration,
+    /// Until the response ends; `None` for a stream.
+    whole: Option<Duration>,
 }
 
 const LOCAL: &str = "127.0.0.1:8080";
@@ -64,20 +74,22 @@ impl Api {
         format!("quoratectl --api {} {rest}", addresses.join(","))
     }
 
-    /// A step of the operator, with `--api` in the commands that change the cluster: without it they could change
-    /// another one.
+    /// Adds `--api` to the commands in a suggested step that change the cluster. Without it, they could change another
+    /// cluster.
     pub(crate) fn complete(&self, step: &str) -> String {
-        let changes = ["add", "remove", "resume", "switchover"].into_iter();
-        changes.fold(step.to_owned(), |step, change| {
-            step.replace(&format!("`quoratectl {change}"), &format!("`{}", self.command(change)))
-        })
+        let mut step = step.to_owned();
+        for change in ["add", "remove", "resume", "switchover"] {
+            step = step
+                .replace(&format!("`quoratectl {change}"), &format!("`{}", self.command(change)));
+        }
+        step
     }
 
     fn addresses(&self) -> impl Iterator<Item = &str> {
         addresses(&self.api)
     }
 
-    /// Each of the nodes alone.
+    /// A separate client for each address.
     pub(crate) fn nodes(&self) -> impl Iterator<Item = Self> {
         self.addresses().map(|address| self.at(address))
     }
@@ -86,17 +98,17 @@ impl Api {
         self.ca.as_ref().filter(|file| !file.as_os_str().is_empty())
     }
 
-    /// Another node, with the same token and CAs.
+    /// A client for another node, with the same token and CAs.
     pub(crate) fn at(&self, address: &str) -> Self {
         Self { api: address.to_owned(), current: Arc::default(), ..self.clone() }
     }
 
-    /// The answer to a request without a body.
+    /// Sends a GET request, and reads the response as JSON.
     pub(crate) fn get(&self, path: &str) -> Result<Value, CommandError> {
         self.call("GET", path, None, Duration::from_secs(5))
     }
 
-    /// Sends a request, and reads the answer as JSON. The call ends within `wait`.
+    /// Sends a request, and reads the response as JSON. The call ends within `wait`.
     pub(crate) fn call(
         &self,
         method: &str,
@@ -151,14 +163,14 @@ impl Api {
         })
     }
 
-    /// The lines of an answer that does not end.
+    /// Sends a GET request for an endless stream of lines.
     pub(crate) fn follow(&self, path: &str) -> Result<impl BufRead + use<>, CommandError> {
         let answer = self.request("GET", path, &[], Duration::from_secs(5), None)?;
         Ok(BufReader::new(answer.into_reader()))
     }
 
-    /// Sends a request. The answer begins within `wait`, and ends within `whole`. As long as nothing was changed, the
-    /// next node is asked, for a change within the same time.
+    /// Sends a request. The response must begin within `wait`, and end within `whole`. If a node fails without having
+    /// changed anything, the next one is tried. For a write, all attempts share the same `wait`.
     fn request(
         &self,
         method: &str,
@@ -172,37 +184,40 @@ impl Api {
         let mut first_error = None;
         let end = BootClock.now() + wait;
         let order = (current..addresses.len()).chain(0..current);
-        for (place, others) in order.zip((0..addresses.len() as u32).rev()) {
-            // A question may take this long at each node, because one that hangs uses up its time.
+        for (index, others) in order.zip((0..addresses.len() as u32).rev()) {
+            // A read gets the full time at each node, because a node that hangs uses all of it.
             let left = if method == "GET" { wait } else { end.since(BootClock.now()) };
             let connect = if others > 0 { CONNECT_WITHIN.min(left / (others + 1)) } else { left };
-            let times = (connect, left, whole.map(|_| left));
-            match self.ask(&addresses[place], method, path, body, times) {
-                Err(error @ CommandError::Later(_)) => first_error.get_or_insert(error),
+            let timeouts =
+                Timeouts { connect, response: left, whole: whole.is_some().then_some(left) };
+            match self.request_one(&addresses[index], method, path, body, timeouts) {
+                Err(error @ CommandError::Later(_)) => {
+                    first_error.get_or_insert(error);
+                }
                 answer => {
-                    self.current.store(place, Ordering::Relaxed);
+                    self.current.store(index, Ordering::Relaxed);
                     return answer;
                 }
-            };
+            }
         }
         Err(first_error.unwrap_or_else(|| CommandError::Usage("--api names no node".to_owned())))
     }
 
     /// Sends a request to one node.
-    fn ask(
+    fn request_one(
         &self,
         address: &str,
         method: &str,
         path: &str,
         body: &[u8],
-        (connect, wait, whole): (Duration, Duration, Option<Duration>),
+        timeouts: Timeouts,
     ) -> Result<Body, CommandError> {
         let mut request = ureq::http::Request::builder();
         if let Some(token) = self.token.as_ref().filter(|token| !token.is_empty()) {
             let header = HeaderValue::from_str(&format!("Bearer {token}")).ok();
             let wrong = "QUORATE_TOKEN (--token) contains a line break or a non-ASCII character: give only \
                          the `api.token` of the node, and choose one of ASCII letters and digits";
-            let header = header.filter(|it| it.to_str().is_ok());
+            let header = header.filter(|header| header.to_str().is_ok());
             let header = header.ok_or_else(|| CommandError::Usage(wrong.to_owned()))?;
             request = request.header("authorization", header);
         }
@@ -212,15 +227,15 @@ impl Api {
             .method(method)
             .uri(format!("{base}{path}"))
             // The rest of the time is for the network.
-            .header("quorate-deadline-ms", (wait * 4 / 5).as_millis().to_string())
+            .header("quorate-deadline-ms", (timeouts.response * 4 / 5).as_millis().to_string())
             .body(body)
             .map_err(|error| CommandError::Usage(format!("--api {address}: {error}")))?;
         let config = Agent::config_builder()
             .http_status_as_error(false)
-            .timeout_resolve(Some(connect))
-            .timeout_connect(Some(connect))
-            .timeout_recv_response(Some(wait))
-            .timeout_global(whole)
+            .timeout_resolve(Some(timeouts.connect))
+            .timeout_connect(Some(timeouts.connect))
+            .timeout_recv_response(Some(timeouts.response))
+            .timeout_global(timeouts.whole)
             .tls_config(self.tls()?)
             .proxy(proxy.clone())
             .build();
@@ -299,20 +314,20 @@ impl Api {
     }
 }
 
-/// The addresses in a text. Service files pass an unset variable as an empty one.
+/// Splits a list of addresses. Service files pass an unset variable as an empty one.
 fn addresses(text: &str) -> impl Iterator<Item = &str> {
     let text = if text.is_empty() { LOCAL } else { text };
     text.split(',').map(str::trim).filter(|address| !address.is_empty())
 }
 
-/// `address`, and without a port also the one with the port of [`LOCAL`]: a host name alone means port 80.
+/// The addresses to try for `address`. One without a port is tried at port 80, and then at the port of [`LOCAL`].
 fn with_ports(address: &str) -> impl Iterator<Item = String> {
     let has_no_port = address.parse::<Authority>().is_ok_and(|address| address.port().is_none());
     let usual = has_no_port.then(|| format!("{address}:8080"));
     std::iter::once(address.to_owned()).chain(usual)
 }
 
-/// The body of an answer, unless the node reports an error.
+/// The body of a response, unless the node reports an error.
 fn accept(mut answer: Response<Body>) -> Result<Body, CommandError> {
     if answer.status().as_u16() < 400 {
         return Ok(answer.into_body());
@@ -340,39 +355,6 @@ fn accept(mut answer: Response<Body>) -> Result<Body, CommandError> {
     }
 }
 
-/// Whether the node at `url` is asked without the proxy. `NO_PROXY` lists host names, addresses, networks such as
-/// `10.0.0.0/8`, and any of them with a port.
-fn is_direct(url: &str, proxy: &Proxy) -> bool {
-    let Ok(uri) = url.parse::<Uri>() else { return false };
-    let list = ["NO_PROXY", "no_proxy"].iter().find_map(|name| std::env::var(name).ok());
-    // A proxy cannot reach the loopback addresses of this machine, and must not see the token.
-    is_loopback(url) || proxy.is_no_proxy(&uri) || is_listed(&uri, &list.unwrap_or_default())
-}
-
-fn is_listed(uri: &Uri, list: &str) -> bool {
-    let usual = if uri.scheme_str() == Some("https") { 443 } else { 80 };
-    let port = format!(":{}", uri.port_u16().unwrap_or(usual));
-    let host = |entry| {
-        // The last part of an IPv6 address without brackets is no port.
-        let host =
-            str::strip_suffix(entry, &port).filter(|it| !it.contains(':') || it.ends_with(']'));
-        host.unwrap_or(entry).trim_matches(['[', ']'])
-    };
-    let hosts = list.split([',', ' ']).map(host).collect::<Vec<_>>().join(",");
-    // It intercepts each request that `no` does not except.
-    Matcher::builder().all("http://proxy").no(hosts).build().intercept(uri).is_none()
-}
-
-/// Whether a URL leads to this machine.
-fn is_loopback(url: &str) -> bool {
-    let url = url.parse::<Uri>().ok();
-    let host = url.as_ref().and_then(Uri::host).unwrap_or_default().to_ascii_lowercase();
-    match host.trim_matches(['[', ']']).parse::<IpAddr>().map(|address| address.to_canonical()) {
-        Ok(address) => address.is_loopback() || address.is_unspecified(),
-        Err(_) => host == "localhost" || host.ends_with(".localhost"),
-    }
-}
-
 /// Whether no connection was made, so that the node cannot have received the request.
 fn is_unsent(error: &ureq::Error) -> bool {
     match error {
@@ -381,7 +363,7 @@ fn is_unsent(error: &ureq::Error) -> bool {
         | ureq::Error::Timeout(Timeout::Resolve | Timeout::Connect) => true,
         ureq::Error::Io(error) => {
             use std::io::ErrorKind::{ConnectionRefused, HostUnreachable, NetworkUnreachable};
-            // A name without an address has no kind of its own.
+            // A failed DNS lookup has no error kind of its own.
             [ConnectionRefused, HostUnreachable, NetworkUnreachable].contains(&error.kind())
                 || error.to_string().starts_with("failed to lookup address")
         }
@@ -394,13 +376,13 @@ fn parse(answer: &[u8]) -> Value {
     serde_json::from_slice(answer).unwrap_or_else(|_| text())
 }
 
-/// How long a connection to a node may take if another one can be asked.
+/// How long a connection to a node may take if there is another node to try.
 const CONNECT_WITHIN: Duration = Duration::from_secs(2);
 
-/// The largest answer is a backup.
+/// The largest response is a backup.
 const ANSWER_MAX: u64 = 2 << 30;
 
-/// `text` as one part of a path.
+/// Percent-encodes `text` as one path segment.
 pub(crate) fn encode(text: &str) -> String {
     let byte = |byte: u8| match byte {
         b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' | b'.' | b'~' => {
@@ -414,49 +396,6 @@ pub(crate) fn encode(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn this_machine_is_asked_without_a_proxy() {
-        for (url, expected) in [
-            ("http://127.0.0.1:8080", true),
-            ("http://127.8.9.1:8080/cluster", true),
-            ("https://localhost:8080", true),
-            ("http://LocalHost", true),
-            ("http://n1.localhost:80", true),
-            ("http://[::1]:8080", true),
-            ("http://[::ffff:127.0.0.1]:8080", true),
-            ("http://0.0.0.0:8080", true),
-            ("http://10.0.0.1:8080", false),
-            ("http://127.0.0.1.example:8080", false),
-            ("http://localhost.example", false),
-            ("http://[2001:db8::1]:8080", false),
-        ] {
-            assert_eq!(is_loopback(url), expected, "{url}");
-        }
-    }
-
-    #[test]
-    fn no_proxy_may_have_each_usual_form() {
-        for (list, expected) in [
-            ("10.0.0.0/8", true),
-            ("localhost, 10.9.9.1", true),
-            ("localhost 10.9.9.1", true),
-            ("10.9.9.1:8201", true),
-            ("10.9.9.1:80", false),
-            ("10.9.9.11", false),
-            ("192.168.0.0/16, example.org", false),
-            ("", false),
-        ] {
-            assert_eq!(
-                is_listed(&Uri::from_static("http://10.9.9.1:8201"), list),
-                expected,
-                "{list}"
-            );
-        }
-        let v6 = Uri::from_static("http://[2001:db8::1]:8201");
-        assert!(is_listed(&v6, "[2001:db8::1]:8201") && is_listed(&v6, "2001:db8::/32"));
-        assert!(is_listed(&Uri::from_static("https://n1.example.org"), ".example.org:443"));
-    }
 
     #[test]
     fn a_host_without_a_port_is_also_asked_at_the_usual_one() {

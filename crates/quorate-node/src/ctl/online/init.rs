@@ -1,4 +1,4 @@
-//! `quoratectl init` and `quoratectl recover --live`, for ephemeral nodes.
+//! `quoratectl init`: creates a cluster of ephemeral nodes.
 
 use std::fs;
 use std::io::{self, Read as _};
@@ -10,7 +10,7 @@ use quorate::offline::Backup;
 
 use super::Api;
 use crate::exit::CommandError;
-use crate::output::{print_line, print_wrapped};
+use crate::output::print_line;
 
 /// Creates a cluster of ephemeral nodes, empty or from a backup
 ///
@@ -33,8 +33,8 @@ impl Init {
             None => api.call("POST", "/v1/init", None, WAIT_MAX)?,
         };
         if !api.output.print_json(&answer) {
-            let [node, cluster] =
-                ["node_id", "cluster_id"].map(|name| answer[name].as_str().unwrap_or_default());
+            let node = answer["node_id"].as_str().unwrap_or_default();
+            let cluster = answer["cluster_id"].as_str().unwrap_or_default();
             print_line(&format!(
                 "{node} has created the cluster {cluster}. The other nodes join by themselves."
             ));
@@ -59,20 +59,8 @@ fn read_backup(file: &Path) -> Result<Vec<u8>, CommandError> {
     Ok(bytes)
 }
 
-/// Recovers the cluster on the running node of `api`.
-pub(crate) fn recover_live(api: &Api) -> Result<(), CommandError> {
-    let answer = api.call("POST", "/v1/recover", None, WAIT_MAX)?;
-    let node = answer["node_id"].as_str().unwrap_or_default();
-    print_line(&format!("{node} is restarting as a new cluster with its data."));
-    print_wrapped(
-        "Next: ",
-        "wait until it is ready, and then delete the other old nodes. Their replacements join by themselves.",
-    );
-    Ok(())
-}
-
 /// The node first queries its peer discovery and all other nodes, some of which may be silent.
-const WAIT_MAX: Duration = Duration::from_secs(60);
+pub(super) const WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// Enough for the largest backup over a slow network.
 const RESTORE_MAX: Duration = Duration::from_secs(600);

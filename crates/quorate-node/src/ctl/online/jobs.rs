@@ -38,22 +38,35 @@ enum Action {
 
 impl Jobs {
     pub(crate) fn run(self, api: &Api) -> Result<(), CommandError> {
-        let (name, method, command, done) = match self.action {
-            None => return list(api),
-            Some(Action::Show { name }) => return show(api, &name),
-            Some(Action::Pause { name }) => (name, "POST", "/pause", "is paused"),
-            Some(Action::Resume { name }) => (name, "POST", "/resume", "is resumed"),
-            Some(Action::Run { name }) => (name, "POST", "/run", "will run as soon as possible"),
-            Some(Action::Cancel { name }) => (name, "POST", "/cancel", "is cancelling its run"),
-            Some(Action::Forget { name }) => (name, "DELETE", "", "is forgotten"),
-        };
-        let answer =
-            api.call(method, &format!("/v1/jobs/{}{command}", encode(&name)), None, WAIT)?;
-        if !api.output.print_json(&answer) {
-            print_line(&format!("{name} {done}"));
+        match self.action {
+            None => list(api),
+            Some(Action::Show { name }) => show(api, &name),
+            Some(Action::Pause { name }) => control(api, &name, "POST", "/pause", "is paused"),
+            Some(Action::Resume { name }) => control(api, &name, "POST", "/resume", "is resumed"),
+            Some(Action::Run { name }) => {
+                control(api, &name, "POST", "/run", "will run as soon as possible")
+            }
+            Some(Action::Cancel { name }) => {
+                control(api, &name, "POST", "/cancel", "is cancelling its run")
+            }
+            Some(Action::Forget { name }) => control(api, &name, "DELETE", "", "is forgotten"),
         }
-        Ok(())
     }
+}
+
+/// Sends a command to the job `name`. `done` completes the message that confirms it.
+fn control(
+    api: &Api,
+    name: &str,
+    method: &str,
+    command: &str,
+    done: &str,
+) -> Result<(), CommandError> {
+    let answer = api.call(method, &format!("/v1/jobs/{}{command}", encode(name)), None, WAIT)?;
+    if !api.output.print_json(&answer) {
+        print_line(&format!("{name} {done}"));
+    }
+    Ok(())
 }
 
 fn list(api: &Api) -> Result<(), CommandError> {
@@ -96,10 +109,10 @@ fn print_jobs(jobs: &[Value]) {
         let run = &job["run"];
         let last = &job["history"][0];
         if run["error"].is_string() {
-            let attempt = run["attempt"]
-                .as_u64()
-                .unwrap_or(0)
-                .saturating_sub((job["state"] == "running").into());
+            let current = run["attempt"].as_u64().unwrap_or(0);
+            // The error of a running job comes from its previous attempt.
+            let attempt =
+                if job["state"] == "running" { current.saturating_sub(1) } else { current };
             print_line(&format!("{name}: attempt {attempt} failed: {}", text(&run["error"])));
         } else if last["outcome"] == "gave_up" && is_failing(job) {
             print_line(&format!(

@@ -54,7 +54,10 @@ impl Kv {
                 }
             }
             Action::Put { key, value, .. } => {
-                let value = value.clone().map_or_else(standard_input, Ok)?;
+                let value = match value {
+                    Some(value) => value.clone(),
+                    None => standard_input()?,
+                };
                 let written = call("PUT", key, Some(&json!({ "value": value })))?;
                 print_if_json(api, &written);
             }
@@ -62,32 +65,33 @@ impl Kv {
                 let deleted = call("DELETE", key, None)?;
                 print_if_json(api, &deleted);
             }
-            Action::List { prefix } => {
-                let mut after = None::<String>;
-                loop {
-                    let after_key =
-                        after.map_or_else(String::new, |key| format!("&after={}", encode(&key)));
-                    let page = format!("/v1/kv?prefix={}{after_key}", encode(prefix));
-                    let page = api.get(&page)?;
-                    let items = rows(&page["items"]);
-                    if !api.output.print_json(&page) {
-                        for item in items {
-                            let key = item["key"].as_str().unwrap_or_default();
-                            print_line(&format!("{key}\t{}", value(item)));
-                        }
-                    }
-                    after = items.last().and_then(|item| item["key"].as_str().map(str::to_owned));
-                    if page["more"].as_bool() != Some(true) || after.is_none() {
-                        break;
-                    }
-                }
-            }
+            Action::List { prefix } => list(api, prefix)?,
         }
         Ok(())
     }
 }
 
-/// A value that is too long for a command line, or that other users must not see there.
+/// Prints the keys that begin with `prefix`, page by page.
+fn list(api: &Api, prefix: &str) -> Result<(), CommandError> {
+    let mut after = String::new();
+    loop {
+        let page = api.get(&format!("/v1/kv?prefix={}{after}", encode(prefix)))?;
+        let items = rows(&page["items"]);
+        if !api.output.print_json(&page) {
+            for item in items {
+                let key = item["key"].as_str().unwrap_or_default();
+                print_line(&format!("{key}\t{}", value(item)));
+            }
+        }
+        let has_more = page["more"].as_bool() == Some(true);
+        match items.last().and_then(|item| item["key"].as_str()) {
+            Some(last) if has_more => after = format!("&after={}", encode(last)),
+            _ => return Ok(()),
+        }
+    }
+}
+
+/// Reads a value that is too long for a command line, or that other users must not see there.
 fn standard_input() -> Result<String, CommandError> {
     let mut text = String::new();
     let read = stdin().take(INPUT_MAX).read_to_string(&mut text);
@@ -95,10 +99,10 @@ fn standard_input() -> Result<String, CommandError> {
     Ok(text)
 }
 
-/// More than a node accepts, so that it refuses a value that is cut off here.
+/// More than a node accepts, so that it refuses a value that is truncated here.
 const INPUT_MAX: u64 = 4 << 20;
 
-/// For people a change that succeeded needs no words.
+/// A successful write prints nothing, unless the user wants JSON.
 fn print_if_json(api: &Api, answer: &Value) {
     let _ = api.output.print_json(answer);
 }

@@ -1,4 +1,5 @@
-//! Commands that ask a running node over its HTTP API.
+//! Commands that query or manage a running node over its HTTP API. Each command has its own file, and all of them
+//! send their requests through `http_client`.
 
 mod add;
 mod backup;
@@ -15,6 +16,8 @@ mod lock;
 mod lock_supervision;
 mod members;
 mod probe;
+mod proxy;
+mod recover_live;
 mod remove;
 mod status;
 
@@ -29,7 +32,7 @@ pub(crate) use events::Events;
 pub(crate) use failover::{Failover, Order, Switchover};
 pub(crate) use health::Health;
 pub(crate) use http_client::Api;
-pub(crate) use init::{Init, recover_live};
+pub(crate) use init::Init;
 pub(crate) use jobs::Jobs;
 pub(crate) use kv::Kv;
 pub(crate) use lock::Lock;
@@ -37,6 +40,7 @@ pub(crate) use lock::Lock;
 pub(crate) use lock_supervision::LockedCommand;
 pub(crate) use members::Members;
 pub(crate) use probe::Probe;
+pub(crate) use recover_live::recover_live;
 pub(crate) use remove::Remove;
 pub(crate) use status::Status;
 
@@ -46,12 +50,12 @@ fn pause(duration: Duration) {
     std::thread::sleep(duration);
 }
 
-/// The elements of a list in an answer.
+/// The elements of a list in a response.
 fn rows(list: &Value) -> &[Value] {
     list.as_array().map_or(&[], Vec::as_slice)
 }
 
-/// The texts of a list in an answer.
+/// The strings of a list in a response.
 fn texts(list: &Value) -> impl Iterator<Item = &str> {
     rows(list).iter().filter_map(Value::as_str)
 }

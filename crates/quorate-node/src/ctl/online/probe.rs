@@ -1,4 +1,4 @@
-//! `quoratectl probe`: asks a node how it is, for images without curl.
+//! `quoratectl probe`: probes a node, for container images without curl.
 
 use clap::Args;
 use clap::builder::PossibleValuesParser;

@@ -25,7 +25,8 @@ impl Remove {
         let path = format!("/v1/members/{}", encode(&node));
         let answer = api.call("DELETE", &path, None, REMOVE_MAX)?;
         if !api.output.print_json(&answer) {
-            let left = rows(&answer["members"]).iter().filter_map(|it| it["node_id"].as_str());
+            let left =
+                rows(&answer["members"]).iter().filter_map(|member| member["node_id"].as_str());
             let left = left.collect::<Vec<_>>().join(", ");
             print_line(&format!("{node} is removed. Members: {left}"));
             print_wrapped("Next: ", &format!("stop {node}, if it is still running."));

@@ -62,7 +62,7 @@ impl Status {
     }
 }
 
-/// Prints the members. Of many, it prints those with problems, so that the summary stays on the screen.
+/// Prints the members. Of a large cluster, it prints only those with problems, so that the summary stays on the screen.
 fn print_unless_many(api: &Api, members: &[Value]) {
     if members.len() <= MEMBERS_MAX {
         return print_members(members);
@@ -78,7 +78,7 @@ fn print_unless_many(api: &Api, members: &[Value]) {
     print_line(&format!("{well} of {all} members are healthy: `{command}` lists them"));
 }
 
-/// Beside the summary, as many members fit into a terminal of 24 lines.
+/// This many members fit into a terminal of 24 lines, together with the summary.
 const MEMBERS_MAX: usize = 10;
 
 fn print_summary(api: &Api, summary: &Value) {
@@ -89,11 +89,15 @@ fn print_summary(api: &Api, summary: &Value) {
         _ => return print_line("This node runs a different release: see `-o json`"),
     };
     print_wrapped("", &format!("{level}: {}", summary["title"].as_str().unwrap_or_default()));
-    texts(&summary["because"]).for_each(|reason| print_wrapped("  ", reason));
+    for reason in texts(&summary["because"]) {
+        print_wrapped("  ", reason);
+    }
     let mut next = texts(&summary["next"]).peekable();
     if next.peek().is_some() {
         let is_good = summary["level"] == "good";
         print_line(if is_good { "Suggestions:" } else { "What to do:" });
     }
-    next.for_each(|step| print_wrapped("  - ", &api.complete(step)));
+    for step in next {
+        print_wrapped("  - ", &api.complete(step));
+    }
 }

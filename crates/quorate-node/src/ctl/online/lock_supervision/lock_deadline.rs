@@ -1,4 +1,4 @@
-//! Tells the supervisor of a locked command until when the lock is certain.
+//! Tells the supervisor of a locked command how long the lock is guaranteed to be held, through a pipe.
 
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, PipeReader, PipeWriter, Write as _};
@@ -10,7 +10,7 @@ use std::time::Duration;
 use quorate_core::{BootClock, Clock as _, Instant};
 use rustix::io::{FdFlags, fcntl_setfd};
 
-/// The end of the pipe at the holder of the lock.
+/// The lock holder's end of the pipe.
 pub(super) struct LockDeadline(PipeWriter);
 
 impl LockDeadline {
@@ -22,24 +22,28 @@ impl LockDeadline {
     }
 
     pub(super) fn set(&mut self, until: Instant) {
-        // An error means that the supervisor has ended.
+        // An error means that the supervisor has exited.
         let _ = writeln!(self.0, "{}", until.as_nanos());
     }
 }
 
-/// The number by which the child process opens its end.
+/// The file descriptor by which the child process opens its end.
 pub(super) fn number(reader: &PipeReader) -> i32 {
     reader.as_raw_fd()
 }
 
-/// Calls `end` when the deadline has come, or when the holder of the lock has died. Works also while the holder
-/// hangs or is stopped.
+/// Calls `end` when the deadline has come, or when the holder of the lock has died. This works even while the
+/// holder hangs or is stopped.
 pub(super) fn at_deadline(number: i32, end: impl FnOnce() + Send + 'static) -> io::Result<()> {
     let lines = BufReader::new(File::open(format!("/dev/fd/{number}"))?).lines();
     let (sender, deadlines) = channel();
     thread::spawn(move || {
-        let mut deadlines = lines.map_while(Result::ok).filter_map(|line| line.parse().ok());
-        deadlines.try_for_each(|nanos| sender.send(Instant::from_nanos(nanos)))
+        for line in lines.map_while(Result::ok) {
+            let Ok(nanos) = line.parse() else { continue };
+            if sender.send(Instant::from_nanos(nanos)).is_err() {
+                break;
+            }
+        }
     });
     thread::spawn(move || {
         let mut until = deadlines.recv().unwrap_or(Instant::ZERO);
@@ -55,5 +59,5 @@ pub(super) fn at_deadline(number: i32, end: impl FnOnce() + Send + 'static) -> i
     Ok(())
 }
 
-/// The clock of the channel stops while the machine sleeps.
+/// The deadline is polled, because the channel's clock stops while the machine sleeps.
 const POLL: Duration = Duration::from_millis(50);

@@ -1,4 +1,4 @@
-//! The command of `quoratectl lock`, with everything that it starts.
+//! The supervisor process of `quoratectl lock`, which runs the command and signals everything that it starts.
 
 use std::ffi::OsString;
 use std::io::{self, Write as _};
@@ -18,16 +18,16 @@ use super::signals::Signals;
 use crate::exit::CommandError;
 use crate::reaper::Adopted;
 
-/// Runs a command, and ends when the command and everything that it started have ended.
+/// Runs a command, and exits when the command and everything that it started have exited.
 ///
-/// This is a process of its own, in a group of its own, so that it can end the command after a SIGKILL or a SIGSTOP
+/// This is a separate process in its own group, so that it can stop the command after a SIGKILL or a SIGSTOP
 /// to `quoratectl lock`.
 pub(crate) struct LockedCommand {
     /// The process that holds the lock.
     holder: Pid,
     /// The process group of the command; 0 for that of this process.
     group: i32,
-    /// The file that tells until when the lock is certain.
+    /// The file descriptor of the pipe that carries the lock's deadline.
     deadline: i32,
     parts: Vec<OsString>,
 }
@@ -39,17 +39,19 @@ impl LockedCommand {
     /// `None` if this process is another command of `quoratectl`.
     pub(crate) fn from_arguments() -> Option<Self> {
         let mut arguments = std::env::args_os().skip(1);
-        arguments.next().filter(|name| name == Self::NAME)?;
+        if arguments.next()? != Self::NAME {
+            return None;
+        }
         let mut number = || arguments.next()?.to_str()?.parse().ok();
         let holder = Pid::from_raw(number()?)?;
         let group = number()?;
         let deadline = number()?;
-        let parts = (0..).map_while(|place| std::env::var_os(variable(place))).collect();
+        let parts = (0..).map_while(|index| std::env::var_os(variable(index))).collect();
         Some(Self { holder, group, deadline, parts })
     }
 
-    /// This program again, as a `LockedCommand` of this process. SIGTERM asks its processes to stop, and [`KILL`] kills
-    /// them.
+    /// Runs this program again, as a `LockedCommand` of this process. SIGTERM asks its processes to stop, and
+    /// [`KILL`] kills them.
     ///
     /// Its arguments do not contain the command. Otherwise `pkill -9 -f COMMAND` would end it, too, and leave
     /// the processes that the command has started.
@@ -59,7 +61,7 @@ impl LockedCommand {
         let mut process = Command::new(own.or_else(|_| std::env::current_exe())?);
         let holder = std::process::id().to_string();
         process.args([Self::NAME, &holder, &group.to_string(), &deadline.to_string()]);
-        process.envs(command.iter().enumerate().map(|(place, part)| (variable(place), part)));
+        process.envs(command.iter().enumerate().map(|(index, part)| (variable(index), part)));
         Ok(process)
     }
 
@@ -68,7 +70,8 @@ impl LockedCommand {
         // SIGTERM comes from the holder, even if its parent ignores it.
         let others = [KILL, Signal::CHILD, Signal::TERM, Signal::CONT];
         let mut signals = Signals::new(&others).map_err(failed)?;
-        adopt_orphans().and_then(|()| end_with_parent()).map_err(failed)?;
+        adopt_orphans().map_err(failed)?;
+        end_with_parent().map_err(failed)?;
         let own = getpid();
         let kill = move || kill_process(own, KILL).unwrap_or_default();
         at_deadline(self.deadline, kill).map_err(failed)?;
@@ -78,45 +81,55 @@ impl LockedCommand {
             ));
         }
         let command = self.start()?;
+        self.supervise(command, &mut signals);
+        Ok(())
+    }
+
+    /// Passes signals on to the command, and exits with its code once all of its processes have exited.
+    fn supervise(&self, command: Pid, signals: &mut Signals) {
         let mut adopted = Adopted::new(command);
         let mut is_killed = false;
-        let mut is_told = false;
-        let mut told = None::<Instant>;
+        let mut has_stopped_background = false;
+        // When a process other than the holder first sent SIGTERM.
+        let mut other_term_at = None::<Instant>;
         for received in signals.each() {
-            let is_of_holder = received.sender == Some(self.holder);
+            let is_from_holder = received.sender == Some(self.holder);
             match received.signal {
                 KILL => {
                     is_killed = true;
-                    end(command, Signal::KILL);
+                    signal_all(command, Signal::KILL);
                 }
-                // A service manager sends SIGTERM to each process of a service. The command has got it, too, and a
-                // second one could cut off its cleanup.
-                Signal::TERM if !is_of_holder => drop(told.get_or_insert_with(|| BootClock.now())),
-                Signal::TERM if told.is_some_and(|told| BootClock.now().since(told) < SAME) => {}
-                Signal::TERM => end(command, Signal::TERM),
-                // A stopped process acts on a signal only when it goes on.
-                Signal::CONT => end(command, Signal::CONT),
+                // A service manager sends SIGTERM to every process of a service. The command has received it too, and
+                // a second one could interrupt its cleanup.
+                Signal::TERM if !is_from_holder => {
+                    other_term_at.get_or_insert_with(|| BootClock.now());
+                }
+                Signal::TERM
+                    if other_term_at
+                        .is_some_and(|at| BootClock.now().since(at) < SAME_SIGNAL_WITHIN) => {}
+                Signal::TERM => signal_all(command, Signal::TERM),
+                // A stopped process acts on a signal only when it resumes.
+                Signal::CONT => signal_all(command, Signal::CONT),
                 Signal::CHILD => {
                     adopted.reap();
                     match adopted.code {
                         Some(code) if !adopted.is_running => std::process::exit(code),
                         // Their orphans have become children of this process.
-                        _ if is_killed => end(command, Signal::KILL),
+                        _ if is_killed => signal_all(command, Signal::KILL),
                         // The command has left the others in the background.
-                        Some(_) if !is_told => {
-                            is_told = true;
-                            end(command, Signal::TERM);
-                            end(command, Signal::CONT);
+                        Some(_) if !has_stopped_background => {
+                            has_stopped_background = true;
+                            signal_all(command, Signal::TERM);
+                            signal_all(command, Signal::CONT);
                         }
                         _ => {}
                     }
                 }
-                typed if is_of_holder => self.pass_on(command, typed),
+                typed if is_from_holder => self.pass_on(command, typed),
                 // The holder of the lock gets it, too.
                 _ => {}
             }
         }
-        Ok(())
     }
 
     fn start(&self) -> Result<Pid, CommandError> {
@@ -128,8 +141,8 @@ impl LockedCommand {
         if self.group > 0 {
             command.process_group(self.group);
         }
-        for place in 0..self.parts.len() {
-            command.env_remove(variable(place));
+        for index in 0..self.parts.len() {
+            command.env_remove(variable(index));
         }
         let started = command.spawn().map_err(|error| {
             CommandError::Usage(format!("cannot start {}: {error}", program.display()))
@@ -137,36 +150,39 @@ impl LockedCommand {
         Ok(Pid::from_child(&started))
     }
 
-    /// Sends a key of the terminal to the processes that the terminal does not reach, because they have a group of
-    /// their own, as `timeout` makes it.
+    /// Sends a signal that was typed in the terminal to the processes that the terminal does not reach, because they
+    /// have their own group, as under `timeout`.
     fn pass_on(&self, command: Pid, signal: Signal) {
         for process in outside(processes(command), self.holder) {
-            // An error means that the process has just ended, or belongs to `sudo`, which passes signals on.
+            // An error means that the process has just exited, or belongs to `sudo`, which passes signals on.
             let _ = kill_process(process, signal);
         }
     }
 }
 
 /// The variable with one part of the command.
-fn variable(place: usize) -> String {
-    format!("QUORATE_LOCKED_COMMAND_{place}")
+fn variable(index: usize) -> String {
+    format!("QUORATE_LOCKED_COMMAND_{index}")
 }
 
 /// Sends `signal` to everything that the command has started.
-fn end(command: Pid, signal: Signal) {
-    let ends = |process: &Pid| kill_process(*process, signal) != Err(Errno::PERM);
-    // Another error means that the process has just ended.
-    let others: Vec<Pid> =
-        processes(command).into_iter().filter(|process| !ends(process)).collect();
-    if let Some(process) = others.first() {
-        static TOLD: Once = Once::new();
+fn signal_all(command: Pid, signal: Signal) {
+    let mut first_denied = None;
+    for process in processes(command) {
+        // Any other error means that the process has just exited.
+        if kill_process(process, signal) == Err(Errno::PERM) {
+            first_denied.get_or_insert(process);
+        }
+    }
+    if let Some(process) = first_denied {
+        static WARNED: Once = Once::new();
         let text = format!(
             "quoratectl: cannot stop process {}, which runs as another user: use `sudo quoratectl lock ..` in place \
              of `quoratectl lock .. sudo ..`",
             process.as_raw_pid()
         );
         // In a thread of its own, because standard error may be a pipe that nobody reads.
-        TOLD.call_once(|| drop(std::thread::spawn(move || writeln!(io::stderr(), "{text}"))));
+        WARNED.call_once(|| drop(std::thread::spawn(move || writeln!(io::stderr(), "{text}"))));
     }
 }
 
@@ -182,8 +198,8 @@ pub(super) fn pid(id: u32) -> Option<Pid> {
 }
 
 /// Within this time a signal to both processes of `quoratectl lock` is the same one. The holder may wait for
-/// an answer before it passes its signal on.
-const SAME: Duration = Duration::from_secs(6);
+/// a response before it passes its signal on.
+const SAME_SIGNAL_WITHIN: Duration = Duration::from_secs(6);
 
 /// Tells a [`LockedCommand`] to kill its processes. The system sends it, too, when the holder of the lock dies.
 pub(super) const KILL: Signal = Signal::USR1;

@@ -2,27 +2,32 @@
 
 use rustix::process::{Pid, getpid};
 
-/// The group of this process, if the keys of the terminal go to it. 0 is a group that began outside of this
+/// The group of this process, if it is the foreground group of its terminal. Group 0 is one that began outside this
 /// container, as with `nsenter`.
 pub(super) fn in_foreground() -> Option<i32> {
-    let [own, foreground] = groups(getpid())?;
+    let Groups { own, foreground } = groups(getpid())?;
     (own == foreground).then_some(own)
 }
 
-/// The processes of `all` that are in other groups than `process`, as `timeout` makes them.
+/// The processes of `all` that are not in the group of `process`, such as those that `timeout` starts.
 pub(super) fn outside(all: Vec<Pid>, process: Pid) -> impl Iterator<Item = Pid> {
-    let group = |process| groups(process).map(|[group, _]| group);
+    let group = |process| groups(process).map(|groups| groups.own);
     let inside = group(process);
     all.into_iter().filter(move |process| group(*process) != inside)
 }
 
-/// The group of a process, and the group that gets the keys of its terminal. Without a terminal that is -1.
-///
-/// The system call fails for group 0.
-fn groups(process: Pid) -> Option<[i32; 2]> {
+struct Groups {
+    /// The group of a process.
+    own: i32,
+    /// The foreground group of its terminal, or -1 if it has no terminal.
+    foreground: i32,
+}
+
+/// Reads the groups from `/proc`, because the system call fails for group 0.
+fn groups(process: Pid) -> Option<Groups> {
     let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).ok()?;
     // The name of the program may contain spaces and parentheses.
     let (_, fields) = stat.rsplit_once(") ")?;
-    let field = |place| fields.split(' ').nth(place)?.parse().ok();
-    Some([field(2)?, field(5)?])
+    let field = |index| fields.split(' ').nth(index)?.parse().ok();
+    Some(Groups { own: field(2)?, foreground: field(5)? })
 }

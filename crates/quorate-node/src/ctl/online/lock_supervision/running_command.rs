@@ -17,7 +17,7 @@ pub(super) struct RunningCommand {
     supervisor: Child,
     /// The children that this process had before. `exec quoratectl` inherits those of a shell.
     others: Vec<u32>,
-    /// Whether the command gets the keys of the terminal, as this process does.
+    /// Whether the command gets the signals typed in the terminal, as this process does.
     pub(super) gets_keys: bool,
     deadline: LockDeadline,
 }
@@ -33,7 +33,7 @@ impl RunningCommand {
         let mut supervisor =
             LockedCommand::process(command, group.unwrap_or(0), lock_deadline::number(&reader))?;
         if group != Some(0) {
-            // A SIGKILL to the group of this process, as `timeout -k` sends it, must leave the supervisor.
+            // A SIGKILL to the group of this process, as `timeout -k` sends it, must spare the supervisor.
             supervisor.process_group(0);
         }
         let supervisor = supervisor.env("QUORATE_LOCK_TOKEN", token).spawn()?;
@@ -45,7 +45,7 @@ impl RunningCommand {
         self.deadline.set(until);
     }
 
-    /// The exit code, as a shell reports it, once the command and everything that it started have ended.
+    /// The exit code, as a shell reports it, once the command and everything that it started have exited.
     pub(super) fn code(&mut self) -> io::Result<Option<i32>> {
         let Some(status) = self.supervisor.try_wait()? else { return Ok(None) };
         // Otherwise the supervisor has waited for all processes.
@@ -55,7 +55,7 @@ impl RunningCommand {
         Ok(status.code())
     }
 
-    /// Kills the processes that the dead supervisor has left to this process. Returns whether all have ended.
+    /// Kills the processes that the dead supervisor has left to this process. Returns whether all have exited.
     fn kill_orphans(&self) -> bool {
         let found = descendants(std::process::id());
         let below = self.others.iter().flat_map(|other| descendants(*other));
@@ -63,7 +63,7 @@ impl RunningCommand {
         let left: Vec<Pid> =
             found.into_iter().filter(|process| !others.contains(process)).filter_map(pid).collect();
         for process in &left {
-            // An error means that the process has just ended.
+            // An error means that the process has just exited.
             let _ = kill_process(*process, Signal::KILL);
             // An error means that it is not a child of this process yet.
             let _ = waitpid(Some(*process), WaitOptions::NOHANG);
@@ -71,11 +71,11 @@ impl RunningCommand {
         left.is_empty()
     }
 
-    /// Sends a signal to the supervisor. Processes that are stopped go on.
+    /// Sends a signal to the supervisor. Stopped processes resume.
     pub(super) fn tell(&mut self, signal: Signal) {
         // Only a process that has not been waited for keeps its id.
         if matches!(self.supervisor.try_wait(), Ok(None)) {
-            // An error means that the supervisor has just ended.
+            // An error means that the supervisor has just exited.
             let _ = kill_process(Pid::from_child(&self.supervisor), signal);
             let _ = kill_process(Pid::from_child(&self.supervisor), Signal::CONT);
         }

@@ -28,7 +28,7 @@ impl Signals {
     pub(super) fn new(others: &[Signal]) -> io::Result<Self> {
         let ignored = StopSignals::ignored().unwrap_or_else(|| vec![Signal::HUP.as_raw()]);
         let signals = [Signal::TERM, Signal::INT, Signal::QUIT, Signal::HUP, Signal::TSTP];
-        let signals = signals.map(Signal::as_raw).into_iter().filter(|it| !ignored.contains(it));
+        let signals = signals.map(Signal::as_raw).into_iter().filter(|raw| !ignored.contains(raw));
         Ok(Self(SignalsInfo::new(signals.chain(others.iter().map(|other| other.as_raw())))?))
     }
 
