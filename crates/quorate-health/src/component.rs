@@ -25,15 +25,15 @@ pub(crate) struct Component {
     failures_in_a_row: u32,
     run: Option<RunInProgress>,
     next_run: Instant,
-    /// When an early run is due. It serves only to see sooner that the component works.
+    /// When an early run is due. Its only purpose is to notice sooner that the component works.
     early_run: Option<Instant>,
     /// The pause before the next early run of a component without a status.
     early_pause: Duration,
-    /// Until then a component that would restart the process has time for its first start.
+    /// The end of the start-up grace period of a component that can restart the process.
     starts_until: Instant,
     /// When the last result arrived.
     heard_at: Instant,
-    /// Why the last runs found nothing out; empty if they did.
+    /// Why the last runs had no result; empty if they had one.
     no_result: String,
 }
 
@@ -68,11 +68,12 @@ impl Component {
 
     /// When the next run is due or the status becomes unknown.
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        let next_run = self.run.is_none().then_some(self.next_run);
-        let early_run = self.early_run.filter(|_| self.run.is_none());
         let is_known = self.status != HealthStatus::Unknown;
         let expires = is_known.then(|| self.heard_at + self.settings.valid_for());
-        next_run.into_iter().chain(early_run).chain(expires).min()
+        if self.run.is_some() {
+            return expires;
+        }
+        [Some(self.next_run), self.early_run, expires].into_iter().flatten().min()
     }
 
     /// Begins the run `number` if it is due.
@@ -126,7 +127,7 @@ impl Component {
         (is_unhealthy && result == HealthStatus::Unhealthy).then_some(run.began)
     }
 
-    /// Plans the next early run of a component without a status. The pauses grow, so that a check with a long
+    /// Schedules the next early run of a component without a status. The pauses grow, so that a check with a long
     /// interval runs only a few times more.
     fn repeat_early(&mut self, now: Instant, result: HealthStatus) {
         if result == HealthStatus::Healthy {
@@ -152,13 +153,15 @@ impl Component {
         let is_failure = status == HealthStatus::Unhealthy;
         self.successes_in_a_row =
             if is_success { self.successes_in_a_row.saturating_add(1) } else { 0 };
-        self.failures_in_a_row = match is_failure {
-            // Otherwise a component that is still starting would be unhealthy within seconds.
-            true if is_early => self.failures_in_a_row,
-            true => self.failures_in_a_row.saturating_add(1),
-            false => 0,
-        };
-        self.failed_runs += u64::from(is_failure);
+        if is_failure {
+            self.failed_runs += 1;
+            // Early runs don't count. Otherwise a component that is still starting would be unhealthy within seconds.
+            if !is_early {
+                self.failures_in_a_row = self.failures_in_a_row.saturating_add(1);
+            }
+        } else {
+            self.failures_in_a_row = 0;
+        }
         let is_starting = self.status == HealthStatus::Unknown && now < self.starts_until;
         let is_broken = self.failures_in_a_row >= self.settings.unhealthy_after;
         if is_success && self.successes_in_a_row >= self.settings.healthy_after {

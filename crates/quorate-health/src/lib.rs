@@ -65,6 +65,7 @@
 mod component;
 mod monitor;
 mod overall;
+mod probe;
 mod recovery_limit;
 #[cfg(feature = "tokio")]
 mod running;
@@ -72,7 +73,8 @@ mod settings;
 mod status;
 
 pub use monitor::{Input, Monitor, Output, Run};
-pub use overall::{ComponentHealth, Overall, Probe, overall_status};
+pub use overall::{ComponentHealth, Overall, overall_status};
+pub use probe::Probe;
 /// Exported for `quoratectl lock`, which terminates its command in the same way.
 #[cfg(feature = "tokio")]
 #[doc(hidden)]

@@ -112,7 +112,9 @@ impl Monitor {
     #[must_use]
     pub fn components(&self) -> BTreeMap<String, ComponentHealth> {
         let components = self.components.iter();
-        components.map(|(name, it)| (name.to_string(), ComponentHealth::of(it))).collect()
+        components
+            .map(|(name, component)| (name.to_string(), ComponentHealth::of(component)))
+            .collect()
     }
 
     const fn next_number(&mut self) -> u64 {
@@ -132,14 +134,20 @@ impl Monitor {
         let deadline = component.deadline();
         let result = change(component);
         if component.status != status {
-            let (component, status, detail) =
-                (name.clone(), component.status, component.detail.clone());
-            out.push(Output::Changed { component, status, detail });
+            out.push(Output::Changed {
+                component: name.clone(),
+                status: component.status,
+                detail: component.detail.clone(),
+            });
         }
         let next = component.deadline();
         if next != deadline {
-            deadline.map(|deadline| self.deadlines.remove(&(deadline, name.clone())));
-            self.deadlines.extend(next.map(|next| (next, name.clone())));
+            if let Some(deadline) = deadline {
+                self.deadlines.remove(&(deadline, name.clone()));
+            }
+            if let Some(next) = next {
+                self.deadlines.insert((next, name.clone()));
+            }
         }
         Some(result)
     }
@@ -151,7 +159,9 @@ impl Monitor {
         if let Some(recovery) = component.recovery.clone() {
             self.recoveries.entry(recovery).or_default().add_component(now, interval);
         }
-        self.deadlines.extend(component.deadline().map(|due| (due, name.clone())));
+        if let Some(due) = component.deadline() {
+            self.deadlines.insert((due, name.clone()));
+        }
         self.components.insert(name, component);
     }
 
@@ -172,7 +182,9 @@ impl Monitor {
         &'a self,
         recovery: &'a RecoveryId,
     ) -> impl Iterator<Item = (&'a Arc<str>, &'a Component)> {
-        self.components.iter().filter(|(_, it)| it.recovery.as_ref() == Some(recovery))
+        self.components
+            .iter()
+            .filter(|(_, component)| component.recovery.as_ref() == Some(recovery))
     }
 
     /// Begins the recovery of a component that a run has found unhealthy, unless it must wait.
@@ -184,9 +196,11 @@ impl Monitor {
         out: &mut Outbox<Output>,
     ) {
         let number = self.next_number();
-        let recovery = self.components.get(&name).and_then(|it| it.recovery.as_ref());
+        let recovery = self.components.get(&name).and_then(|component| component.recovery.as_ref());
         let limit = recovery.and_then(|recovery| self.recoveries.get_mut(recovery));
-        if let Some(limit) = limit.filter(|limit| limit.allows(now, run_began)) {
+        if let Some(limit) = limit
+            && limit.allows(now, run_began)
+        {
             limit.begin(now, number);
             out.push(Output::Recover(Run { component: name, number }));
         }
@@ -204,11 +218,13 @@ impl Monitor {
         }
     }
 
-    /// Ends the time to start when all components of a recovery are healthy.
-    fn end_start(&mut self, name: &Arc<str>) {
-        let recovery = self.components.get(name).and_then(|it| it.recovery.clone());
+    /// Ends the start-up grace period when all components of a recovery are healthy.
+    fn end_grace_period(&mut self, name: &Arc<str>) {
+        let recovery = self.components.get(name).and_then(|component| component.recovery.clone());
         if let Some(recovery) = recovery
-            && self.repaired_by(&recovery).all(|(_, it)| it.status == HealthStatus::Healthy)
+            && self
+                .repaired_by(&recovery)
+                .all(|(_, component)| component.status == HealthStatus::Healthy)
             && let Some(limit) = self.recoveries.get_mut(&recovery)
         {
             limit.helped();
@@ -229,7 +245,7 @@ impl Machine for Monitor {
                     self.update(&name, out, |component| component.end_run(now, number, finding));
                 match failed.flatten() {
                     Some(run_began) => self.recover(now, name, run_began, out),
-                    None => self.end_start(&name),
+                    None => self.end_grace_period(&name),
                 }
             }
             Input::Recovered { run } => self.end_recovery(now, run.number, "", out),

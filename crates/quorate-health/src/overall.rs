@@ -1,4 +1,4 @@
-//! Summarises the statuses of all components, for operators and for probes.
+//! Summarises the statuses of all components, for operators.
 
 use std::collections::BTreeMap;
 
@@ -73,7 +73,10 @@ impl Overall {
             status,
             healthy: status == HealthStatus::Healthy,
             total_components: components.len(),
-            components: components.iter().map(|(name, it)| (name.clone(), it.status)).collect(),
+            components: components
+                .iter()
+                .map(|(name, health)| (name.clone(), health.status))
+                .collect(),
         }
     }
 }
@@ -81,7 +84,7 @@ impl Overall {
 /// The status of a service with these components.
 ///
 /// An unhealthy critical component makes it unhealthy, and an unknown critical component unknown.
-/// Any other trouble makes it degraded. Without components it is unknown.
+/// Any other problem makes it degraded. Without components it is unknown.
 pub fn overall_status<'a>(
     components: impl IntoIterator<Item = &'a ComponentHealth>,
 ) -> HealthStatus {
@@ -108,45 +111,5 @@ const fn severity(status: HealthStatus) -> u8 {
         HealthStatus::Degraded => 1,
         HealthStatus::Unknown => 2,
         HealthStatus::Unhealthy => 3,
-    }
-}
-
-/// A question of an orchestrator or load balancer.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Probe {
-    /// Should the process receive traffic? Not while a critical component is unhealthy or unknown.
-    ///
-    /// A component that is not critical never stops the traffic. Otherwise a failed cache, which
-    /// all processes share, would take all of them out of service at once.
-    Ready,
-    /// Should the process go on? Not while a component with
-    /// [`Settings::alive`](crate::Settings::alive) is unhealthy. Other components never restart the
-    /// process, because a restart does not repair a database.
-    Alive,
-}
-
-impl Probe {
-    /// The answer for a service with these components, and its reason as text.
-    #[must_use]
-    pub fn answer(self, components: &BTreeMap<String, ComponentHealth>) -> (bool, String) {
-        let fails = |component: &ComponentHealth| {
-            let is_unhealthy = component.status == HealthStatus::Unhealthy;
-            match self {
-                Self::Ready => {
-                    let is_unknown = component.status == HealthStatus::Unknown;
-                    component.critical && (is_unhealthy || is_unknown)
-                }
-                Self::Alive => component.alive && is_unhealthy,
-            }
-        };
-        match components.iter().find(|(_, component)| fails(component)) {
-            Some((name, component)) if component.detail.is_empty() => {
-                (false, format!("{name} is {}", component.status))
-            }
-            Some((name, component)) => {
-                (false, format!("{name} is {}: {}", component.status, component.detail))
-            }
-            None => (true, if self == Self::Ready { "ready" } else { "alive" }.to_owned()),
-        }
     }
 }

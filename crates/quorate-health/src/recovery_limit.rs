@@ -7,8 +7,8 @@ use quorate_core::Instant;
 
 use crate::settings::Settings;
 
-/// What repairs a component. Components with the same command share their recovery, because each would end the
-/// start of the other.
+/// What repairs a component. Components with the same command share their recovery, because otherwise each
+/// restart would interrupt the other.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum RecoveryId {
     Own(Arc<str>),
@@ -23,8 +23,8 @@ impl RecoveryId {
     }
 }
 
-/// The runs of one recovery: one at a time, at most [`MAX`] within [`WINDOW`], and after each some time in which
-/// the components can start.
+/// The runs of one recovery: one at a time, at most [`MAX`] within [`WINDOW`], each followed by a grace period
+/// in which the components can start.
 #[derive(Debug, Default)]
 pub(crate) struct RecoveryLimit {
     /// When the last recoveries began, at most [`MAX`] of them.
@@ -33,7 +33,7 @@ pub(crate) struct RecoveryLimit {
     attempts: u32,
     /// The number of the recovery in progress.
     current: Option<u64>,
-    /// Until then the components have time to start.
+    /// The end of the grace period in which the components can start.
     starts_until: Instant,
 }
 
@@ -80,12 +80,12 @@ impl RecoveryLimit {
 const MAX: usize = 3;
 const WINDOW: Duration = Duration::from_secs(600);
 
-/// The time to start after the first recovery, as with the default probes of Kubernetes (3 failures, 10 s apart).
+/// The grace period after the first recovery, as with Kubernetes' default probes (3 failures, 10 s apart).
 /// It doubles with each further recovery.
 pub(crate) const START_MIN: Duration = Duration::from_secs(30);
 const START_MAX: Duration = Duration::from_secs(120);
 
-/// A new component has the time of this many checks to start, and at most [`START_MIN`].
+/// A new component gets this many check intervals to start, and at most [`START_MIN`].
 const INTERVALS_TO_START: u32 = 5;
 
 #[cfg(test)]

@@ -18,7 +18,7 @@ pub struct Settings {
     /// The time between the starts of two runs, changed at random by up to 10 %, so that the nodes
     /// of a cluster do not check a server at the same moment. Default 10 s, at least 10 ms.
     pub interval: Duration,
-    /// The longest run. A longer one is a failure. Default 2 s.
+    /// How long a run may take. A longer one is a failure. Default 2 s.
     pub timeout: Duration,
     /// The component is unhealthy after this number of failures in a row. Default 3.
     pub unhealthy_after: u32,

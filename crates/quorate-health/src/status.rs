@@ -68,12 +68,12 @@ pub struct Finding {
 }
 
 impl Finding {
-    /// The longest detail, in characters. A longer text is cut off.
+    /// The longest detail, in characters. A longer text is truncated.
     pub const DETAIL_MAX: usize = 200;
 
     /// A finding with a reason for operators.
     ///
-    /// [`HealthStatus::Unknown`] says that the run found nothing out. Such a run counts neither as
+    /// [`HealthStatus::Unknown`] says that the run had no result. Such a run counts neither as
     /// a success nor as a failure.
     #[must_use]
     pub fn new(status: HealthStatus, detail: impl fmt::Display) -> Self {

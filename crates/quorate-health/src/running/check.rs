@@ -15,12 +15,12 @@ use super::{Recovery, command, servers};
 use crate::settings::Settings;
 use crate::status::{ComponentType, Finding};
 
-/// Examines a component. Implement it for an own check that needs a state; for others
-/// [`Check::call`] takes a closure. [`check_checker`](super::check_checker) tests an implementation.
+/// Examines a component. Implement it for a custom check that needs state; otherwise pass a closure to
+/// [`Check::call`]. [`check_checker`](super::check_checker) tests an implementation.
 pub trait Checker: Send + Sync + 'static {
     /// Examines the component once.
     ///
-    /// At the timeout of the check the future is dropped. It must not block its thread.
+    /// The future is dropped when the check times out. It must not block its thread.
     fn check(&self) -> BoxFuture<'_, Finding>;
 }
 
@@ -55,7 +55,7 @@ impl fmt::Debug for Check {
 }
 
 impl Check {
-    /// A check by an own [`Checker`].
+    /// A check that runs a custom [`Checker`].
     pub fn new(name: impl Into<Arc<str>>, kind: ComponentType, checker: impl Checker) -> Self {
         let settings = Settings::new(kind);
         Self { name: name.into(), settings, checker: Arc::new(checker), recovery: None }
@@ -84,7 +84,7 @@ impl Check {
     }
 
     /// Runs a command with `sh -c`. Its exit code tells the status: 0 healthy, 1 degraded, 2
-    /// unhealthy, 3 unknown, as for the plugins of Nagios. A command that cannot run is unknown, too. Its first line
+    /// unhealthy, 3 unknown, as for Nagios plugins. A command that cannot run is unknown, too. Its first line
     /// is shown as the reason.
     pub fn exec(name: impl Into<Arc<str>>, command: impl Into<String>) -> Self {
         let command = Command::new(command.into());
@@ -138,7 +138,7 @@ impl Check {
     }
 
     /// The process must be restarted while the component is unhealthy. This includes
-    /// [`critical`](Self::critical). Use it only for troubles that a restart of this process
+    /// [`critical`](Self::critical). Use it only for problems that a restart of this process
     /// repairs, such as a deadlock.
     pub const fn alive(mut self) -> Self {
         self.settings.critical = true;
@@ -152,7 +152,7 @@ impl Check {
         self
     }
 
-    /// The longest run. A longer one is stopped and counts as a failure. Default 2 s.
+    /// How long a run may take. A longer one is stopped and counts as a failure. Default 2 s.
     pub const fn timeout(mut self, timeout: Duration) -> Self {
         self.settings.timeout = timeout;
         self

@@ -72,7 +72,7 @@ fn reason(status: ExitStatus, group: &ProcessGroup) -> String {
 /// Runs a command as a recovery. A successful one may leave the repaired service in the background.
 ///
 /// The recovery may also be the repaired service itself. `works` examines the component: if it works after
-/// `longest`, or when this process ends, the processes go on. Otherwise they are killed.
+/// `longest`, or when this process exits, the processes keep running. Otherwise they are killed.
 pub(super) async fn recover<W: Future<Output = bool>>(
     command: &Command,
     longest: Duration,
@@ -95,11 +95,11 @@ pub(super) async fn recover<W: Future<Output = bool>>(
             works = async {
                 sleep(EXAMINE_EVERY.min(longest)).await;
                 works().await
-            } => group.survives(works).await,
+            } => group.set_survives(works).await,
         }
     }
     if !works().await {
-        group.survives(false).await;
+        group.set_survives(false).await;
         return Err(format!(
             "killed after {longest:?}, because the component is not responding: let a server that needs \
              longer start in the background, as in `SERVER &`"

@@ -1,27 +1,27 @@
-//! What a command prints.
+//! Captures the output of a command.
 
 use std::process::Stdio;
 
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
 /// The beginning and the end of the text that a command writes to a pipe.
-pub(super) struct Printed<P> {
+pub(super) struct CommandOutput<P> {
     /// `None` once all processes have closed it.
     pipe: Option<P>,
     first: Vec<u8>,
     last: Vec<u8>,
 }
 
-impl<P> From<Option<P>> for Printed<P> {
+impl<P> From<Option<P>> for CommandOutput<P> {
     fn from(pipe: Option<P>) -> Self {
         Self { pipe, first: Vec::new(), last: Vec::new() }
     }
 }
 
-impl<P: AsyncRead + Unpin> Printed<P> {
+impl<P: AsyncRead + Unpin> CommandOutput<P> {
     /// Reads to the end. Otherwise a command with a long output would wait for its reader, or fail.
     ///
-    /// Cancel safe: the next call goes on.
+    /// Cancel safe: the next call continues where this one stopped.
     pub(super) async fn read(&mut self) {
         let mut part = [0; 4_096];
         while let Some(pipe) = &mut self.pipe {

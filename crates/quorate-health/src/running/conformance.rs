@@ -12,7 +12,7 @@ use crate::status::HealthStatus;
 ///
 /// # Errors
 ///
-/// The first rule that the checker breaks. It has 30 s to notice each change.
+/// Returns the first rule that the checker breaks. The checker has 30 s to notice each change.
 pub async fn check_checker(
     checker: &impl Checker,
     mut set_working: impl AsyncFnMut(bool),

@@ -91,8 +91,8 @@ impl Driver {
         self.apply_to(&mut state, Some(Input::Add { component, settings }));
     }
 
-    pub(super) fn apply(self: &Arc<Self>, input: Option<Input>) {
-        self.apply_to(&mut self.state.lock(), input);
+    pub(super) fn apply(self: &Arc<Self>, input: Input) {
+        self.apply_to(&mut self.state.lock(), Some(input));
     }
 
     /// Reads the monitor. It is woken first, so that an old status never looks like a new one, even
@@ -183,7 +183,7 @@ const BATCH: Duration = Duration::from_millis(5);
 
 fn report(driver: &Weak<Driver>, input: Input) {
     if let Some(driver) = driver.upgrade() {
-        driver.apply(Some(input));
+        driver.apply(input);
     }
 }
 

@@ -9,7 +9,8 @@ use tokio::sync::watch;
 use super::Check;
 use super::driver::{self, Driver};
 use crate::monitor::Input;
-use crate::overall::{ComponentHealth, Overall, Probe};
+use crate::overall::{ComponentHealth, Overall};
+use crate::probe::Probe;
 
 /// Running health checks. Clones share the same checks, which stop with the last clone.
 #[derive(Clone)]
@@ -31,7 +32,7 @@ impl Health {
     ///
     /// # Panics
     ///
-    /// Outside of a tokio runtime with timers and I/O.
+    /// Panics if called outside a tokio runtime with timers and I/O.
     #[must_use]
     pub fn start() -> Self {
         Self::start_with_nodes(BTreeMap::new)
@@ -39,12 +40,12 @@ impl Health {
 
     /// Starts without checks, and shows the other nodes of a cluster among the components.
     ///
-    /// `nodes` is called for each question. Create its results with [`ComponentHealth::of_node`]. If
+    /// `nodes` is called for each query. Create its results with [`ComponentHealth::of_node`]. If
     /// a check has the name of a node, the check is shown.
     ///
     /// # Panics
     ///
-    /// Outside of a tokio runtime with timers and I/O.
+    /// Panics if called outside a tokio runtime with timers and I/O.
     #[must_use]
     pub fn start_with_nodes(
         nodes: impl Fn() -> BTreeMap<String, ComponentHealth> + Send + Sync + 'static,
@@ -70,7 +71,7 @@ impl Health {
 
     /// Stops a check and forgets its component.
     pub fn remove(&self, component: &str) {
-        self.driver.apply(Some(Input::Remove { component: component.into() }));
+        self.driver.apply(Input::Remove { component: component.into() });
     }
 
     /// The status of the service and of its components.
@@ -108,7 +109,7 @@ impl Health {
         self.driver.read(|monitor| monitor.components())
     }
 
-    /// Tells when the status of a [checked](Self::checked) component changes, or when a check is
+    /// Notifies when the status of a [checked](Self::checked) component changes, or when a check is
     /// added or removed.
     #[must_use]
     pub fn changes(&self) -> watch::Receiver<()> {

@@ -1,4 +1,4 @@
-//! Ends a command with everything that it started.
+//! Kills a command together with everything that it started.
 
 use std::io;
 use std::process::{ExitStatus, Stdio};
@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::{Child, ChildStderr, ChildStdout, Command};
 
-use super::command_output::Printed;
+use super::command_output::CommandOutput;
 use super::descendants;
 use super::platform::{join_group, kill, kill_group};
 
@@ -17,12 +17,12 @@ use super::platform::{join_group, kill, kill_group};
 /// then kills the group. Until the drop the guard is not waited for, so no other group can have its id.
 pub(super) struct ProcessGroup {
     command: Child,
-    /// `None` once the processes may go on.
+    /// `None` once the processes may keep running.
     guard: Option<Child>,
-    /// Whether the processes go on when this process ends.
+    /// Whether the processes keep running when this process exits.
     survives: bool,
-    pub(super) output: Printed<ChildStdout>,
-    pub(super) errors: Printed<ChildStderr>,
+    pub(super) output: CommandOutput<ChildStdout>,
+    pub(super) errors: CommandOutput<ChildStderr>,
 }
 
 impl ProcessGroup {
@@ -39,12 +39,14 @@ impl ProcessGroup {
         Ok(Self { command, guard: Some(guard), survives: false, output, errors })
     }
 
-    /// Sets whether the processes go on when this process ends.
-    pub(super) async fn survives(&mut self, survives: bool) {
+    /// Sets whether the processes keep running when this process exits.
+    pub(super) async fn set_survives(&mut self, survives: bool) {
         self.survives = survives;
-        let pipe = self.guard.as_mut().filter(|_| survives).and_then(|guard| guard.stdin.take());
-        if let Some(mut pipe) = pipe {
-            // The guard ends with this line. An error means that it has ended already.
+        if survives
+            && let Some(guard) = &mut self.guard
+            && let Some(mut pipe) = guard.stdin.take()
+        {
+            // The guard exits when it reads this line. An error means that it has exited already.
             let _ = pipe.write_all(b"\n").await;
             self.leave_output();
         }
@@ -67,7 +69,7 @@ impl ProcessGroup {
         command.wait().await
     }
 
-    /// Lets the command go on, and the processes that it has left in the background.
+    /// Lets the command and its background processes keep running.
     pub(super) fn release(mut self) {
         self.leave_output();
         self.guard = None;
@@ -88,12 +90,17 @@ impl ProcessGroup {
 
 impl Drop for ProcessGroup {
     fn drop(&mut self) {
-        let Some(guard) = self.guard.as_ref().filter(|_| !self.survives) else { return };
+        if self.survives {
+            return;
+        }
+        let Some(guard) = &self.guard else { return };
         // Programs such as `timeout` make a group of their own.
         let started = self.command.id().map(descendants).unwrap_or_default();
         // An error means that the processes have ended.
         let _ = self.command.start_kill();
-        started.into_iter().for_each(kill);
+        for process in started {
+            kill(process);
+        }
         if let Some(group) = guard.id() {
             kill_group(group);
         }

@@ -29,8 +29,9 @@ impl fmt::Debug for Recovery {
 }
 
 impl Recovery {
-    /// Runs a command with `sh -c`. If it exits with 0, its processes go on, such as the repaired service. If it still
-    /// runs after 60 s, or when this process ends, they go on if the component works. Otherwise they are killed.
+    /// Runs a command with `sh -c`. If it exits with 0, its processes, such as the repaired service, keep running. If
+    /// it is still running after 60 s, or when this process exits, they keep running only if the component works.
+    /// Otherwise they are killed.
     ///
     /// Components with the same command share the recovery: it runs once for all of them.
     #[must_use]
@@ -61,20 +62,20 @@ impl Recovery {
         works: impl Fn() -> W,
     ) -> Result<(), String> {
         let call = match &self.0 {
-            Kind::Exec(command) => return command::recover(command, LONGEST, works).await,
+            Kind::Exec(command) => return command::recover(command, RECOVERY_MAX, works).await,
             Kind::Call(call) => call.clone(),
         };
         // The closure runs in the task, too, so that its panic ends only the task.
         let mut task = tokio::spawn(async move { call().await });
-        match time::timeout(LONGEST, &mut task).await {
+        match time::timeout(RECOVERY_MAX, &mut task).await {
             Ok(result) => result.map_err(|error| error.to_string()),
             Err(_) => {
                 task.abort();
-                Err(format!("stopped after {LONGEST:?}"))
+                Err(format!("stopped after {RECOVERY_MAX:?}"))
             }
         }
     }
 }
 
-/// The longest recovery.
-const LONGEST: Duration = Duration::from_secs(60);
+/// How long a recovery may take.
+const RECOVERY_MAX: Duration = Duration::from_secs(60);

@@ -40,7 +40,7 @@ proptest! {
                 results.push(result);
             }
             let last = |count, result| {
-                results.len() >= count && results.iter().rev().take(count).all(|it| *it == result)
+                results.len() >= count && results.iter().rev().take(count).all(|other| *other == result)
             };
             let status = world.status();
             let has_changed = world.status() != before;
@@ -83,7 +83,7 @@ proptest! {
     #[test]
     fn h4_the_worst_critical_component_decides(components in components()) {
         let any = |critical: bool, status| {
-            components.values().any(|it| it.critical == critical && it.status == status)
+            components.values().any(|health| health.critical == critical && health.status == status)
         };
         let expected = if components.is_empty() {
             Unknown
@@ -91,7 +91,7 @@ proptest! {
             Unhealthy
         } else if any(true, Unknown) {
             Unknown
-        } else if components.values().any(|it| it.status != Healthy) {
+        } else if components.values().any(|health| health.status != Healthy) {
             Degraded
         } else {
             Healthy
@@ -122,11 +122,11 @@ proptest! {
     #[test]
     fn h6_only_an_alive_component_restarts_the_process(components in components()) {
         let (is_alive, text) = Probe::Alive.answer(&components);
-        let fails = components.values().any(|it| it.alive && it.status == Unhealthy);
+        let fails = components.values().any(|health| health.alive && health.status == Unhealthy);
         prop_assert_eq!(is_alive, !fails, "{}", text);
         let (is_ready, text) = Probe::Ready.answer(&components);
         let fails =
-            components.values().any(|it| it.critical && matches!(it.status, Unhealthy | Unknown));
+            components.values().any(|health| health.critical && matches!(health.status, Unhealthy | Unknown));
         prop_assert_eq!(is_ready, !fails, "{}", text);
     }
 

@@ -55,7 +55,8 @@ fn a_component_that_would_restart_the_process_has_time_to_start() {
     };
     let first = fail(&mut world);
     assert!((30..=32).contains(&first), "unhealthy after {first} s");
-    (0..2).for_each(|_| world.check(Healthy));
+    world.check(Healthy);
+    world.check(Healthy);
     let next = fail(&mut world);
     assert!(next <= 4, "unhealthy after {next} s");
 }
@@ -85,7 +86,8 @@ fn a_check_that_finds_nothing_out_keeps_its_interval() {
     }
     assert_eq!((world.status(), world.recovered_at.len()), (Unknown, 0));
     // The reason stays visible when an old status ends.
-    (0..2).for_each(|_| world.check(Healthy));
+    world.check(Healthy);
+    world.check(Healthy);
     world.await_check();
     while world.status() == Healthy {
         world.end_check(Unknown);

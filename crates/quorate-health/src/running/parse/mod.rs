@@ -1,4 +1,4 @@
-//! Reads a check from text, for command lines and files.
+//! Parses a check from text, for command lines and files.
 
 mod options;
 mod shell_quoting;
@@ -14,7 +14,7 @@ use self::options::Options;
 use super::Check;
 use super::disk::Free;
 
-/// Why a text is no check.
+/// Why a string cannot be parsed as a check.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum InvalidCheck {
@@ -124,7 +124,7 @@ enum Target {
 /// The name, the target and the options.
 fn read(text: &str) -> Result<(&str, Target, Options), InvalidCheck> {
     let (name, target) = text.split_once('=').ok_or(InvalidCheck::Form)?;
-    // A URL of Java begins with `jdbc:`, and SQLAlchemy names a driver, as in `mysql+pymysql:`.
+    // A JDBC URL begins with `jdbc:`, and SQLAlchemy names a driver, as in `mysql+pymysql:`.
     let target = target.strip_prefix("jdbc:").unwrap_or(target);
     let (kind, rest) = target.split_once(':').ok_or(InvalidCheck::Form)?;
     if name.is_empty() || name.contains("://") || kind.contains(['/', '?', '@']) {
@@ -138,10 +138,9 @@ fn read(text: &str) -> Result<(&str, Target, Options), InvalidCheck> {
     };
     let (target, options) = split(rest)?;
     // The rest of a URL or a command may contain any text. Elsewhere it is a wrong option.
-    let is_free = matches!(kind, "http" | "exec");
+    let takes_any_text = matches!(kind, "http" | "exec");
     let behind_and = || target.split_once('&').filter(|(_, behind)| behind.contains('='));
-    let unknown = target.split_once('?').or_else(behind_and).filter(|_| !is_free);
-    if let Some((_, unknown)) = unknown {
+    if !takes_any_text && let Some((_, unknown)) = target.split_once('?').or_else(behind_and) {
         if unknown.contains('@') {
             return Err(InvalidCheck::Credentials);
         }
@@ -198,12 +197,16 @@ fn address(host: &str, port: Option<u16>) -> Result<String, InvalidCheck> {
     let with_port = port.map(|port| format!("{host}:{port}"));
     let candidates = [Some(host.to_owned()), with_port];
     // A list of hosts or the path of a socket would become a name that no server has.
-    let is_in_name = |it: char| it.is_alphanumeric() || matches!(it, '-' | '.' | '_' | ':');
-    let is_host = |address: &str| match address.starts_with('[') {
-        true => address.parse::<SocketAddr>().is_ok(),
-        false => address.chars().all(is_in_name),
+    let is_in_name = |c: char| c.is_alphanumeric() || matches!(c, '-' | '.' | '_' | ':');
+    let is_host = |address: &str| {
+        if address.starts_with('[') {
+            address.parse::<SocketAddr>().is_ok()
+        } else {
+            address.chars().all(is_in_name)
+        }
     };
-    let address = candidates.into_iter().flatten().find(|it| is_address(it) && is_host(it));
+    let address =
+        candidates.into_iter().flatten().find(|address| is_address(address) && is_host(address));
     address.ok_or_else(|| not_an_address(host))
 }
 
@@ -213,7 +216,7 @@ fn not_an_address(host: &str) -> InvalidCheck {
         return InvalidCheck::Form;
     }
     // If the host is missing, as in `app:secret`, the password stands in place of the port.
-    let is_port = |text: &str| text.chars().all(|it| it.is_ascii_digit() || it == ':');
+    let is_port = |text: &str| text.chars().all(|c| c.is_ascii_digit() || c == ':');
     let shown = match host.split_once(':') {
         Some((name, port)) if !name.starts_with('[') && !is_port(port) => &host[..=name.len()],
         _ => host,

@@ -31,7 +31,7 @@ impl Options {
     }
 
     fn split_keeping(text: &str, stays: fn(&str) -> bool) -> Result<(String, Self), InvalidCheck> {
-        // Behind a second `?` there are no options, so those before it belong to the URL.
+        // After a second `?` there are no options, so those before it belong to the URL.
         if let Some(url) = text.strip_suffix('?').filter(|url| !url.contains(char::is_whitespace)) {
             return Ok((url.to_owned(), Self::default()));
         }
@@ -81,7 +81,7 @@ impl Options {
         Ok((target, options))
     }
 
-    /// Takes the options of the check from the end of a command, in which `?`, `&` and `=` may stand, too.
+    /// Takes the options of the check from the end of a command, which may itself contain `?`, `&` and `=`.
     fn take_last<'a>(&mut self, command: &'a str) -> Result<&'a str, InvalidCheck> {
         let mut command = without_quotes(command);
         if let Some((before, query)) = last_unquoted(command, '?')
@@ -144,13 +144,22 @@ impl Options {
     }
 
     pub(super) fn apply(self, mut check: Check) -> Check {
-        check = if self.critical { check.critical() } else { check };
-        check = if self.alive { check.alive() } else { check };
-        check = self.every.into_iter().fold(check, Check::every);
-        check = self.timeout.into_iter().fold(check, Check::timeout);
-        self.recover
-            .into_iter()
-            .fold(check, |check, command| check.recover(Recovery::exec(command)))
+        if self.critical {
+            check = check.critical();
+        }
+        if self.alive {
+            check = check.alive();
+        }
+        if let Some(interval) = self.every {
+            check = check.every(interval);
+        }
+        if let Some(timeout) = self.timeout {
+            check = check.timeout(timeout);
+        }
+        if let Some(command) = self.recover {
+            check = check.recover(Recovery::exec(command));
+        }
+        check
     }
 }
 
@@ -165,11 +174,11 @@ fn recovery_at(text: &str) -> Option<(&str, &str)> {
     })
 }
 
-/// The name of an option that people write behind a command, known or not.
+/// The name of an option that people write after a command, known or not.
 fn option_name(text: &str) -> Option<&str> {
     let name = text.split('=').next().unwrap_or_default().trim();
-    let is_name = name.starts_with(|it: char| it.is_ascii_alphabetic())
-        && name.chars().all(|it| it.is_ascii_alphanumeric() || matches!(it, '_' | '-'));
+    let is_name = name.starts_with(|c: char| c.is_ascii_alphabetic())
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '-'));
     let has_value = text.contains('=') || matches!(name, "critical" | "alive");
     (is_name && has_value).then_some(name)
 }
@@ -183,7 +192,7 @@ fn begins_with_option(query: &str) -> bool {
 /// Whether the last part of a command is an option: to a shell, it would be an assignment without any use.
 fn is_last_option(text: &str) -> bool {
     let value = text.split_once('=').map_or("", |(_, value)| value).trim();
-    let is_word = |it: char| it.is_alphanumeric() || "._%:+-/'\"".contains(it);
+    let is_word = |c: char| c.is_alphanumeric() || "._%:+-/'\"".contains(c);
     option_name(text).is_some() && value.chars().all(is_word)
 }
 
@@ -191,7 +200,7 @@ fn unknown_option(text: &str) -> InvalidCheck {
     InvalidCheck::Option(text.split('=').next().unwrap_or_default().trim().to_owned())
 }
 
-/// A switch, in the forms that the variables of a node have, too.
+/// A boolean, in the same forms that a node's environment variables accept.
 fn switch(text: &str) -> Option<bool> {
     match text.to_ascii_lowercase().as_str() {
         "true" | "yes" | "on" | "1" => Some(true),
@@ -209,12 +218,12 @@ fn duration(text: &str) -> Option<Duration> {
     millis.filter(|millis| *millis > 0).map(Duration::from_millis)
 }
 
-/// A part such as `10%`, or a size such as `1048576`, `100MiB` or `1GB`. `1G` and `1Gi` are `1GiB`.
+/// A percentage such as `10%`, or a size such as `1048576`, `100MiB` or `1GB`. `1G` and `1Gi` are `1GiB`.
 fn free(text: &str) -> Option<Free> {
     if let Some(percent) = text.strip_suffix('%') {
         return percent.parse().ok().filter(|percent| *percent <= 100).map(Free::Percent);
     }
-    let digits = text.find(|it: char| !it.is_ascii_digit()).unwrap_or(text.len());
+    let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
     let (number, unit) = text.split_at(digits);
     let unit = unit.to_ascii_lowercase();
     let (prefix, rest) = unit.split_at_checked(1).unwrap_or_default();

@@ -62,18 +62,19 @@ fn all_text_after_recover_is_the_command() {
 
 #[test]
 fn each_kind_finds_its_target_in_a_typed_text() {
+    for (text, target) in
+        [tcp_and_http_targets(), database_targets(), local_targets()].into_iter().flatten()
+    {
+        let text = format!("name={text}");
+        let (name, found, _) = read(&text).unwrap_or_else(|error| panic!("{text}: {error}"));
+        assert_eq!((name, found), ("name", target), "{text}");
+    }
+}
+
+fn tcp_and_http_targets() -> Vec<(&'static str, Target)> {
     let tcp = |text: &str| Target::Tcp(text.to_owned());
     let http = |text: &str| Target::Http(text.to_owned());
-    let postgres = |text: &str| Target::Postgres(text.to_owned());
-    let mariadb = |text: &str| Target::MariaDb(text.to_owned());
-    let redis = |text: &str| Target::Redis(text.to_owned());
-    let rabbitmq = |text: &str| Target::RabbitMq(text.to_owned());
-    let nats = |text: &str| Target::Nats(text.to_owned());
-    let disk = |path: &str, free| Target::Disk(path.to_owned(), free);
-    let exec = |text: &str| Target::Exec(text.to_owned());
-    let bytes = Free::Bytes;
-    let percent = Free::Percent;
-    for (text, target) in [
+    vec![
         ("tcp://10.0.0.7:25", tcp("10.0.0.7:25")),
         ("tcp:10.0.0.7:25", tcp("10.0.0.7:25")),
         ("tcp://[fd00::7]:25", tcp("[fd00::7]:25")),
@@ -100,6 +101,16 @@ fn each_kind_finds_its_target_in_a_typed_text() {
         ("http://a/h?recover=1&every=2?", http("http://a/h?recover=1&every=2")),
         ("http://a.example/h&critical=true", http("http://a.example/h")),
         ("http://a.example/a&b=1", http("http://a.example/a&b=1")),
+    ]
+}
+
+fn database_targets() -> Vec<(&'static str, Target)> {
+    let postgres = |text: &str| Target::Postgres(text.to_owned());
+    let mariadb = |text: &str| Target::MariaDb(text.to_owned());
+    let redis = |text: &str| Target::Redis(text.to_owned());
+    let rabbitmq = |text: &str| Target::RabbitMq(text.to_owned());
+    let nats = |text: &str| Target::Nats(text.to_owned());
+    vec![
         ("postgres://10.0.0.5", postgres("10.0.0.5:5432")),
         ("postgresql://app@db.example:6432/shop", postgres("db.example:6432")),
         ("postgresql+asyncpg://app@db.example/shop", postgres("db.example:5432")),
@@ -134,6 +145,15 @@ fn each_kind_finds_its_target_in_a_typed_text() {
         ("nats://[::1]:4222", nats("[::1]:4222")),
         ("nats://nats.example?critical=true", nats("nats.example:4222")),
         ("nats:nats", nats("nats:4222")),
+    ]
+}
+
+fn local_targets() -> Vec<(&'static str, Target)> {
+    let disk = |path: &str, free| Target::Disk(path.to_owned(), free);
+    let exec = |text: &str| Target::Exec(text.to_owned());
+    let bytes = Free::Bytes;
+    let percent = Free::Percent;
+    vec![
         ("disk:/?free=10%", disk("/", percent(10))),
         ("disk:/?free=0", disk("/", bytes(0))),
         ("disk:/var/lib?free=1GB", disk("/var/lib", bytes(1_000_000_000))),
@@ -173,11 +193,7 @@ fn each_kind_finds_its_target_in_a_typed_text() {
         ("exec:'/opt/my app/check'", exec("'/opt/my app/check'")),
         ("exec:curl -fsS https://h/ || exit 2", exec("curl -fsS https://h/ || exit 2")),
         ("exec://usr/bin/true", exec("//usr/bin/true")),
-    ] {
-        let text = format!("name={text}");
-        let (name, found, _) = read(&text).unwrap_or_else(|error| panic!("{text}: {error}"));
-        assert_eq!((name, found), ("name", target), "{text}");
-    }
+    ]
 }
 
 #[test]

@@ -33,12 +33,16 @@ pub(crate) fn join_group(command: &mut Command, group: i32) -> io::Result<&mut C
 
 /// Kills a process, unless it has exited already.
 pub(crate) fn kill(process: u32) {
-    let _ = pid(process).map(|process| kill_process(process, Signal::KILL));
+    if let Some(process) = pid(process) {
+        let _ = kill_process(process, Signal::KILL);
+    }
 }
 
 /// Kills the processes that are left in a group.
 pub(crate) fn kill_group(group: u32) {
-    let _ = pid(group).map(|group| kill_process_group(group, Signal::KILL));
+    if let Some(group) = pid(group) {
+        let _ = kill_process_group(group, Signal::KILL);
+    }
 }
 
 fn pid(id: u32) -> Option<Pid> {
@@ -53,7 +57,11 @@ pub(crate) fn children() -> impl Fn(u32) -> Vec<u32> {
         process_table().inspect_err(warn).unwrap_or_default()
     });
     move |parent| match &table {
-        Some(table) => table.iter().filter(|row| row.1 == parent).map(|row| row.0).collect(),
+        Some(table) => table
+            .iter()
+            .filter(|(_, its_parent)| *its_parent == parent)
+            .map(|(process, _)| *process)
+            .collect(),
         None => children_in_proc(parent),
     }
 }
@@ -82,7 +90,11 @@ fn process_table() -> io::Result<Vec<(u32, u32)>> {
     };
     let text = String::from_utf8_lossy(&output.stdout);
     // The kernel is listed as its own parent.
-    Ok(text.lines().filter_map(row).filter(|row| row.0 != own && row.0 != row.1).collect())
+    Ok(text
+        .lines()
+        .filter_map(row)
+        .filter(|&(process, parent)| process != own && process != parent)
+        .collect())
 }
 
 #[cfg(test)]

@@ -8,8 +8,8 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-/// Connects to the first address that answers. The next address is tried after an error, and also after a pause,
-/// because a host that is down does not answer at all.
+/// Connects to the first address that responds. The next address is tried after an error, and also after a pause,
+/// because a host that is down does not respond at all.
 pub(super) async fn connect(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
     let mut attempts = JoinSet::new();
     let mut waiting = addresses.into_iter();

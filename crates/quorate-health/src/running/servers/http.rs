@@ -1,5 +1,5 @@
 //! HTTP/1.1, as in RFC 9112, sections 3 (request line) and 4 (status line), and RFC 9110, section 15.2 (interim
-//! answers).
+//! responses).
 
 use std::io;
 
@@ -41,7 +41,7 @@ pub(super) async fn check(stream: &mut Stream, request: &str) -> io::Result<Find
         let line = read_line(stream).await?;
         let status = line.strip_prefix("HTTP/1.").and_then(|rest| rest.split(' ').nth(1));
         return Ok(match status.and_then(|status| status.parse().ok()) {
-            // The final answer follows the header of an interim one.
+            // The final response follows the header of an interim one.
             Some(100..=199) => {
                 while !read_line(stream).await?.is_empty() {}
                 continue;

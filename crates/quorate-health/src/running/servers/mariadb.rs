@@ -2,7 +2,7 @@
 //!
 //! After 100 connections that end before their login, the server blocks the whole host
 //! (`max_connect_errors`). So the check answers the greeting with a login as user `quorate` without
-//! a password. A refused login does not count towards that limit, but an answer of the wrong length does.
+//! a password. A refused login does not count towards that limit, but a response of the wrong length does.
 //!
 //! For an unknown user the server asks as for any other of its accounts, so every plugin can occur.
 
@@ -58,7 +58,7 @@ fn login() -> Vec<u8> {
     login
 }
 
-/// The answer without a password to a request that begins with the name of a plugin.
+/// The response without a password to a request that begins with the name of a plugin.
 fn no_password(request: &[u8]) -> &'static [u8] {
     // A signature.
     if request.starts_with(b"client_ed25519\0") { &[0; 64] } else { &[] }

@@ -1,5 +1,5 @@
 //! Checks of servers without their client libraries: each begins a conversation in the protocol of
-//! the server and judges the first answer.
+//! the server and judges the first response.
 
 mod connect;
 mod http;
@@ -96,7 +96,7 @@ async fn read_line(stream: &mut Stream) -> io::Result<String> {
 /// Longer than the greeting of a NATS server that names its whole cluster, in bytes.
 const LINE_MAX: u64 = 64 << 10;
 
-/// The finding for an answer in another protocol.
+/// The finding for a response in another protocol.
 fn not_a(server: &str) -> Finding {
     Finding::unhealthy(format!("the response is not from a {server} server: check the address"))
 }

@@ -26,7 +26,7 @@ pub(super) async fn check(stream: &mut Stream) -> io::Result<Finding> {
             b'R' if body == [0; 4] => {}
             // Any other authentication request: the server works and asks for a password.
             b'R' => return Ok(Finding::healthy()),
-            // ReadyForQuery. The answer is a Terminate message.
+            // ReadyForQuery. The response is a Terminate message.
             b'Z' => {
                 stream.write_all(b"X\0\0\0\x04").await?;
                 return Ok(Finding::healthy());
