@@ -13,7 +13,7 @@ use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 
 use crate::fork_safety::{Owned, Process, lock};
-use crate::value::{Outcome, Raise, Value};
+use crate::value::{CallResult, Raise, Value};
 
 /// The ID of a call, and `ok`, an event or a class of errors, with its value.
 type Message = (u64, &'static str, Value);
@@ -36,8 +36,12 @@ impl Queue {
         let (bell, heard) = UnixStream::pair()?;
         bell.set_nonblocking(true)?;
         heard.set_nonblocking(true)?;
-        let (messages, turns) = Default::default();
-        let mailbox = Arc::new(Mailbox { messages, bell, heard, turns });
+        let mailbox = Arc::new(Mailbox {
+            messages: Mutex::default(),
+            bell,
+            heard,
+            turns: watch::Sender::default(),
+        });
         Process::current().log.wake_for_lines(&mailbox);
         Ok(Self(Owned::new(mailbox)))
     }
@@ -63,7 +67,7 @@ impl Mailbox {
     }
 }
 
-/// The way from a running call back to Python.
+/// Sends the events and the result of a running call to Python.
 #[derive(Clone)]
 pub(crate) struct Caller {
     mailbox: Arc<Mailbox>,
@@ -106,58 +110,66 @@ const PING: Duration = Duration::from_millis(250);
 
 /// An operation that sends any number of events, and then exactly one result.
 #[pyclass(frozen)]
-pub(crate) struct Call(Owned<Parts>);
+pub(crate) struct Call(Owned<CallState>);
 
-struct Parts {
+struct CallState {
     begin: Mutex<Option<Begin>>,
     task: OnceLock<AbortHandle>,
     wind_down: Option<watch::Sender<bool>>,
 }
 
-type Begin = Box<dyn FnOnce(Caller) -> BoxFuture<'static, Outcome> + Send>;
+type Begin = Box<dyn FnOnce(Caller) -> BoxFuture<'static, CallResult> + Send>;
 
 impl Call {
-    pub(crate) fn new(future: impl Future<Output = Outcome> + Send + 'static) -> Self {
+    pub(crate) fn new(future: impl Future<Output = CallResult> + Send + 'static) -> Self {
         Self::with_events(None, |_| future)
     }
 
     /// `begin` runs at once when Python starts the call.
-    pub(crate) fn with_events<F: Future<Output = Outcome> + Send + 'static>(
+    pub(crate) fn with_events<F: Future<Output = CallResult> + Send + 'static>(
         wind_down: Option<watch::Sender<bool>>,
         begin: impl FnOnce(Caller) -> F + Send + 'static,
     ) -> Self {
         let begin: Begin = Box::new(|caller| Box::pin(begin(caller)));
-        Self(Owned::new(Parts { begin: Mutex::new(Some(begin)), task: OnceLock::new(), wind_down }))
+        Self(Owned::new(CallState {
+            begin: Mutex::new(Some(begin)),
+            task: OnceLock::new(),
+            wind_down,
+        }))
     }
 }
 
 #[pymethods]
 impl Call {
     fn start(&self, queue: &Queue, id: u64) -> Result<(), Raise> {
-        let parts = self.0.get()?;
+        let call = self.0.get()?;
         let runtime = &Process::current().runtime;
-        let begin = lock(&parts.begin).take().expect("a call starts only once");
+        let begin = lock(&call.begin).take().expect("a call starts only once");
         let caller = Caller { mailbox: queue.0.get()?.clone(), id };
         let _inside = runtime.enter();
         let future = begin(caller.clone());
         let reply = Reply(Some(caller));
         let task = runtime.spawn(async move { reply.send(future.await) });
-        parts.task.get_or_init(|| task.abort_handle());
+        call.task.get_or_init(|| task.abort_handle());
         Ok(())
     }
 
     /// Drops the future, which releases whatever it holds.
     fn cancel(&self) {
-        self.0.get().ok().and_then(|parts| parts.task.get()).inspect(|task| task.abort());
+        if let Ok(call) = self.0.get()
+            && let Some(task) = call.task.get()
+        {
+            task.abort();
+        }
     }
 
     /// Asks a job to end after its current run.
     fn wind_down(&self) {
-        self.0
-            .get()
-            .ok()
-            .and_then(|parts| parts.wind_down.as_ref())
-            .map(|it| it.send_replace(true));
+        if let Ok(call) = self.0.get()
+            && let Some(wind_down) = &call.wind_down
+        {
+            wind_down.send_replace(true);
+        }
     }
 }
 
@@ -165,7 +177,7 @@ impl Call {
 struct Reply(Option<Caller>);
 
 impl Reply {
-    fn send(mut self, outcome: Outcome) {
+    fn send(mut self, outcome: CallResult) {
         let Some(caller) = self.0.take() else { return };
         match outcome {
             Ok(value) => caller.send("ok", value),

@@ -18,13 +18,19 @@ impl Config {
     /// `flags` override `variables`. With `failover`, failover is on unless they rule it out.
     #[new]
     fn new(variables: Pairs, flags: Pairs, failover: bool) -> Result<Self, Raise> {
-        let builder = quorate::Config::builder().enable_state().environment(variables);
-        let builder = flags.iter().fold(builder, |builder, (name, text)| builder.flag(name, text));
-        let config = match failover.then(|| builder.clone().enable_failover().build()) {
-            None | Some(Err(ConfigError::Strategy { .. } | ConfigError::FailoverWithoutState)) => {
-                builder.build()
+        let mut builder = quorate::Config::builder().enable_state().environment(variables);
+        for (name, text) in &flags {
+            builder = builder.flag(name, text);
+        }
+        let config = if failover {
+            match builder.clone().enable_failover().build() {
+                Err(ConfigError::Strategy { .. } | ConfigError::FailoverWithoutState) => {
+                    builder.build()
+                }
+                config => config,
             }
-            Some(config) => config,
+        } else {
+            builder.build()
         };
         config.map(Self).map_err(|error| invalid(&error))
     }
@@ -37,9 +43,10 @@ impl Config {
     fn start(&self, has_api: bool, timeout: f64) -> Call {
         let builder = quorate::Node::builder(self.0.clone());
         Call::new(async move {
-            let node = match has_api {
-                true => quorate_api::start(builder).await.map_err(|error| Raise::failed(&error))?,
-                false => builder.start().await.map_err(|error| Raise::failed(&error))?,
+            let node = if has_api {
+                quorate_api::start(builder).await.map_err(|error| Raise::failed(&error))?
+            } else {
+                builder.start().await.map_err(|error| Raise::failed(&error))?
             };
             Ok(Value::Node(Node::new(node, timeout)))
         })

@@ -1,4 +1,4 @@
-//! What belongs to one process, and must not be used by its forked children.
+//! The runtime and other values that belong to one process, and that its forked children must not use.
 
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
@@ -54,11 +54,14 @@ impl<T> Owned<T> {
     }
 
     pub(crate) fn get(&self) -> Result<&T, Raise> {
-        self.value.as_ref().filter(|_| self.process == std::process::id()).ok_or_else(|| {
-            let text = "this object belongs to the parent process, and does not work after fork. Create it in the \
-                        child, or use quorate.sync.connect, which reconnects in each process";
-            Raise("Forked", text.to_owned())
-        })
+        if self.process == std::process::id()
+            && let Some(value) = &self.value
+        {
+            return Ok(value);
+        }
+        let text = "this object belongs to the parent process, and does not work after fork. Create it in the \
+                    child, or use quorate.sync.connect, which reconnects in each process";
+        Err(Raise("Forked", text.to_owned()))
     }
 }
 
@@ -73,7 +76,7 @@ impl<T> Drop for Owned<T> {
 /// The number, device and inode of each socket and directory lock that quorate has opened.
 #[pyfunction]
 pub(crate) fn descriptors() -> Vec<(i32, u64, u64)> {
-    quorate_core::descriptors::list().map(|it| (it.number, it.device, it.inode)).collect()
+    quorate_core::descriptors::list().map(|file| (file.number, file.device, file.inode)).collect()
 }
 
 /// Not `parking_lot`, whose global table may be locked at a fork.

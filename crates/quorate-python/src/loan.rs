@@ -15,12 +15,12 @@ use tokio::time::Instant;
 use crate::bridge::{Call, Caller};
 use crate::fork_safety::{Owned, lock};
 use crate::state::State;
-use crate::value::{Outcome, Raise, Value};
+use crate::value::{CallResult, Raise, Value};
 
 /// Work that Python has been asked to do.
 #[pyclass(frozen)]
 pub(crate) struct Loan {
-    open: Owned<Mutex<Option<Open>>>,
+    open: Owned<Mutex<Option<OpenLoan>>>,
     #[pyo3(get)]
     token: u64,
     /// Only for a run on a cron schedule: its due time in seconds since 1970, and the prefix of its keys.
@@ -29,7 +29,7 @@ pub(crate) struct Loan {
     fenced: Option<State>,
 }
 
-struct Open {
+struct OpenLoan {
     is_held: Box<dyn Fn() -> bool + Send>,
     done: oneshot::Sender<Option<String>>,
     _turn: OwnedSemaphorePermit,
@@ -50,12 +50,14 @@ impl Loan {
     fn finish(&self, error: Option<String>) -> Result<(), Raise> {
         // This frees the turn first. An error means that nobody waits for the work any more.
         let done = lock(self.open.get()?).take().map(|open| open.done);
-        done.map(|done| done.send(error));
+        if let Some(done) = done {
+            let _ = done.send(error);
+        }
         Ok(())
     }
 }
 
-/// A Python function that is called again and again, but never before its previous call has ended.
+/// A Python function that is called repeatedly, but never before its previous call has ended.
 #[derive(Clone)]
 pub(crate) struct Borrower {
     pub(crate) caller: Caller,
@@ -73,7 +75,7 @@ impl Borrower {
     }
 
     /// Runs `offer` whenever the function could be called: the event loop turns, and no orphaned call is running.
-    pub(crate) fn offer<F: Future<Output = Outcome> + Send>(
+    pub(crate) fn offer<F: Future<Output = CallResult> + Send>(
         what: String,
         max_stall: Option<Duration>,
         offer: impl Fn(Self) -> F + Send + 'static,
@@ -168,14 +170,19 @@ impl Borrower {
     async fn open(
         &self,
         is_held: Box<dyn Fn() -> bool + Send>,
-    ) -> (Owned<Mutex<Option<Open>>>, oneshot::Receiver<Option<String>>) {
+    ) -> (Owned<Mutex<Option<OpenLoan>>>, oneshot::Receiver<Option<String>>) {
         let (done, result) = oneshot::channel();
-        (Owned::new(Mutex::new(Some(Open { is_held, done, _turn: self.turn().await }))), result)
+        let open = OpenLoan { is_held, done, _turn: self.turn().await };
+        (Owned::new(Mutex::new(Some(open))), result)
     }
 }
 
 async fn result(done: oneshot::Receiver<Option<String>>) -> Result<(), String> {
-    done.await.unwrap_or_else(|_| Some("its event loop is gone".to_owned())).map_or(Ok(()), Err)
+    match done.await {
+        Ok(None) => Ok(()),
+        Ok(Some(error)) => Err(error),
+        Err(_) => Err("its event loop is gone".to_owned()),
+    }
 }
 
 /// Logs a stall, and returns the message.
@@ -188,6 +195,7 @@ pub(crate) fn give_up(what: &str) -> String {
     text
 }
 
+/// Sends `lost` when it is dropped.
 struct Lost<'a>(&'a Borrower);
 
 impl Drop for Lost<'_> {

@@ -34,11 +34,14 @@ impl Log {
     fn push(&self, line: Line) {
         let (lines, dropped) = &mut *lock(&self.lines);
         if lines.len() == LINES_MAX {
-            return *dropped += 1;
+            *dropped += 1;
+            return;
         }
         lines.push(line);
         if lines.len() == 1 {
-            lock(&self.readers).iter().filter_map(Weak::upgrade).for_each(|reader| reader.wake());
+            for reader in lock(&self.readers).iter().filter_map(Weak::upgrade) {
+                reader.wake();
+            }
         }
     }
 }

@@ -13,7 +13,7 @@ use crate::bridge::Call;
 use crate::fork_safety::Owned;
 use crate::loan::Borrower;
 use crate::state::{State, seconds};
-use crate::value::{Outcome, Raise, Value};
+use crate::value::{CallResult, Raise, Value};
 
 /// Stops the node when it is dropped, for example because its start was cancelled.
 #[pyclass(frozen)]
@@ -34,7 +34,9 @@ impl Node {
 
 impl Drop for Node {
     fn drop(&mut self) {
-        let _ = self.node.get().map(quorate::Node::stop);
+        if let Ok(node) = self.node.get() {
+            node.stop();
+        }
     }
 }
 
@@ -66,7 +68,7 @@ impl Node {
         }))
     }
 
-    fn info(&self) -> Outcome {
+    fn info(&self) -> CallResult {
         let node = self.node.get()?;
         let cluster = node.cluster().info();
         let nodes = node.status().nodes();
@@ -76,7 +78,7 @@ impl Node {
         )
     }
 
-    fn health(&self) -> Outcome {
+    fn health(&self) -> CallResult {
         let components = self.node.get()?.health().components();
         Value::json(&(quorate_health::overall_status(components.values()), components))
     }

@@ -16,12 +16,18 @@ use tokio::time::timeout;
 use crate::bridge::Call;
 use crate::fork_safety::Owned;
 use crate::loan::{Borrower, give_up};
-use crate::value::{Outcome, Raise, Value};
+use crate::value::{CallResult, Raise, Value};
 
 #[pyclass(frozen)]
-pub(crate) struct State(Owned<(Either, Jobs)>);
+pub(crate) struct State(Owned<Handle>);
 
-/// What a stop waits for.
+#[derive(Clone)]
+struct Handle {
+    state: Either,
+    jobs: Jobs,
+}
+
+/// The jobs that a shutdown waits for.
 #[derive(Clone, Default)]
 struct Jobs {
     /// Each running job has a receiver. The value is the longest `finish_within`.
@@ -37,20 +43,20 @@ enum Either {
 
 impl From<quorate::State> for State {
     fn from(state: quorate::State) -> Self {
-        Self(Owned::new((Either::Node(state), Jobs::default())))
+        Self(Owned::new(Handle { state: Either::Node(state), jobs: Jobs::default() }))
     }
 }
 
 impl From<Client> for State {
     fn from(state: Client) -> Self {
-        Self(Owned::new((Either::Client(state), Jobs::default())))
+        Self(Owned::new(Handle { state: Either::Client(state), jobs: Jobs::default() }))
     }
 }
 
 /// Evaluates `$body` with the state of either link.
 macro_rules! either {
     ($self:ident, $state:ident => $body:expr) => {
-        Ok(match $self.0.get()?.0.clone() {
+        Ok(match $self.0.get()?.state.clone() {
             Either::Node($state) => $body,
             Either::Client($state) => $body,
         })
@@ -59,7 +65,10 @@ macro_rules! either {
 
 impl State {
     pub(crate) fn of_node(node: quorate::Node, state: quorate::State) -> Self {
-        Self(Owned::new((Either::Node(state), Jobs { node: Some(node), ..Jobs::default() })))
+        Self(Owned::new(Handle {
+            state: Either::Node(state),
+            jobs: Jobs { node: Some(node), ..Jobs::default() },
+        }))
     }
 
     pub(crate) fn duplicate(&self) -> Result<Self, Raise> {
@@ -75,8 +84,13 @@ pub(crate) fn connect(
     tls_ca: Option<PathBuf>,
     timeout: f64,
 ) -> Call {
-    let builder = token.into_iter().fold(Client::builder(), |builder, token| builder.token(token));
-    let builder = tls_ca.into_iter().fold(builder, |builder, file| builder.tls_ca(file));
+    let mut builder = Client::builder();
+    if let Some(token) = token {
+        builder = builder.token(token);
+    }
+    if let Some(file) = tls_ca {
+        builder = builder.tls_ca(file);
+    }
     Call::new(async move {
         let client = builder.cluster_name(cluster_name).connect(addresses).await;
         let client = client.map_err(|error| Raise::failed(&error))?;
@@ -169,12 +183,16 @@ impl State {
     fn job(&self, settings: JobSettings, max_stall: Option<f64>) -> Result<Call, Raise> {
         let what = format!("the job {:?}", settings.name);
         let max_stall = max_stall.map(seconds);
-        let jobs = self.0.get()?.1.running.clone();
+        let jobs = self.0.get()?.jobs.running.clone();
         jobs.send_modify(|longest| *longest = seconds(settings.finish_within).max(*longest));
         either!(self, state => Borrower::offer(what, max_stall, move |borrower| {
             let running = jobs.subscribe();
             let job = job(state.clone(), settings.clone(), borrower);
-            async move { (job.await, running).0 }
+            async move {
+                let result = job.await;
+                drop(running);
+                result
+            }
         }))
     }
 
@@ -188,20 +206,22 @@ impl State {
 
     /// Waits for the jobs. The lock of one that does not end is never released, so it can only expire.
     fn stop(&self) -> Result<Call, Raise> {
-        let Jobs { running, node } = self.0.get()?.1.clone();
+        let Jobs { running, node } = self.0.get()?.jobs.clone();
         either!(self, state => Call::new(async move {
             state.link().begin_stop();
             let limit = *running.borrow() + CLEANUP;
             if timeout(limit, running.closed()).await.is_err() {
                 tracing::error!("a job is still running {limit:?} after the shutdown began; leaving it behind");
-                node.inspect(quorate::Node::stop_now);
+                if let Some(node) = node {
+                    node.stop_now();
+                }
             }
             Ok(state.link().stop().await.map(|()| Value::NONE)?)
         }))
     }
 }
 
-/// How long a stop waits for a cancelled run.
+/// How long a shutdown waits for a cancelled run.
 const CLEANUP: Duration = Duration::from_secs(3);
 
 /// Python enforces `finish_within`, because dropping a Rust future would release the lock of a working thread.
@@ -226,13 +246,15 @@ async fn job<L: Link>(
     state: running::State<L>,
     settings: JobSettings,
     borrower: Borrower,
-) -> Outcome
+) -> CallResult
 where
     State: From<running::State<L>>,
 {
     let JobSettings { name, every, cron, zone, takeover, .. } = settings;
-    let job = state.job(name).takeover(seconds(takeover)).finish_within(NEVER);
-    let job = every.into_iter().fold(job, |job, every| job.every(seconds(every)));
+    let mut job = state.job(name).takeover(seconds(takeover)).finish_within(NEVER);
+    if let Some(every) = every {
+        job = job.every(seconds(every));
+    }
     let job = job.until(borrower.winds_down());
     let timeout = state.timeout();
     if let Some(cron) = cron {

@@ -11,7 +11,8 @@ use crate::loan::Loan;
 use crate::node::Node;
 use crate::state::{State, Watch};
 
-pub(crate) type Outcome = Result<Value, Raise>;
+/// What a call returns to Python: a value, or an exception to raise.
+pub(crate) type CallResult = Result<Value, Raise>;
 
 #[derive(IntoPyObject)]
 pub(crate) enum Value {
@@ -33,7 +34,7 @@ impl Value {
         Self::Bytes(bytes.into().map(Binary))
     }
 
-    pub(crate) fn json(value: &impl serde::Serialize) -> Outcome {
+    pub(crate) fn json(value: &impl serde::Serialize) -> CallResult {
         serde_json::to_string(value).map(Self::Text).map_err(|error| Raise::failed(&error))
     }
 }
@@ -86,7 +87,8 @@ impl<E: Into<quorate::Error>> From<E> for Raise {
 impl From<Raise> for PyErr {
     fn from(Raise(class, text): Raise) -> Self {
         Python::attach(|py| {
-            let error = py.import("quorate._errors").and_then(|it| it.call_method1(class, (text,)));
+            let error =
+                py.import("quorate._errors").and_then(|errors| errors.call_method1(class, (text,)));
             error.map_or_else(|error| error, Self::from_value)
         })
     }
