@@ -1,4 +1,4 @@
-//! Until when a certificate counts.
+//! Reads the validity period of a certificate.
 
 use std::time::Duration;
 
@@ -10,15 +10,16 @@ use rustls::{CertificateError, Error, RootCertStore};
 use crate::provider;
 use crate::validity::Validity;
 
-/// The time in which all certificates of a chain are valid. `None` if one of them cannot be read.
+/// The period in which all certificates of a chain are valid. `None` if one of them cannot be read.
 pub(crate) fn of_chain(chain: &[CertificateDer<'_>]) -> Option<Validity> {
     let each = chain.iter().map(of).collect::<Option<Vec<_>>>()?;
-    let from = each.iter().map(|it| it.from).max()?;
-    Some(Validity { from, until: each.iter().map(|it| it.until).min()? })
+    let from = each.iter().map(|validity| validity.from).max()?;
+    let until = each.iter().map(|validity| validity.until).min()?;
+    Some(Validity { from, until })
 }
 
-/// The check of a certificate names its limits when the time of the check lies outside of them. It looks at
-/// the time first, so that no CA is necessary.
+/// Verifies the certificate at times outside its validity period, because the errors then contain its dates.
+/// Verification checks the time first, so no CA is needed.
 fn of(certificate: &CertificateDer<'_>) -> Option<Validity> {
     let certificate = ParsedCertificate::try_from(certificate).ok()?;
     let algorithms = provider().signature_verification_algorithms.all;
@@ -42,7 +43,8 @@ fn of(certificate: &CertificateDer<'_>) -> Option<Validity> {
 mod tests {
     use quorate_tests::Authority;
 
-    use crate::{PeerTls, ServerTls};
+    use crate::https::ServerTls;
+    use crate::peers::PeerTls;
 
     use super::*;
 

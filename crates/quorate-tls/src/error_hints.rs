@@ -1,4 +1,4 @@
-//! Finds the fix for a certificate that cannot be used.
+//! Explains how to fix a certificate or key that cannot be used.
 
 use std::error::Error;
 use std::io;
@@ -8,8 +8,8 @@ use rustls::OtherError;
 
 use crate::pem::DER;
 
-/// How to solve an error of TLS, if it is `error` or one of its causes: certificates that common guides make
-/// are refused for reasons that their messages do not explain.
+/// Returns how to fix a TLS error, if `error` is one or was caused by one. Certificates made by following common guides
+/// are often rejected for reasons that the error messages don't explain.
 #[must_use]
 pub fn fix(error: &(dyn Error + 'static)) -> Option<&'static str> {
     let mut next = Some(error);
@@ -115,7 +115,8 @@ mod tests {
     use quorate_tests::rcgen::{BasicConstraints, ExtendedKeyUsagePurpose, IsCa};
     use quorate_tests::{Authority, Certificates};
 
-    use crate::{PeerTls, ServerTls};
+    use crate::https::ServerTls;
+    use crate::peers::PeerTls;
 
     /// By `openssl x509 -req` of release 3.0 without extensions. Its key was deleted.
     const VERSION_1: &str = "-----BEGIN CERTIFICATE-----
@@ -141,151 +142,153 @@ TA==";
         fs::write(file, change(text)).unwrap();
     }
 
-    /// Each row makes the files of a node, and has a part of the expected error. An empty text means that the files
-    /// work.
+    type Make = fn(&Authority, &Path) -> Certificates;
+    const HOUR: Duration = Duration::from_secs(3_600);
+
+    /// Each row has a name, a function that creates the files of a node, and a part of the expected error. An empty
+    /// string means that the files work.
+    const CASES: [(&str, Make, &str); 17] = [
+        ("as it should be", |ca, at| ca.issue(at), ""),
+        ("expired", |ca, at| ca.issue_for(at, HOUR, HOUR * 2), "Renew"),
+        ("later", |ca, at| ca.issue_for(at, HOUR * 2_000_000, HOUR * 2_100_000), "clock"),
+        (
+            "another authority",
+            |_, at| {
+                let theirs = Authority::create().issue(at);
+                fs::write(&theirs.ca, Authority::create().pem()).unwrap();
+                theirs
+            },
+            "the CA that signed it",
+        ),
+        (
+            "another key",
+            |ca, at| {
+                let old = fs::read(ca.issue(at).key).unwrap();
+                let new = ca.issue(at);
+                fs::write(&new.key, old).unwrap();
+                new
+            },
+            "belongs to another certificate",
+        ),
+        (
+            "the chain in reverse",
+            |ca, at| {
+                let files = ca.issue(at);
+                replace(&files.cert, |own| ca.pem() + &own);
+                files
+            },
+            "must begin with the certificate of this key",
+        ),
+        (
+            "the chain in order",
+            |ca, at| {
+                let files = ca.issue(at);
+                replace(&files.cert, |own| own + &ca.pem());
+                files
+            },
+            "",
+        ),
+        (
+            "version 1",
+            |ca, at| {
+                let files = ca.issue(at);
+                replace(&files.cert, |_| VERSION_1.to_owned());
+                files
+            },
+            "-extfile",
+        ),
+        (
+            "an authority itself",
+            |ca, at| {
+                ca.issue_with(at, |new| {
+                    new.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+                })
+            },
+            "openssl req -x509",
+        ),
+        (
+            "for servers only",
+            |ca, at| {
+                ca.issue_with(at, |new| {
+                    new.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
+                })
+            },
+            "clientAuth",
+        ),
+        (
+            "a password",
+            |ca, at| {
+                let files = ca.issue(at);
+                replace(&files.key, |key| key.replace("PRIVATE", "ENCRYPTED PRIVATE"));
+                files
+            },
+            "openssl pkey",
+        ),
+        (
+            "the binary format",
+            |ca, at| {
+                let files = ca.issue(at);
+                replace(&files.cert, |_| "0\u{1}\u{2}".to_owned());
+                files
+            },
+            "-inform der",
+        ),
+        (
+            "PKCS#12",
+            |ca, at| {
+                let files = ca.issue(at);
+                fs::write(&files.cert, b"0\x82\x09\xd7\x02\x01\x03\x30").unwrap();
+                files
+            },
+            "openssl pkcs12",
+        ),
+        (
+            "a key of P-521",
+            |ca, at| {
+                let files = ca.issue(at);
+                replace(&files.key, |key| {
+                    let lines: Vec<&str> = key.trim().lines().collect();
+                    [lines[0], P_521, lines[lines.len() - 1]].join("\n")
+                });
+                files
+            },
+            "P-256",
+        ),
+        (
+            "swapped",
+            |ca, at| {
+                let files = ca.issue(at);
+                let cert = files.key.clone();
+                let key = files.cert.clone();
+                Certificates { cert, key, ..files }
+            },
+            "exchange",
+        ),
+        (
+            "copied from a YAML file, by an editor of Windows",
+            |ca, at| {
+                let files = ca.issue(at);
+                for file in [&files.ca, &files.cert, &files.key] {
+                    replace(file, |text| format!("\u{feff}  {}", text.replace('\n', "\r\n  ")));
+                }
+                files
+            },
+            "",
+        ),
+        (
+            "empty",
+            |ca, at| {
+                let files = ca.issue(at);
+                replace(&files.cert, |_| String::new());
+                files
+            },
+            "no certificate in PEM format",
+        ),
+    ];
+
     #[test]
     fn each_mistake_with_certificates_has_a_fix_of_its_own() {
-        type Make = fn(&Authority, &Path) -> Certificates;
-        const HOUR: Duration = Duration::from_secs(3_600);
-        let cases: [(&str, Make, &str); 17] = [
-            ("as it should be", |authority, at| authority.issue(at), ""),
-            ("expired", |it, at| it.issue_for(at, HOUR, HOUR * 2), "Renew"),
-            ("later", |it, at| it.issue_for(at, HOUR * 2_000_000, HOUR * 2_100_000), "clock"),
-            (
-                "another authority",
-                |_, at| {
-                    let theirs = Authority::create().issue(at);
-                    fs::write(&theirs.ca, Authority::create().pem()).unwrap();
-                    theirs
-                },
-                "the CA that signed it",
-            ),
-            (
-                "another key",
-                |it, at| {
-                    let old = fs::read(it.issue(at).key).unwrap();
-                    let new = it.issue(at);
-                    fs::write(&new.key, old).unwrap();
-                    new
-                },
-                "belongs to another certificate",
-            ),
-            (
-                "the chain in reverse",
-                |it, at| {
-                    let files = it.issue(at);
-                    replace(&files.cert, |own| it.pem() + &own);
-                    files
-                },
-                "must begin with the certificate of this key",
-            ),
-            (
-                "the chain in order",
-                |it, at| {
-                    let files = it.issue(at);
-                    replace(&files.cert, |own| own + &it.pem());
-                    files
-                },
-                "",
-            ),
-            (
-                "version 1",
-                |it, at| {
-                    let files = it.issue(at);
-                    replace(&files.cert, |_| VERSION_1.to_owned());
-                    files
-                },
-                "-extfile",
-            ),
-            (
-                "an authority itself",
-                |it, at| {
-                    it.issue_with(at, |new| {
-                        new.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-                    })
-                },
-                "openssl req -x509",
-            ),
-            (
-                "for servers only",
-                |it, at| {
-                    it.issue_with(at, |new| {
-                        new.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
-                    })
-                },
-                "clientAuth",
-            ),
-            (
-                "a password",
-                |it, at| {
-                    let files = it.issue(at);
-                    replace(&files.key, |key| key.replace("PRIVATE", "ENCRYPTED PRIVATE"));
-                    files
-                },
-                "openssl pkey",
-            ),
-            (
-                "the binary format",
-                |it, at| {
-                    let files = it.issue(at);
-                    replace(&files.cert, |_| "0\u{1}\u{2}".to_owned());
-                    files
-                },
-                "-inform der",
-            ),
-            (
-                "PKCS#12",
-                |it, at| {
-                    let files = it.issue(at);
-                    fs::write(&files.cert, b"0\x82\x09\xd7\x02\x01\x03\x30").unwrap();
-                    files
-                },
-                "openssl pkcs12",
-            ),
-            (
-                "a key of P-521",
-                |it, at| {
-                    let files = it.issue(at);
-                    replace(&files.key, |key| {
-                        let lines: Vec<&str> = key.trim().lines().collect();
-                        [lines[0], P_521, lines[lines.len() - 1]].join("\n")
-                    });
-                    files
-                },
-                "P-256",
-            ),
-            (
-                "swapped",
-                |it, at| {
-                    let files = it.issue(at);
-                    let cert = files.key.clone();
-                    let key = files.cert.clone();
-                    Certificates { cert, key, ..files }
-                },
-                "exchange",
-            ),
-            (
-                "copied from a YAML file, by an editor of Windows",
-                |it, at| {
-                    let files = it.issue(at);
-                    for file in [&files.ca, &files.cert, &files.key] {
-                        replace(file, |text| format!("\u{feff}  {}", text.replace('\n', "\r\n  ")));
-                    }
-                    files
-                },
-                "",
-            ),
-            (
-                "empty",
-                |it, at| {
-                    let files = it.issue(at);
-                    replace(&files.cert, |_| String::new());
-                    files
-                },
-                "no certificate in PEM format",
-            ),
-        ];
-        for (name, make, expected) in cases {
+        for (name, make, expected) in CASES {
             let directory = tempfile::tempdir().unwrap();
             let files = make(&Authority::create(), directory.path());
             let loaded = PeerTls::load(&files.ca, &files.cert, &files.key);

@@ -1,4 +1,4 @@
-//! TLS of the HTTP API: the server shows a certificate, its clients do not.
+//! TLS for the HTTP API. The server presents a certificate, and its clients don't.
 
 use std::io;
 use std::path::Path;
@@ -10,8 +10,9 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
 use crate::error::TlsError;
-use crate::pem::{FromFiles, Pem};
+use crate::pem::Pem;
 use crate::provider;
+use crate::reload::FromFiles;
 use crate::validity::Validity;
 
 /// The certificate of an HTTPS server.
@@ -20,21 +21,17 @@ pub struct ServerTls(Arc<FromFiles<Arc<ServerConfig>>>);
 
 impl ServerTls {
     /// Reads a certificate, with the intermediate ones up to its CA, and its private key.
-    ///
-    /// # Errors
-    ///
-    /// [`TlsError`].
     pub fn load(certificate: impl AsRef<Path>, key: impl AsRef<Path>) -> Result<Self, TlsError> {
         let files = [certificate.as_ref(), key.as_ref()];
         Ok(Self(Arc::new(FromFiles::load(&files, build)?)))
     }
 
-    /// Uses changed files within seconds, until the future is dropped.
+    /// Reloads the files within seconds of a change, until the future is dropped.
     pub async fn follow_files(self) {
         self.0.follow().await;
     }
 
-    /// The time in which the certificate in use is valid.
+    /// The validity period of the certificate in use.
     #[must_use]
     pub fn validity(&self) -> Option<Validity> {
         self.0.validity_of(0)

@@ -54,6 +54,8 @@ mod https;
 mod peers;
 #[cfg(not(quorate_without_tls))]
 mod pem;
+#[cfg(not(quorate_without_tls))]
+mod reload;
 mod stream;
 mod validity;
 #[cfg(not(quorate_without_tls))]
@@ -84,7 +86,7 @@ pub use without_tls::{PeerTls, ServerTls, connect};
 pub fn authorities(
     file: impl AsRef<std::path::Path>,
 ) -> Result<Vec<rustls::pki_types::CertificateDer<'static>>, TlsError> {
-    files::Pem::read(file.as_ref())?.chain()
+    pem::Pem::read(file.as_ref())?.chain()
 }
 
 /// Returns the crypto provider that all of quorate's connections use, for use with `rustls`.

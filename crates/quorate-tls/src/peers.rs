@@ -1,4 +1,4 @@
-//! TLS of the cluster port: nodes check each other, and clients check the node.
+//! TLS for the cluster port: mutual TLS between nodes, and server authentication for clients.
 
 use std::io;
 use std::net::Ipv4Addr;
@@ -14,26 +14,27 @@ use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use crate::error::TlsError;
-use crate::pem::{FromFiles, Pem};
+use crate::pem::Pem;
 use crate::provider;
+use crate::reload::FromFiles;
 use crate::stream::Stream;
 use crate::validity::Validity;
 use crate::verifier::SignedBy;
 
 /// The certificate of a node, for connections in both directions.
 #[derive(Debug, Clone)]
-pub struct PeerTls(Arc<FromFiles<Sides>>);
+pub struct PeerTls(Arc<FromFiles<Configs>>);
 
 /// The settings for accepted and for dialled connections.
-type Sides = (Arc<ServerConfig>, Arc<ClientConfig>);
+#[derive(Clone)]
+struct Configs {
+    server: Arc<ServerConfig>,
+    client: Arc<ClientConfig>,
+}
 
 impl PeerTls {
     /// Reads the CA certificates of the cluster, and the certificate and the private key of this node.
     /// The CAs must accept the certificate.
-    ///
-    /// # Errors
-    ///
-    /// [`TlsError`].
     pub fn load(
         authorities: impl AsRef<Path>,
         certificate: impl AsRef<Path>,
@@ -43,12 +44,12 @@ impl PeerTls {
         Ok(Self(Arc::new(FromFiles::load(&files, build)?)))
     }
 
-    /// Uses changed files within seconds, until the future is dropped.
+    /// Reloads the files within seconds of a change, until the future is dropped.
     pub async fn follow_files(self) {
         self.0.follow().await;
     }
 
-    /// The time in which the certificate in use is valid.
+    /// The validity period of the certificate in use.
     #[must_use]
     pub fn validity(&self) -> Option<Validity> {
         self.0.validity_of(1)
@@ -65,7 +66,7 @@ impl PeerTls {
     ///
     /// Dropping the future closes the connection.
     pub async fn accept(&self, connection: TcpStream) -> io::Result<Stream> {
-        let accepted = TlsAcceptor::from(self.0.get().0).accept(connection).await?;
+        let accepted = TlsAcceptor::from(self.0.get().server).accept(connection).await?;
         Ok(Stream::Tls(Box::new(accepted.into())))
     }
 
@@ -73,13 +74,13 @@ impl PeerTls {
     ///
     /// # Errors
     ///
-    /// As [`accept`](Self::accept). If the other side refuses our certificate, the first read fails.
+    /// Fails like [`accept`](Self::accept). If the other side refuses our certificate, the first read fails.
     ///
     /// # Cancel safety
     ///
     /// Dropping the future closes the connection.
     pub async fn connect(&self, connection: TcpStream) -> io::Result<Stream> {
-        dial(self.0.get().1, connection).await
+        dial(self.0.get().client, connection).await
     }
 }
 
@@ -105,19 +106,19 @@ async fn dial(config: Arc<ClientConfig>, connection: TcpStream) -> io::Result<St
     Ok(Stream::Tls(Box::new(connected.into())))
 }
 
-/// The protocol wants a name, which [`SignedBy`] ignores. An address is not sent to the other side.
+/// rustls requires a server name, which [`SignedBy`] ignores. An IP address is not sent to the other side.
 fn no_name() -> ServerName<'static> {
     Ipv4Addr::UNSPECIFIED.into()
 }
 
-fn build(files: &[Pem]) -> Result<Sides, TlsError> {
+fn build(files: &[Pem]) -> Result<Configs, TlsError> {
     let [authorities, certificate, key] = files else { unreachable!("`load` passes three files") };
     let authorities = authorities.authorities()?;
     let server = server(Arc::clone(&authorities), certificate, key)?;
     let client = client(authorities, Some((certificate, key)))?;
     // Each node has the same settings, so a certificate that fails here fails everywhere.
     check(&server, &client).map_err(|why| TlsError::certificate(certificate.file(), &why))?;
-    Ok((server, client))
+    Ok(Configs { server, client })
 }
 
 fn server(
@@ -137,7 +138,7 @@ fn server(
         .with_client_cert_verifier(verifier)
         .with_single_cert(certificate.chain()?, key.key()?)
         .map_err(unusable)?;
-    // A resumed session would count although its certificate has expired.
+    // A resumed session would be accepted even after its certificate has expired.
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
     Ok(Arc::new(config))

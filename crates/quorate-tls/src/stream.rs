@@ -7,7 +7,7 @@ use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
-/// A TCP connection with or without TLS. With TLS, written bytes may wait in memory: flush them.
+/// A TCP connection with or without TLS. With TLS, writes may be buffered until you flush them.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum Stream {
@@ -41,7 +41,7 @@ impl Stream {
         }
     }
 
-    /// Whether the other side may act as a node: it has shown a certificate, or the connection has
+    /// Whether the other side may act as a node: it has presented a certificate, or the connection has
     /// no TLS.
     #[must_use]
     pub fn is_peer(&self) -> bool {

@@ -1,8 +1,8 @@
-//! The time in which a certificate counts.
+//! The validity period of a certificate, and when to warn that it expires.
 
 use std::time::Duration;
 
-/// The time in which a certificate is valid. Both limits are counted from 1970.
+/// The validity period of a certificate. Both ends are measured from the Unix epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Validity {
     /// The first moment.
@@ -12,7 +12,7 @@ pub struct Validity {
 }
 
 impl Validity {
-    /// Whether less than a tenth of the time is left, or less than 14 days of a long one. Tools that renew
+    /// Whether less than a tenth of the period is left, or less than 14 days of a long one. Tools that renew
     /// certificates begin earlier: cert-manager and certbot when a third is left, kubelet at a tenth at the
     /// latest.
     #[must_use]
@@ -22,7 +22,7 @@ impl Validity {
     }
 }
 
-/// Enough time for a renewal by hand.
+/// Enough time for a manual renewal.
 const NOTICE_MAX: Duration = Duration::from_secs(14 * 24 * 60 * 60);
 
 #[cfg(test)]

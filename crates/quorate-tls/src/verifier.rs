@@ -1,4 +1,4 @@
-//! Checks the certificate of a node.
+//! Verifies a node's certificate against the CAs, without checking its host name.
 
 use std::sync::Arc;
 

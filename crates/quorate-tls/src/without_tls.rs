@@ -15,9 +15,7 @@ use crate::validity::Validity;
 pub struct PeerTls(Infallible);
 
 impl PeerTls {
-    /// # Errors
-    ///
-    /// Always [`TlsError::Absent`].
+    /// Always fails with [`TlsError::Absent`].
     pub fn load(
         _authorities: impl AsRef<Path>,
         _certificate: impl AsRef<Path>,
@@ -38,19 +36,11 @@ impl PeerTls {
     }
 
     /// Never called.
-    ///
-    /// # Errors
-    ///
-    /// None.
     pub async fn accept(&self, _connection: TcpStream) -> io::Result<Stream> {
         match self.0 {}
     }
 
     /// Never called.
-    ///
-    /// # Errors
-    ///
-    /// None.
     pub async fn connect(&self, _connection: TcpStream) -> io::Result<Stream> {
         match self.0 {}
     }
@@ -61,9 +51,7 @@ impl PeerTls {
 pub struct ServerTls(Infallible);
 
 impl ServerTls {
-    /// # Errors
-    ///
-    /// Always [`TlsError::Absent`].
+    /// Always fails with [`TlsError::Absent`].
     pub fn load(_certificate: impl AsRef<Path>, _key: impl AsRef<Path>) -> Result<Self, TlsError> {
         Err(TlsError::Absent)
     }
@@ -80,18 +68,12 @@ impl ServerTls {
     }
 
     /// Never called.
-    ///
-    /// # Errors
-    ///
-    /// None.
     pub async fn accept<S>(&self, _connection: S) -> io::Result<S> {
         match self.0 {}
     }
 }
 
-/// # Errors
-///
-/// Always [`TlsError::Absent`].
+/// Always fails with [`TlsError::Absent`].
 pub async fn connect(_authorities: &Path, _connection: TcpStream) -> io::Result<Stream> {
     Err(io::Error::other(TlsError::Absent))
 }
