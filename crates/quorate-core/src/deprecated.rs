@@ -2,18 +2,20 @@
 
 use std::fmt::Debug;
 
-use crate::configuration::{Configuration, MemberKind};
-use crate::contract::ContractViolation;
-use crate::disk_loss::DiskLossRisk;
-use crate::durable::{BootstrapBallot, BootstrapPromise, BootstrapProposal, RolledBackEntries};
-use crate::format::newest_format;
+use crate::consensus::configuration::{Configuration, MemberKind};
+use crate::consensus::disk_loss::DiskLossRisk;
+use crate::consensus::read_lease::LeaseTiming;
+use crate::consensus::vote_count::{CurrentTerm, LeadershipProof, VoteCount};
+use crate::coordination::master_source::MasterNomination;
 use crate::id::{DiskId, LogIndex, NodeId, Term};
-use crate::lease::LeaseTiming;
-use crate::machine::Machine;
-use crate::master_source::MasterNomination;
-use crate::persist_barrier::{PersistBarrier, Token};
+use crate::sans_io::contract_check::ContractViolation;
+use crate::sans_io::machine::Machine;
+use crate::sans_io::persist_barrier::{PersistBarrier, Token};
+use crate::storage::format_version::newest_format;
+use crate::storage::journal_record::{
+    BootstrapBallot, BootstrapPromise, BootstrapProposal, RolledBackEntries,
+};
 use crate::time::Instant;
-use crate::vote_count::{CurrentTerm, LeadershipProof, VoteCount};
 
 pub use crate::FencingToken as Ticket;
 pub use crate::MasterSource as EpochSource;
@@ -82,7 +84,7 @@ pub fn simulates_old_release() -> bool {
 #[cfg(feature = "rare")]
 #[deprecated(note = "use `simulate_newest_format`")]
 pub fn simulate_old_release(simulate: bool) -> bool {
-    crate::format::simulate_newest_format(if simulate { 2 } else { 4 }) == 2
+    crate::storage::format_version::simulate_newest_format(if simulate { 2 } else { 4 }) == 2
 }
 
 #[allow(non_upper_case_globals, reason = "the old names of enum variants")]
@@ -201,7 +203,7 @@ impl LeadershipProof {
 }
 
 #[doc(hidden)]
-impl crate::master_source::NamedMaster {
+impl crate::coordination::master_source::NamedMaster {
     /// Renamed to [`NamedMaster::nomination`](crate::NamedMaster::nomination).
     #[deprecated(note = "renamed to `nomination`")]
     #[must_use]
@@ -240,15 +242,15 @@ where
     M::Input: Clone,
     M::Output: Debug,
 {
-    crate::contract::check_contract(make, script)
+    crate::sans_io::contract_check::check_contract(make, script)
 }
 
-/// Renamed to [`buggify`](crate::buggify()).
+/// Renamed to [`buggify`](crate::fault_injection::buggify()).
 #[cfg(not(feature = "rare"))]
 #[deprecated(note = "renamed to `buggify`")]
 #[must_use]
 pub const fn rare(name: &'static str) -> bool {
-    crate::buggify(name)
+    crate::fault_injection::buggify(name)
 }
 
 /// Renamed to [`should_diverge`](crate::should_diverge).
@@ -256,7 +258,7 @@ pub const fn rare(name: &'static str) -> bool {
 #[deprecated(note = "renamed to `should_diverge`")]
 #[must_use]
 pub const fn goes_astray() -> bool {
-    crate::buggify::should_diverge()
+    crate::fault_injection::buggify::should_diverge()
 }
 
 #[cfg(feature = "rare")]
@@ -264,36 +266,36 @@ pub use simulated::*;
 
 #[cfg(feature = "rare")]
 mod simulated {
-    /// Renamed to [`buggify`](crate::buggify()).
+    /// Renamed to [`buggify`](crate::fault_injection::buggify()).
     #[deprecated(note = "renamed to `buggify`")]
     #[must_use]
     pub fn rare(name: &'static str) -> bool {
-        crate::buggify(name)
+        crate::fault_injection::buggify(name)
     }
 
     /// Renamed to [`should_diverge`](crate::should_diverge).
     #[deprecated(note = "renamed to `should_diverge`")]
     #[must_use]
     pub fn goes_astray() -> bool {
-        crate::buggify::should_diverge()
+        crate::fault_injection::buggify::should_diverge()
     }
 
     /// Renamed to [`inject_divergence`](crate::inject_divergence).
     #[deprecated(note = "renamed to `inject_divergence`")]
     pub fn lead_astray(diverge: bool) -> bool {
-        crate::buggify::inject_divergence(diverge)
+        crate::fault_injection::buggify::inject_divergence(diverge)
     }
 
     /// Renamed to [`enable_buggify`](crate::enable_buggify).
     #[deprecated(note = "renamed to `enable_buggify`")]
     pub fn play_rare(seed: Option<u64>) {
-        crate::buggify::enable_buggify(seed);
+        crate::fault_injection::buggify::enable_buggify(seed);
     }
 
     /// Renamed to [`buggify_counts`](crate::buggify_counts).
     #[deprecated(note = "renamed to `buggify_counts`")]
     #[must_use]
     pub fn rare_taken() -> Vec<(&'static str, u64)> {
-        crate::buggify::buggify_counts()
+        crate::fault_injection::buggify::buggify_counts()
     }
 }

@@ -50,95 +50,70 @@
 //! - Blackman and Vigna 2018: the generator behind [`Rng`].
 
 mod address;
-mod bare;
-#[cfg(feature = "boot-clock")]
-mod boot_clock;
-mod buggify;
-mod change;
-mod configuration;
-mod consistency;
-mod contract;
+mod consensus;
+mod coordination;
 mod deprecated;
 #[cfg(feature = "boot-clock")]
 pub mod descriptors;
-mod disk;
-mod disk_loss;
-mod durable;
-mod entry;
-mod format;
+mod fault_injection;
 mod id;
-mod lease;
-mod lock_lease;
-mod lock_service;
-mod machine;
-mod master_source;
-#[cfg(feature = "mutants")]
-mod mutants;
 mod panic_message;
-mod peer_source;
-mod persist_barrier;
-#[cfg(feature = "boot-clock")]
-mod platform;
-mod progress;
-mod quorum;
 #[doc(hidden)]
 pub mod reserved_names;
 mod rng;
-#[cfg(feature = "simulated")]
-mod simulated;
-mod snapshot_source;
+mod sans_io;
+mod storage;
+mod system;
 mod time;
-mod traits;
-mod vote_count;
-#[cfg(feature = "boot-clock")]
-mod wall_clock_and_entropy;
-mod witness;
+mod trim_setting;
 
 pub use address::{ADDRESS_MAX, is_address};
-pub use bare::bare;
-#[cfg(feature = "boot-clock")]
-pub use boot_clock::BootClock;
-pub use buggify::{buggify, should_diverge};
-#[cfg(feature = "rare")]
-pub use buggify::{buggify_counts, enable_buggify, inject_divergence};
-pub use change::{Change, ChangeRefused};
-pub use configuration::{Configuration, Member, MemberKind};
-pub use consistency::{ConsistencyLevel, WriteState, WriteStatus};
-pub use contract::{ContractViolation, check_contract};
+pub use consensus::configuration::{Configuration, Member, MemberKind};
+pub use consensus::consistency_level::{ConsistencyLevel, WriteState, WriteStatus};
+pub use consensus::disk_loss::DiskLossRisk;
+pub use consensus::membership_change::{Change, ChangeRefused};
+pub use consensus::quorum::{VoteResult, committed_index, majority, vote_result};
+pub use consensus::read_lease::LeaseTiming;
+pub use consensus::replica_progress::{Lag, PeerState, Position, Replica};
+pub use consensus::state_machine::{
+    Applied, BoxFuture, Clock, LogView, RawStateMachine, RestoreError,
+};
+pub use consensus::vote_count::{CurrentTerm, LeadershipProof, VoteCertificate, VoteCount};
+pub use coordination::lock_lease::{Lease, certain};
+pub use coordination::lock_service::{Asked, Fenced, FencingToken, LockService, Unanswered};
+pub use coordination::master_source::{FixedMaster, MasterNomination, MasterSource, NamedMaster};
+pub use coordination::peer_source::{ClusterRecord, DnsPeers, PeerSource};
 #[doc(hidden)]
 pub use deprecated::*;
-pub use disk::{Disk, DiskFile};
-pub use disk_loss::DiskLossRisk;
-pub use durable::{
+pub use fault_injection::buggify::{buggify, should_diverge};
+#[cfg(feature = "rare")]
+pub use fault_injection::buggify::{buggify_counts, enable_buggify, inject_divergence};
+#[cfg(feature = "mutants")]
+pub use fault_injection::mutants::{choose_mutant, chosen_mutant, mutant_active, mutant_reached};
+pub use id::{BootEpoch, ClusterId, DiskId, Epoch, InvalidNodeId, LogId, LogIndex, NodeId, Term};
+pub use panic_message::panic_message;
+pub use rng::Rng;
+pub use sans_io::contract_check::{ContractViolation, check_contract};
+pub use sans_io::machine::{Lane, Machine, Outbox};
+pub use sans_io::persist_barrier::{PersistBarrier, Token};
+pub use storage::disk::{Disk, DiskFile};
+pub use storage::format_version::newest_format;
+#[cfg(feature = "rare")]
+pub use storage::format_version::simulate_newest_format;
+pub use storage::journal_record::{
     Ballot, BootstrapBallot, BootstrapPromise, BootstrapProposal, Durability, Identity, Record,
     Recovered, RolledBackEntries, Snapshot,
 };
-pub use entry::{Entry, Payload, StateDigest};
-pub use format::newest_format;
-#[cfg(feature = "rare")]
-pub use format::simulate_newest_format;
-pub use id::{BootEpoch, ClusterId, DiskId, Epoch, InvalidNodeId, LogId, LogIndex, NodeId, Term};
-pub use lease::LeaseTiming;
-pub use lock_lease::{Lease, certain};
-pub use lock_service::{Asked, Fenced, FencingToken, LockService, Unanswered};
-pub use machine::{Lane, Machine, Outbox};
-pub use master_source::{FixedMaster, MasterNomination, MasterSource, NamedMaster};
-#[cfg(feature = "mutants")]
-pub use mutants::{choose_mutant, chosen_mutant, mutant_active, mutant_reached};
-pub use panic_message::panic_message;
-pub use peer_source::{ClusterRecord, DnsPeers, PeerSource};
-pub use persist_barrier::{PersistBarrier, Token};
-pub use progress::{Lag, PeerState, Position, Replica};
-pub use quorum::{VoteResult, committed_index, majority, vote_result};
-pub use rng::Rng;
-#[cfg(feature = "simulated")]
-pub use simulated::SimulatedMachine;
-pub use snapshot_source::{LazyState, SnapshotSource};
-pub use time::{ClusterTime, Instant, millis};
-pub use traits::{Applied, BoxFuture, Clock, LogView, RawStateMachine, RestoreError};
-pub use vote_count::{CurrentTerm, LeadershipProof, VoteCertificate, VoteCount};
+pub use storage::log_entry::{Entry, Payload, StateDigest};
+pub use storage::snapshot_source::{LazyState, SnapshotSource};
 #[cfg(feature = "boot-clock")]
-pub use wall_clock_and_entropy::{entropy, since_1970};
+pub use system::boot_clock::BootClock;
+#[cfg(feature = "simulated")]
+pub use system::simulated::SimulatedMachine;
+#[cfg(feature = "boot-clock")]
+pub use system::wall_clock_and_entropy::{entropy, since_1970};
+pub use time::{ClusterTime, Instant, millis};
+pub use trim_setting::bare;
 
 /// Whether this build contains test switches: seeded bugs, forced rare branches or a simulated clock. They stay off
 /// until a test turns them on, but a production build should not contain them.

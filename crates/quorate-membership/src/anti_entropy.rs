@@ -10,9 +10,9 @@ use quorate_core::{Instant, NodeId, mutant};
 use crate::config::Config;
 use crate::io::Channel;
 use crate::node::{Node, Route};
-use crate::packet::{Body, Packet, Sum};
-use crate::throttle::Throttle;
+use crate::rate_limit::Throttle;
 use crate::view::part_of;
+use crate::wire::packet::{Body, Packet, Sum};
 
 /// Since when this view differs from most other views, and when it was compared.
 #[derive(Debug)]

@@ -1,6 +1,6 @@
 //! Counters of the membership protocol, for metrics.
 
-use crate::packet::Class;
+use crate::wire::packet::Class;
 
 /// The protocol's counters since the start of the node. The frequently changed ones come first, so
 /// that they share a cache line.

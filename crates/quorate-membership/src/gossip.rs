@@ -1,11 +1,11 @@
 //! Gossip: sends packets with updates and application messages while there are any. Every member
 //! forwards each message and reports it once.
 
-use crate::dissemination;
 use crate::io::Event;
 use crate::node::Node;
-use crate::packet::{Body, Broadcast, Packet};
-use crate::timers::Timer;
+use crate::node::timers::Timer;
+use crate::node::update_queue;
+use crate::wire::packet::{Body, Broadcast, Packet};
 
 /// Sends one gossip round.
 pub(crate) fn send_round(node: &mut Node) {
@@ -27,7 +27,7 @@ pub(crate) fn send_round(node: &mut Node) {
         if let Some(to) = node.route_to(&id, 0) {
             // Anti-entropy does not repair lost broadcasts, so they are sent twice as often as
             // updates.
-            let limit = dissemination::transmit_limit(node.view.live()) * 2;
+            let limit = update_queue::transmit_limit(node.view.live()) * 2;
             // Reserve a third of the packet for broadcasts, so that updates cannot displace them.
             let share = if node.dissemination.is_empty() { 1 } else { 3 };
             let broadcasts = node.broadcasts.take(BROADCAST_BYTES_MAX / share, limit);

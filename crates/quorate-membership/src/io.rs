@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 
 use quorate_core::{BootEpoch, ClusterId, NodeId};
 
-use crate::packet::Packet;
-use crate::update::Tags;
+use crate::wire::packet::Packet;
+use crate::wire::update::Tags;
 
 /// How a packet is sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

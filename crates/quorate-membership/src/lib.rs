@@ -76,45 +76,22 @@
 //! minimum time. A node that receives no packets keeps its suspicions to itself. Anti-entropy starts when view hashes
 //! differ, rather than at random.
 
-mod admission;
 mod anti_entropy;
-mod broadcasting;
 mod config;
-mod conflict;
-mod contacts;
 mod coordinate;
-mod corroboration;
 mod counters;
 mod deprecated;
-mod detector;
-mod dissemination;
-mod events;
+mod failure_detection;
 mod gossip;
-mod health;
-mod index;
-mod indirect_ping;
 mod io;
-mod leaving;
-mod link;
-mod live_peers;
+mod join_leave;
 mod membership;
-mod names;
 mod node;
-mod own_id;
-mod packet;
-mod peer;
-mod probing;
-mod raw;
-mod reconnect;
-mod reprobe;
+mod rate_limit;
 #[cfg(feature = "tokio")]
 mod running;
-mod seed_list;
-mod suspicion;
-mod throttle;
-mod timers;
-mod update;
 mod view;
+mod wire;
 
 pub use config::{Config, ConfigError};
 pub use coordinate::Coordinate;
@@ -123,15 +100,15 @@ pub use counters::Counters;
 #[doc(hidden)]
 pub use deprecated::*;
 pub use io::{Channel, Event, Input, Output};
+pub use join_leave::seed_list::Seed;
 pub use membership::Membership;
-pub use packet::{Body, Broadcast, Class, Packet, Sum};
-pub use peer::MemberView;
 #[cfg(feature = "tokio")]
 pub use running::{
     End, Events, Key, Keyring, LeaveError, MemberSnapshot, Members, Metrics, Notification, Options,
     Plain, RequestError, Running, StartError, TransportStats,
 };
-pub use seed_list::Seed;
-pub use update::{
+pub use view::peer::MemberView;
+pub use wire::packet::{Body, Broadcast, Class, Packet, Sum};
+pub use wire::update::{
     Accusation, HealthDigest, Incarnation, Info, Protocol, State, Tags, TagsError, Update,
 };

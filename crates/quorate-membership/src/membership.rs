@@ -6,29 +6,29 @@ use std::time::Duration;
 
 use quorate_core::{BootEpoch, Instant, Machine, NodeId, Outbox, Rng, mutant};
 
-use crate::admission::Admission;
 use crate::anti_entropy::{self, AntiEntropy};
 use crate::config::Config;
-use crate::conflict::{Conflicts, Newcomer};
-use crate::contacts::Contacts;
 use crate::coordinate::Coordinate;
-use crate::corroboration::OBSERVER_PINGS;
 use crate::counters::Counters;
-use crate::detector::Detector;
+use crate::failure_detection::corroboration::OBSERVER_PINGS;
+use crate::failure_detection::detector::Detector;
+use crate::failure_detection::indirect_ping::IndirectPings;
+use crate::failure_detection::probing::Probing;
+use crate::failure_detection::refutation::OwnId;
+use crate::failure_detection::suspicion::suspicion_time;
 use crate::gossip;
-use crate::indirect_ping::IndirectPings;
 use crate::io::{Event, Input, Output};
-use crate::leaving::Leaving;
+use crate::join_leave::admission::Admission;
+use crate::join_leave::contacts::Contacts;
+use crate::join_leave::id_conflict::{Conflicts, Newcomer};
+use crate::join_leave::leaving::Leaving;
+use crate::join_leave::seed_list::{Seed, SeedList};
+use crate::node::timers::{Timer, Timers};
 use crate::node::{Identity, Node, Route};
-use crate::own_id::OwnId;
-use crate::packet::{Body, Packet};
-use crate::peer::{MemberView, Peer};
-use crate::probing::Probing;
-use crate::seed_list::{Seed, SeedList};
-use crate::suspicion::suspicion_time;
-use crate::timers::{Timer, Timers};
-use crate::update::{Incarnation, Info, Protocol, State, Tags, Update};
+use crate::view::peer::{MemberView, Peer};
 use crate::view::short_hash;
+use crate::wire::packet::{Body, Packet};
+use crate::wire::update::{Incarnation, Info, Protocol, State, Tags, Update};
 
 /// One node's part in the membership protocol.
 ///

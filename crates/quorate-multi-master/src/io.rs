@@ -9,7 +9,7 @@ use bytes::Bytes;
 use quorate_core::{NodeId, majority};
 use serde::{Deserialize, Serialize};
 
-use crate::cell::Conflict;
+use crate::lww_cell::Conflict;
 use crate::message::Message;
 use crate::store::Change;
 

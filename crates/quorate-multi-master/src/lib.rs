@@ -87,21 +87,21 @@
 //! - Kulkarni et al. 2014, "Logical physical clocks".
 //! - Preguiça et al. 2010, "Dotted version vectors".
 
-mod cell;
+mod hybrid_clock;
 mod io;
 mod lane;
+mod lww_cell;
 mod master;
 mod message;
 mod peer;
-mod pending;
+mod pending_writes;
 #[cfg(feature = "tokio")]
 mod running;
 mod store;
-mod time;
 mod version_vector;
 
-pub use cell::{Cell, Conflict, Key, Value};
 pub use io::{ConsistencyLevel, Input, MasterStatus, Output, RequestId, Write, WriteError};
+pub use lww_cell::{Cell, Conflict, Key, Value};
 pub use master::{MultiMaster, NAME_BYTES_MAX, VALUE_BYTES_MAX};
 pub use message::{Body, Message, Ticket};
 #[cfg(feature = "tokio")]

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use quorate_core::{Instant, Machine, NodeId, Outbox, mutant};
 
-use crate::cell::{Key, Value};
 use crate::io::{ConsistencyLevel, Input, MasterStatus, Output, RequestId, Write, WriteError};
 use crate::lane::Arrival;
+use crate::lww_cell::{Key, Value};
 use crate::message::{Body, Message};
 use crate::peer::{Peer, Pull};
-use crate::pending::{PendingWrite, PendingWrites};
+use crate::pending_writes::{PendingWrite, PendingWrites};
 use crate::store::{Change, Forgotten, Received, Store};
 use crate::version_vector::{Actor, VersionVector};
 
@@ -362,7 +362,7 @@ impl MultiMaster {
         now: Instant,
         from: &NodeId,
         key: Key,
-        cell: crate::cell::Cell,
+        cell: crate::lww_cell::Cell,
         out: &mut Outbox<Output>,
     ) {
         let Some(peer) = self.peers.get_mut(from) else { return };

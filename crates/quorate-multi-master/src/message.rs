@@ -3,7 +3,7 @@
 use quorate_core::NodeId;
 use serde::{Deserialize, Serialize};
 
-use crate::cell::{Cell, Key};
+use crate::lww_cell::{Cell, Key};
 use crate::store::{Forgotten, Received};
 use crate::version_vector::{Actor, VersionVector};
 

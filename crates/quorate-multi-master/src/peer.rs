@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use quorate_core::{Instant, NodeId};
 
-use crate::cell::Key;
 use crate::lane::Lane;
+use crate::lww_cell::Key;
 use crate::message::{Body, Message};
 use crate::store::Store;
 use crate::version_vector::{Actor, VersionVector};

@@ -8,8 +8,8 @@ use imbl::OrdMap;
 use quorate_core::{NodeId, mutant};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::cell::{Cell, Conflict, Key, Value};
-use crate::time::Time;
+use crate::hybrid_clock::Time;
+use crate::lww_cell::{Cell, Conflict, Key, Value};
 use crate::version_vector::{Actor, VersionVector, WriteId};
 
 /// The data of a master. It changes only by [`Store::apply`], so that a restart which repeats the

@@ -50,18 +50,18 @@
 //! - RFC 3720, appendix B.4: CRC32C.
 //! - hashicorp/memberlist: negotiating a range of versions.
 
-mod client;
+mod client_handshake;
 mod codec;
 mod datagram;
 mod deprecated;
 mod deserializer;
 mod frame;
 mod frame_decoder;
-mod handshake;
+mod node_handshake;
 mod rejections;
 mod versions;
 
-pub use client::{
+pub use client_handshake::{
     ClientAdmission, ClientGreeting, ClientHello, ClientRefusal, ClientToken, ClientWelcome,
 };
 pub use codec::{DecodeError, EncodeError, Limit, decode, decode_first, encode, encode_into};
@@ -72,6 +72,6 @@ pub use frame::{
     ClusterTag, Frame, FrameError, FrameHeader, FrameKind, HEADER_BYTES, decode_frame, encode_frame,
 };
 pub use frame_decoder::FrameDecoder;
-pub use handshake::{Hello, Refusal, Welcome, confirm, negotiate};
+pub use node_handshake::{Hello, Refusal, Welcome, confirm, negotiate};
 pub use rejections::Rejections;
 pub use versions::{CLIENT_VERSIONS, Versions};

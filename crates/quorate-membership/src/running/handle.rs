@@ -16,8 +16,8 @@ use super::{End, Events, LeaveError, Members, RequestError};
 use crate::counters::Counters;
 use crate::io::{Event, Input};
 use crate::membership::Membership;
-use crate::packet::Broadcast;
-use crate::update::Tags;
+use crate::wire::packet::Broadcast;
+use crate::wire::update::Tags;
 
 /// A running membership. Clones are handles to the same membership.
 ///

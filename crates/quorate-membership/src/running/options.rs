@@ -8,7 +8,7 @@ use quorate_tokio::{Keyring, Resolver};
 
 use super::StartError;
 use crate::config::Config;
-use crate::update::Tags;
+use crate::wire::update::Tags;
 
 /// Options for [`Membership::start`](crate::Membership::start).
 ///

@@ -14,7 +14,7 @@ use quorate_tokio::{
 };
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
-use super::{StartError, remains};
+use super::{StartError, damaged_journal};
 use crate::master::MultiMaster;
 use crate::store::{Change, Store};
 use crate::version_vector::Actor;
@@ -61,7 +61,7 @@ pub(super) fn open(data_dir: &Path, me: &NodeId) -> Result<Opened, StartError> {
         None => restore(recovered.snapshot, recovered.entries)?,
         Some(remains) => {
             let files = format!("{}*", remains.prefix);
-            let (store, last) = remains::restore(remains).map_err(unreadable)?;
+            let (store, last) = damaged_journal::restore(remains).map_err(unreadable)?;
             let values = store.cells().len();
             tracing::warn!(files, values, "restored multi-master data from the damaged journal");
             let last = LogId::new(1, last.0 + 1);

@@ -20,19 +20,19 @@ use crate::io::{Input, Output};
 use crate::master::MultiMaster;
 use crate::message::{Body, Message};
 
+pub(crate) mod damaged_journal;
 mod error;
+pub(crate) mod handle;
 mod journal;
-mod merged;
 mod options;
 mod outlet;
-mod remains;
 
+pub use crate::running::handle::Merged;
 pub use error::{End, StartError};
-pub use merged::Merged;
 pub use options::Options;
 
+use crate::running::handle::Shared;
 use journal::{Opened, Recorder};
-use merged::Shared;
 use outlet::{Effect, Outlet, SendMessage};
 
 impl MultiMaster {

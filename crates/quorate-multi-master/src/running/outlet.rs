@@ -6,8 +6,8 @@ use quorate_core::{NodeId, PersistBarrier, Token};
 use quorate_tokio::driver::{Listeners, Requests};
 use tokio::sync::oneshot;
 
-use crate::cell::Conflict;
 use crate::io::{RequestId, WriteError};
+use crate::lww_cell::Conflict;
 
 /// The outcome of a write.
 type Outcome = Result<(), WriteError>;

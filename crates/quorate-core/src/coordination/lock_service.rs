@@ -1,0 +1,176 @@
+//! The seam between locks and the parts that need one holder: jobs and failover.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::consensus::state_machine::BoxFuture;
+
+/// The number that a lock service gives to a holder of a lock, or to a caller that waits for it. Numbers rise
+/// over all locks, and none is issued twice. In the queue of a lock the number is called the ticket.
+///
+/// Another system that remembers the highest token can refuse a holder that has lost the lock.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
+)]
+pub struct FencingToken(pub u64);
+
+impl fmt::Display for FencingToken {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.0)
+    }
+}
+
+/// The lock service did not answer a call.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum Unanswered {
+    /// The call may have taken effect, or may still do so. Try again.
+    #[error("the lock service did not respond: {0}")]
+    Unknown(String),
+    /// The service refuses every call until its configuration is changed.
+    #[error("{0}")]
+    Refused(String),
+    /// The service has stopped, as the node around it.
+    #[error("the lock service has stopped")]
+    Stopped,
+}
+
+/// The future of a call to a [`LockService`]. It ends within a few seconds.
+pub type Asked<'a, T> = BoxFuture<'a, Result<T, Unanswered>>;
+
+/// Locks that expire, and a few small records beside them.
+///
+/// Jobs and failover need nothing else, so they run over any implementation: the shared state of
+/// quorate, its client, or another store. `quorate_lock::check_lock_service` tests an implementation.
+///
+/// An error never means "no": the call may have taken effect.
+pub trait LockService: Send + Sync {
+    /// Acquires the lock `name` for `ttl`, if it is free. The answer is its ticket, or `None` if
+    /// another owner holds the lock. If `owner` holds it already, the answer is the same ticket, the lock is
+    /// not extended, and its first TTL stays: use another owner for another `ttl`.
+    fn try_lock<'a>(
+        &'a self,
+        name: &'a str,
+        owner: &'a str,
+        ttl: Duration,
+    ) -> Asked<'a, Option<FencingToken>>;
+
+    /// Starts the TTL of the lock again. The answer is `false` if `ticket` no longer holds it.
+    fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, bool>;
+
+    /// Releases the lock. If `ticket` does not hold it, nothing changes.
+    fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, ()>;
+
+    /// The owner and the ticket of the holder; `None` if the lock is free.
+    fn holder<'a>(&'a self, name: &'a str) -> Asked<'a, Option<(String, FencingToken)>>;
+
+    /// The value of `key`, and its version, which each change raises; `None` if the key does not exist.
+    fn get<'a>(&'a self, key: &'a str) -> Asked<'a, Option<(Vec<u8>, u64)>>;
+
+    /// Sets `key` to `value` if it still has `version`. Version 0 means that the key does not exist. The
+    /// answer is whether the value was set.
+    fn compare_and_swap<'a>(
+        &'a self,
+        key: &'a str,
+        version: u64,
+        value: Vec<u8>,
+    ) -> Asked<'a, bool>;
+
+    /// Waits until a key or the holder of a lock below `prefix` has changed since the answer `seen`, but
+    /// not longer than `wait`. The answer is the number for the next call. Begin with 0, which returns at
+    /// once. It may also return without a change.
+    fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> Asked<'a, u64>;
+
+    /// How long the service may be silent while it elects a new leader. Failover keeps the role for longer.
+    /// By default zero, which changes nothing.
+    fn election_max(&self) -> Duration {
+        Duration::ZERO
+    }
+
+    /// Returns when the service begins to stop with this process. Holders should then finish their work and
+    /// release their locks. By default never.
+    fn stopping(&self) -> BoxFuture<'_, ()> {
+        Box::pin(std::future::pending())
+    }
+
+    /// Explains an earlier [`Unanswered::Stopped`]: `Ok` after a requested stop, and an error with the cause if the
+    /// service has failed. Jobs and failover end with this result. By default `Ok`.
+    fn stopped(&self) -> Asked<'_, ()> {
+        Box::pin(async { Ok(()) })
+    }
+
+    /// Keeps a service that stops with this process running for at most `max`, until the result is dropped. A job uses
+    /// this to finish its run. By default it does nothing.
+    fn delay_stop(&self, _max: Duration) -> Box<dyn Send> {
+        Box::new(())
+    }
+}
+
+// Not for every `Arc<T>`, whose methods would then hide those of `T` with the same names.
+impl LockService for Arc<dyn LockService> {
+    fn try_lock<'a>(
+        &'a self,
+        name: &'a str,
+        owner: &'a str,
+        ttl: Duration,
+    ) -> Asked<'a, Option<FencingToken>> {
+        (**self).try_lock(name, owner, ttl)
+    }
+
+    fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, bool> {
+        (**self).extend(name, ticket)
+    }
+
+    fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, ()> {
+        (**self).release(name, ticket)
+    }
+
+    fn holder<'a>(&'a self, name: &'a str) -> Asked<'a, Option<(String, FencingToken)>> {
+        (**self).holder(name)
+    }
+
+    fn get<'a>(&'a self, key: &'a str) -> Asked<'a, Option<(Vec<u8>, u64)>> {
+        (**self).get(key)
+    }
+
+    fn compare_and_swap<'a>(
+        &'a self,
+        key: &'a str,
+        version: u64,
+        value: Vec<u8>,
+    ) -> Asked<'a, bool> {
+        (**self).compare_and_swap(key, version, value)
+    }
+
+    fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> Asked<'a, u64> {
+        (**self).changed(prefix, seen, wait)
+    }
+
+    fn election_max(&self) -> Duration {
+        (**self).election_max()
+    }
+
+    fn stopping(&self) -> BoxFuture<'_, ()> {
+        (**self).stopping()
+    }
+
+    fn stopped(&self) -> Asked<'_, ()> {
+        (**self).stopped()
+    }
+
+    fn delay_stop(&self, max: Duration) -> Box<dyn Send> {
+        (**self).delay_stop(max)
+    }
+}
+
+/// A [`LockService`] with writes that can depend on a lock.
+pub trait Fenced: LockService {
+    /// The same service. Writes through it take effect only while `ticket` holds the lock `name`.
+    #[must_use]
+    fn under_lock(&self, name: &str, ticket: FencingToken) -> Self
+    where
+        Self: Sized;
+}

@@ -1,0 +1,130 @@
+//! A snapshot that is read in pieces, so that its state need not be in memory in encoded form.
+
+use std::fmt;
+use std::hash::{Hash, Hasher};
+use std::ops::Range;
+use std::panic::RefUnwindSafe;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use crate::consensus::configuration::Configuration;
+use crate::id::LogId;
+use crate::storage::journal_record::Snapshot;
+use crate::time::ClusterTime;
+
+/// A state that encodes parts of itself on demand.
+#[doc(hidden)]
+pub trait LazyState: Send + Sync + RefUnwindSafe {
+    /// The length of the whole encoding, in bytes.
+    fn encoded_len(&self) -> usize;
+
+    /// The bytes of the encoding in `range`, which ends within it. They are the same in every call.
+    fn read(&self, range: Range<usize>) -> Bytes;
+}
+
+/// A snapshot whose state is either encoded or a [`LazyState`]. Cloning is cheap.
+#[doc(hidden)]
+#[derive(Clone)]
+pub struct SnapshotSource {
+    /// Its state is empty if `lazy` is set.
+    snapshot: Snapshot,
+    lazy: Option<Arc<dyn LazyState>>,
+}
+
+impl SnapshotSource {
+    /// The snapshot of `state`, which includes the entry `last`.
+    #[must_use]
+    pub fn lazy(
+        last: LogId,
+        time: ClusterTime,
+        configuration: Configuration,
+        state: Arc<dyn LazyState>,
+    ) -> Self {
+        let snapshot = Snapshot { last, time, configuration, state: Bytes::new() };
+        Self { snapshot, lazy: Some(state) }
+    }
+
+    /// The last entry that the snapshot contains.
+    #[must_use]
+    pub const fn last(&self) -> LogId {
+        self.snapshot.last
+    }
+
+    /// The cluster time of that entry.
+    #[must_use]
+    pub const fn time(&self) -> ClusterTime {
+        self.snapshot.time
+    }
+
+    /// The configuration in force at that entry.
+    #[must_use]
+    pub const fn configuration(&self) -> &Configuration {
+        &self.snapshot.configuration
+    }
+
+    /// The snapshot, unless its state is lazy.
+    #[must_use]
+    pub const fn encoded(&self) -> Option<&Snapshot> {
+        if self.lazy.is_none() { Some(&self.snapshot) } else { None }
+    }
+
+    /// The length of the encoded state, in bytes.
+    #[must_use]
+    pub fn state_len(&self) -> usize {
+        self.lazy.as_ref().map_or(self.snapshot.state.len(), |state| state.encoded_len())
+    }
+
+    /// How many bytes of snapshots may be written for each byte of the log. A lazy snapshot keeps everything alive
+    /// that is overwritten after it, so it is written faster and replaced sooner.
+    #[must_use]
+    pub const fn pace(&self) -> usize {
+        if self.lazy.is_some() { 4 } else { 1 }
+    }
+
+    /// The bytes of the encoded state in `range`, which must end within it.
+    #[must_use]
+    pub fn read(&self, range: Range<usize>) -> Bytes {
+        match &self.lazy {
+            Some(state) => state.read(range),
+            None => self.snapshot.state.slice(range),
+        }
+    }
+
+    /// See [`Snapshot::format`].
+    #[must_use]
+    pub fn format(&self) -> u32 {
+        self.with_end_of_state().format()
+    }
+
+    /// See [`Snapshot::without_state`].
+    #[must_use]
+    pub fn without_state(&self) -> Self {
+        self.with_end_of_state().without_state().into()
+    }
+
+    /// The snapshot with only those bytes of its state that name the format.
+    fn with_end_of_state(&self) -> Snapshot {
+        let end = self.state_len();
+        let state = self.read(end.saturating_sub(Snapshot::FORMAT_4.len())..end);
+        Snapshot { state, ..self.snapshot.clone() }
+    }
+}
+
+impl From<Snapshot> for SnapshotSource {
+    fn from(snapshot: Snapshot) -> Self {
+        Self { snapshot, lazy: None }
+    }
+}
+
+impl Hash for SnapshotSource {
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        self.snapshot.hash(hasher);
+    }
+}
+
+impl fmt::Debug for SnapshotSource {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the snapshot {} of {} bytes", self.last(), self.state_len())
+    }
+}

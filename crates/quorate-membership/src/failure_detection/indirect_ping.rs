@@ -1,0 +1,107 @@
+//! Indirect pings: this node pings a member on behalf of another member, as a relay for its probe
+//! or as an observer.
+
+use std::collections::BTreeMap;
+
+use quorate_core::NodeId;
+
+use crate::node::timers::Timer;
+use crate::node::{Node, Route};
+use crate::wire::packet::Body;
+
+/// The pings on behalf of other members, by sequence number.
+#[derive(Debug, Default)]
+pub(crate) struct IndirectPings(BTreeMap<u32, IndirectPing>);
+
+#[derive(Debug)]
+struct IndirectPing {
+    requester: NodeId,
+    to: Route,
+    /// The sequence number of the request.
+    seq: u32,
+    target: NodeId,
+    /// The number of pings left before the target counts as silent.
+    left: u32,
+}
+
+impl IndirectPings {
+    /// Pings `target` up to `times` times for `requester`, which is reached at `to`.
+    pub(crate) fn start(
+        &mut self,
+        (requester, to): (&NodeId, Route),
+        seq: u32,
+        target: NodeId,
+        times: u32,
+        node: &mut Node,
+    ) {
+        if target == node.own().me {
+            return node.send(to, Body::Ack { seq }, &[]);
+        }
+        let own = node.seq();
+        let crowded = self.0.len() >= PER_REQUESTER_MAX
+            && self.0.values().filter(|ping| ping.requester == *requester).count()
+                >= PER_REQUESTER_MAX;
+        if crowded {
+            node.counters.over_limit += 1;
+        }
+        // Ping only known members at their known addresses. A request therefore cannot direct
+        // packets at an arbitrary address.
+        if node.own().is_leaving
+            || crowded
+            || self.0.len() >= INDIRECT_PINGS_MAX
+            || node.ping(own, &target, 0).is_none()
+        {
+            // An observer that did not ping must not vote. A relay sends a nack, to show that it is
+            // healthy.
+            if times == 1 {
+                node.send(to, Body::Nack { seq }, &[]);
+            }
+            return;
+        }
+        node.counters.relayed += 1;
+        let requester = requester.clone();
+        let ping = IndirectPing { requester, to, seq, target, left: times - 1 };
+        ping.set_timer(own, if times == 1 { 2 } else { 1 }, node);
+        self.0.insert(own, ping);
+    }
+
+    /// Handles a missing answer: pings again, or sends a nack.
+    pub(crate) fn timed_out(&mut self, own: u32, node: &mut Node) {
+        let Some(ping) = self.0.get_mut(&own) else { return };
+        if ping.left > 0 {
+            ping.left -= 1;
+            node.ping(own, &ping.target, ping.left as usize);
+            ping.set_timer(own, 1, node);
+        } else if let Some(ping) = self.0.remove(&own) {
+            node.send(ping.to, Body::Nack { seq: ping.seq }, &[]);
+        }
+    }
+
+    /// Handles an answer from `sender`. Returns `false` if `seq` is not an indirect ping; otherwise
+    /// informs the requester.
+    pub(crate) fn answered(&mut self, seq: u32, sender: &NodeId, node: &mut Node) -> bool {
+        if self.0.get(&seq).is_none_or(|ping| ping.target != *sender) {
+            return false;
+        }
+        if let Some(ping) = self.0.remove(&seq) {
+            node.timers.cancel(&Timer::IndirectPing(seq));
+            node.send(ping.to, Body::Ack { seq: ping.seq }, &[]);
+        }
+        true
+    }
+}
+
+impl IndirectPing {
+    fn set_timer(&self, own: u32, timeouts: u32, node: &mut Node) {
+        let floor = node.config().probe_timeout;
+        let ceiling = node.config().probe_interval;
+        let link = node.view.get(&self.target).map(|peer| peer.link).unwrap_or_default();
+        node.set_timer(Timer::IndirectPing(own), link.timeout(floor, ceiling) * timeouts);
+    }
+}
+
+/// The maximum number of indirect pings under way.
+const INDIRECT_PINGS_MAX: usize = 256;
+
+/// The maximum for one requester.
+const PER_REQUESTER_MAX: usize = 32;

@@ -1,0 +1,6 @@
+//! The wire format of the gossip protocol: packets, the membership updates that they carry, and their sizes and hashes.
+//! Nodes of different releases must agree on all of it.
+
+pub(crate) mod fixed_width;
+pub(crate) mod packet;
+pub(crate) mod update;

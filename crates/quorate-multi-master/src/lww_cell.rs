@@ -1,0 +1,250 @@
+//! [`Cell`]: the newest write under a key, and the rule that merges two of them.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use quorate_core::mutant;
+use serde::{Deserialize, Serialize};
+
+use crate::hybrid_clock::Time;
+use crate::version_vector::{Actor, WriteId};
+
+/// The name of a cell.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub enum Key {
+    /// A register.
+    Register(Arc<str>),
+    /// The part of a counter that one actor changes. The counter is the sum of its parts.
+    Counter(Arc<str>, Actor),
+    /// An element of a set.
+    Element(Arc<str>, Bytes),
+}
+
+impl Key {
+    /// The name of the register, counter or set.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        match self {
+            Self::Register(name) | Self::Counter(name, _) | Self::Element(name, _) => name,
+        }
+    }
+
+    pub(crate) fn size_bytes(&self) -> usize {
+        let element = if let Self::Element(_, element) = self { element.len() } else { 0 };
+        self.name().len() + element
+    }
+}
+
+/// The content of a cell.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Value {
+    /// The register was deleted, or the element was removed from its set.
+    Deleted,
+    /// The value of a register.
+    Bytes(Bytes),
+    /// The element is in its set.
+    Inserted,
+    /// The sum of all changes of one actor to a counter.
+    Sum(i64),
+}
+
+/// The newest write under a key.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Cell {
+    /// The write.
+    pub(crate) id: WriteId,
+    stamp: u64,
+    /// Decides which of two writes stays. Equal to `stamp`, except after a wrong clock and after
+    /// [`Cell::rescue`].
+    pub(crate) rank: u64,
+    pub(crate) value: Value,
+    /// The writes under this key that the writer had seen, as the highest number per actor. Those
+    /// of its own actor are left out.
+    replaced: Vec<WriteId>,
+}
+
+impl Cell {
+    /// A new write over `old`.
+    pub(crate) fn new(id: WriteId, time: Time, value: Value, old: Option<&Self>) -> Self {
+        let Time { rank, stamp } = time;
+        let mut cell = Self { id, stamp, rank, value, replaced: Vec::new() };
+        if let Some(old) = old {
+            cell.remember(old);
+        }
+        cell
+    }
+
+    /// The same write under a new id, which replaces the old one and no later write.
+    pub(crate) fn adopt(self, id: WriteId) -> Self {
+        Self { stamp: self.stamp.saturating_add(1), ..self.renumber(id) }
+    }
+
+    fn renumber(self, id: WriteId) -> Self {
+        let mut cell = Self { id, replaced: Vec::new(), ..self.clone() };
+        cell.remember(&self);
+        cell
+    }
+
+    /// The same write under a new id, which stays if a deletion up to `forgotten` would replace it.
+    ///
+    /// Needed for a write that exists only on a restored copy of a disk. Some masters still have
+    /// that deletion and others have forgotten it, so they would not agree on the old write. A
+    /// regular write of a master that had seen the deletion still wins.
+    pub(crate) fn rescue(self, id: WriteId, forgotten: u64) -> Self {
+        Self { rank: forgotten.saturating_add(1), ..self.renumber(id) }
+    }
+
+    /// Merges two writes under one key: the later one stays. Returns the value that was lost if the
+    /// later writer had not seen it.
+    pub(crate) fn merge(self, other: Self) -> (Self, Option<Value>) {
+        if self.id == other.id {
+            return (self, None);
+        }
+        let (mut newer, older) = if self.replaces(&other) { (self, other) } else { (other, self) };
+        let is_conflict = !newer.had_seen(older.id) && newer.value != older.value;
+        newer.remember(&older);
+        let lost = is_conflict && !mutant!("merged-conflict-not-reported");
+        (newer, lost.then_some(older.value))
+    }
+
+    /// The write.
+    #[must_use]
+    pub const fn id(&self) -> WriteId {
+        self.id
+    }
+
+    /// The time of the write, in microseconds of the writer's wall clock.
+    #[must_use]
+    pub const fn stamp(&self) -> u64 {
+        self.stamp
+    }
+
+    /// The written value.
+    #[must_use]
+    pub const fn value(&self) -> &Value {
+        &self.value
+    }
+
+    /// Whether this write stays when it meets `other` under the same key.
+    #[must_use]
+    pub fn replaces(&self, other: &Self) -> bool {
+        self.order() > other.order()
+    }
+
+    pub(crate) const fn time(&self) -> Time {
+        Time { rank: self.rank, stamp: self.stamp }
+    }
+
+    const fn order(&self) -> (Time, WriteId) {
+        (self.time(), self.id)
+    }
+
+    fn had_seen(&self, id: WriteId) -> bool {
+        let mut seen = std::iter::once(&self.id).chain(&self.replaced);
+        seen.any(|seen| seen.actor == id.actor && id.number <= seen.number)
+    }
+
+    fn remember(&mut self, older: &Self) {
+        for id in older.replaced.iter().chain([&older.id]).filter(|id| id.actor != self.id.actor) {
+            self.replaced.retain(|known| known.actor != id.actor || known.number > id.number);
+            if !self.had_seen(*id) {
+                self.replaced.push(*id);
+            }
+        }
+        let excess = self.replaced.len().saturating_sub(REPLACED_MAX);
+        self.replaced.drain(..excess);
+    }
+
+    pub(crate) const fn size_bytes(&self) -> usize {
+        const HEADER: usize = 64;
+        let value = if let Value::Bytes(bytes) = &self.value { bytes.len() } else { 0 };
+        HEADER + value + self.replaced.len() * size_of::<WriteId>()
+    }
+}
+
+/// How many actors a cell remembers. Each restart of a master is another actor. Beyond the limit the
+/// oldest are dropped, and a conflict may be reported that is none.
+const REPLACED_MAX: usize = 16;
+
+/// Two masters changed one key, and neither writer had seen the other write.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Conflict {
+    /// The key.
+    pub key: Key,
+    /// The value that stayed.
+    pub kept: Value,
+    /// The value that was lost.
+    pub lost: Value,
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    /// Writes of three actors under one key. Deletions are as frequent as values.
+    fn cells() -> impl Strategy<Value = [Cell; 3]> {
+        let value = prop_oneof![
+            Just(Value::Deleted),
+            (0..3_u8).prop_map(|byte| Value::Bytes(Bytes::from(vec![byte])))
+        ];
+        let writes = proptest::collection::btree_map((0..3_u64, 1..4_u64), (value, 0..4_u64), 3);
+        writes.prop_map(|writes| {
+            let mut cells = writes.into_iter().map(|((actor, number), (value, stamp))| {
+                Cell::new(
+                    WriteId { actor: Actor(actor), number },
+                    Time::of_rank(stamp),
+                    value,
+                    None,
+                )
+            });
+            std::array::from_fn(|_| cells.next().expect("three writes"))
+        })
+    }
+
+    fn merge(a: &Cell, b: &Cell) -> Cell {
+        a.clone().merge(b.clone()).0
+    }
+
+    proptest! {
+        #[test]
+        fn g1_the_order_and_repetition_of_merges_do_not_matter([a, b, c] in cells()) {
+            let ab = merge(&a, &b);
+            prop_assert_eq!((ab.id, &ab.value), (merge(&b, &a).id, &merge(&b, &a).value));
+            prop_assert_eq!(merge(&ab, &c).id, merge(&a, &merge(&b, &c)).id);
+            prop_assert_eq!(merge(&ab, &b).id, ab.id);
+        }
+
+        #[test]
+        fn g1_a_rescued_write_beats_forgotten_deletions_and_no_later_write([a, b, _] in cells()) {
+            let forgotten = a.rank.max(b.rank);
+            let id = |number| WriteId { actor: Actor(9), number };
+            let rescued = a.clone().rescue(id(1), forgotten);
+            prop_assert!(rescued.replaces(&b) && rescued.value == a.value);
+            let later = Cell::new(id(2), Time::of_rank(forgotten + 1), Value::Deleted, None);
+            prop_assert!(later.replaces(&rescued));
+            // Two rescued writes keep their order.
+            let other = b.clone().rescue(id(3), forgotten);
+            prop_assert!(a.stamp == b.stamp || rescued.replaces(&other) == a.replaces(&b));
+        }
+    }
+
+    #[test]
+    fn g7_a_conflict_is_reported_unless_the_writer_had_seen_the_lost_value() {
+        let id = |actor, number| WriteId { actor: Actor(actor), number };
+        let value = |byte: u8| Value::Bytes(Bytes::from(vec![byte]));
+        let first = Cell::new(id(1, 1), Time::of_rank(10), value(1), None);
+        let unaware = Cell::new(id(2, 1), Time::of_rank(20), value(2), None);
+        let aware = Cell::new(id(2, 1), Time::of_rank(20), value(2), Some(&first));
+        assert_eq!(first.clone().merge(unaware.clone()).1, Some(value(1)));
+        assert_eq!(unaware.clone().merge(first.clone()).1, Some(value(1)));
+        assert_eq!(first.clone().merge(aware).1, None);
+        let same_value = Cell::new(id(2, 1), Time::of_rank(20), value(1), None);
+        assert_eq!(first.clone().merge(same_value).1, None);
+        // A conflict that one master has seen is not reported again after its next write.
+        let merged = first.clone().merge(unaware).0;
+        let next = Cell::new(id(2, 2), Time::of_rank(30), value(3), Some(&merged));
+        assert_eq!(next.merge(first).1, None);
+    }
+}

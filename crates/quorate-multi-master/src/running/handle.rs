@@ -1,0 +1,269 @@
+//! [`Merged`]: the handle of a running master.
+
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use parking_lot::RwLock;
+use quorate_core::{NodeId, since_1970};
+use quorate_tokio::driver::StopHandle;
+use quorate_tokio::{Ended, WithPermit};
+use tokio::sync::{broadcast, mpsc, oneshot, watch};
+use tokio::time::timeout;
+
+use super::End;
+use super::outlet::Outlet;
+use crate::hybrid_clock::is_ahead;
+use crate::io::{ConsistencyLevel, Input, MasterStatus, RequestId, Write, WriteError};
+use crate::lww_cell::Conflict;
+use crate::master::MultiMaster;
+
+/// The data that several masters write at once. Clones refer to the same master; dropping the last
+/// one ends it.
+#[derive(Clone)]
+pub struct Merged {
+    pub(super) shared: Arc<Shared>,
+    stop: StopHandle,
+    level: ConsistencyLevel,
+    within: Duration,
+}
+
+pub(super) struct Shared {
+    pub(super) me: NodeId,
+    pub(super) master: RwLock<MultiMaster>,
+    pub(super) outlet: Outlet,
+    pub(super) inputs: mpsc::Sender<WithPermit<Input>>,
+    pub(super) requests: AtomicU64,
+    /// The size of the changes that wait for the disk, in bytes.
+    pub(super) backlog: AtomicU64,
+    /// When a wrong clock was last logged, by the wall clock in microseconds.
+    pub(super) warned_at: AtomicU64,
+    /// Marked after each turn of the loop.
+    pub(super) turns: watch::Sender<()>,
+    pub(super) ended: Ended<End>,
+}
+
+impl Shared {
+    /// Warns if `writer` has just written with a clock that is wrong beside this machine's clock.
+    pub(super) fn warn_if_ahead(&self, writer: &NodeId, stamp: u64) {
+        let now = wall();
+        if is_ahead(stamp, now) && is_ahead(now, self.warned_at.load(Ordering::Relaxed)) {
+            self.warned_at.store(now, Ordering::Relaxed);
+            let seconds = (stamp - now) / 1_000_000;
+            tracing::warn!(%writer, seconds, "the clock of this master is ahead: correct it");
+        }
+    }
+}
+
+impl Merged {
+    pub(super) const fn new(shared: Arc<Shared>, stop: StopHandle) -> Self {
+        Self { shared, stop, level: ConsistencyLevel::Eventual, within: WITHIN }
+    }
+
+    /// The name of this master.
+    #[must_use]
+    pub fn id(&self) -> &NodeId {
+        &self.shared.me
+    }
+
+    /// The same data with another level for writes. The default is [`ConsistencyLevel::Eventual`].
+    #[must_use]
+    pub fn at_level(&self, level: ConsistencyLevel) -> Self {
+        Self { level, ..self.clone() }
+    }
+
+    /// The same data with another time limit for writes. The default is 5 s.
+    #[must_use]
+    pub fn within(&self, within: Duration) -> Self {
+        Self { within, ..self.clone() }
+    }
+
+    /// Sets a register.
+    ///
+    /// # Errors
+    ///
+    /// [`WriteError`] tells whether the value was written.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future does not cancel the write. This is true for all writes.
+    pub async fn set(&self, name: &str, value: impl Into<Bytes>) -> Result<(), WriteError> {
+        self.write(Write::Set { name: name.into(), value: value.into() }).await
+    }
+
+    /// Deletes a register.
+    ///
+    /// # Errors
+    ///
+    /// As [`set`](Self::set).
+    pub async fn delete(&self, name: &str) -> Result<(), WriteError> {
+        self.write(Write::Delete { name: name.into() }).await
+    }
+
+    /// Adds to a counter, which begins at zero. `by` may be negative.
+    ///
+    /// # Errors
+    ///
+    /// As [`set`](Self::set). After an unknown outcome, a repetition may count twice.
+    pub async fn add(&self, name: &str, by: i64) -> Result<(), WriteError> {
+        self.write(Write::Add { name: name.into(), by }).await
+    }
+
+    /// Inserts an element into a set.
+    ///
+    /// # Errors
+    ///
+    /// As [`set`](Self::set).
+    pub async fn insert(&self, name: &str, element: impl Into<Bytes>) -> Result<(), WriteError> {
+        self.write(Write::Insert { name: name.into(), element: element.into() }).await
+    }
+
+    /// Removes an element from a set.
+    ///
+    /// # Errors
+    ///
+    /// As [`set`](Self::set).
+    pub async fn remove(&self, name: &str, element: impl Into<Bytes>) -> Result<(), WriteError> {
+        self.write(Write::Remove { name: name.into(), element: element.into() }).await
+    }
+
+    /// Requests any write.
+    ///
+    /// # Errors
+    ///
+    /// As [`set`](Self::set).
+    pub async fn write(&self, write: Write) -> Result<(), WriteError> {
+        let id = RequestId(self.shared.requests.fetch_add(1, Ordering::Relaxed));
+        let (reply, answer) = oneshot::channel();
+        let _waiting = self.shared.outlet.replies.insert(id, reply).ok_or(WriteError::Ended)?;
+        let level = self.level;
+        let within = self.within;
+        let input = Input::Write { id, write, level, wall: wall(), within };
+        let asked = async {
+            // An error means that the master has ended, and the answer tells so.
+            let _ = self.shared.inputs.send(input.into()).await;
+            answer.await.unwrap_or(Err(WriteError::Ended))
+        };
+        // The master answers in time, unless its disk hangs.
+        timeout(within.saturating_add(HANG_MAX), asked).await.unwrap_or(Err(WriteError::Late))
+    }
+
+    /// The value of a register on this master.
+    #[must_use]
+    pub fn get(&self, name: &str) -> Option<Bytes> {
+        self.shared.master.read().store().register(name).cloned()
+    }
+
+    /// The sum of a counter on this master.
+    #[must_use]
+    pub fn count(&self, name: &str) -> i64 {
+        self.shared.master.read().store().count(name)
+    }
+
+    /// Whether `element` is in a set on this master.
+    #[must_use]
+    pub fn contains(&self, name: &str, element: &[u8]) -> bool {
+        self.shared.master.read().store().contains(name, element)
+    }
+
+    /// Up to `limit` elements of a set on this master, in order, beginning after `after`.
+    #[must_use]
+    pub fn elements(&self, name: &str, after: Option<&[u8]>, limit: usize) -> Vec<Bytes> {
+        let master = self.shared.master.read();
+        master.store().elements(name, after).take(limit).cloned().collect()
+    }
+
+    /// Waits until `holds` returns `true` for this master. It is called after each change of the
+    /// data or of the [`status`](Self::status). Returns `false` if this master ends first.
+    ///
+    /// # Cancel safety
+    ///
+    /// Safe: nothing is lost.
+    pub async fn wait_until(&self, holds: impl Fn(&Self) -> bool) -> bool {
+        let mut turns = self.shared.turns.subscribe();
+        loop {
+            if holds(self) {
+                return true;
+            }
+            tokio::select! {
+                biased;
+                // The sender is shared, so this never fails.
+                _ = turns.changed() => {}
+                _ = self.ended() => return false,
+            }
+        }
+    }
+
+    /// The conflicts that this master finds from now on. A listener that lags behind by more than
+    /// 1,024 conflicts is told how many it missed.
+    #[must_use]
+    pub fn conflicts(&self) -> broadcast::Receiver<Conflict> {
+        self.shared.outlet.conflicts.subscribe()
+    }
+
+    /// Whether this master takes writes at level `eventual`. With an empty data directory it must first reach
+    /// another master. A removed or ended master takes none.
+    #[must_use]
+    pub fn is_ready(&self) -> bool {
+        !self.shared.ended.is_set() && self.shared.master.read().is_ready()
+    }
+
+    /// The number of the oldest change that an answer or a message waits for. It stays the same while the disk
+    /// hangs.
+    #[must_use]
+    pub fn waits_for_disk(&self) -> Option<u64> {
+        self.shared.outlet.waits_for().map(|token| token.0)
+    }
+
+    /// The other masters, and how far they are behind this one.
+    #[must_use]
+    pub fn status(&self) -> Vec<MasterStatus> {
+        self.shared.master.read().status()
+    }
+
+    /// How far the latest write is ahead of the clock of this machine. More than a few seconds mean
+    /// that the clock of some master is wrong.
+    #[must_use]
+    pub fn clock_ahead(&self) -> Duration {
+        let stamp = self.shared.master.read().store().stamp();
+        Duration::from_micros(stamp.saturating_sub(wall()))
+    }
+
+    /// Stops this master and waits until the data directory is free.
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, the master still stops.
+    pub async fn stop(self) -> End {
+        self.stop.stop();
+        self.ended().await
+    }
+
+    /// Waits until this master has ended, and returns the reason.
+    ///
+    /// # Cancel safety
+    ///
+    /// Safe: nothing is lost.
+    pub async fn ended(&self) -> End {
+        self.shared.ended.wait().await
+    }
+}
+
+impl fmt::Debug for Merged {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Merged").field("id", &self.shared.me).finish_non_exhaustive()
+    }
+}
+
+/// The wall clock, in microseconds since 1970.
+fn wall() -> u64 {
+    u64::try_from(since_1970().as_micros()).unwrap_or(u64::MAX)
+}
+
+/// The default time limit of a write.
+const WITHIN: Duration = Duration::from_secs(5);
+
+/// How much longer a call may take if the disk hangs.
+const HANG_MAX: Duration = Duration::from_secs(1);
