@@ -11,10 +11,9 @@ use crate::id::{DiskId, LogIndex, NodeId, Term};
 use crate::sans_io::contract_check::ContractViolation;
 use crate::sans_io::machine::Machine;
 use crate::sans_io::persist_barrier::{PersistBarrier, Token};
+use crate::storage::bootstrap_promise::{BootstrapBallot, BootstrapPromise, BootstrapProposal};
 use crate::storage::format_version::newest_format;
-use crate::storage::journal_record::{
-    BootstrapBallot, BootstrapPromise, BootstrapProposal, RolledBackEntries,
-};
+use crate::storage::journal_record::RolledBackEntries;
 use crate::time::Instant;
 
 pub use crate::FencingToken as Ticket;

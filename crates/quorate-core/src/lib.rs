@@ -50,6 +50,7 @@
 //! - Blackman and Vigna 2018: the generator behind [`Rng`].
 
 mod address;
+mod box_future;
 mod consensus;
 mod coordination;
 mod deprecated;
@@ -68,16 +69,16 @@ mod time;
 mod trim_setting;
 
 pub use address::{ADDRESS_MAX, is_address};
+pub use box_future::BoxFuture;
 pub use consensus::configuration::{Configuration, Member, MemberKind};
 pub use consensus::consistency_level::{ConsistencyLevel, WriteState, WriteStatus};
 pub use consensus::disk_loss::DiskLossRisk;
+pub use consensus::log_view::LogView;
 pub use consensus::membership_change::{Change, ChangeRefused};
 pub use consensus::quorum::{VoteResult, committed_index, majority, vote_result};
 pub use consensus::read_lease::LeaseTiming;
 pub use consensus::replica_progress::{Lag, PeerState, Position, Replica};
-pub use consensus::state_machine::{
-    Applied, BoxFuture, Clock, LogView, RawStateMachine, RestoreError,
-};
+pub use consensus::state_machine::{Applied, RawStateMachine, RestoreError};
 pub use consensus::vote_count::{CurrentTerm, LeadershipProof, VoteCertificate, VoteCount};
 pub use coordination::lock_lease::{Lease, certain};
 pub use coordination::lock_service::{Asked, Fenced, FencingToken, LockService, Unanswered};
@@ -94,17 +95,19 @@ pub use id::{BootEpoch, ClusterId, DiskId, Epoch, InvalidNodeId, LogId, LogIndex
 pub use panic_message::panic_message;
 pub use rng::Rng;
 pub use sans_io::contract_check::{ContractViolation, check_contract};
-pub use sans_io::machine::{Lane, Machine, Outbox};
+pub use sans_io::lane::Lane;
+pub use sans_io::machine::{Machine, Outbox};
 pub use sans_io::persist_barrier::{PersistBarrier, Token};
+pub use storage::bootstrap_promise::{BootstrapBallot, BootstrapPromise, BootstrapProposal};
 pub use storage::disk::{Disk, DiskFile};
 pub use storage::format_version::newest_format;
 #[cfg(feature = "rare")]
 pub use storage::format_version::simulate_newest_format;
 pub use storage::journal_record::{
-    Ballot, BootstrapBallot, BootstrapPromise, BootstrapProposal, Durability, Identity, Record,
-    Recovered, RolledBackEntries, Snapshot,
+    Ballot, Durability, Identity, Record, Recovered, RolledBackEntries,
 };
 pub use storage::log_entry::{Entry, Payload, StateDigest};
+pub use storage::snapshot::Snapshot;
 pub use storage::snapshot_source::{LazyState, SnapshotSource};
 #[cfg(feature = "boot-clock")]
 pub use system::boot_clock::BootClock;
@@ -112,7 +115,7 @@ pub use system::boot_clock::BootClock;
 pub use system::simulated::SimulatedMachine;
 #[cfg(feature = "boot-clock")]
 pub use system::wall_clock_and_entropy::{entropy, since_1970};
-pub use time::{ClusterTime, Instant, millis};
+pub use time::{Clock, ClusterTime, Instant, millis};
 pub use trim_setting::bare;
 
 /// Whether this build contains test switches: seeded bugs, forced rare branches or a simulated clock. They stay off

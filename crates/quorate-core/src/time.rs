@@ -83,6 +83,12 @@ impl fmt::Debug for Instant {
     }
 }
 
+/// A driver's clock: monotonic, with an arbitrary start. It goes on while the machine is suspended.
+pub trait Clock: Send + Sync {
+    /// The current time.
+    fn now(&self) -> Instant;
+}
+
 /// The time of the replicated log, in microseconds since the bootstrap of the cluster.
 ///
 /// The time of an entry is the time of the previous entry plus the elapsed time on the leader's

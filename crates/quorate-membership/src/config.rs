@@ -5,8 +5,8 @@ use std::time::Duration;
 use quorate_core::is_address;
 
 use crate::io::Channel;
-use crate::node::update_queue;
-use crate::wire::update::Tags;
+use crate::retransmission;
+use crate::wire::tags::Tags;
 
 /// The configuration of a node's membership.
 ///
@@ -118,7 +118,7 @@ impl Config {
     /// for the suspicion to reach the member and for its refutation to reach all.
     #[must_use]
     pub fn suspicion(&self, live: usize) -> Duration {
-        self.pause_tolerance.max(self.gossip_interval * (2 * update_queue::rounds(live)))
+        self.pause_tolerance.max(self.gossip_interval * (2 * retransmission::rounds(live)))
     }
 
     /// The channel for announce number `asked` to a silent peer. Every fourth announce goes over

@@ -4,7 +4,7 @@
 use crate::io::Event;
 use crate::node::Node;
 use crate::node::timers::Timer;
-use crate::node::update_queue;
+use crate::retransmission;
 use crate::wire::packet::{Body, Broadcast, Packet};
 
 /// Sends one gossip round.
@@ -27,7 +27,7 @@ pub(crate) fn send_round(node: &mut Node) {
         if let Some(to) = node.route_to(&id, 0) {
             // Anti-entropy does not repair lost broadcasts, so they are sent twice as often as
             // updates.
-            let limit = update_queue::transmit_limit(node.view.live()) * 2;
+            let limit = retransmission::transmit_limit(node.view.live()) * 2;
             // Reserve a third of the packet for broadcasts, so that updates cannot displace them.
             let share = if node.dissemination.is_empty() { 1 } else { 3 };
             let broadcasts = node.broadcasts.take(BROADCAST_BYTES_MAX / share, limit);

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use quorate_core::{BootEpoch, ClusterId, NodeId};
 
 use crate::wire::packet::Packet;
-use crate::wire::update::Tags;
+use crate::wire::tags::Tags;
 
 /// How a packet is sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -88,6 +88,7 @@ mod join_leave;
 mod membership;
 mod node;
 mod rate_limit;
+mod retransmission;
 #[cfg(feature = "tokio")]
 mod running;
 mod view;
@@ -109,6 +110,6 @@ pub use running::{
 };
 pub use view::peer::MemberView;
 pub use wire::packet::{Body, Broadcast, Class, Packet, Sum};
-pub use wire::update::{
-    Accusation, HealthDigest, Incarnation, Info, Protocol, State, Tags, TagsError, Update,
-};
+pub use wire::protocol_version::Protocol;
+pub use wire::tags::{HealthDigest, Tags, TagsError};
+pub use wire::update::{Accusation, Incarnation, Info, State, Update};

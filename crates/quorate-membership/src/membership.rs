@@ -26,9 +26,11 @@ use crate::join_leave::seed_list::{Seed, SeedList};
 use crate::node::timers::{Timer, Timers};
 use crate::node::{Identity, Node, Route};
 use crate::view::peer::{MemberView, Peer};
-use crate::view::short_hash;
+use crate::wire::hash::short_hash;
 use crate::wire::packet::{Body, Packet};
-use crate::wire::update::{Incarnation, Info, Protocol, State, Tags, Update};
+use crate::wire::protocol_version::Protocol;
+use crate::wire::tags::Tags;
+use crate::wire::update::{Incarnation, Info, State, Update};
 
 /// One node's part in the membership protocol.
 ///

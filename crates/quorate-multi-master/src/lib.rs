@@ -90,6 +90,7 @@
 mod hybrid_clock;
 mod io;
 mod lane;
+mod limits;
 mod lww_cell;
 mod master;
 mod message;
@@ -101,8 +102,9 @@ mod store;
 mod version_vector;
 
 pub use io::{ConsistencyLevel, Input, MasterStatus, Output, RequestId, Write, WriteError};
+pub use limits::{NAME_BYTES_MAX, VALUE_BYTES_MAX};
 pub use lww_cell::{Cell, Conflict, Key, Value};
-pub use master::{MultiMaster, NAME_BYTES_MAX, VALUE_BYTES_MAX};
+pub use master::MultiMaster;
 pub use message::{Body, Message, Ticket};
 #[cfg(feature = "tokio")]
 pub use running::{End, Link, Merged, Options, StartError};

@@ -7,6 +7,7 @@ use quorate_core::{Instant, Machine, NodeId, Outbox, mutant};
 
 use crate::io::{ConsistencyLevel, Input, MasterStatus, Output, RequestId, Write, WriteError};
 use crate::lane::Arrival;
+use crate::limits::{NAME_BYTES_MAX, PENDING_MAX, VALUE_BYTES_MAX};
 use crate::lww_cell::{Key, Value};
 use crate::message::{Body, Message};
 use crate::peer::{Peer, Pull};
@@ -620,12 +621,3 @@ const FORGET_EVERY: Duration = Duration::from_secs(1);
 
 /// The pause between two steps if there are many such deletions.
 const FORGET_NEXT: Duration = Duration::from_millis(10);
-
-/// The most writes that wait for other masters.
-const PENDING_MAX: usize = 10_000;
-
-/// The longest name of a register, counter or set, in bytes.
-pub const NAME_BYTES_MAX: usize = 1_024;
-
-/// The longest value of a register and the longest element of a set, in bytes.
-pub const VALUE_BYTES_MAX: usize = 1 << 20;

@@ -8,8 +8,9 @@
 
 use serde::Serialize;
 
-use crate::codec::{EncodeError, Limit};
+use crate::codec::EncodeError;
 use crate::frame::FrameError;
+use crate::size_limits::Limit;
 
 /// The length of the header of a datagram.
 pub const DATAGRAM_HEADER_BYTES: usize = 5;

@@ -1,6 +1,7 @@
 //! The old names of renamed items, so that programs written for them keep compiling.
 
-use crate::client_handshake::{ClientAdmission, ClientToken};
+use crate::client_handshake::ClientAdmission;
+use crate::client_token::ClientToken;
 use crate::frame::{ClusterTag, FrameHeader};
 use crate::frame_decoder::FrameDecoder;
 

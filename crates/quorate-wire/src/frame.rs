@@ -13,7 +13,8 @@ use quorate_core::ClusterId;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::codec::{DecodeError, EncodeError, Limit};
+use crate::codec::{DecodeError, EncodeError};
+use crate::size_limits::Limit;
 use crate::versions::Versions;
 
 /// The length of the header of a frame.

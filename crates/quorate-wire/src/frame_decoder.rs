@@ -4,8 +4,8 @@ use bytes::buf::Limit as Space;
 use bytes::{Buf, BufMut, BytesMut};
 use quorate_core::ClusterId;
 
-use crate::codec::Limit;
 use crate::frame::{Frame, FrameError, FrameKind, HEADER_BYTES, body_length, verify};
+use crate::size_limits::Limit;
 use crate::versions::Versions;
 
 /// The buffer size that [`FrameDecoder::space`] reserves for a read. Most reads are smaller.

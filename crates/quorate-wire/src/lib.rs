@@ -51,6 +51,7 @@
 //! - hashicorp/memberlist: negotiating a range of versions.
 
 mod client_handshake;
+mod client_token;
 mod codec;
 mod datagram;
 mod deprecated;
@@ -59,12 +60,14 @@ mod frame;
 mod frame_decoder;
 mod node_handshake;
 mod rejections;
+mod size_limits;
 mod versions;
 
 pub use client_handshake::{
-    ClientAdmission, ClientGreeting, ClientHello, ClientRefusal, ClientToken, ClientWelcome,
+    ClientAdmission, ClientGreeting, ClientHello, ClientRefusal, ClientWelcome,
 };
-pub use codec::{DecodeError, EncodeError, Limit, decode, decode_first, encode, encode_into};
+pub use client_token::ClientToken;
+pub use codec::{DecodeError, EncodeError, decode, decode_first, encode, encode_into};
 pub use datagram::{DATAGRAM_HEADER_BYTES, decode_datagram, encode_datagram, encode_datagram_raw};
 #[doc(hidden)]
 pub use deprecated::*;
@@ -74,4 +77,5 @@ pub use frame::{
 pub use frame_decoder::FrameDecoder;
 pub use node_handshake::{Hello, Refusal, Welcome, confirm, negotiate};
 pub use rejections::Rejections;
+pub use size_limits::Limit;
 pub use versions::{CLIENT_VERSIONS, Versions};

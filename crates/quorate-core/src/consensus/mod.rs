@@ -4,6 +4,7 @@
 pub(crate) mod configuration;
 pub(crate) mod consistency_level;
 pub(crate) mod disk_loss;
+pub(crate) mod log_view;
 pub(crate) mod membership_change;
 pub(crate) mod quorum;
 pub(crate) mod read_lease;

@@ -1,44 +1,9 @@
-//! The traits that users implement: the state machine, the clock, the log as an election sees it.
-
-use std::future::Future;
-use std::pin::Pin;
+//! The replicated state machine, to which committed commands are applied.
 
 use bytes::Bytes;
 
-use crate::consensus::configuration::Configuration;
-use crate::id::{LogId, LogIndex, NodeId};
-use crate::time::{ClusterTime, Instant};
-
-/// A boxed future, which keeps traits with asynchronous methods object-safe.
-pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
-
-/// The log as an election sees it. The election borrows the log for each decision, because a cached
-/// copy could be out of date.
-pub trait LogView {
-    /// The id of the last entry, durable or not.
-    fn tip(&self) -> LogId;
-
-    /// The configuration in force: that of the newest configuration entry, committed or not.
-    fn configuration(&self) -> &Configuration;
-
-    /// The commit index: entries up to here are known to be committed.
-    fn commit(&self) -> LogIndex;
-
-    /// The last index that is durable on the node's own disk. The default is for a log in memory.
-    fn held(&self) -> LogIndex {
-        LogIndex::ZERO
-    }
-
-    /// Whether `id` may campaign and lead: by the configuration in force, or by an earlier
-    /// configuration if the later ones are not known to be committed.
-    ///
-    /// Earlier configurations count because only the removed node itself may have the removal in
-    /// its log. Until the removal is committed, possibly no other node can win an election (Ongaro
-    /// 2014, section 4.2.2). The default is for a log with a fixed configuration.
-    fn may_lead(&self, id: &NodeId) -> bool {
-        self.configuration().may_lead(id)
-    }
-}
+use crate::id::LogId;
+use crate::time::ClusterTime;
 
 /// The id and the time of the entry that is being applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -88,9 +53,3 @@ pub trait RawStateMachine: Send {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("the state cannot be read: {0}")]
 pub struct RestoreError(pub String);
-
-/// A driver's clock: monotonic, with an arbitrary start. It goes on while the machine is suspended.
-pub trait Clock: Send + Sync {
-    /// The current time.
-    fn now(&self) -> Instant;
-}

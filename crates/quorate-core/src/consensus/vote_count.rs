@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use crate::consensus::log_view::LogView;
 use crate::consensus::quorum::VoteResult;
-use crate::consensus::state_machine::LogView;
 use crate::id::{LogId, NodeId, Term};
 
 /// The current term of a node: the highest term that it has seen. It never decreases, and each

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::consensus::state_machine::BoxFuture;
+use crate::box_future::BoxFuture;
 
 /// The number that a lock service gives to a holder of a lock, or to a caller that waits for it. Numbers rise
 /// over all locks, and none is issued twice. In the queue of a lock the number is called the ticket.

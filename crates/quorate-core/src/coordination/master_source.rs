@@ -9,7 +9,7 @@ use std::task::{Context, Poll, Waker};
 
 use serde::{Deserialize, Serialize};
 
-use crate::consensus::state_machine::BoxFuture;
+use crate::box_future::BoxFuture;
 use crate::id::{Epoch, NodeId};
 
 /// The nomination of a node as master (leader) by an external source.

@@ -2,5 +2,6 @@
 //! outputs back until the records they depend on are durable.
 
 pub(crate) mod contract_check;
+pub(crate) mod lane;
 pub(crate) mod machine;
 pub(crate) mod persist_barrier;

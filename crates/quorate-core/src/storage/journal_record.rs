@@ -2,14 +2,13 @@
 
 use std::fmt;
 
-use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::consensus::configuration::Configuration;
 use crate::consensus::read_lease::LeaseTiming;
 use crate::id::{BootEpoch, ClusterId, DiskId, LogId, LogIndex, NodeId, Term};
+use crate::storage::bootstrap_promise::BootstrapPromise;
 use crate::storage::log_entry::Entry;
-use crate::time::ClusterTime;
+use crate::storage::snapshot::Snapshot;
 
 /// When a node may acknowledge log entries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
@@ -55,89 +54,6 @@ pub struct Identity {
     pub disk: DiskId,
     /// The lease timing with which the node was started last.
     pub lease: LeaseTiming,
-}
-
-/// A ballot number of the bootstrap, which is a single-decree Paxos. Ordered by its fields.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
-pub struct BootstrapBallot {
-    /// The round. A proposer uses a higher round than all rounds that it has seen.
-    pub round: u64,
-    /// The proposer's priority.
-    pub priority: u8,
-    /// The proposer; `None` only in the lowest ballot.
-    pub proposer: Option<NodeId>,
-}
-
-/// The proposed id and first configuration of a new cluster.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BootstrapProposal {
-    /// The new cluster id.
-    pub cluster: ClusterId,
-    /// The first members.
-    pub configuration: Configuration,
-}
-
-/// The durable state of a node as acceptor during the bootstrap, as in single-decree Paxos.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct BootstrapPromise {
-    /// The node has promised to accept no proposal with a lower ballot.
-    pub promised: BootstrapBallot,
-    /// The last accepted proposal and its ballot.
-    pub accepted: Option<(BootstrapBallot, BootstrapProposal)>,
-}
-
-/// The state of the state machine after an entry of the log.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Snapshot {
-    /// The last entry that the snapshot contains.
-    pub last: LogId,
-    /// The cluster time of that entry.
-    pub time: ClusterTime,
-    /// The configuration in force at that entry.
-    pub configuration: Configuration,
-    /// The state, encoded by the state machine.
-    pub state: Bytes,
-}
-
-impl Snapshot {
-    /// The last bytes of the state in a snapshot of format 3. No state of format 2 ends with these
-    /// bytes: its last field is a `u64`, and each encoded `u64` differs from them in some byte.
-    pub const FORMAT_3: [u8; 9] = *b"quorate\x03\xff";
-
-    /// The last bytes of the state in a snapshot of format 4, as [`FORMAT_3`](Self::FORMAT_3).
-    pub const FORMAT_4: [u8; 9] = *b"quorate\x04\xff";
-
-    /// The lowest format that a release must support to restore the snapshot.
-    #[must_use]
-    pub fn format(&self) -> u32 {
-        if self.state.ends_with(&Self::FORMAT_4) {
-            4
-        } else if self.state.ends_with(&Self::FORMAT_3) {
-            3
-        } else {
-            2
-        }
-    }
-
-    /// The snapshot for a witness: the same metadata without the state.
-    #[must_use]
-    pub fn without_state(&self) -> Self {
-        let Self { last, time, configuration, .. } = self;
-        let configuration = configuration.clone();
-        Self { last: *last, time: *time, configuration, state: Self::no_state(self.format()) }
-    }
-
-    /// The bytes that a witness stores in place of a state of `format`. Before format 4 they do not contain the format.
-    #[must_use]
-    pub const fn no_state(format: u32) -> Bytes {
-        if format < 4 { Bytes::new() } else { Bytes::from_static(&Self::FORMAT_4) }
-    }
-
-    /// Whether this is a snapshot of a witness.
-    #[must_use]
-    pub fn is_without_state(&self) -> bool {
-        self.state.is_empty() || self.state == Self::FORMAT_4[..]
-    }
 }
 
 /// Entries with commands that a node removed from its log, because the leader's log has other

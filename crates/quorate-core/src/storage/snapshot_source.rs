@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use crate::consensus::configuration::Configuration;
 use crate::id::LogId;
-use crate::storage::journal_record::Snapshot;
+use crate::storage::snapshot::Snapshot;
 use crate::time::ClusterTime;
 
 /// A state that encodes parts of itself on demand.

@@ -1,7 +1,6 @@
 //! The monotonic clock of a machine, which includes suspend.
 
-use crate::consensus::state_machine::Clock;
-use crate::time::Instant;
+use crate::time::{Clock, Instant};
 
 /// The time since the machine booted, including suspend.
 ///

@@ -47,9 +47,9 @@ pub(crate) fn of_machine<T>(read: impl FnOnce(&mut SimulatedMachine) -> T) -> Op
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::consensus::state_machine::Clock as _;
     use crate::system::boot_clock::BootClock;
     use crate::system::wall_clock_and_entropy::{entropy, since_1970};
+    use crate::time::Clock as _;
 
     #[test]
     fn a_process_reads_its_own_machine() {

@@ -13,7 +13,7 @@ use quorate_core::{Instant, NodeId, mutant};
 
 use crate::node::Node;
 use crate::node::timers::Timer;
-use crate::view::{mix, text_hash};
+use crate::wire::hash::{mix, text_hash};
 use crate::wire::packet::Body;
 use crate::wire::update::{Incarnation, State};
 

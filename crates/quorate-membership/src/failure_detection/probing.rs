@@ -13,7 +13,7 @@ use crate::io::Channel;
 use crate::node::Node;
 use crate::node::timers::Timer;
 use crate::view::link_quality::{Pings, TIMEOUTS};
-use crate::view::text_hash;
+use crate::wire::hash::text_hash;
 use crate::wire::packet::Body;
 use crate::wire::update::Incarnation;
 

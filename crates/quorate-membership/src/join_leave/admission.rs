@@ -10,7 +10,7 @@ use crate::join_leave::seed_list::SeedList;
 use crate::node::{Node, Route};
 use crate::rate_limit::Throttle;
 use crate::wire::packet::{Body, Packet};
-use crate::wire::update::Protocol;
+use crate::wire::protocol_version::Protocol;
 
 /// The reported problems. Each is reported at most once per minute for each peer.
 #[derive(Debug)]

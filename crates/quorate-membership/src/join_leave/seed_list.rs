@@ -11,7 +11,7 @@ use crate::io::Channel;
 use crate::node::dns_cache::Names;
 use crate::node::timers::Timer;
 use crate::node::{Node, Route};
-use crate::view::text_hash;
+use crate::wire::hash::text_hash;
 use crate::wire::packet::Body;
 
 /// An address of the seed list, or a name without an address.

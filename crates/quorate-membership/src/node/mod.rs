@@ -23,12 +23,16 @@ use crate::node::dns_cache::Names;
 use crate::node::local_health::Health;
 use crate::node::reprobe_queue::Reprobes;
 use crate::node::timers::{Timer, Timers};
-use crate::node::update_queue::{self, Dissemination};
+use crate::node::update_queue::Dissemination;
+use crate::retransmission;
+use crate::view::View;
 use crate::view::change_events::{Before, events};
 use crate::view::probe_order::LivePeers;
-use crate::view::{View, mix};
+use crate::wire::hash::cluster_hash_of;
 use crate::wire::packet::{Body, Packet};
-use crate::wire::update::{Accusation, Incarnation, Info, Protocol, State, Tags, Update};
+use crate::wire::protocol_version::Protocol;
+use crate::wire::tags::Tags;
+use crate::wire::update::{Accusation, Incarnation, Info, State, Update};
 
 /// Where a packet goes to or came from.
 pub(crate) type Route = (SocketAddr, Channel);
@@ -317,7 +321,7 @@ impl Node {
 
     fn attach_updates(&mut self, packet: &mut Packet, first: &[NodeId]) {
         let mut room = Packet::BYTES_MAX.saturating_sub(packet.bytes());
-        let limit = update_queue::transmit_limit(self.view.live());
+        let limit = retransmission::transmit_limit(self.view.live());
         let most = if buggify("one claim rides along") { 1 } else { UPDATES_MAX };
         let pending: Vec<NodeId> =
             self.dissemination.ids().filter(|id| !first.contains(id)).take(most).cloned().collect();
@@ -386,15 +390,6 @@ impl Node {
         self.counters.sends(packet.body.class(), packet.bytes() as u64);
         self.out.push(Output::Send { to, over, packet });
     }
-}
-
-/// The cluster hash for the packet header; zero only for [`ClusterId::NONE`].
-pub(crate) fn cluster_hash_of(cluster: ClusterId) -> u32 {
-    if cluster == ClusterId::NONE {
-        return 0;
-    }
-    let folded = mix((cluster.0 >> 64) as u64) ^ cluster.0 as u64;
-    ((mix(folded) >> 32) as u32).max(1)
 }
 
 /// The maximum number of updates in a packet. The smallest update takes about 20 bytes, so the

@@ -7,7 +7,7 @@ use quorate_core::NodeId;
 use quorate_tokio::{BindError, DataDirError};
 
 use crate::config::ConfigError;
-use crate::wire::update::TagsError;
+use crate::wire::tags::TagsError;
 
 /// Why a membership did not start. Nothing runs, and no port is bound.
 #[derive(Debug, thiserror::Error)]

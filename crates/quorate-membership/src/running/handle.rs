@@ -12,12 +12,14 @@ use quorate_tokio::{Ended, Keyring, Transport, TransportStats};
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
-use super::{End, Events, LeaveError, Members, RequestError};
+use super::error::{End, LeaveError, RequestError};
+use super::events::Events;
+use super::member_snapshot::Members;
 use crate::counters::Counters;
 use crate::io::{Event, Input};
 use crate::membership::Membership;
 use crate::wire::packet::Broadcast;
-use crate::wire::update::Tags;
+use crate::wire::tags::Tags;
 
 /// A running membership. Clones are handles to the same membership.
 ///

@@ -15,9 +15,10 @@ use quorate_tokio::{
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
+use super::error::End;
 use super::handle::{Gauges, Shared};
+use super::member_snapshot::Members;
 use super::saved_state::{Peers, save_peers};
-use super::{End, Members};
 use crate::io::{Channel, Event, Input, Output};
 use crate::membership::Membership;
 use crate::wire::packet::Packet;

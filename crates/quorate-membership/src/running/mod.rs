@@ -14,20 +14,20 @@ use crate::membership::Membership;
 mod error;
 mod events;
 mod handle;
-pub(crate) mod main_loop;
-pub(crate) mod member_snapshot;
+mod main_loop;
+mod member_snapshot;
 mod options;
 mod saved_state;
 
-pub use crate::running::member_snapshot::{MemberSnapshot, Members};
 pub use error::{End, LeaveError, RequestError, StartError};
 pub use events::{Events, Notification};
 pub use handle::{Metrics, Running};
+pub use member_snapshot::{MemberSnapshot, Members};
 pub use options::Options;
 pub use quorate_tokio::{Key, Keyring, Plain, TransportStats};
 
-use crate::running::main_loop::{PeerSaver, Performer, listen, run};
 use handle::Shared;
+use main_loop::{PeerSaver, Performer, listen, run};
 use saved_state::SavedState;
 
 impl Membership {

@@ -6,9 +6,9 @@ use std::path::PathBuf;
 use quorate_core::NodeId;
 use quorate_tokio::{Keyring, Resolver};
 
-use super::StartError;
+use super::error::StartError;
 use crate::config::Config;
-use crate::wire::update::Tags;
+use crate::wire::tags::Tags;
 
 /// Options for [`Membership::start`](crate::Membership::start).
 ///

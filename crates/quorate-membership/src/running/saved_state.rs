@@ -10,7 +10,7 @@ use quorate_tokio::{ReadError, StateDir, boot_by_clock, entropy};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
-use super::StartError;
+use super::error::StartError;
 
 /// The known peers with their addresses, reachable or not.
 pub(super) type Peers = BTreeMap<NodeId, String>;

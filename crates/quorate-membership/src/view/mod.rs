@@ -15,10 +15,9 @@ use quorate_core::{Instant, NodeId};
 
 use crate::view::hash_index::Index;
 use crate::view::peer::Peer;
+use crate::wire::hash::{mix, text_hash};
+use crate::wire::packet::PARTS;
 use crate::wire::update::{Accusation, Incarnation, State, Update};
-
-/// The number of parts in which views are compared: one bit each in a `u64`.
-pub(crate) const PARTS: usize = 64;
 
 /// All members, this node included.
 ///
@@ -265,29 +264,9 @@ const fn part_at(hash: u64) -> usize {
     (hash >> 58) as usize
 }
 
-/// A hash of a text, the same in all versions: FNV-1a, 64 bit, followed by [`mix`].
-pub(crate) fn text_hash(text: &str) -> u64 {
-    mix(text.bytes().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
-        (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3)
-    }))
-}
-
-/// The short hash by which a ping names its target.
-pub(crate) fn short_hash(id: &NodeId) -> u32 {
-    (text_hash(id.as_str()) >> 32) as u32
-}
-
 const fn member_hash(hash: u64, incarnation: Incarnation) -> u64 {
     let Incarnation { boot, counter } = incarnation;
     mix(mix(hash ^ boot.0).wrapping_add(counter))
-}
-
-/// The finaliser of splitmix64.
-pub(crate) const fn mix(value: u64) -> u64 {
-    let z = value.wrapping_add(0x9e37_79b9_7f4a_7c15);
-    let z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    let z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    z ^ (z >> 31)
 }
 
 #[cfg(test)]
@@ -295,7 +274,9 @@ mod tests {
     use quorate_core::{BootEpoch, Rng};
 
     use super::*;
-    use crate::wire::update::{Info, Protocol, Tags};
+    use crate::wire::protocol_version::Protocol;
+    use crate::wire::tags::Tags;
+    use crate::wire::update::Info;
 
     #[test]
     fn the_oldest_tombstone_is_forgotten_next() {

@@ -104,7 +104,9 @@ mod tests {
     use quorate_core::{BootEpoch, Instant};
 
     use super::*;
-    use crate::wire::update::{Incarnation, Info, Protocol, State, Tags, Update};
+    use crate::wire::protocol_version::Protocol;
+    use crate::wire::tags::Tags;
+    use crate::wire::update::{Incarnation, Info, State, Update};
 
     #[test]
     fn each_member_has_one_turn_per_round() {

@@ -4,8 +4,10 @@ use quorate_core::{BootEpoch, ClusterId, NodeId};
 use serde::{Deserialize, Serialize};
 
 use crate::coordinate::Coordinate;
-use crate::view::{PARTS, short_hash, text_hash};
-use crate::wire::update::{Incarnation, Info, Protocol, Tags, Update};
+use crate::wire::hash::{cluster_hash_of, short_hash, text_hash};
+use crate::wire::protocol_version::Protocol;
+use crate::wire::tags::Tags;
+use crate::wire::update::{Incarnation, Info, Update};
 
 /// A packet: its sender, its message, and piggybacked membership updates.
 ///
@@ -151,6 +153,9 @@ pub enum Body {
     },
 }
 
+/// The number of parts in which views are compared: one bit each in a `u64`.
+pub(crate) const PARTS: usize = 64;
+
 /// The hash of one part of a view.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sum(#[serde(with = "crate::wire::fixed_width")] pub u64);
@@ -203,7 +208,7 @@ impl Packet {
     #[doc(hidden)]
     #[must_use]
     pub fn is_from(&self, cluster: ClusterId) -> bool {
-        self.cluster == crate::node::cluster_hash_of(cluster)
+        self.cluster == cluster_hash_of(cluster)
     }
 
     /// The value of [`name`](Self::name) for this cluster name.

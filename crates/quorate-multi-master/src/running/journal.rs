@@ -14,7 +14,8 @@ use quorate_tokio::{
 };
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
-use super::{StartError, damaged_journal};
+use super::damaged_journal;
+use super::error::StartError;
 use crate::master::MultiMaster;
 use crate::store::{Change, Store};
 use crate::version_vector::Actor;

@@ -1,0 +1,10 @@
+//! The limits on writes.
+
+/// The most writes that wait for other masters.
+pub(crate) const PENDING_MAX: usize = 10_000;
+
+/// The longest name of a register, counter or set, in bytes.
+pub const NAME_BYTES_MAX: usize = 1_024;
+
+/// The longest value of a register and the longest element of a set, in bytes.
+pub const VALUE_BYTES_MAX: usize = 1 << 20;
