@@ -7,14 +7,18 @@ pub const ADDRESS_MAX: usize = 260;
 /// in `[::1]:7946`.
 #[must_use]
 pub fn is_address(text: &str) -> bool {
-    let is_host = |host: &str| {
-        let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
-        bare.map_or_else(|| !host.is_empty() && !host.contains(':'), |bare| !bare.is_empty())
-    };
-    text.len() <= ADDRESS_MAX
-        && text.rsplit_once(':').is_some_and(|(host, port)| {
-            is_host(host) && port.parse::<u16>().is_ok_and(|port| port != 0)
-        })
+    if text.len() > ADDRESS_MAX {
+        return false;
+    }
+    let Some((host, port)) = text.rsplit_once(':') else { return false };
+    is_host(host) && port.parse::<u16>().is_ok_and(|port| port != 0)
+}
+
+fn is_host(host: &str) -> bool {
+    match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
+        Some(ipv6) => !ipv6.is_empty(),
+        None => !host.is_empty() && !host.contains(':'),
+    }
 }
 
 #[cfg(test)]

@@ -244,12 +244,12 @@ where
     crate::sans_io::contract_check::check_contract(make, script)
 }
 
-/// Renamed to [`buggify`](crate::fault_injection::buggify()).
+/// Renamed to [`buggify`](crate::buggify()).
 #[cfg(not(feature = "rare"))]
 #[deprecated(note = "renamed to `buggify`")]
 #[must_use]
 pub const fn rare(name: &'static str) -> bool {
-    crate::fault_injection::buggify(name)
+    crate::buggify(name)
 }
 
 /// Renamed to [`should_diverge`](crate::should_diverge).
@@ -265,11 +265,11 @@ pub use simulated::*;
 
 #[cfg(feature = "rare")]
 mod simulated {
-    /// Renamed to [`buggify`](crate::fault_injection::buggify()).
+    /// Renamed to [`buggify`](crate::buggify()).
     #[deprecated(note = "renamed to `buggify`")]
     #[must_use]
     pub fn rare(name: &'static str) -> bool {
-        crate::fault_injection::buggify(name)
+        crate::buggify(name)
     }
 
     /// Renamed to [`should_diverge`](crate::should_diverge).

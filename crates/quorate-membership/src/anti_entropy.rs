@@ -65,9 +65,12 @@ impl AntiEntropy {
 
     /// Answers a digest with the parts that differ, and requests the same parts.
     pub(crate) fn answer_digest(&mut self, id: &NodeId, to: Route, sums: &[Sum], node: &mut Node) {
-        let differ = node.view.parts().iter().zip(sums).enumerate();
-        let parts = differ
-            .fold(0, |parts, (part, (ours, theirs))| parts | u64::from(*ours != theirs.0) << part);
+        let mut parts = 0;
+        for (part, (ours, theirs)) in node.view.parts().iter().zip(sums).enumerate() {
+            if *ours != theirs.0 {
+                parts |= 1 << part;
+            }
+        }
         if parts != 0 && !node.own().is_leaving && self.send_pages(id, to, parts, node) {
             pull(to, parts, node);
         }
@@ -82,14 +85,14 @@ impl AntiEntropy {
     pub(crate) fn send_pages(
         &mut self,
         sender: &NodeId,
-        (from, over): Route,
+        from: Route,
         parts: u64,
         node: &mut Node,
     ) -> bool {
         let member = node.view.get(sender).map(|peer| peer.socket_addr);
-        let (to, pages_max) = match (over, member) {
+        let (to, pages_max) = match (from.channel, member) {
             (Channel::Datagram, None) => (from, 1),
-            (Channel::Datagram, Some(Some(at))) => (at, PAGES_MAX),
+            (Channel::Datagram, Some(Some(address))) => (Route { address, ..from }, PAGES_MAX),
             (Channel::Datagram, Some(None)) | (Channel::Stream, _) => (from, PAGES_MAX),
         };
         let first = parts.trailing_zeros() as usize;
@@ -97,7 +100,9 @@ impl AntiEntropy {
         if parts == 0 || !self.pages.allows(node.now(), (sender.clone(), first)) {
             return false;
         }
-        let mut by_part: Vec<(usize, NodeId)> = (node.view.iter())
+        let mut by_part: Vec<(usize, NodeId)> = node
+            .view
+            .iter()
             .map(|(id, _)| (part_of(id), id.clone()))
             .filter(|(part, _)| parts >> part & 1 == 1)
             .collect();
@@ -120,14 +125,14 @@ impl AntiEntropy {
                 let full = std::mem::replace(&mut page, node.packet(Body::Page { left }));
                 pages += 1;
                 bytes = empty;
-                node.emit((to, over), full);
+                node.emit(to, full);
             }
             bytes += more;
             page.updates.push(update);
         }
         page.body = Body::Page { left };
         node.counters.pages += pages + 1;
-        node.emit((to, over), page);
+        node.emit(to, page);
         true
     }
 }

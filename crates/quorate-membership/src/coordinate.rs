@@ -28,7 +28,8 @@ impl Coordinate {
     /// The estimated round-trip time between the two nodes.
     #[must_use]
     pub fn distance(&self, other: &Self) -> Duration {
-        let micros = self.plane(other) + i64::from(self.height) + i64::from(other.height);
+        let micros =
+            self.euclidean_distance(other) + i64::from(self.height) + i64::from(other.height);
         Duration::from_micros(micros.unsigned_abs())
     }
 
@@ -44,7 +45,7 @@ impl Coordinate {
             && self.error <= 1_000
     }
 
-    fn plane(&self, other: &Self) -> i64 {
+    fn euclidean_distance(&self, other: &Self) -> i64 {
         let squares = self.at.iter().zip(&other.at).map(|(a, b)| {
             let apart = i64::from(*a) - i64::from(*b);
             apart * apart
@@ -53,24 +54,24 @@ impl Coordinate {
     }
 
     /// Adjusts this coordinate to a measured round trip to `other` (Dabek et al. 2004, figure 3).
-    /// `dice` gives the direction if both coordinates are equal.
-    pub(crate) fn learn(&mut self, other: &Self, rtt: Duration, dice: u64) {
+    /// `random_bits` gives the direction if both coordinates are equal.
+    pub(crate) fn learn(&mut self, other: &Self, rtt: Duration, random_bits: u64) {
         let rtt = i64::try_from(rtt.as_micros()).unwrap_or(i64::MAX).clamp(1, i64::from(FAR));
-        let plane = self.plane(other);
+        let plane = self.euclidean_distance(other);
         let expected = plane + i64::from(self.height) + i64::from(other.height);
         let own = i64::from(self.error.max(1));
         let theirs = i64::from(other.error.max(1));
         // This node's share of the total error, in thousandths.
         let weight = 1_000 * own / (own + theirs);
-        let wrong = (1_000 * (expected - rtt).abs() / rtt).min(1_000);
+        let sample_error = (1_000 * (expected - rtt).abs() / rtt).min(1_000);
         let share = weight * SHARE / 1_000;
-        let error = (wrong * share + own * (1_000 - share)) / 1_000;
+        let error = (sample_error * share + own * (1_000 - share)) / 1_000;
         self.error = u16::try_from(error.clamp(1, 1_000)).unwrap_or(1_000);
         let push = (rtt - expected) * share / 1_000;
         for (index, axis) in self.at.iter_mut().enumerate() {
             let apart = i64::from(*axis) - i64::from(other.at[index]);
             let step = if plane == 0 {
-                let sign = if dice >> index & 1 == 0 { 1 } else { -1 };
+                let sign = if random_bits >> index & 1 == 0 { 1 } else { -1 };
                 push * sign / 2
             } else {
                 push * apart / plane
@@ -91,19 +92,19 @@ impl Coordinate {
         let mut bytes = 0;
         let mut index = 0;
         while index < self.at.len() {
-            bytes += signed(self.at[index]);
+            bytes += signed_bytes(self.at[index]);
             index += 1;
         }
-        bytes + unsigned(self.height as u64) + unsigned(self.error as u64)
+        bytes + unsigned_bytes(self.height as u64) + unsigned_bytes(self.error as u64)
     }
 }
 
-const fn signed(value: i32) -> usize {
+const fn signed_bytes(value: i32) -> usize {
     // Zigzag encoding: numbers close to zero are small, also negative ones.
-    unsigned((((value as i64) << 1) ^ ((value as i64) >> 63)) as u64)
+    unsigned_bytes((((value as i64) << 1) ^ ((value as i64) >> 63)) as u64)
 }
 
-const fn unsigned(value: u64) -> usize {
+const fn unsigned_bytes(value: u64) -> usize {
     match value {
         0..=250 => 1,
         251..=0xffff => 3,

@@ -79,11 +79,12 @@ impl Counters {
     pub(crate) const fn sends(&mut self, class: Class, bytes: u64) {
         self.sent += 1;
         self.sent_bytes += bytes;
-        *match class {
+        let class_bytes = match class {
             Class::Probe => &mut self.probe_bytes,
             Class::Gossip => &mut self.gossip_bytes,
             Class::Sync => &mut self.sync_bytes,
             Class::Join => &mut self.join_bytes,
-        } += bytes;
+        };
+        *class_bytes += bytes;
     }
 }

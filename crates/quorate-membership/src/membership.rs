@@ -10,9 +10,8 @@ use crate::anti_entropy::{self, AntiEntropy};
 use crate::config::Config;
 use crate::coordinate::Coordinate;
 use crate::counters::Counters;
-use crate::failure_detection::corroboration::OBSERVER_PINGS;
 use crate::failure_detection::detector::Detector;
-use crate::failure_detection::indirect_ping::IndirectPings;
+use crate::failure_detection::indirect_ping::{IndirectPings, Role};
 use crate::failure_detection::probing::Probing;
 use crate::failure_detection::refutation::OwnId;
 use crate::failure_detection::suspicion::suspicion_time;
@@ -26,7 +25,7 @@ use crate::join_leave::seed_list::{Seed, SeedList};
 use crate::node::timers::{Timer, Timers};
 use crate::node::{Identity, Node, Route};
 use crate::view::peer::{MemberView, Peer};
-use crate::wire::hash::short_hash;
+use crate::wire::hash::{NO_CLUSTER, short_hash};
 use crate::wire::packet::{Body, Packet};
 use crate::wire::protocol_version::Protocol;
 use crate::wire::tags::Tags;
@@ -47,7 +46,8 @@ use crate::wire::update::{Incarnation, Info, State, Update};
 ///     seeds: vec!["10.0.0.2:7946".to_owned()],
 ///     ..Config::lan()
 /// };
-/// let (me, rng) = (NodeId::new("a")?, Rng::seeded(1));
+/// let me = NodeId::new("a")?;
+/// let rng = Rng::seeded(1);
 /// let mut node =
 ///     Membership::new(me, BootEpoch(1), 7, config, Tags::default(), rng, Instant::ZERO);
 /// let mut out = Outbox::new();
@@ -119,7 +119,7 @@ impl Membership {
             me,
             instance,
             name: Packet::name_hash(&config.cluster_name),
-            cluster: 0,
+            cluster: NO_CLUSTER,
             seeds: seeds.digest(),
             incarnation: Incarnation::first(boot),
             is_leaving: false,
@@ -286,8 +286,13 @@ impl Membership {
         // Do not gossip updates from a page: other nodes know them already. Otherwise each join
         // would flood the cluster.
         let page = matches!(body, Body::Page { .. });
-        let mut first: Vec<NodeId> =
-            updates.into_iter().filter_map(|update| self.merge(from.0, update, page)).collect();
+        // The members whose updates go first into the response, because the sender's are outdated.
+        let mut first = Vec::new();
+        for update in updates {
+            if let Some(outdated) = self.merge(from.address, update, page) {
+                first.push(outdated);
+            }
+        }
         let me = &self.node.own().me;
         let wrong_about_us = first.contains(me);
         // Refute only in the answer to a ping. Outdated suspicions remain in circulation for a
@@ -296,13 +301,19 @@ impl Membership {
         if wrong_about_us || self.leaving.is_some() {
             first.push(me.clone());
         }
-        let (unknown_sender, accused) =
-            self.detector.heard(&sender, incarnation, from.1, &mut self.node);
+        let status = self.detector.heard(&sender, incarnation, from.channel, &mut self.node);
         // The sender seems not to know its state. Attach the update about it.
-        if accused {
+        if status.is_accused {
             first.push(sender.clone());
         }
-        let header = Header { from, sender, incarnation, view, unknown_sender, wrong_about_us };
+        let header = Header {
+            from,
+            sender,
+            incarnation,
+            view,
+            unknown_sender: status.is_unknown,
+            wrong_about_us,
+        };
         self.handle_body(&header, body, first);
     }
 
@@ -322,7 +333,7 @@ impl Membership {
         }
         let suspect = (update.state == State::Suspect).then(|| update.id.clone());
         let is_refuted = self.detector.merge(update, page, &mut self.node);
-        suspect.filter(|_| is_refuted)
+        if is_refuted { suspect } else { None }
     }
 
     fn handle_body(&mut self, header: &Header, body: Body, first: Vec<NodeId>) {
@@ -358,11 +369,11 @@ impl Membership {
                 self.anti_entropy.compare(from, view, unknown_sender, &mut self.node);
             }
             Body::PingReq { seq, target } => {
-                self.indirect_pings.start((sender, from), seq, target, 1, node);
+                self.indirect_pings.start(sender, from, seq, target, Role::Relay, node);
             }
             Body::Observe { seq, target } => {
                 // An observer votes on its own observation, so it always pings the target.
-                self.indirect_pings.start((sender, from), seq, target, OBSERVER_PINGS, node);
+                self.indirect_pings.start(sender, from, seq, target, Role::Observer, node);
             }
             Body::Nack { seq } => self.detector.nacked(seq, sender, node),
             Body::Gossip { broadcasts } => {
@@ -407,7 +418,7 @@ impl Membership {
             return;
         }
         let probing = &mut self.detector.probing;
-        if let Some(at) = probing.answered(seq, sender, from.1, coordinate, node) {
+        if let Some(at) = probing.answered(seq, sender, from.channel, coordinate, node) {
             self.seeds.answered_at(at, sender, node);
         }
     }
@@ -423,7 +434,7 @@ impl Membership {
 
     fn compare_seeds(&mut self, header: &Header, theirs: u64) {
         let Header { from, sender, .. } = header;
-        if self.seeds.differs(sender, from.0, theirs, &self.node) {
+        if self.seeds.differs(sender, from.address, theirs, &self.node) {
             self.admission.seeds_differ(sender, theirs, &mut self.node);
         }
     }
@@ -433,7 +444,7 @@ impl Membership {
         for Newcomer { update, at, announce } in newcomers {
             // This node may have joined a cluster since the conflict began.
             let foreign = self.node.is_foreign(update.info.tags.cluster);
-            self.merge(at.0, update, false);
+            self.merge(at.address, update, false);
             if !foreign {
                 self.node.welcome(at, announce, Vec::new());
             }
@@ -446,9 +457,12 @@ impl Membership {
         let newcomers = self.conflicts.holder_gone(address, &mut self.node);
         self.accept(newcomers);
         // If a member's process is gone but its machine runs, this probe detects it at once.
-        let there = self.node.view.iter().find(|(_, peer)| peer.socket_addr == Some(address));
+        let member = self.node.view.iter().find(|(_, peer)| peer.socket_addr == Some(address));
         // This node does not answer its own pings, so it would declare itself dead.
-        if let Some(id) = there.map(|(id, _)| id.clone()).filter(|id| *id != self.node.own().me) {
+        if let Some((id, _)) = member
+            && *id != self.node.own().me
+        {
+            let id = id.clone();
             self.detector.probing.probe(&id, &mut self.node);
         }
     }
@@ -555,12 +569,15 @@ impl Machine for Membership {
         self.node.begin(now, out);
         let node = &mut self.node;
         match input {
-            Input::Received { from, over, packet } => self.receive((from, over), packet),
+            Input::Received { from, over, packet } => {
+                self.receive(Route { address: from, channel: over }, packet)
+            }
             Input::Unreadable { from, version } => {
                 self.admission.other_version(from, version, node);
             }
             Input::Refused { address } => self.connection_refused(address),
             Input::Broadcast { payload } => gossip::broadcast(payload, node),
+            // An empty name marks `Input::contacts`.
             Input::Resolved { name, addresses } if name.is_empty() => {
                 if self.leaving.is_none() {
                     self.contacts.announce(addresses, node);
@@ -594,10 +611,10 @@ impl Machine for Membership {
         // Packets that arrived during a pause are still unread and may contain answers. Delay all
         // verdicts once. A node that is late at every wake-up decides nevertheless.
         let paused = late > timeout;
-        let before = std::mem::replace(&mut self.paused, paused);
-        let unread = paused && !before;
+        let was_paused = std::mem::replace(&mut self.paused, paused);
+        let unread = paused && !was_paused;
         while let Some(timer) = self.node.timers.pop_due(now) {
-            if unread && timer.ends_in_verdict() {
+            if unread && timer.depends_on_response() {
                 self.node.set_timer(timer, timeout / 4);
             } else {
                 self.fire(timer);

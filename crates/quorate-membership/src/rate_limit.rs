@@ -48,30 +48,36 @@ impl<K: Ord> Throttle<K> {
 #[derive(Debug)]
 pub(crate) struct Quota {
     period: Duration,
-    since: BTreeMap<u32, (Instant, u32)>,
+    by_author: BTreeMap<u32, Usage>,
+}
+
+/// The actions of one author in its current period.
+#[derive(Debug)]
+struct Usage {
+    since: Instant,
+    count: u32,
 }
 
 impl Quota {
     pub(crate) const fn new(period: Duration) -> Self {
-        Self { period, since: BTreeMap::new() }
+        Self { period, by_author: BTreeMap::new() }
     }
 
     /// Whether `author` may act again, with at most `most` actions per period.
     pub(crate) fn allows(&mut self, now: Instant, author: u32, most: u32) -> bool {
-        if self.since.len() >= AUTHORS_MAX && !self.since.contains_key(&author) {
+        if self.by_author.len() >= AUTHORS_MAX && !self.by_author.contains_key(&author) {
             let period = self.period;
-            self.since.retain(|_, (at, _)| now.since(*at) < period);
-            if self.since.len() >= AUTHORS_MAX {
+            self.by_author.retain(|_, usage| now.since(usage.since) < period);
+            if self.by_author.len() >= AUTHORS_MAX {
                 return false;
             }
         }
-        let (at, count) = self.since.entry(author).or_insert((now, 0));
-        if now.since(*at) >= self.period {
-            *at = now;
-            *count = 0;
+        let usage = self.by_author.entry(author).or_insert(Usage { since: now, count: 0 });
+        if now.since(usage.since) >= self.period {
+            *usage = Usage { since: now, count: 0 };
         }
-        *count += 1;
-        *count <= most
+        usage.count += 1;
+        usage.count <= most
     }
 }
 

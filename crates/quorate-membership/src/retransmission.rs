@@ -4,13 +4,13 @@
 /// if a quarter of all packets is lost, all but one node in a thousand receive the update (Das et
 /// al. 2002, section 4.1). The others notice the difference by their view hash.
 pub(crate) fn transmit_limit(live: usize) -> u32 {
-    (log2(live + 1) + MORE).max(LEAST)
+    (log2(live + 1) + MARGIN).max(TRANSMITS_MIN)
 }
 
 /// The number of gossip rounds until an update has reached all `live` members, with a fanout of
 /// three.
 pub(crate) const fn rounds(live: usize) -> u32 {
-    log2(live + 1).div_ceil(2) + MORE
+    log2(live + 1).div_ceil(2) + MARGIN
 }
 
 /// Rounded up.
@@ -18,7 +18,8 @@ const fn log2(value: usize) -> u32 {
     value.next_power_of_two().trailing_zeros()
 }
 
-const MORE: u32 = 3;
+/// Added to the logarithm, to make up for lost and duplicate packets.
+const MARGIN: u32 = 3;
 
 /// The minimum. In a small cluster few other nodes could repeat a lost update.
-const LEAST: u32 = 9;
+const TRANSMITS_MIN: u32 = 9;

@@ -4,7 +4,7 @@
 //! Run it: `cargo run -p quorate-multi-master --features tokio --example two_regions -- DIRECTORY`
 //!
 //! All five masters run in this process, with a journal each. The program carries their messages, so
-//! that it can cut the regions apart. In production, `MultiMaster::start` opens sockets instead.
+//! that it can partition the regions. In production, `MultiMaster::start` opens sockets instead.
 
 #![allow(clippy::print_stdout, reason = "an example prints")]
 
@@ -32,24 +32,29 @@ fn region(master: &NodeId) -> &str {
 
 struct Cluster {
     masters: Vec<(Merged, Arc<Link>)>,
-    is_cut: Arc<AtomicBool>,
+    is_partitioned: Arc<AtomicBool>,
 }
 
 impl Cluster {
     async fn start(directory: PathBuf) -> Result<Self, Box<dyn Error>> {
         let ids = MASTERS.map(NodeId::new).into_iter().collect::<Result<BTreeSet<_>, _>>()?;
-        let is_cut = Arc::new(AtomicBool::new(false));
-        let (queues, received): (Vec<_>, Vec<_>) =
-            ids.iter().map(|_| mpsc::channel::<(NodeId, Bytes)>(10_000)).unzip();
+        let is_partitioned = Arc::new(AtomicBool::new(false));
+        let mut queues = Vec::new();
+        let mut receivers = Vec::new();
+        for _ in &ids {
+            let (queue, receiver) = mpsc::channel::<(NodeId, Bytes)>(10_000);
+            queues.push(queue);
+            receivers.push(receiver);
+        }
         let mut masters = Vec::new();
-        for (me, mut received) in ids.iter().cloned().zip(received) {
+        for (me, mut received) in ids.iter().cloned().zip(receivers) {
             let ids_of = ids.clone();
             let queues = queues.clone();
-            let is_cut = Arc::clone(&is_cut);
+            let is_partitioned = Arc::clone(&is_partitioned);
             let from = me.clone();
             let send = move |to: &NodeId, bytes| {
-                let is_lost = is_cut.load(Ordering::Relaxed) && region(to) != region(&from);
-                if let Some(at) = ids_of.iter().position(|id| id == to).filter(|_| !is_lost) {
+                let is_lost = is_partitioned.load(Ordering::Relaxed) && region(to) != region(&from);
+                if !is_lost && let Some(at) = ids_of.iter().position(|id| id == to) {
                     // A message is lost if the queue is full.
                     let _ = queues[at].try_send((from.clone(), bytes));
                 }
@@ -65,7 +70,7 @@ impl Cluster {
                 }
             });
         }
-        let cluster = Self { masters, is_cut };
+        let cluster = Self { masters, is_partitioned };
         cluster.connect(|_, _| true).await;
         Ok(cluster)
     }
@@ -81,8 +86,8 @@ impl Cluster {
         }
     }
 
-    async fn cut(&self) {
-        self.is_cut.store(true, Ordering::Relaxed);
+    async fn partition(&self) {
+        self.is_partitioned.store(true, Ordering::Relaxed);
         for (merged, link) in &self.masters {
             let others = self.masters.iter().map(|(peer, _)| peer.id());
             for peer in others.filter(|peer| region(peer) != region(merged.id())) {
@@ -92,7 +97,7 @@ impl Cluster {
     }
 
     async fn heal(&self) {
-        self.is_cut.store(false, Ordering::Relaxed);
+        self.is_partitioned.store(false, Ordering::Relaxed);
         self.connect(|a, b| region(a) != region(b)).await;
     }
 
@@ -131,7 +136,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
         merged.wait_until(|merged| merged.status().iter().all(|other| other.reachable)).await;
     }
     let before = cluster.masters[0].0.count("visits");
-    cluster.cut().await;
+    cluster.partition().await;
     let east = &cluster.masters[0].0;
     let west = &cluster.masters[4].0;
     let mut conflicts = east.conflicts();

@@ -145,7 +145,10 @@ impl Cell {
     }
 
     fn remember(&mut self, older: &Self) {
-        for id in older.replaced.iter().chain([&older.id]).filter(|id| id.actor != self.id.actor) {
+        for id in older.replaced.iter().chain([&older.id]) {
+            if id.actor == self.id.actor {
+                continue;
+            }
             self.replaced.retain(|known| known.actor != id.actor || known.number > id.number);
             if !self.had_seen(*id) {
                 self.replaced.push(*id);

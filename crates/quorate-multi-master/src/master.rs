@@ -8,7 +8,7 @@ use quorate_core::{Instant, Machine, NodeId, Outbox, mutant};
 use crate::io::{ConsistencyLevel, Input, MasterStatus, Output, RequestId, Write, WriteError};
 use crate::lane::Arrival;
 use crate::limits::{NAME_BYTES_MAX, PENDING_MAX, VALUE_BYTES_MAX};
-use crate::lww_cell::{Key, Value};
+use crate::lww_cell::{Cell, Key, Value};
 use crate::message::{Body, Message};
 use crate::peer::{Peer, Pull};
 use crate::pending_writes::{PendingWrite, PendingWrites};
@@ -22,12 +22,19 @@ use crate::version_vector::{Actor, VersionVector};
 /// use quorate_multi_master::*;
 /// use std::time::Duration;
 ///
-/// let (me, now, mut out) = (NodeId::new("a").unwrap(), Instant::ZERO, Outbox::new());
+/// let me = NodeId::new("a").unwrap();
+/// let now = Instant::ZERO;
+/// let mut out = Outbox::new();
 /// let mut master = MultiMaster::new(me.clone(), Actor(7), Store::default(), now);
 /// master.handle(now, Input::Masters([me].into()), &mut out);
-/// let write = Write::Add { name: "visits".into(), by: 2 };
-/// let (id, level, within) = (RequestId(1), ConsistencyLevel::Eventual, Duration::from_secs(1));
-/// master.handle(now, Input::Write { id, write, level, wall: 0, within }, &mut out);
+/// let input = Input::Write {
+///     id: RequestId(1),
+///     write: Write::Add { name: "visits".into(), by: 2 },
+///     level: ConsistencyLevel::Eventual,
+///     wall: 0,
+///     within: Duration::from_secs(1),
+/// };
+/// master.handle(now, input, &mut out);
 /// assert_eq!(master.store().count("visits"), 2);
 /// assert!(matches!(out.as_slice(), [.., Output::Persist(_), Output::Answer { .. }]));
 /// ```
@@ -116,7 +123,7 @@ impl MultiMaster {
         others.map(status).collect()
     }
 
-    fn masters(&mut self, now: Instant, mut list: BTreeSet<NodeId>, out: &mut Outbox<Output>) {
+    fn set_masters(&mut self, now: Instant, mut list: BTreeSet<NodeId>, out: &mut Outbox<Output>) {
         self.is_removed = false;
         list.remove(&self.me);
         self.peers.retain(|id, _| list.contains(id));
@@ -133,7 +140,7 @@ impl MultiMaster {
         }
         self.is_ready |= list.is_empty();
         list.insert(self.me.clone());
-        self.remember(list, out);
+        self.remember_masters(list, out);
     }
 
     fn connect(&mut self, now: Instant, id: &NodeId, out: &mut Outbox<Output>) {
@@ -141,19 +148,23 @@ impl MultiMaster {
             peer.is_connected = true;
             peer.tell_at = now;
         }
-        self.restart(now, id, out);
+        self.restart_lane(now, id, out);
     }
 
     /// Remembers masters for ever, because each of them may hold deleted writes.
-    fn remember(&mut self, masters: impl IntoIterator<Item = NodeId>, out: &mut Outbox<Output>) {
+    fn remember_masters(
+        &mut self,
+        masters: impl IntoIterator<Item = NodeId>,
+        out: &mut Outbox<Output>,
+    ) {
         let is_new = |id: &NodeId| !self.store.masters().contains(id);
         let new: Vec<NodeId> = masters.into_iter().filter(is_new).collect();
         if !new.is_empty() {
-            self.change(Change::Masters(new), out);
+            self.apply_and_persist(Change::Masters(new), out);
         }
     }
 
-    fn change(&mut self, change: Change, out: &mut Outbox<Output>) {
+    fn apply_and_persist(&mut self, change: Change, out: &mut Outbox<Output>) {
         let conflicts = self.store.apply(&change);
         out.push(Output::Persist(change));
         for conflict in conflicts {
@@ -163,7 +174,7 @@ impl MultiMaster {
 
     /// Plans the messages and timers that follow a change of the data. `from` waits for the
     /// acknowledgement.
-    fn changed(&mut self, now: Instant, from: Option<&NodeId>) {
+    fn schedule_after_change(&mut self, now: Instant, from: Option<&NodeId>) {
         for (id, peer) in &mut self.peers {
             let delay = if Some(id) == from { Duration::ZERO } else { TELL_AFTER };
             peer.tell_at = peer.tell_at.min(now + delay);
@@ -174,7 +185,7 @@ impl MultiMaster {
     }
 
     /// The change for `write`, and how many disks must have it.
-    fn write(
+    fn prepare_write(
         &self,
         write: Write,
         level: ConsistencyLevel,
@@ -195,11 +206,11 @@ impl MultiMaster {
         if needed > 1 && waiting >= PENDING_MAX {
             return Err(WriteError::Busy { waiting });
         }
-        let (key, value) = self.cell(write)?;
+        let (key, value) = self.key_and_value(write)?;
         Ok((self.store.write(self.actor, wall, key, value), needed))
     }
 
-    fn cell(&self, write: Write) -> Result<(Key, Value), WriteError> {
+    fn key_and_value(&self, write: Write) -> Result<(Key, Value), WriteError> {
         let (key, value) = match write {
             Write::Set { name, value } => (Key::Register(name), Value::Bytes(value)),
             Write::Delete { name } => (Key::Register(name), Value::Deleted),
@@ -210,10 +221,9 @@ impl MultiMaster {
                 (Key::Counter(name, self.actor), Value::Sum(sum.ok_or(WriteError::Overflow)?))
             }
         };
-        let name = key.name().len();
-        let max = NAME_BYTES_MAX;
-        if name == 0 || name > max {
-            return Err(WriteError::Name { bytes: name, max });
+        let name_bytes = key.name().len();
+        if name_bytes == 0 || name_bytes > NAME_BYTES_MAX {
+            return Err(WriteError::Name { bytes: name_bytes, max: NAME_BYTES_MAX });
         }
         let bytes = match (&key, &value) {
             (Key::Element(_, element), _) => element.len(),
@@ -230,8 +240,8 @@ impl MultiMaster {
     fn publish(&mut self, now: Instant, change: Change, out: &mut Outbox<Output>) {
         let Change::Merge(Received { cells, .. }) = &change else { return };
         let cells = cells.clone();
-        self.change(change, out);
-        self.changed(now, None);
+        self.apply_and_persist(change, out);
+        self.schedule_after_change(now, None);
         for (to, peer) in self.peers.iter_mut().filter(|(_, peer)| peer.is_open()) {
             for (key, cell) in &cells {
                 let message = peer.lane.send(Body::Write(key.clone(), cell.clone()));
@@ -261,10 +271,10 @@ impl MultiMaster {
         match peer.lane.receive(message) {
             Arrival::Next(body) => {
                 peer.heard_at = now;
-                self.take(now, from, body, out);
+                self.handle_body(now, from, body, out);
             }
             Arrival::Leftover => {}
-            Arrival::Broken => self.restart(now, from, out),
+            Arrival::Broken => self.restart_lane(now, from, out),
             Arrival::Opened { is_new, knows_ours } => {
                 let has_begun = peer.lane.has_begun();
                 if is_new {
@@ -273,66 +283,85 @@ impl MultiMaster {
                     self.interrupt_pull(now, from);
                 }
                 if !knows_ours && has_begun {
-                    self.restart(now, from, out);
+                    self.restart_lane(now, from, out);
                 } else if !knows_ours {
-                    self.open(now, from, out);
+                    self.open_lane(now, from, out);
                 }
             }
         }
     }
 
     /// Begins the lane from `id` again. Messages that it has sent until now do not count.
-    fn restart(&mut self, now: Instant, id: &NodeId, out: &mut Outbox<Output>) {
+    fn restart_lane(&mut self, now: Instant, id: &NodeId, out: &mut Outbox<Output>) {
         self.count += 1;
         if let Some(peer) = self.peers.get_mut(id) {
             peer.restart(self.count);
         }
         self.interrupt_pull(now, id);
-        self.open(now, id, out);
+        self.open_lane(now, id, out);
     }
 
     fn interrupt_pull(&mut self, now: Instant, from: &NodeId) {
         if let Some(pull) = self.pull.take_if(|pull| pull.from == *from) {
-            self.interrupted = Some(pull).filter(|pull| pull.seen.is_some());
+            // Only a pull that has received a part is worth resuming.
+            self.interrupted = pull.seen.is_some().then_some(pull);
             self.look_for_missing(now);
         }
     }
 
     /// Asks `id` to begin a lane with the ticket of this master.
-    fn open(&mut self, now: Instant, id: &NodeId, out: &mut Outbox<Output>) {
+    fn open_lane(&mut self, now: Instant, id: &NodeId, out: &mut Outbox<Output>) {
         if let Some(peer) = self.peers.get_mut(id).filter(|peer| peer.is_connected) {
             peer.open_at = Some(now + OPEN_EVERY);
             out.push(Output::Send { to: id.clone(), message: peer.lane.open() });
         }
     }
 
-    fn take(&mut self, now: Instant, from: &NodeId, body: Body, out: &mut Outbox<Output>) {
+    fn handle_body(&mut self, now: Instant, from: &NodeId, body: Body, out: &mut Outbox<Output>) {
         match body {
             Body::Have { seen, forgotten, masters, .. } => {
-                self.remember(masters, out);
-                self.heard(now, from, &seen, &forgotten, out);
+                self.remember_masters(masters, out);
+                self.handle_report(now, from, &seen, &forgotten, out);
             }
-            Body::Write(key, cell) => self.take_write(now, from, key, cell, out),
+            Body::Write(key, cell) => self.handle_write(now, from, key, cell, out),
             Body::Pull { request, after, complete } => {
-                let Some(peer) = self.peers.get_mut(from) else { return };
-                let nothing = VersionVector::default();
-                let known = peer.had.as_ref().filter(|_| !complete).unwrap_or(&nothing);
-                let part = self.store.part(after.as_ref(), known, self.part_bytes);
-                let seen = self.store.seen().clone();
-                let stamp = self.store.rank();
-                let received = Received { cells: part.cells, seen, stamp };
-                let forgotten = self.store.forgotten().clone();
-                let body = Body::Part { request, received, next: part.next, forgotten };
-                send(out, from, peer.lane.send(body));
+                self.send_part(from, request, after.as_ref(), complete, out)
             }
             Body::Part { request, received, next, forgotten } => {
-                self.take_part(now, request, received, next, forgotten, out);
+                self.handle_part(now, request, received, next, forgotten, out);
             }
         }
     }
 
+    /// Responds to a pull with the next part of the data: all cells if the pull is `complete`, otherwise those that
+    /// the peer lacks.
+    fn send_part(
+        &mut self,
+        to: &NodeId,
+        request: u64,
+        after: Option<&Key>,
+        complete: bool,
+        out: &mut Outbox<Output>,
+    ) {
+        let Some(peer) = self.peers.get_mut(to) else { return };
+        let nothing = VersionVector::default();
+        let known = match &peer.had {
+            Some(had) if !complete => had,
+            _ => &nothing,
+        };
+        let part = self.store.part(after, known, self.part_bytes);
+        let received = Received {
+            cells: part.cells,
+            seen: self.store.seen().clone(),
+            stamp: self.store.rank(),
+        };
+        let forgotten = self.store.forgotten().clone();
+        let body = Body::Part { request, received, next: part.next, forgotten };
+        send(out, to, peer.lane.send(body));
+    }
+
     /// The peer `from` has reported the writes on its disk.
-    fn heard(
+    fn handle_report(
         &mut self,
         now: Instant,
         from: &NodeId,
@@ -358,12 +387,12 @@ impl MultiMaster {
         had.map(|had| had.get(self.actor)).collect()
     }
 
-    fn take_write(
+    fn handle_write(
         &mut self,
         now: Instant,
         from: &NodeId,
         key: Key,
-        cell: crate::lww_cell::Cell,
+        cell: Cell,
         out: &mut Outbox<Output>,
     ) {
         let Some(peer) = self.peers.get_mut(from) else { return };
@@ -380,8 +409,11 @@ impl MultiMaster {
         }
         let seen = [id].into_iter().collect();
         let stamp = self.store.rank();
-        self.change(Change::Merge(Received { cells: vec![(key, cell)], seen, stamp }), out);
-        self.changed(now, Some(from));
+        self.apply_and_persist(
+            Change::Merge(Received { cells: vec![(key, cell)], seen, stamp }),
+            out,
+        );
+        self.schedule_after_change(now, Some(from));
     }
 
     /// Plans a pull if a peer has writes that this master lacks. Writes that are on their way have
@@ -396,7 +428,9 @@ impl MultiMaster {
         let mut numbers = VersionVector::default();
         for peer in usable.filter(has_more) {
             numbers.join(&peer.forgotten);
-            peer.had.iter().for_each(|had| numbers.join(had));
+            if let Some(had) = &peer.had {
+                numbers.join(had);
+            }
         }
         match &mut self.missing {
             Some((planned, _)) => *planned = at.min(*planned),
@@ -427,7 +461,7 @@ impl MultiMaster {
         self.pull = Some(Pull { from: from.clone(), request, complete, after, seen });
     }
 
-    fn take_part(
+    fn handle_part(
         &mut self,
         now: Instant,
         request: u64,
@@ -437,7 +471,8 @@ impl MultiMaster {
         out: &mut Outbox<Output>,
     ) {
         let Some(mut pull) = self.pull.take_if(|pull| pull.request == request) else { return };
-        let until = next.filter(|_| !mutant!("merged-first-part-is-complete"));
+        let until =
+            if next.is_some() && mutant!("merged-first-part-is-complete") { None } else { next };
         if until.is_some() {
             let Some(peer) = self.peers.get_mut(&pull.from) else { return };
             // The next part travels while the disk writes this one. The request after it waits for that.
@@ -450,16 +485,19 @@ impl MultiMaster {
         let is_copy = pull.complete && !self.store.seen().is_empty();
         if pull.complete && after.is_none() && until.is_none() {
             // Release 29345a6 reads this change, but not `ReplaceRange`.
-            self.change(Change::Replace { received, forgotten, actor: self.actor }, out);
+            self.apply_and_persist(Change::Replace { received, forgotten, actor: self.actor }, out);
         } else if pull.complete {
             let until = until.clone();
             let actor = self.actor;
-            self.change(Change::ReplaceRange { after, until, received, forgotten, actor }, out);
+            self.apply_and_persist(
+                Change::ReplaceRange { after, until, received, forgotten, actor },
+                out,
+            );
         } else {
             if until.is_some() {
                 received.seen = VersionVector::default();
             }
-            self.change(Change::Merge(received), out);
+            self.apply_and_persist(Change::Merge(received), out);
         }
         if !matches!(self.adopt, Some((_, None))) {
             self.adopt = Some((now + ADOPT_AFTER, None));
@@ -472,7 +510,7 @@ impl MultiMaster {
             out.push(Output::CopyReplaced { from: pull.from });
         }
         self.is_ready = true;
-        self.changed(now, None);
+        self.schedule_after_change(now, None);
         self.look_for_missing(now);
     }
 
@@ -491,13 +529,13 @@ impl MultiMaster {
         let part = store.part(after, store.seen(), self.part_bytes);
         self.adopt = part.next.map(|next| (now, Some(next)));
         if !part.cells.is_empty() {
-            self.change(store.adopt(self.actor, part.cells), out);
-            self.changed(now, None);
+            self.apply_and_persist(store.adopt(self.actor, part.cells), out);
+            self.schedule_after_change(now, None);
         }
     }
 
     /// Forgets the deletions that every master has on its disk. Returns whether there may be more.
-    fn forget(&mut self) -> bool {
+    fn forget_deletions(&mut self) -> bool {
         let others = self.store.masters().iter().filter(|master| **master != self.me);
         let mut everywhere = self.store.seen().clone();
         for master in others {
@@ -521,7 +559,7 @@ impl Machine for MultiMaster {
     fn handle(&mut self, now: Instant, input: Input, out: &mut Outbox<Output>) {
         match input {
             Input::Write { id, write, level, wall, within } => {
-                match self.write(write, level, wall) {
+                match self.prepare_write(write, level, wall) {
                     Ok((change, needed)) => {
                         self.publish(now, change, out);
                         self.confirm(id, needed, now + within, out);
@@ -539,18 +577,23 @@ impl Machine for MultiMaster {
                 if let Some(peer) = self.peers.get_mut(&id) {
                     peer.is_connected = false;
                 }
-                self.restart(now, &id, out);
+                self.restart_lane(now, &id, out);
             }
-            Input::Masters(list) => self.masters(now, list, out),
+            Input::Masters(list) => self.set_masters(now, list, out),
             Input::Removed => self.is_removed = true,
         }
     }
 
     fn wake(&mut self, now: Instant, out: &mut Outbox<Output>) {
         let is_silent = |peer: &Peer| peer.silent_at().is_some_and(|at| at <= now);
-        let silent = self.peers.iter().filter(|(_, peer)| is_silent(peer));
-        for id in silent.map(|(id, _)| id.clone()).collect::<Vec<_>>() {
-            self.restart(now, &id, out);
+        let silent: Vec<NodeId> = self
+            .peers
+            .iter()
+            .filter(|(_, peer)| is_silent(peer))
+            .map(|(id, _)| id.clone())
+            .collect();
+        for id in silent {
+            self.restart_lane(now, &id, out);
         }
         for (id, peer) in &mut self.peers {
             if peer.is_connected && peer.open_at.is_some_and(|at| at <= now) {
@@ -572,7 +615,7 @@ impl Machine for MultiMaster {
         }
         self.pending.expire(now, &self.acked(), out);
         if self.forget_at.is_some_and(|at| at <= now) {
-            let every = if self.forget() { FORGET_NEXT } else { FORGET_EVERY };
+            let every = if self.forget_deletions() { FORGET_NEXT } else { FORGET_EVERY };
             self.forget_at = self.store.has_deletions().then_some(now + every);
         }
         if let Some((_, after)) = self.adopt.take_if(|(at, _)| *at <= now) {
@@ -582,7 +625,7 @@ impl Machine for MultiMaster {
 
     fn deadline(&self) -> Option<Instant> {
         let peers = self.peers.values().flat_map(|peer| {
-            let open_at = peer.open_at.filter(|_| peer.is_connected);
+            let open_at = if peer.is_connected { peer.open_at } else { None };
             [Some(peer.tell_at), open_at, peer.silent_at()]
         });
         let adopt = self.adopt.as_ref().map(|(at, _)| *at);

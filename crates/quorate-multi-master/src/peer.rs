@@ -19,8 +19,10 @@ pub(crate) struct Peer {
     pub(crate) had: Option<VersionVector>,
     /// The deletions that it has forgotten.
     pub(crate) forgotten: VersionVector,
-    /// The writes and forgotten deletions that this master has reported to it in the present lane.
-    told: (VersionVector, VersionVector),
+    /// The writes that this master has reported to it in the current lane.
+    told_seen: VersionVector,
+    /// The forgotten deletions that this master has reported to it in the current lane.
+    told_forgotten: VersionVector,
     /// When to report the writes of this master to it again.
     pub(crate) tell_at: Instant,
     /// When its last message arrived.
@@ -36,7 +38,8 @@ impl Peer {
             is_connected: false,
             had: None,
             forgotten: VersionVector::default(),
-            told: Default::default(),
+            told_seen: VersionVector::default(),
+            told_forgotten: VersionVector::default(),
             tell_at: now,
             heard_at: now,
             open_at: None,
@@ -52,12 +55,13 @@ impl Peer {
 
     /// When it counts as unreachable without another message.
     pub(crate) fn silent_at(&self) -> Option<Instant> {
-        self.had.as_ref().map(|_| self.heard_at + SILENT_MAX)
+        self.had.is_some().then(|| self.heard_at + SILENT_MAX)
     }
 
     /// The peer has opened a new lane and knows nothing yet.
     pub(crate) fn lane_opened(&mut self, now: Instant) {
-        self.told = Default::default();
+        self.told_seen = VersionVector::default();
+        self.told_forgotten = VersionVector::default();
         self.tell_at = now;
     }
 
@@ -74,12 +78,13 @@ impl Peer {
         let seen = store.seen();
         let forgotten = &store.forgotten().writes;
         let body = Body::Have {
-            seen: seen.above(&self.told.0),
-            forgotten: forgotten.above(&self.told.1),
+            seen: seen.above(&self.told_seen),
+            forgotten: forgotten.above(&self.told_forgotten),
             stamp: store.rank(),
             masters: store.masters().to_vec(),
         };
-        self.told = (seen.clone(), forgotten.clone());
+        self.told_seen = seen.clone();
+        self.told_forgotten = forgotten.clone();
         self.lane.send(body)
     }
 
@@ -91,7 +96,10 @@ impl Peer {
 
     /// Whether it has reported all `writes`.
     pub(crate) fn has(&self, writes: Option<&VersionVector>) -> bool {
-        self.had.as_ref().zip(writes).is_some_and(|(had, writes)| had.includes(writes))
+        match (&self.had, writes) {
+            (Some(had), Some(writes)) => had.includes(writes),
+            _ => false,
+        }
     }
 
     /// Whether it has a write that this master lacks.

@@ -306,8 +306,10 @@ impl Store {
     /// The elements of the set `name` in order, beginning after `after`.
     pub fn elements(&self, name: &str, after: Option<&[u8]>) -> impl Iterator<Item = &Bytes> {
         let element = |bytes| Key::Element(name.into(), Bytes::copy_from_slice(bytes));
-        let from =
-            after.map_or_else(|| Bound::Included(element(&[])), |it| Bound::Excluded(element(it)));
+        let from = match after {
+            Some(after) => Bound::Excluded(element(after)),
+            None => Bound::Included(element(&[])),
+        };
         let cells = self.cells.range((from, Bound::Unbounded)).map_while(move |(key, cell)| {
             let Key::Element(_, element) = key else { return None };
             (key.name() == name).then_some((element, cell))

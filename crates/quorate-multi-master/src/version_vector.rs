@@ -67,7 +67,9 @@ impl VersionVector {
 
     /// Adds all writes of `other`.
     pub fn join(&mut self, other: &Self) {
-        other.iter().for_each(|id| self.raise(id));
+        for id in other.iter() {
+            self.raise(id);
+        }
     }
 
     /// The writes that are in both sets.
@@ -101,7 +103,9 @@ impl VersionVector {
 impl FromIterator<WriteId> for VersionVector {
     fn from_iter<I: IntoIterator<Item = WriteId>>(ids: I) -> Self {
         let mut all = Self::default();
-        ids.into_iter().for_each(|id| all.raise(id));
+        for id in ids {
+            all.raise(id);
+        }
         all
     }
 }

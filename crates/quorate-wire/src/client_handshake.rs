@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::client_token::ClientToken;
 use crate::node_handshake::shorten;
-use crate::versions::Versions;
+use crate::versions::{HANDSHAKE_VERSION, Versions};
 
 /// The first message of a client, in a frame of kind [`Client`](crate::FrameKind::Client) and
 /// version
@@ -174,10 +174,14 @@ impl ClientAdmission<'_> {
         if self.cluster == ClusterId::NONE {
             return Err(ClientRefusal::NoCluster);
         }
-        let node = self.node.clone();
-        let cluster = self.cluster;
-        let welcome = ClientWelcome { version, node, cluster, more: Bytes::new() };
-        hello.confirm(&welcome).map(|()| welcome)
+        let welcome = ClientWelcome {
+            version,
+            node: self.node.clone(),
+            cluster: self.cluster,
+            more: Bytes::new(),
+        };
+        hello.confirm(&welcome)?;
+        Ok(welcome)
     }
 }
 
@@ -189,7 +193,7 @@ impl ClientHello {
     ///
     /// A [`ClientRefusal`]; then the client must close the connection.
     pub fn confirm(&self, welcome: &ClientWelcome) -> Result<(), ClientRefusal> {
-        if welcome.version == 0 || !self.versions.contains(welcome.version) {
+        if welcome.version == HANDSHAKE_VERSION || !self.versions.contains(welcome.version) {
             let ours = Versions { min: welcome.version, max: welcome.version };
             return Err(ClientRefusal::NoCommonVersion { ours, theirs: self.versions });
         }

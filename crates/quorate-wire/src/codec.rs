@@ -30,17 +30,17 @@ impl Limit {
     {
         let start = out.len();
         let end = start.saturating_add(self.bytes());
-        bincode::serde::encode_into_writer(value, Bounded { out: &mut *out, end }, CONFIG).map_err(
-            |error| {
-                out.truncate(start);
-                match error {
-                    bincode::error::EncodeError::UnexpectedEnd => {
-                        EncodeError::TooLarge { limit: self.bytes() }
-                    }
-                    other => EncodeError::Unsupported { reason: other.to_string() },
-                }
-            },
-        )
+        let writer = Bounded { out: &mut *out, end };
+        let Err(error) = bincode::serde::encode_into_writer(value, writer, CONFIG) else {
+            return Ok(());
+        };
+        out.truncate(start);
+        Err(match error {
+            bincode::error::EncodeError::UnexpectedEnd => {
+                EncodeError::TooLarge { limit: self.bytes() }
+            }
+            other => EncodeError::Unsupported { reason: other.to_string() },
+        })
     }
 
     /// Encodes `value` into a new buffer.

@@ -15,12 +15,13 @@ use serde::de::DeserializeOwned;
 
 use crate::codec::{DecodeError, EncodeError};
 use crate::size_limits::Limit;
-use crate::versions::Versions;
+use crate::versions::{HANDSHAKE_VERSION, Versions};
 
 /// The length of the header of a frame.
 pub const HEADER_BYTES: usize = 24;
 
 const MAGIC: [u8; 4] = *b"qrte";
+const KIND_AT: usize = 5;
 const LENGTH_AT: usize = 16;
 const CRC_AT: usize = 20;
 /// The mandatory feature bits: a receiver must refuse the frame if it does not support one of them.
@@ -143,7 +144,7 @@ impl FrameHeader {
     /// A header with the newest version of this build and without features.
     #[must_use]
     pub const fn new(kind: FrameKind, cluster: ClusterId) -> Self {
-        let version = if kind.is_handshake() { 0 } else { Versions::SUPPORTED.max };
+        let version = if kind.is_handshake() { HANDSHAKE_VERSION } else { Versions::SUPPORTED.max };
         Self { kind, version, features: 0, cluster: ClusterTag::of(cluster) }
     }
 
@@ -362,7 +363,7 @@ pub(crate) fn body_length(bytes: &[u8], limit: Limit) -> Result<Option<usize>, F
         return Err(if is_tls { FrameError::Tls } else { FrameError::BadMagic });
     }
     let Some(mut header) = bytes.get(..HEADER_BYTES) else { return Ok(None) };
-    let kind = FrameKind::from_byte(header[5]);
+    let kind = FrameKind::from_byte(header[KIND_AT]);
     header.advance(LENGTH_AT);
     let length = header.get_u32_le() as usize;
     let limit = kind.map_or(limit, FrameKind::limit).bytes().min(limit.bytes());
@@ -391,7 +392,7 @@ pub(crate) fn verify(
     }
     let known = FrameKind::from_byte(kind);
     let is_supported = match known {
-        Some(kind) if kind.is_handshake() => version == 0,
+        Some(kind) if kind.is_handshake() => version == HANDSHAKE_VERSION,
         _ => versions.contains(version),
     };
     if !is_supported {

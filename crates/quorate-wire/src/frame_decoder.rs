@@ -6,7 +6,7 @@ use quorate_core::ClusterId;
 
 use crate::frame::{Frame, FrameError, FrameKind, HEADER_BYTES, body_length, verify};
 use crate::size_limits::Limit;
-use crate::versions::Versions;
+use crate::versions::{HANDSHAKE_VERSION, Versions};
 
 /// The buffer size that [`FrameDecoder::space`] reserves for a read. Most reads are smaller.
 const READ_BYTES: usize = 64 << 10;
@@ -130,9 +130,8 @@ impl FrameDecoder {
         }
         let mut frame = self.buffer.split_to(HEADER_BYTES + length).freeze();
         let head = verify(&frame, self.cluster, self.versions)?;
-        // Handshakes have version 0.
         let is_client_handshake =
-            self.clients && head.kind == FrameKind::Client && head.version == 0;
+            self.clients && head.kind == FrameKind::Client && head.version == HANDSHAKE_VERSION;
         if !self.opened && !head.kind.is_handshake() && !is_client_handshake {
             if !(self.gossip && head.kind.is_gossip()) {
                 return Err(FrameError::Unexpected { kind: head.kind });

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use quorate_core::{BootEpoch, ClusterId, DiskId, LeaseTiming, NodeId};
 use serde::{Deserialize, Serialize};
 
-use crate::versions::Versions;
+use crate::versions::{HANDSHAKE_VERSION, Versions};
 
 /// The largest length of a name in a refusal, in characters.
 const NAME_LEN_MAX: usize = 64;
@@ -184,16 +184,16 @@ pub fn negotiate(ours: &Hello, theirs: &Hello) -> Result<Welcome, Refusal> {
         .versions
         .common(theirs.versions)
         .ok_or(Refusal::NoCommonVersion { ours: ours.versions, theirs: theirs.versions })?;
-    is_wanted(ours, theirs)?;
+    check_wanted_node(ours, theirs)?;
     if ours.cluster_name != theirs.cluster_name {
         let ours = shorten(&ours.cluster_name);
         let theirs = shorten(&theirs.cluster_name);
         return Err(Refusal::ForeignName { ours, theirs });
     }
-    same_cluster(ours.cluster, theirs.cluster)?;
+    check_same_cluster(ours.cluster, theirs.cluster)?;
     if !theirs.client {
-        different_node(ours, &theirs.node, theirs.instance)?;
-        same_lease(ours.lease, theirs.lease)?;
+        check_different_node(ours, &theirs.node, theirs.instance)?;
+        check_same_lease(ours.lease, theirs.lease)?;
     }
     Ok(Welcome {
         version,
@@ -213,18 +213,18 @@ pub fn negotiate(ours: &Hello, theirs: &Hello) -> Result<Welcome, Refusal> {
 /// A [`Refusal`] with the connecting node as the refusing side. Then the node must close the
 /// connection.
 pub fn confirm(ours: &Hello, welcome: &Welcome) -> Result<u8, Refusal> {
-    if welcome.version == 0 || !ours.versions.contains(welcome.version) {
+    if welcome.version == HANDSHAKE_VERSION || !ours.versions.contains(welcome.version) {
         let theirs = Versions { min: welcome.version, max: welcome.version };
         return Err(Refusal::NoCommonVersion { ours: ours.versions, theirs });
     }
-    same_cluster(ours.cluster, welcome.cluster)?;
+    check_same_cluster(ours.cluster, welcome.cluster)?;
     if !ours.client {
-        different_node(ours, &welcome.node, welcome.instance)?;
+        check_different_node(ours, &welcome.node, welcome.instance)?;
     }
     Ok(welcome.version)
 }
 
-fn is_wanted(ours: &Hello, theirs: &Hello) -> Result<(), Refusal> {
+fn check_wanted_node(ours: &Hello, theirs: &Hello) -> Result<(), Refusal> {
     // A sender with our own ID gets a more specific refusal.
     let has_our_id = ours.node == theirs.node;
     match theirs.wanted() {
@@ -235,18 +235,18 @@ fn is_wanted(ours: &Hello, theirs: &Hello) -> Result<(), Refusal> {
     }
 }
 
-fn same_cluster(ours: ClusterId, theirs: ClusterId) -> Result<(), Refusal> {
+fn check_same_cluster(ours: ClusterId, theirs: ClusterId) -> Result<(), Refusal> {
     if ours == theirs || ours == ClusterId::NONE || theirs == ClusterId::NONE {
         return Ok(());
     }
     Err(Refusal::ForeignCluster { ours, theirs })
 }
 
-fn same_lease(ours: LeaseTiming, theirs: LeaseTiming) -> Result<(), Refusal> {
+fn check_same_lease(ours: LeaseTiming, theirs: LeaseTiming) -> Result<(), Refusal> {
     if ours == theirs { Ok(()) } else { Err(Refusal::ForeignLease { ours, theirs }) }
 }
 
-fn different_node(ours: &Hello, node: &NodeId, instance: u64) -> Result<(), Refusal> {
+fn check_different_node(ours: &Hello, node: &NodeId, instance: u64) -> Result<(), Refusal> {
     if ours.node != *node {
         return Ok(());
     }

@@ -4,6 +4,9 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+/// The version of all handshake frames. No other message has it.
+pub(crate) const HANDSHAKE_VERSION: u8 = 0;
+
 /// A range of message versions, both ends included. Version 0 is reserved for the handshake, which
 /// never changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,7 +31,8 @@ impl Versions {
     #[must_use]
     pub fn common(self, other: Self) -> Option<u8> {
         let highest = self.max.min(other.max);
-        (highest > 0 && self.contains(highest) && other.contains(highest)).then_some(highest)
+        let is_shared = self.contains(highest) && other.contains(highest);
+        (is_shared && highest != HANDSHAKE_VERSION).then_some(highest)
     }
 }
 

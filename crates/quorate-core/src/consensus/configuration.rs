@@ -134,12 +134,16 @@ impl Configuration {
     /// The kind of the member `id`; `None` if it is no member.
     #[must_use]
     pub fn kind(&self, id: &NodeId) -> Option<MemberKind> {
+        self.effective_member(id).map(|member| member.kind)
+    }
+
+    /// Like [`member`](Self::member), but from the old half if `id` votes only there: in a joint
+    /// configuration, a voter of either half has a vote.
+    fn effective_member(&self, id: &NodeId) -> Option<&Member> {
         let old = self.outgoing.as_ref().and_then(|old| old.get(id));
-        // In a joint configuration, a voter of either half has a vote.
         match (self.members.get(id), old) {
-            (Some(new), Some(old)) if old.kind.votes() && !new.kind.votes() => Some(old.kind),
-            (Some(member), _) | (None, Some(member)) => Some(member.kind),
-            (None, None) => None,
+            (Some(new), Some(old)) if old.kind.votes() && !new.kind.votes() => Some(old),
+            (new, old) => new.or(old),
         }
     }
 
@@ -166,12 +170,7 @@ impl Configuration {
     /// While the disk of a voter changes, this is the disk from the half in which the node votes.
     #[must_use]
     pub fn disk(&self, id: &NodeId) -> Option<DiskId> {
-        let old = self.outgoing.as_ref().and_then(|old| old.get(id));
-        match (self.members.get(id), old) {
-            (Some(new), Some(old)) if old.kind.votes() && !new.kind.votes() => Some(old.disk),
-            (Some(member), _) | (None, Some(member)) => Some(member.disk),
-            (None, None) => None,
-        }
+        self.effective_member(id).map(|member| member.disk)
     }
 
     /// Whether messages of `id` from `disk` count for the member `id`. Always `true` if `id` is no
@@ -249,7 +248,7 @@ impl Configuration {
     /// The highest index that a quorum has reached, in both halves while joint; zero if there is
     /// none.
     pub fn committed(&self, reached: impl Fn(&NodeId) -> LogIndex) -> LogIndex {
-        let half = |half: &BTreeMap<NodeId, Member>| {
+        let committed_in = |half: &BTreeMap<NodeId, Member>| {
             let mut marks: Vec<u64> = voters_of(half).map(|id| reached(id).0).collect();
             if mutant!("observer-counted") {
                 marks = half.keys().map(|id| reached(id).0).collect();
@@ -260,9 +259,9 @@ impl Configuration {
             committed_index(&mut marks)
         };
         if mutant!("commit-by-new-half") {
-            return LogIndex(half(&self.members));
+            return LogIndex(committed_in(&self.members));
         }
-        LogIndex(self.halves().map(half).min().unwrap_or(0))
+        LogIndex(self.halves().map(committed_in).min().unwrap_or(0))
     }
 }
 

@@ -56,12 +56,16 @@ impl Configuration {
         let has_all_data = |half: &BTreeMap<NodeId, Member>| {
             let has_copy = copies_of(half);
             let copies = || half.iter().filter(|(_, member)| has_copy(member.kind));
-            copies().filter(|(other, _)| !remains(other)).count() < majority(copies().count())
+            let lost = copies().filter(|(other, _)| !remains(other)).count();
+            lost < majority(copies().count())
         };
         if !self.halves().all(has_all_data) {
             return Some(DiskLossRisk::OnlyCopy);
         }
-        (self.votes(id) && self.disk(id) == Some(DiskId::NONE)).then_some(DiskLossRisk::UnnamedDisk)
+        if self.votes(id) && self.disk(id) == Some(DiskId::NONE) {
+            return Some(DiskLossRisk::UnnamedDisk);
+        }
+        None
     }
 
     /// Whether committed entries may be on one disk only, in the old or the new half.
@@ -99,7 +103,7 @@ mod tests {
     /// One data voter per letter, each with its own disk; `w` is a witness.
     fn members(names: &str) -> Configuration {
         let mut members =
-            Configuration::of_voters(names.split("").filter(|it| !it.is_empty()).map(id));
+            Configuration::of_voters(names.split("").filter(|name| !name.is_empty()).map(id));
         for (place, (name, member)) in members.members.iter_mut().enumerate() {
             member.disk = DiskId(place as u64 + 1);
             if name.as_str() == "w" {

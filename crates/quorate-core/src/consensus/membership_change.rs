@@ -241,8 +241,7 @@ impl Configuration {
         if self.is_joint() && !mutant!("two-changes-at-once") {
             return Err(ChangeRefused::UnderWay);
         }
-        let mut next =
-            Self { members: self.members.clone(), outgoing: None, removed: self.removed.clone() };
+        let mut next = self.without_outgoing();
         match change {
             Change::Add { id, member } => next.add(id, member)?,
             Change::Promote { ids } => {
@@ -255,11 +254,11 @@ impl Configuration {
             }
             Change::Rejoin { id, disk } => next.rejoin(id, *disk)?,
             Change::Remove { id, may_return } => {
-                next.known(id)?;
+                next.kind_of_member(id)?;
                 next.drop_member(id, *may_return);
             }
             Change::Replace { old, new, may_return } => {
-                let kind = next.known(old)?;
+                let kind = next.kind_of_member(old)?;
                 if !kind.votes() {
                     return Err(ChangeRefused::NotVoter { id: old.clone(), kind });
                 }
@@ -267,7 +266,7 @@ impl Configuration {
                 next.drop_member(old, *may_return);
             }
             Change::Prioritise { id, priority } => {
-                next.known(id)?;
+                next.kind_of_member(id)?;
                 if let Some(member) = next.members.get_mut(id) {
                     member.priority = *priority;
                 }
@@ -276,10 +275,10 @@ impl Configuration {
         }
         // Witnesses alone are not enough, because a witness cannot lead.
         if !next.members.values().any(|member| member.kind.leads()) {
-            let last = votes(&self.members).first().map(|id| (*id).clone());
+            let last = voting_ids(&self.members).first().map(|id| (*id).clone());
             return Err(last.map_or(ChangeRefused::Empty, |id| ChangeRefused::LastVoter { id }));
         }
-        if votes(&next.members) != votes(&self.members) {
+        if voting_ids(&next.members) != voting_ids(&self.members) {
             next.outgoing = Some(self.members.clone());
         }
         Ok(next)
@@ -291,11 +290,11 @@ impl Configuration {
         Self { members: self.members.clone(), outgoing: None, removed: self.removed.clone() }
     }
 
-    fn known(&self, id: &NodeId) -> Result<MemberKind, ChangeRefused> {
-        let member = self.members.get(id);
-        member
-            .map(|member| member.kind)
-            .ok_or_else(|| ChangeRefused::UnknownNode { id: id.clone() })
+    fn kind_of_member(&self, id: &NodeId) -> Result<MemberKind, ChangeRefused> {
+        match self.members.get(id) {
+            Some(member) => Ok(member.kind),
+            None => Err(ChangeRefused::UnknownNode { id: id.clone() }),
+        }
     }
 
     fn add(&mut self, id: &NodeId, member: &Member) -> Result<(), ChangeRefused> {
@@ -319,7 +318,7 @@ impl Configuration {
     }
 
     fn promote(&mut self, id: &NodeId) -> Result<(), ChangeRefused> {
-        let kind = self.known(id)?;
+        let kind = self.kind_of_member(id)?;
         if !kind.learns() {
             return Err(ChangeRefused::NotLearner { id: id.clone(), kind });
         }
@@ -333,9 +332,8 @@ impl Configuration {
         if kinds.is_empty() {
             return Err(ChangeRefused::Empty);
         }
-        for (id, to) in kinds {
-            let from = self.known(id)?;
-            let to = *to;
+        for (id, &to) in kinds {
+            let from = self.kind_of_member(id)?;
             let takes_part = |kind: MemberKind| kind.leads() || kind.learns();
             if !takes_part(from) || !takes_part(to) {
                 return Err(ChangeRefused::OtherPart { id: id.clone(), from, to });
@@ -348,7 +346,7 @@ impl Configuration {
     }
 
     fn rejoin(&mut self, id: &NodeId, disk: DiskId) -> Result<(), ChangeRefused> {
-        let kind = self.known(id)?;
+        let kind = self.kind_of_member(id)?;
         let Some(member) = self.members.get_mut(id).filter(|member| member.disk != disk) else {
             return Err(ChangeRefused::SameDisk { id: id.clone(), disk });
         };
@@ -383,7 +381,7 @@ impl Configuration {
 const ADDRESS_SHOWN: usize = 64;
 
 /// The members that vote.
-fn votes(members: &BTreeMap<NodeId, Member>) -> BTreeSet<&NodeId> {
+fn voting_ids(members: &BTreeMap<NodeId, Member>) -> BTreeSet<&NodeId> {
     members.iter().filter(|(_, member)| member.kind.votes()).map(|(id, _)| id).collect()
 }
 
@@ -458,7 +456,9 @@ mod tests {
     #[test]
     fn a_voter_with_a_new_disk_becomes_a_learner_through_a_joint_configuration() {
         let mut three = abc();
-        three.members.values_mut().for_each(|member| member.disk = DiskId(1));
+        for member in three.members.values_mut() {
+            member.disk = DiskId(1);
+        }
         let rejoin = |disk| Change::Rejoin { id: id("b"), disk: DiskId(disk) };
         let joint = three.after(&rejoin(2)).unwrap();
         assert!(joint.is_joint() && joint.votes(&id("b")));

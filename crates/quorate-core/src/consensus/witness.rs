@@ -5,7 +5,9 @@
 //! has it, too. The leader marks a voter that does not keep up as [`MemberKind::Lagging`], with a
 //! configuration entry. Entries are then committed without the copy of that voter.
 
-use crate::consensus::configuration::{Configuration, MemberKind};
+use std::collections::BTreeMap;
+
+use crate::consensus::configuration::{Configuration, Member, MemberKind};
 use crate::consensus::disk_loss::copies_of;
 use crate::consensus::quorum::committed_index;
 use crate::id::{LogIndex, NodeId};
@@ -14,15 +16,14 @@ impl Configuration {
     /// Whether a witness votes, in one half at least.
     #[must_use]
     pub fn has_witness(&self) -> bool {
-        self.halves().any(|half| half.values().any(|member| member.kind == MemberKind::Witness))
+        self.halves().any(contains_witness)
     }
 
     /// Whether the leader must track which voters are in sync: while a witness votes, and after
     /// that until no voter is marked as lagging.
     #[must_use]
     pub fn tracks_in_sync(&self) -> bool {
-        let is_lagging =
-            |member: &crate::consensus::configuration::Member| member.kind == MemberKind::Lagging;
+        let is_lagging = |member: &Member| member.kind == MemberKind::Lagging;
         self.has_witness() || self.halves().any(|half| half.values().any(is_lagging))
     }
 
@@ -39,12 +40,12 @@ impl Configuration {
     /// The highest index that a majority of the data voters in sync has reached, in all halves with
     /// a witness. Without a witness this is `u64::MAX`, so that it does not limit the commit index.
     pub fn stored_by_data_voters(&self, reached: impl Fn(&NodeId) -> LogIndex) -> LogIndex {
-        let halves =
-            self.halves().filter(|half| half.values().any(|it| it.kind == MemberKind::Witness));
-        let copied = halves.map(|half| {
+        let with_witness = self.halves().filter(|half| contains_witness(half));
+        let copied = with_witness.map(|half| {
             let has_copy = copies_of(half);
             let in_sync = half.iter().filter(|(_, member)| has_copy(member.kind));
-            committed_index(&mut in_sync.map(|(id, _)| reached(id).0).collect::<Vec<u64>>())
+            let mut indexes: Vec<u64> = in_sync.map(|(id, _)| reached(id).0).collect();
+            committed_index(&mut indexes)
         });
         LogIndex(copied.min().unwrap_or(u64::MAX))
     }
@@ -55,7 +56,8 @@ impl Configuration {
     #[must_use]
     pub fn with_in_sync(&self, in_sync: impl Fn(&NodeId) -> bool) -> Option<Self> {
         let mut next = self.clone();
-        for (id, member) in std::iter::once(&mut next.members).chain(&mut next.outgoing).flatten() {
+        let halves = std::iter::once(&mut next.members).chain(&mut next.outgoing);
+        for (id, member) in halves.flatten() {
             if member.kind.leads() {
                 member.kind = if in_sync(id) { MemberKind::Voter } else { MemberKind::Lagging };
             }
@@ -69,6 +71,10 @@ impl Configuration {
         let all = |configuration: &Self| configuration.with_in_sync(|_| true);
         self != other && all(self).as_ref().unwrap_or(self) == all(other).as_ref().unwrap_or(other)
     }
+}
+
+fn contains_witness(half: &BTreeMap<NodeId, Member>) -> bool {
+    half.values().any(|member| member.kind == MemberKind::Witness)
 }
 
 #[cfg(test)]

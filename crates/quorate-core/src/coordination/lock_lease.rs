@@ -73,8 +73,9 @@ impl Lease {
 
     /// When the newest acknowledged request was sent; `None` if the lease is unconfirmed or lost.
     #[must_use]
+    #[expect(clippy::missing_const_for_fn, reason = "`const` would be a promise in the public API")]
     pub fn since(&self) -> Option<Instant> {
-        self.since.filter(|_| !self.is_lost)
+        if self.is_lost { None } else { self.since }
     }
 
     /// The holder may rely on the lease until then. [`Instant::ZERO`] if the lease is unconfirmed or lost.

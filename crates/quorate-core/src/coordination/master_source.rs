@@ -138,7 +138,9 @@ impl NamedMaster {
             shared.version += 1;
             take(&mut shared.waiting)
         };
-        waiting.into_values().for_each(Waker::wake);
+        for waker in waiting.into_values() {
+            waker.wake();
+        }
     }
 
     /// The current nomination; `None` before the first one.
@@ -155,8 +157,9 @@ impl NamedMaster {
     fn poll(&mut self, context: &Context<'_>) -> Poll<MasterNomination> {
         let mut shared = self.shared();
         let version = shared.version;
-        let nomination = shared.nomination.clone();
-        if let Some(nomination) = nomination.filter(|_| version > self.returned) {
+        if version > self.returned
+            && let Some(nomination) = shared.nomination.clone()
+        {
             drop(shared);
             self.returned = version;
             return Poll::Ready(nomination);

@@ -83,8 +83,8 @@ mod simulation {
     #[must_use]
     pub fn buggify_counts() -> Vec<(&'static str, u64)> {
         BRANCHES.with_borrow(|run| {
-            let branches = run.iter().flat_map(|run| &run.by_name);
-            branches.map(|(name, branch)| (*name, branch.taken)).collect()
+            let Some(run) = run else { return Vec::new() };
+            run.by_name.iter().map(|(name, branch)| (*name, branch.taken)).collect()
         })
     }
 
@@ -110,7 +110,7 @@ mod simulation {
             assert!((0..1_000).all(|_| !buggify("tested")), "no simulation runs");
             let taken = |seed| {
                 enable_buggify(Some(seed));
-                (0..1_600).filter(|_| buggify("tested")).count()
+                (0..1_600).map(|_| usize::from(buggify("tested"))).sum::<usize>()
             };
             let runs: Vec<usize> = (0..400).map(taken).collect();
             assert_eq!(

@@ -71,12 +71,16 @@ where
     let mut last = Instant::ZERO;
     for (step, (now, input)) in script.into_iter().enumerate() {
         assert!(now >= last, "the steps of a script must be in order of time");
-        let a = advance(&mut first, step, now, input.clone(), true)?;
+        let first_outputs = advance(&mut first, step, now, input.clone(), true)?;
         // Only the first machine is woken early. So a hidden effect of an early wake shows as a
         // difference between the machines, too.
-        let b = advance(&mut second, step, now, input, false)?;
-        if a != b {
-            return Err(ContractViolation::Determinism { step, first: a, second: b });
+        let second_outputs = advance(&mut second, step, now, input, false)?;
+        if first_outputs != second_outputs {
+            return Err(ContractViolation::Determinism {
+                step,
+                first: first_outputs,
+                second: second_outputs,
+            });
         }
         last = now;
     }
@@ -88,7 +92,7 @@ fn advance<M>(
     step: usize,
     now: Instant,
     input: M::Input,
-    early: bool,
+    wakes_early: bool,
 ) -> Result<String, ContractViolation>
 where
     M: Machine,
@@ -105,7 +109,7 @@ where
         }
     }
     assert!(machine.deadline().is_none_or(|due| due > now), "a million wakes without progress");
-    if early && let Some(deadline) = machine.deadline() {
+    if wakes_early && let Some(deadline) = machine.deadline() {
         machine.wake(now, &mut out);
         let outputs: Vec<_> = out.drain().collect();
         if !outputs.is_empty() || machine.deadline() != Some(deadline) {

@@ -24,17 +24,17 @@ impl Entry {
     pub fn size_bytes(&self) -> usize {
         const HEADER: usize = 32;
         const PER_MEMBER: usize = 64;
-        HEADER
-            + match &self.payload {
-                Payload::Noop
-                | Payload::LeaseEnded
-                | Payload::Compare(_)
-                | Payload::Withheld
-                | Payload::Format3
-                | Payload::Format4 => 0,
-                Payload::Command(bytes) => bytes.len(),
-                Payload::Configuration(config) => config.ids().count() * PER_MEMBER,
-            }
+        let payload = match &self.payload {
+            Payload::Noop
+            | Payload::LeaseEnded
+            | Payload::Compare(_)
+            | Payload::Withheld
+            | Payload::Format3
+            | Payload::Format4 => 0,
+            Payload::Command(bytes) => bytes.len(),
+            Payload::Configuration(config) => config.ids().count() * PER_MEMBER,
+        };
+        HEADER + payload
     }
 }
 

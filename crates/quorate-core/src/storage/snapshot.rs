@@ -43,9 +43,12 @@ impl Snapshot {
     /// The snapshot for a witness: the same metadata without the state.
     #[must_use]
     pub fn without_state(&self) -> Self {
-        let Self { last, time, configuration, .. } = self;
-        let configuration = configuration.clone();
-        Self { last: *last, time: *time, configuration, state: Self::no_state(self.format()) }
+        Self {
+            last: self.last,
+            time: self.time,
+            configuration: self.configuration.clone(),
+            state: Self::no_state(self.format()),
+        }
     }
 
     /// The bytes that a witness stores in place of a state of `format`. Before format 4 they do not contain the format.

@@ -23,7 +23,7 @@ pub(crate) struct Inquiries(BTreeMap<u32, Inquiry>);
 
 /// The result of an inquiry: the target is to be suspected.
 #[derive(Debug)]
-pub(crate) struct Verdict {
+pub(crate) struct Finding {
     pub(crate) target: NodeId,
     /// Whether enough observers found the target silent, too.
     pub(crate) corroborated: bool,
@@ -51,24 +51,28 @@ impl Inquiries {
     }
 
     /// Asks observers about the live member `id`, unless an inquiry about it is under way.
-    pub(crate) fn start(&mut self, id: &NodeId, node: &mut Node) -> Option<Verdict> {
+    pub(crate) fn start(&mut self, id: &NodeId, node: &mut Node) -> Option<Finding> {
         let incarnation = node.view.get(id)?.info.incarnation;
         if self.concern(id) {
             return None;
         }
         node.counters.inquiries += 1;
         let seq = node.seq();
-        let since = node.now();
-        let target = id.clone();
-        let asked = Vec::new();
-        let silent = Vec::new();
-        self.0.insert(seq, Inquiry { target, incarnation, asked, silent, rounds: 0, since });
+        let inquiry = Inquiry {
+            target: id.clone(),
+            incarnation,
+            asked: Vec::new(),
+            silent: Vec::new(),
+            rounds: 0,
+            since: node.now(),
+        };
+        self.0.insert(seq, inquiry);
         self.ask_observers(seq, node)
     }
 
     /// Asks the next observers: the members that follow the target in hash order. Observers in
     /// different zones come first, because one zone may be cut off as a whole.
-    fn ask_observers(&mut self, seq: u32, node: &mut Node) -> Option<Verdict> {
+    fn ask_observers(&mut self, seq: u32, node: &mut Node) -> Option<Finding> {
         let inquiry = self.0.get_mut(&seq)?;
         inquiry.rounds += 1;
         let observers = inquiry.next_observers(node);
@@ -94,7 +98,7 @@ impl Inquiries {
         seq: u32,
         sender: &NodeId,
         node: &mut Node,
-    ) -> Option<Verdict> {
+    ) -> Option<Finding> {
         let inquiry = self.0.get_mut(&seq)?;
         if !inquiry.asked.contains(sender) || inquiry.silent.contains(sender) {
             return None;
@@ -116,7 +120,7 @@ impl Inquiries {
     }
 
     /// The time for the observers' answers is over.
-    pub(crate) fn timed_out(&mut self, seq: u32, node: &mut Node) -> Option<Verdict> {
+    pub(crate) fn timed_out(&mut self, seq: u32, node: &mut Node) -> Option<Finding> {
         let inquiry = self.0.get(&seq)?;
         node.mark_unreachable(&inquiry.target);
         if inquiry.rounds < ROUNDS && !inquiry.is_corroborated(node) {
@@ -127,12 +131,12 @@ impl Inquiries {
     }
 
     /// Ends the inquiry with the votes so far.
-    fn finish(&mut self, seq: u32, node: &mut Node) -> Option<Verdict> {
+    fn finish(&mut self, seq: u32, node: &mut Node) -> Option<Finding> {
         let corroborated = self.0.get(&seq)?.is_corroborated(node);
         self.end(seq, corroborated, node)
     }
 
-    fn end(&mut self, seq: u32, corroborated: bool, node: &mut Node) -> Option<Verdict> {
+    fn end(&mut self, seq: u32, corroborated: bool, node: &mut Node) -> Option<Finding> {
         let Inquiry { target, incarnation, since, .. } = self.0.remove(&seq)?;
         node.timers.cancel(&Timer::Inquiry(seq));
         let peer = node.view.get(&target).filter(|peer| peer.info.incarnation == incarnation)?;
@@ -140,7 +144,7 @@ impl Inquiries {
         let heard_target = peer.heard_at.is_some_and(|at| at >= since);
         node.mark_unreachable(&target);
         let suspects = corroborated || !(heard_target || was_isolated(since, node));
-        suspects.then_some(Verdict { target, corroborated })
+        suspects.then_some(Finding { target, corroborated })
     }
 
     /// Ends the inquiry about `id`, because a newer incarnation is known.
@@ -155,11 +159,12 @@ impl Inquiries {
 
     /// Ends all inquiries. Returns their targets.
     pub(crate) fn cancel(&mut self, node: &mut Node) -> Vec<NodeId> {
-        let cancelled = std::mem::take(&mut self.0).into_iter().map(|(seq, inquiry)| {
+        let mut targets = Vec::with_capacity(self.0.len());
+        for (seq, inquiry) in std::mem::take(&mut self.0) {
             node.timers.cancel(&Timer::Inquiry(seq));
-            inquiry.target
-        });
-        cancelled.collect()
+            targets.push(inquiry.target);
+        }
+        targets
     }
 }
 
@@ -170,8 +175,8 @@ impl Inquiry {
         let me = &node.own().me;
         let wanted = node.config().observers;
         let mut zones: Vec<&str> = Vec::new();
-        let mut first = Vec::new();
-        let mut second = Vec::new();
+        let mut preferred = Vec::new();
+        let mut same_zone = Vec::new();
         for id in view.members_after(position, me).take(CANDIDATES_MAX) {
             let Some(peer) = view.get(id) else { continue };
             let known = *id == self.target || id == me || self.asked.contains(id);
@@ -180,18 +185,18 @@ impl Inquiry {
             }
             let zone = peer.info.tags.zone.as_str();
             if zones.contains(&zone) && !zone.is_empty() {
-                second.push(id.clone());
+                same_zone.push(id.clone());
             } else {
                 zones.push(zone);
-                first.push(id.clone());
+                preferred.push(id.clone());
             }
-            if first.len() >= wanted {
+            if preferred.len() >= wanted {
                 break;
             }
         }
-        first.extend(second);
-        first.truncate(wanted);
-        first
+        preferred.extend(same_zone);
+        preferred.truncate(wanted);
+        preferred
     }
 
     /// Whether enough observers found the target silent.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_core::{Instant, NodeId, mutant};
 
 use crate::config::Config;
-use crate::failure_detection::corroboration::{Inquiries, Verdict};
+use crate::failure_detection::corroboration::{Finding, Inquiries};
 use crate::failure_detection::probing::Probing;
 use crate::failure_detection::suspicion::{
     Check, Suspicion, arm_suspicion, notify_suspect, suspicion_time,
@@ -25,6 +25,16 @@ pub(crate) struct Detector {
     pub(crate) inquiries: Inquiries,
     pub(crate) reconnects: Reconnects,
     suspicion: Suspicion,
+}
+
+/// What the view says about the sender of a packet.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct SenderStatus {
+    /// Whether the sender, or its current incarnation, is missing from the view.
+    pub(crate) is_unknown: bool,
+    /// Whether the sender seems not to know that it is suspected or dead, or that a process with a
+    /// higher boot epoch has its ID.
+    pub(crate) is_accused: bool,
 }
 
 impl Detector {
@@ -48,7 +58,8 @@ impl Detector {
             return false;
         };
         let resurrects = mutant!("membership-resurrects")
-            && (update.state, peer.state) == (State::Alive, State::Dead)
+            && update.state == State::Alive
+            && peer.state == State::Dead
             && update.info == peer.info;
         if update.rank() <= peer.rank() && !resurrects {
             let same = peer.info.incarnation == update.info.incarnation;
@@ -108,7 +119,7 @@ impl Detector {
             self.apply(update, true, node);
             return;
         }
-        let accusation = Some(Accusation { by: 0, corroborated: true });
+        let accusation = Some(Accusation { by: Accusation::ANONYMOUS, corroborated: true });
         self.suspect(Update { state: State::Suspect, accusation, ..update }, node);
         if let Some(peer) = node.view.get_mut(&id) {
             peer.report_dead();
@@ -174,27 +185,27 @@ impl Detector {
     }
 
     /// Records a packet of `incarnation` from `sender`, which proves that the sender is reachable.
-    /// Returns whether the sender or its boot epoch is unknown, and whether the sender seems not to
-    /// know that it is suspected or dead, or that a process with a higher boot epoch has its id.
     pub(crate) fn heard(
         &self,
         sender: &NodeId,
         incarnation: Incarnation,
         over: Channel,
         node: &mut Node,
-    ) -> (bool, bool) {
+    ) -> SenderStatus {
         let now = node.now();
-        let Some(peer) = node.view.get_mut(sender) else { return (true, false) };
+        let Some(peer) = node.view.get_mut(sender) else {
+            return SenderStatus { is_unknown: true, is_accused: false };
+        };
         let known = peer.incarnation;
         // The sender has a lower boot epoch than the known process with its id: it is older, or its
         // clock is behind. It must learn of that process.
-        let accused =
+        let is_accused =
             known.boot > incarnation.boot || (peer.state != State::Alive && known >= incarnation);
         if incarnation >= known {
             peer.heard(now, over == Channel::Stream);
             node.mark_reachable(sender);
         }
-        (known < incarnation, accused)
+        SenderStatus { is_unknown: known < incarnation, is_accused }
     }
 
     // Silent members.
@@ -214,25 +225,24 @@ impl Detector {
         let Some(peer) = node.view.get(id).filter(|peer| peer.state.is_live()) else { return };
         let sure = peer.state == State::Suspect && peer.corroborated;
         let is_pair = node.is_pair();
-        let verdict = |corroborated| Verdict { target: id.clone(), corroborated };
-        let verdict = if sure || is_pair || node.is_isolated() {
+        let finding = if sure || is_pair || node.is_isolated() {
             // An isolated node marks members as unreachable in its own view only, because it can
             // take that back.
             node.mark_unreachable(id);
             arm_suspicion(id, node);
-            is_pair.then(|| verdict(false))
+            is_pair.then(|| Finding { target: id.clone(), corroborated: false })
         } else if mutant!("lone-accusation") {
             node.mark_unreachable(id);
-            Some(verdict(true))
+            Some(Finding { target: id.clone(), corroborated: true })
         } else {
             self.inquiries.start(id, node)
         };
-        self.accuse(verdict, node);
+        self.accuse(finding, node);
     }
 
-    /// Suspects the target of a failed probe, if there is a verdict.
-    fn accuse(&mut self, verdict: Option<Verdict>, node: &mut Node) {
-        let Some(Verdict { target, corroborated }) = verdict else { return };
+    /// Suspects the target of a failed probe, if there is a finding.
+    fn accuse(&mut self, finding: Option<Finding>, node: &mut Node) {
+        let Some(Finding { target, corroborated }) = finding else { return };
         let accusation = Some(Accusation { by: node.own().hash, corroborated });
         if let Some(suspicion) = node.update_with_state(&target, State::Suspect, accusation)
             && self.suspect(suspicion, node)
@@ -243,15 +253,15 @@ impl Detector {
     }
 
     pub(crate) fn inquiry_timed_out(&mut self, seq: u32, node: &mut Node) {
-        let verdict = self.inquiries.timed_out(seq, node);
-        self.accuse(verdict, node);
+        let finding = self.inquiries.timed_out(seq, node);
+        self.accuse(finding, node);
     }
 
     /// `sender`, a relay or an observer, does not reach the target of request `seq` either.
     pub(crate) fn nacked(&mut self, seq: u32, sender: &NodeId, node: &mut Node) {
         if !self.probing.nacked(seq, sender) {
-            let verdict = self.inquiries.voted_silent(seq, sender, node);
-            self.accuse(verdict, node);
+            let finding = self.inquiries.voted_silent(seq, sender, node);
+            self.accuse(finding, node);
         }
     }
 
@@ -279,10 +289,11 @@ impl Detector {
     /// Sets the timers of all members again, after this node had left.
     pub(crate) fn rejoin(&mut self, node: &mut Node) {
         self.reconnects.restart(node);
-        let members = node.view.sorted().into_iter();
-        let members: Vec<_> =
-            members.map(|(id, peer)| (id.clone(), peer.state, peer.collect_at())).collect();
-        for (id, state, collect_at) in members {
+        let ids: Vec<NodeId> = node.view.sorted().into_iter().map(|(id, _)| id.clone()).collect();
+        for id in ids {
+            let Some(peer) = node.view.get(&id) else { continue };
+            let state = peer.state;
+            let collect_at = peer.collect_at();
             arm_suspicion(&id, node);
             if !state.is_live() {
                 node.timers.set(Timer::Collect(id.clone()), collect_at.max(node.now()));

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use quorate_core::NodeId;
 
+use crate::failure_detection::corroboration::OBSERVER_PINGS;
 use crate::node::timers::Timer;
 use crate::node::{Node, Route};
 use crate::wire::packet::Body;
@@ -24,20 +25,30 @@ struct IndirectPing {
     left: u32,
 }
 
+/// Why this node pings a member on behalf of another one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Role {
+    /// It relays a probe: it pings once, and waits for two timeouts.
+    Relay,
+    /// It votes in an inquiry: it pings up to [`OBSERVER_PINGS`] times, one timeout apart.
+    Observer,
+}
+
 impl IndirectPings {
-    /// Pings `target` up to `times` times for `requester`, which is reached at `to`.
+    /// Pings `target` on behalf of `requester`, which is reached at `to`.
     pub(crate) fn start(
         &mut self,
-        (requester, to): (&NodeId, Route),
+        requester: &NodeId,
+        to: Route,
         seq: u32,
         target: NodeId,
-        times: u32,
+        role: Role,
         node: &mut Node,
     ) {
         if target == node.own().me {
             return node.send(to, Body::Ack { seq }, &[]);
         }
-        let own = node.seq();
+        let own_seq = node.seq();
         let crowded = self.0.len() >= PER_REQUESTER_MAX
             && self.0.values().filter(|ping| ping.requester == *requester).count()
                 >= PER_REQUESTER_MAX;
@@ -49,30 +60,33 @@ impl IndirectPings {
         if node.own().is_leaving
             || crowded
             || self.0.len() >= INDIRECT_PINGS_MAX
-            || node.ping(own, &target, 0).is_none()
+            || node.ping(own_seq, &target, 0).is_none()
         {
             // An observer that did not ping must not vote. A relay sends a nack, to show that it is
             // healthy.
-            if times == 1 {
+            if role == Role::Relay {
                 node.send(to, Body::Nack { seq }, &[]);
             }
             return;
         }
         node.counters.relayed += 1;
-        let requester = requester.clone();
-        let ping = IndirectPing { requester, to, seq, target, left: times - 1 };
-        ping.set_timer(own, if times == 1 { 2 } else { 1 }, node);
-        self.0.insert(own, ping);
+        let (left, timeouts) = match role {
+            Role::Relay => (0, 2),
+            Role::Observer => (OBSERVER_PINGS - 1, 1),
+        };
+        let ping = IndirectPing { requester: requester.clone(), to, seq, target, left };
+        ping.set_timer(own_seq, timeouts, node);
+        self.0.insert(own_seq, ping);
     }
 
     /// Handles a missing answer: pings again, or sends a nack.
-    pub(crate) fn timed_out(&mut self, own: u32, node: &mut Node) {
-        let Some(ping) = self.0.get_mut(&own) else { return };
+    pub(crate) fn timed_out(&mut self, own_seq: u32, node: &mut Node) {
+        let Some(ping) = self.0.get_mut(&own_seq) else { return };
         if ping.left > 0 {
             ping.left -= 1;
-            node.ping(own, &ping.target, ping.left as usize);
-            ping.set_timer(own, 1, node);
-        } else if let Some(ping) = self.0.remove(&own) {
+            node.ping(own_seq, &ping.target, ping.left as usize);
+            ping.set_timer(own_seq, 1, node);
+        } else if let Some(ping) = self.0.remove(&own_seq) {
             node.send(ping.to, Body::Nack { seq: ping.seq }, &[]);
         }
     }
@@ -92,11 +106,11 @@ impl IndirectPings {
 }
 
 impl IndirectPing {
-    fn set_timer(&self, own: u32, timeouts: u32, node: &mut Node) {
+    fn set_timer(&self, own_seq: u32, timeouts: u32, node: &mut Node) {
         let floor = node.config().probe_timeout;
         let ceiling = node.config().probe_interval;
         let link = node.view.get(&self.target).map(|peer| peer.link).unwrap_or_default();
-        node.set_timer(Timer::IndirectPing(own), link.timeout(floor, ceiling) * timeouts);
+        node.set_timer(Timer::IndirectPing(own_seq), link.timeout(floor, ceiling) * timeouts);
     }
 }
 

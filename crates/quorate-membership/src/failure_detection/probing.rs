@@ -10,8 +10,8 @@ use quorate_core::{Instant, NodeId};
 use crate::coordinate::Coordinate;
 use crate::failure_detection::corroboration::Inquiries;
 use crate::io::Channel;
-use crate::node::Node;
 use crate::node::timers::Timer;
+use crate::node::{Node, Route};
 use crate::view::link_quality::{Pings, TIMEOUTS};
 use crate::wire::hash::text_hash;
 use crate::wire::packet::Body;
@@ -233,17 +233,22 @@ impl Probing {
     /// Relay `sender` got no answer from the target of probe `seq`. Returns whether there is such a
     /// probe.
     pub(crate) fn nacked(&mut self, seq: u32, sender: &NodeId) -> bool {
-        let probe = self.get_mut(seq).filter(|probe| probe.relays.contains(sender));
-        probe.map(|probe| probe.nacks.insert(sender.clone())).is_some()
+        let Some(probe) = self.get_mut(seq) else { return false };
+        if !probe.relays.contains(sender) {
+            return false;
+        }
+        probe.nacks.insert(sender.clone());
+        true
     }
 
     /// Ends all probes. Returns their targets.
     pub(crate) fn cancel(&mut self, node: &mut Node) -> Vec<NodeId> {
-        let cancelled = self.probes.drain(..).map(|(seq, probe)| {
+        let mut targets = Vec::with_capacity(self.probes.len());
+        for (seq, probe) in self.probes.drain(..) {
             node.timers.cancel(&Timer::Step(seq));
-            probe.target
-        });
-        cancelled.collect()
+            targets.push(probe.target);
+        }
+        targets
     }
 }
 
@@ -259,12 +264,12 @@ impl Probe {
         let peer = node.view.get(&self.target);
         let by_stream = peer.is_some_and(|peer| peer.by_stream);
         let is_lossy = peer.is_some_and(|peer| peer.link.loss() > LOSS_USUAL);
-        if let Some(at) = self.at
+        if let Some(address) = self.at
             && (sent + 1 == TIMEOUTS || by_stream || is_lossy)
             && node.config().streams
         {
-            let over = if by_stream { Channel::Datagram } else { Channel::Stream };
-            node.send((at, over), Body::ping(seq, &self.target), &[]);
+            let channel = if by_stream { Channel::Datagram } else { Channel::Stream };
+            node.send(Route { address, channel }, Body::ping(seq, &self.target), &[]);
         }
     }
 

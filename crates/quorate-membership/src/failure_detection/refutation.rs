@@ -9,7 +9,7 @@ use crate::join_leave::seed_list::SeedList;
 use crate::node::{Node, Route};
 use crate::rate_limit::Throttle;
 use crate::wire::packet::{Body, Packet};
-use crate::wire::update::{Incarnation, Info, State, Update};
+use crate::wire::update::{Incarnation, Info, Rank, State, Update};
 
 /// Reports a duplicate of this node's id.
 #[derive(Debug)]
@@ -52,7 +52,7 @@ impl OwnId {
             return update.state != State::Alive;
         }
         let state = if node.own().is_leaving { State::Left } else { State::Alive };
-        let rank = (own.incarnation, state, false, own);
+        let rank = Rank::new(own, state, false);
         if update.rank() <= rank || mutant!("refutation-forgotten") {
             return false;
         }
@@ -89,7 +89,7 @@ impl OwnId {
             _ => {}
         }
         node.counters.twins += 1;
-        self.report_duplicate(from.0, boot, node);
+        self.report_duplicate(from.address, boot, node);
     }
 
     /// Reports a duplicate of this node's id if the other process has a higher boot epoch, because
@@ -106,9 +106,12 @@ impl OwnId {
 /// Before the cluster is formed, the process that started first keeps the id. A member keeps it
 /// against an older process; other members check whether a newer one replaces it.
 fn keeps_id(boot: BootEpoch, theirs: ClusterId, node: &Node) -> bool {
+    if node.own().is_leaving {
+        return false;
+    }
     let own = node.own().incarnation.boot;
     let has_cluster = node.info().tags.cluster != ClusterId::NONE || theirs != ClusterId::NONE;
-    !node.own().is_leaving && if has_cluster { boot <= own } else { boot >= own }
+    if has_cluster { boot <= own } else { boot >= own }
 }
 
 /// Whether `update` is about an ended process that this one replaces, although it has the higher

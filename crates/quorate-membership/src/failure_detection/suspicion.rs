@@ -11,7 +11,7 @@ use crate::node::timers::Timer;
 use crate::rate_limit::{Quota, Throttle};
 use crate::view::peer::Peer;
 use crate::wire::packet::Body;
-use crate::wire::update::{State, Update};
+use crate::wire::update::{Accusation, State, Update};
 
 /// The limits of suspicions and of their confirmations.
 #[derive(Debug)]
@@ -40,11 +40,16 @@ impl Suspicion {
     /// Whether the accuser is within its limit. A node that suspects more than an eighth of the
     /// members within one suspicion time is probably at fault itself.
     pub(crate) fn allows(&mut self, update: &Update, node: &mut Node) -> bool {
-        let by = update.accusation.map_or(0, |accusation| accusation.by);
+        let by = update.accusation.map_or(Accusation::ANONYMOUS, |accusation| accusation.by);
+        if by == Accusation::ANONYMOUS {
+            return true;
+        }
         let most = (node.view.live() / 8).max(ACCUSATIONS_MIN);
-        let may = by == 0 || self.accusations.allows(node.now(), by, most as u32);
-        node.counters.over_limit += u64::from(!may);
-        may
+        let is_allowed = self.accusations.allows(node.now(), by, most as u32);
+        if !is_allowed {
+            node.counters.over_limit += 1;
+        }
+        is_allowed
     }
 
     /// Checks a suspicion: decides about the member's death, or informs the member again. `differs`
@@ -130,7 +135,7 @@ pub(crate) fn arm_suspicion(id: &NodeId, node: &mut Node) {
     let end = silent_since(peer) + timeout(peer, node);
     let soon = node.now() + node.config().probe_timeout * 2;
     let at = if peer.failed_at().is_some() { end.min(soon) } else { end };
-    node.timers.set(Timer::Suspicion(id.clone()), at.max(node.now() + LEAST));
+    node.timers.set(Timer::Suspicion(id.clone()), at.max(node.now() + CHECK_DELAY_MIN));
 }
 
 /// How long a suspect has time to refute.
@@ -176,4 +181,5 @@ const PAIR: u32 = 8;
 /// The number of suspects that other members are asked about at a time.
 const CONFIRMED_MAX: usize = 8;
 
-const LEAST: Duration = Duration::from_millis(1);
+/// The shortest time until the next check of a suspicion.
+const CHECK_DELAY_MIN: Duration = Duration::from_millis(1);

@@ -9,6 +9,7 @@ use crate::io::Event;
 use crate::join_leave::seed_list::SeedList;
 use crate::node::{Node, Route};
 use crate::rate_limit::Throttle;
+use crate::wire::hash::NO_CLUSTER;
 use crate::wire::packet::{Body, Packet};
 use crate::wire::protocol_version::Protocol;
 
@@ -39,13 +40,13 @@ impl Admission {
         node: &mut Node,
     ) -> bool {
         if !Protocol::SUPPORTED.reads(packet.version) {
-            self.other_version(from.0, packet.version, node);
+            self.other_version(from.address, packet.version, node);
             return false;
         }
         if packet.name != node.own().name && !mutant!("foreign-name-accepted") {
             node.counters.foreign_name += 1;
-            seeds.foreign_at(from.0, node.now());
-            if self.sources.allows(node.now(), from.0) {
+            seeds.foreign_at(from.address, node.now());
+            if self.sources.allows(node.now(), from.address) {
                 report_foreign_name(from, &packet.body, node);
             }
             return false;
@@ -60,9 +61,10 @@ impl Admission {
         };
         let our_hash = node.own().cluster;
         let their_hash = packet.cluster;
-        if (our_hash != 0 && their_hash != 0 && our_hash != their_hash) || node.is_foreign(theirs) {
+        let both_have_cluster = our_hash != NO_CLUSTER && their_hash != NO_CLUSTER;
+        if (both_have_cluster && our_hash != their_hash) || node.is_foreign(theirs) {
             node.counters.foreign_cluster += 1;
-            seeds.foreign_at(from.0, node.now());
+            seeds.foreign_at(from.address, node.now());
             if self.ids.allows(node.now(), (Warning::Cluster, packet.from.clone())) {
                 if matches!(packet.body, Body::Announce { .. }) {
                     send_foreign(from, node);
@@ -103,7 +105,7 @@ fn report_foreign_name(from: Route, body: &Body, node: &mut Node) {
         Body::Foreign { name, .. } => Some(name.chars().take(NAME_CHARS_MAX).collect()),
         _ => None,
     };
-    node.report(Event::ForeignName { from: from.0, theirs });
+    node.report(Event::ForeignName { from: from.address, theirs });
 }
 
 /// Sends only this node's cluster name to a node of another cluster. No membership updates are

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use crate::node::Node;
+use crate::node::{Node, Route};
 
 /// The announcements to contacts. The addresses themselves are not kept.
 #[derive(Debug, Default)]
@@ -23,8 +23,9 @@ impl Contacts {
         let seq = node.seq();
         let channel = node.config().channel_for(self.rounds);
         self.seq = Some(seq);
-        for address in addresses.into_iter().filter(|it| !known.contains(it)).take(ROUND_MAX) {
-            node.announce((address, channel), seq);
+        let unknown = addresses.into_iter().filter(|address| !known.contains(address));
+        for address in unknown.take(ROUND_MAX) {
+            node.announce(Route { address, channel }, seq);
         }
     }
 

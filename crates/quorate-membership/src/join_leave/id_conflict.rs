@@ -93,13 +93,15 @@ impl Conflicts {
         conflict.asked += 1;
         let pause = node.config().probe_timeout * 5 / HOLDER_PINGS;
         node.set_timer(Timer::AskHolder(id.clone()), pause);
-        node.view.get(id).filter(|peer| peer.info.address == conflict.holder_address)?;
-        let (at, over) = node.route_to(id, 0)?;
+        if node.view.get(id)?.info.address != conflict.holder_address {
+            return None;
+        }
+        let route = node.route_to(id, 0)?;
         let body = Body::ping(conflict.seq, id);
-        node.send((at, over), body.clone(), &[]);
-        if conflict.asked == 1 && over == Channel::Datagram {
+        node.send(route, body.clone(), &[]);
+        if conflict.asked == 1 && route.channel == Channel::Datagram {
             // If the process is gone, its port refuses a TCP connection at once.
-            node.send((at, Channel::Stream), body, &[]);
+            node.send(Route { channel: Channel::Stream, ..route }, body, &[]);
         }
         None
     }
@@ -130,8 +132,9 @@ impl Conflicts {
         boot: BootEpoch,
         node: &mut Node,
     ) -> Option<Newcomer> {
-        let (address, holder_boot) =
-            self.0.get(id).map(|it| (it.holder_address.clone(), it.holder_boot))?;
+        let conflict = self.0.get(id)?;
+        let address = conflict.holder_address.clone();
+        let holder_boot = conflict.holder_boot;
         let newcomer = self.take(id, node)?;
         // A host may have several addresses. A later boot epoch in the answer means that the
         // newcomer itself answered at the old address.

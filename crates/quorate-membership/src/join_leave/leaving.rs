@@ -61,7 +61,8 @@ impl Leaving {
     fn finish(&mut self, node: &mut Node) {
         if self.is_known() || node.now() >= self.until {
             node.timers.cancel(&Timer::Leave);
-            if !std::mem::replace(&mut self.reported, true) {
+            if !self.reported {
+                self.reported = true;
                 node.report(Event::LeaveSpread);
             }
         }

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use quorate_core::{NodeId, mutant};
 
-use crate::node::Node;
 use crate::node::timers::Timer;
+use crate::node::{Node, Route};
 use crate::wire::update::State;
 
 /// The peers to which this node announces itself while they are not live members.
@@ -81,7 +81,9 @@ impl Reconnects {
         let wait = node.config().announce_min;
         let reconnect = Reconnect { address: address.clone(), wait, asked: 0, known: true };
         let before = self.peers.insert(id.clone(), reconnect);
-        self.version += u64::from(before.is_none_or(|before| before.address != address));
+        if before.is_none_or(|before| before.address != address) {
+            self.version += 1;
+        }
         if !live {
             // Announce to a few peers at once, and to the others one after the other.
             let later = wait.saturating_mul(node.timers.reconnects() / AT_ONCE);
@@ -112,7 +114,7 @@ impl Reconnects {
     /// Announces this node to a lost peer, unless the peer is live again or has left.
     pub(crate) fn reconnect(&mut self, id: &NodeId, node: &mut Node) {
         let state = node.view.get(id).map(|peer| peer.state);
-        if mutant!("lost-peers-forgotten") || matches!(state, Some(s) if s != State::Dead) {
+        if mutant!("lost-peers-forgotten") || state.is_some_and(|state| state != State::Dead) {
             return;
         }
         let peers = node.timers.reconnects() + 1;
@@ -133,10 +135,11 @@ impl Reconnects {
             node.jittered(wait)
         };
         node.set_timer(Timer::Reconnect(id.clone()), wait);
-        if let Some(at) = node.find_address(&reconnect.address, reconnect.asked as usize) {
+        if let Some(address) = node.find_address(&reconnect.address, reconnect.asked as usize) {
             let seq = node.seq();
             self.seq = Some(seq);
-            node.announce((at, node.config().channel_for(reconnect.asked)), seq);
+            let channel = node.config().channel_for(reconnect.asked);
+            node.announce(Route { address, channel }, seq);
         }
     }
 

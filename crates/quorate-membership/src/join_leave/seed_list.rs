@@ -118,9 +118,9 @@ impl SeedList {
         seed.seq = Some(seq);
         seed.asked = seed.asked.wrapping_add(1);
         self.waits = true;
-        let to = (address, node.config().channel_for(seed.asked));
-        let there = seed.answered(now, every * MISSED_CHECKS_MAX).cloned();
-        let wait = if there.is_some() {
+        let to = Route { address, channel: node.config().channel_for(seed.asked) };
+        let responder = seed.answered(now, every * MISSED_CHECKS_MAX).cloned();
+        let wait = if responder.is_some() {
             every / 2
         } else {
             seed.answered = None;
@@ -129,7 +129,7 @@ impl SeedList {
         };
         let wait = node.jittered(wait);
         node.set_timer(Timer::Seed(address), wait);
-        match there {
+        match responder {
             Some(target) if node.view.is_live(&target) && target != node.own().me => {
                 node.send(to, Body::ping(seq, &target), &[]);
             }
@@ -149,9 +149,12 @@ impl SeedList {
     /// creating a cluster. A misrouted datagram must therefore not count: the answer must come from
     /// the requested address, or from a node that advertises this address. An answer over TCP
     /// always comes from the requested address.
-    pub(crate) fn answered(&mut self, seq: u32, id: &NodeId, (from, over): Route, node: &mut Node) {
+    pub(crate) fn answered(&mut self, seq: u32, id: &NodeId, from: Route, node: &mut Node) {
         let Some(address) = self.address_of(seq) else { return };
-        if over == Channel::Stream || from == address || advertises(id, address, node) {
+        if from.channel == Channel::Stream
+            || from.address == address
+            || advertises(id, address, node)
+        {
             self.answered_at(address, id, node);
         }
     }
@@ -190,8 +193,8 @@ impl SeedList {
         let awaits_addresses =
             || self.names.iter().any(|name| node.names.addresses(name).is_empty());
         theirs != ours
-            && theirs != 0
-            && ours != 0
+            && theirs != NO_SEEDS
+            && ours != NO_SEEDS
             && !awaits_addresses()
             && !self.omits_only_own(id, from, node)
     }
@@ -225,7 +228,7 @@ impl SeedList {
 fn check_interval(node: &Node) -> Duration {
     let live = u32::try_from(node.view.live()).unwrap_or(u32::MAX);
     let config = node.config();
-    let round = node.config().probe_interval.saturating_mul(live);
+    let round = config.probe_interval.saturating_mul(live);
     round.min(config.announce_max / 2).max(config.announce_min * 2)
 }
 
@@ -233,6 +236,9 @@ fn advertises(id: &NodeId, address: SocketAddr, node: &Node) -> bool {
     let peer = node.view.get(id).map(|peer| &peer.info.address);
     peer.is_some_and(|claimed| node.names.addresses(claimed).contains(&address))
 }
+
+/// The digest of an empty seed list.
+const NO_SEEDS: u64 = 0;
 
 /// The number of checks that a seed may miss before it counts as silent.
 const MISSED_CHECKS_MAX: u32 = 3;

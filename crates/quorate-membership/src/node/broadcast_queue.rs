@@ -94,7 +94,9 @@ impl Broadcasts {
         loop {
             if seen.above.remove(&seen.from) {
                 seen.from += 1;
-            } else if let Some(first) = seen.above.first().filter(|_| seen.above.len() > WINDOW) {
+            } else if seen.above.len() > WINDOW
+                && let Some(first) = seen.above.first()
+            {
                 // Treat the oldest missing messages as lost; ignore them if they arrive later.
                 seen.from = *first;
             } else {

@@ -87,7 +87,9 @@ impl Names {
         addresses.truncate(ADDRESSES_MAX);
         addresses.sort_unstable();
         addresses.dedup();
-        if let Some(name) = self.known.get_mut(text).filter(|_| !addresses.is_empty()) {
+        if !addresses.is_empty()
+            && let Some(name) = self.known.get_mut(text)
+        {
             name.addresses = addresses;
             name.tries = 0;
         }

@@ -35,7 +35,11 @@ use crate::wire::tags::Tags;
 use crate::wire::update::{Accusation, Incarnation, Info, State, Update};
 
 /// Where a packet goes to or came from.
-pub(crate) type Route = (SocketAddr, Channel);
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Route {
+    pub(crate) address: SocketAddr,
+    pub(crate) channel: Channel,
+}
 
 /// The state that all parts of the protocol use. Each part receives it as an argument.
 #[derive(Debug)]
@@ -70,9 +74,9 @@ pub(crate) struct Identity {
     pub(crate) instance: u64,
     /// The hash of the cluster's name.
     pub(crate) name: u32,
-    /// The hash of the cluster id; zero while the node has no cluster.
+    /// The hash of the cluster id; `NO_CLUSTER` while the node has no cluster.
     pub(crate) cluster: u32,
-    /// The digest of the seed list; zero if it is empty.
+    /// The digest of the seed list; `NO_SEEDS` if it is empty.
     pub(crate) seeds: u64,
     /// Invariant: equals the incarnation of this node in its view.
     pub(crate) incarnation: Incarnation,
@@ -198,11 +202,14 @@ impl Node {
     /// Records that this node reaches `id`.
     pub(crate) fn mark_reachable(&mut self, id: &NodeId) {
         let Some(peer) = self.view.get_mut(id) else { return };
-        let before = peer.failed_at().map(|_| Before::of(peer));
-        peer.recover();
-        if before.is_some() {
-            self.report_changes(id, before.as_ref());
+        if peer.failed_at().is_none() {
+            // The state doesn't change, so there is nothing to report.
+            peer.recover();
+            return;
         }
+        let before = Before::of(peer);
+        peer.recover();
+        self.report_changes(id, Some(&before));
     }
 
     /// Records that this node cannot reach `id`.
@@ -266,12 +273,12 @@ impl Node {
     /// The member's address and the channel on which it is reached.
     pub(crate) fn route_to(&mut self, id: &NodeId, turn: usize) -> Option<Route> {
         let peer = self.view.get(id)?;
-        let over = if peer.by_stream { Channel::Stream } else { Channel::Datagram };
-        let at = match peer.socket_addr {
-            Some(at) => at,
+        let channel = if peer.by_stream { Channel::Stream } else { Channel::Datagram };
+        let address = match peer.socket_addr {
+            Some(address) => address,
             None => self.names.find(self.now, &peer.info.address, turn, &mut self.out)?,
         };
-        Some((at, over))
+        Some(Route { address, channel })
     }
 
     /// Pings a member at its advertised address; `turn` selects among several addresses. A
@@ -279,19 +286,23 @@ impl Node {
     pub(crate) fn ping(&mut self, seq: u32, target: &NodeId, turn: usize) -> Option<SocketAddr> {
         let route = self.route_to(target, turn)?;
         let accused = self.view.get(target).is_some_and(|peer| peer.state != State::Alive);
-        let me = self.own.is_leaving.then(|| self.own.me.clone());
-        let first: Vec<_> = me.into_iter().chain(accused.then(|| target.clone())).collect();
+        let mut first = Vec::new();
+        if self.own.is_leaving {
+            first.push(self.own.me.clone());
+        }
+        if accused {
+            first.push(target.clone());
+        }
         self.send(route, Body::ping(seq, target), &first);
-        Some(route.0)
+        Some(route.address)
     }
 
     /// Asks the node at `to` to let this node join.
     pub(crate) fn announce(&mut self, to: Route, seq: u32) {
-        let Identity { me, instance, seeds, .. } = &self.own;
-        let me = me.clone();
+        let Identity { instance, seeds, .. } = self.own;
         let cluster = self.info().tags.cluster;
-        let body = Body::Announce { seq, instance: *instance, seeds: *seeds, cluster };
-        self.send(to, body, &[me]);
+        let body = Body::Announce { seq, instance, seeds, cluster };
+        self.send(to, body, &[self.own.me.clone()]);
     }
 
     /// Answers announce `seq`, with the updates about this node and `first`.
@@ -357,9 +368,9 @@ impl Node {
             // This node's own leave is always new, also if its tombstone is old.
             update.gone_secs = 0;
         } else if let Some(accusation) = &mut update.accusation
-            && self.view.get(id).is_some_and(|peer| {
-                peer.failed_at().is_some() && self.now.since(peer.suspected_at()) <= FRESH
-            })
+            && let Some(peer) = self.view.get(id)
+            && peer.failed_at().is_some()
+            && self.now.since(peer.suspected_at()) <= FRESH
         {
             // This node is the accuser in its own recent suspicions, so that they count towards its
             // limit.
@@ -379,16 +390,16 @@ impl Node {
         Some(Update { id: id.clone(), state, gone_secs: 0, accusation, info })
     }
 
-    pub(crate) fn emit(&mut self, (to, over): Route, packet: Packet) {
+    pub(crate) fn emit(&mut self, to: Route, packet: Packet) {
         debug_assert!(packet.updates.len() <= 250, "the count is encoded in one byte");
-        if over == Channel::Stream {
+        if to.channel == Channel::Stream {
             if !self.config.streams {
                 return;
             }
             self.counters.by_stream += 1;
         }
         self.counters.sends(packet.body.class(), packet.bytes() as u64);
-        self.out.push(Output::Send { to, over, packet });
+        self.out.push(Output::Send { to: to.address, over: to.channel, packet });
     }
 }
 

@@ -35,9 +35,9 @@ pub(crate) enum Timer {
 }
 
 impl Timer {
-    /// Whether the timer may declare a member unreachable or dead. Unread packets must be processed
-    /// first.
-    pub(crate) const fn ends_in_verdict(&self) -> bool {
+    /// Whether the timer takes a missing response as a sign that a member is unreachable or dead.
+    /// Unread packets must be processed first.
+    pub(crate) const fn depends_on_response(&self) -> bool {
         matches!(
             self,
             Self::Step(_)

@@ -149,12 +149,10 @@ impl Running {
     #[must_use]
     pub fn metrics(&self) -> Metrics {
         let Gauges { counters, health_multiplier, view_hash, live } = *self.shared.gauges.lock();
-        let transfers = self
-            .shared
-            .transport
-            .lock()
-            .as_ref()
-            .map_or_else(TransportStats::default, |t| t.stats());
+        let transfers = match &*self.shared.transport.lock() {
+            Some(transport) => transport.stats(),
+            None => TransportStats::default(),
+        };
         let undecodable = self.shared.undecodable.load(Ordering::Relaxed);
         Metrics { counters, transfers, health_multiplier, view_hash, live, undecodable }
     }

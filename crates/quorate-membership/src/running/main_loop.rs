@@ -25,8 +25,8 @@ use crate::wire::packet::Packet;
 use crate::wire::update::Incarnation;
 
 /// Converts received packets into inputs of the state machine.
-pub(super) async fn listen(mut heard: mpsc::Receiver<TransportEvent>, shared: Arc<Shared>) {
-    while let Some(event) = heard.recv().await {
+pub(super) async fn listen(mut events: mpsc::Receiver<TransportEvent>, shared: Arc<Shared>) {
+    while let Some(event) = events.recv().await {
         let input = match event {
             TransportEvent::Datagram { from, bytes } => {
                 read(&shared, from, Channel::Datagram, &bytes)
@@ -50,7 +50,9 @@ pub(super) async fn listen(mut heard: mpsc::Receiver<TransportEvent>, shared: Ar
 }
 
 fn read(shared: &Shared, from: SocketAddr, over: Channel, bytes: &[u8]) -> Option<Input> {
-    if let Some(version) = bytes.first().copied().filter(|version| *version != Packet::VERSION) {
+    if let Some(&version) = bytes.first()
+        && version != Packet::VERSION
+    {
         return Some(Input::Unreadable { from, version });
     }
     match decode_packet(bytes) {
@@ -72,9 +74,7 @@ pub(super) async fn run(
     mut main: MainLoop<Input, End>,
 ) {
     let shared = performer.shared.clone();
-    let now = BootClock.now();
-    let first = first.drain().try_for_each(|output| performer.perform(now, output));
-    let end = match first {
+    let end = match performer.perform_all(BootClock.now(), &mut first) {
         Err(end) => end,
         Ok(()) => main.run(&mut machine, &mut performer).await.err().unwrap_or(End::Asked),
     };
@@ -125,6 +125,14 @@ impl Performer {
             refresh_at: Instant::ZERO,
             shared,
         }
+    }
+
+    /// Performs `outputs` in order, until one of them ends the membership.
+    fn perform_all(&mut self, now: Instant, outputs: &mut Outbox<Output>) -> Result<(), End> {
+        for output in outputs.drain() {
+            self.perform(now, output)?;
+        }
+        Ok(())
     }
 
     fn send(&self, to: SocketAddr, over: Channel, packet: &Packet) {

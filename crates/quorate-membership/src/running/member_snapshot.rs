@@ -81,7 +81,9 @@ impl Members {
             Some(view) => {
                 self.members.insert(id.clone(), Arc::new(MemberSnapshot::of(id, &view)));
             }
-            None => drop(self.members.remove(id)),
+            None => {
+                self.members.remove(id);
+            }
         }
     }
 

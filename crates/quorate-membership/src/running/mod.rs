@@ -69,7 +69,7 @@ impl Membership {
         options.check()?;
         let saved_state = load_saved_state(&options).await?;
         let seed = quorate_tokio::entropy();
-        let (transport, heard) = Transport::bind(TransportConfig {
+        let (transport, events) = Transport::bind(TransportConfig {
             boot: saved_state.boot,
             keyring: options.keyring.clone(),
             datagrams: options.datagrams,
@@ -87,7 +87,7 @@ impl Membership {
         let streams = options.config.streams || !options.datagrams;
         let config = Config { address, streams, ..options.config.clone() };
         config.validate()?;
-        Ok(spawn(options, config, saved_state, transport, heard, seed))
+        Ok(spawn(options, config, saved_state, transport, events, seed))
     }
 }
 
@@ -104,7 +104,7 @@ fn spawn(
     config: Config,
     saved_state: SavedState,
     transport: Transport,
-    heard: mpsc::Receiver<quorate_tokio::TransportEvent>,
+    events: mpsc::Receiver<quorate_tokio::TransportEvent>,
     seed: u64,
 ) -> Running {
     let now = BootClock.now();
@@ -124,7 +124,7 @@ fn spawn(
     let keyring = options.keyring;
     let shared = Shared::new(&machine, transport, inputs, keyring, address, leave_timeout, damaged);
     let peer_saver = directory.map(|directory| PeerSaver::start(directory, peers));
-    tokio::spawn(listen(heard, shared.clone()));
+    tokio::spawn(listen(events, shared.clone()));
     let performer = Performer::new(shared.clone(), resolver, options.datagrams, peer_saver);
     let ended = shared.clone();
     let ending = EndGuard::new(End::Panicked, End::RuntimeEnded, move |end| ended.finish(end));

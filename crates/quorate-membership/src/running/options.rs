@@ -143,8 +143,9 @@ impl Options {
         if self.bind.ip().is_unspecified() && self.advertise.is_none() {
             return Err(StartError::NoAdvertise { bind: self.bind });
         }
-        let srv = self.config.seeds.iter().find(|seed| Resolver::is_srv(seed));
-        if let Some(seed) = srv.filter(|_| !Resolver::knows_srv()) {
+        if !Resolver::knows_srv()
+            && let Some(seed) = self.config.seeds.iter().find(|seed| Resolver::is_srv(seed))
+        {
             return Err(StartError::NoSrv { seed: seed.clone() });
         }
         self.tags.validate()?;

@@ -44,9 +44,13 @@ impl SavedState {
     /// The state of a node without a data directory.
     pub(super) fn none(id: Option<NodeId>) -> Self {
         let id = id.unwrap_or_else(random_id);
-        let peers = Peers::new();
-        let damaged = Vec::new();
-        Self { id, boot: boot_by_clock(), peers, damaged, directory: None }
+        Self {
+            id,
+            boot: boot_by_clock(),
+            peers: Peers::new(),
+            damaged: Vec::new(),
+            directory: None,
+        }
     }
 
     /// Opens and locks the data directory, and counts the start. Blocks on the disk.

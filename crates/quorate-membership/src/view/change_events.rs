@@ -21,8 +21,9 @@ impl Before {
     }
 }
 
-pub(crate) fn events(id: &NodeId, before: Option<&Before>, after: &Peer) -> Vec<Event> {
-    let (after, info) = (after.local_state(), &after.info);
+pub(crate) fn events(id: &NodeId, before: Option<&Before>, peer: &Peer) -> Vec<Event> {
+    let after = peer.local_state();
+    let info = &peer.info;
     let id = || id.clone();
     let was = before.map(|before| before.local_state);
     let restarted =
@@ -44,7 +45,7 @@ pub(crate) fn events(id: &NodeId, before: Option<&Before>, after: &Peer) -> Vec<
                 Some(_) => {}
             }
             let changed = before.is_some_and(|before| {
-                (&before.info.tags, &before.info.address) != (&info.tags, &info.address)
+                before.info.tags != info.tags || before.info.address != info.address
             });
             if changed && !restarted {
                 events.push(Event::Updated { id: id() });

@@ -11,13 +11,13 @@ pub(crate) struct Index {
 }
 
 impl Index {
-    /// The slot under `hash` for which `is` returns true.
-    pub(crate) fn find(&self, hash: u64, is: impl Fn(usize) -> bool) -> Option<usize> {
+    /// The slot under `hash` for which `is_wanted` returns true.
+    pub(crate) fn find(&self, hash: u64, is_wanted: impl Fn(usize) -> bool) -> Option<usize> {
         let mut at = self.home(hash)?;
         loop {
             match self.table[at] {
                 0 => return None,
-                slot if is(slot as usize - 1) => return Some(slot as usize - 1),
+                slot if is_wanted(slot as usize - 1) => return Some(slot as usize - 1),
                 _ => at = self.next(at),
             }
         }

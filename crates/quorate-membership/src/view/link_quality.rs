@@ -31,8 +31,8 @@ impl Link {
 
     /// Records whether a ping was answered: a moving average of about 16 pings.
     pub(crate) const fn pinged(&mut self, answered: bool) {
-        let now = if answered { 0 } else { MILLION };
-        self.lost = (self.lost * 15 + now) / 16;
+        let sample = if answered { 0 } else { MILLION };
+        self.lost = (self.lost * 15 + sample) / 16;
         self.missed = !answered;
     }
 
@@ -40,15 +40,15 @@ impl Link {
         self.missed
     }
 
-    /// Records a round trip of `rtt`, with a timeout of `patience`. A single late answer is ignored
+    /// Records a round trip of `rtt`, for a ping with the given `timeout`. A single late answer is ignored
     /// as a pause: otherwise the longer timeout would delay the detection of a crash soon after.
     /// Two late answers in a row mean a slow link.
-    pub(crate) fn measured(&mut self, rtt: Duration, patience: Duration) {
-        let late = rtt > patience;
-        if late && !std::mem::replace(&mut self.late, true) {
+    pub(crate) fn measured(&mut self, rtt: Duration, timeout: Duration) {
+        let late = rtt > timeout;
+        let was_late = std::mem::replace(&mut self.late, late);
+        if late && !was_late {
             return;
         }
-        self.late = late;
         let rtt = u32::try_from(rtt.as_micros()).unwrap_or(u32::MAX / 8).clamp(1, u32::MAX / 8);
         if self.smooth == 0 {
             self.smooth = rtt;
@@ -62,7 +62,7 @@ impl Link {
     /// The timeout for an answer, between `floor` and `ceiling`.
     pub(crate) fn timeout(&self, floor: Duration, ceiling: Duration) -> Duration {
         if self.smooth == 0 {
-            return floor.min(ceiling).max(floor);
+            return floor;
         }
         let micros = u64::from(self.smooth) + u64::from(self.spread) * 4;
         Duration::from_micros(micros).min(ceiling).max(floor)

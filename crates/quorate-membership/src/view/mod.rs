@@ -62,7 +62,8 @@ impl View {
 
     fn slot(&self, id: &NodeId) -> Option<usize> {
         let hash = text_hash(id.as_str());
-        self.index.find(hash, |slot| self.entries[slot].as_ref().is_some_and(|e| e.id == *id))
+        self.index
+            .find(hash, |slot| self.entries[slot].as_ref().is_some_and(|entry| entry.id == *id))
     }
 
     pub(crate) fn get(&self, id: &NodeId) -> Option<&Peer> {
@@ -150,9 +151,8 @@ impl View {
 
     /// Stores an update. O(log members). The caller has checked that it is newer.
     pub(crate) fn store(&mut self, now: Instant, update: Update) {
-        let Update { id, state, accusation, info, .. } = update;
-        let corroborated =
-            state == State::Suspect && accusation.is_some_and(|accusation| accusation.corroborated);
+        let corroborated = update.is_corroborated();
+        let Update { id, state, info, .. } = update;
         self.uncount(&id);
         let slot = self.slot(&id);
         let hash = text_hash(id.as_str());
@@ -241,10 +241,14 @@ impl View {
         // A forwarded suspicion names no accuser: only suspicions sent by the accuser itself count
         // towards the accuser's limit.
         let accusation = (peer.state == State::Suspect)
-            .then_some(Accusation { by: 0, corroborated: peer.corroborated });
-        let state = peer.state;
-        let info = peer.info.clone();
-        Some(Update { id: id.clone(), state, gone_secs, accusation, info })
+            .then_some(Accusation { by: Accusation::ANONYMOUS, corroborated: peer.corroborated });
+        Some(Update {
+            id: id.clone(),
+            state: peer.state,
+            gone_secs,
+            accusation,
+            info: peer.info.clone(),
+        })
     }
 }
 
@@ -296,9 +300,9 @@ mod tests {
                     let tags = Tags::default();
                     let protocol = Protocol::SUPPORTED;
                     let info = Info { incarnation, address: String::new(), tags, protocol }.into();
-                    let gone_secs = 0;
-                    let accusation = None;
-                    view.store(now, Update { id: id.clone(), state, gone_secs, accusation, info });
+                    let update =
+                        Update { id: id.clone(), state, gone_secs: 0, accusation: None, info };
+                    view.store(now, update);
                     if !state.is_live() {
                         view.set_tombstone(&id, now + Duration::from_millis(rng.below(50)));
                     }

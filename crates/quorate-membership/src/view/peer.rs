@@ -142,22 +142,22 @@ impl Peer {
         self.by_stream &= by_stream;
     }
 
-    /// Records the round trip of a ping. `timeouts` are the least and the longest timeout.
+    /// Records the round trip of a ping. `floor` and `ceiling` bound the timeout.
     pub(crate) fn measured(
         &mut self,
         rtt: Duration,
-        timeouts: (Duration, Duration),
+        (floor, ceiling): (Duration, Duration),
         by_stream: bool,
-        at: Option<Coordinate>,
+        coordinate: Option<Coordinate>,
     ) {
-        self.link.measured(rtt, self.link.timeout(timeouts.0, timeouts.1));
+        self.link.measured(rtt, self.link.timeout(floor, ceiling));
         self.link.pinged(true);
         if self.state == State::Alive && self.failed_at().is_none() {
             self.failure = None;
         }
         self.by_stream = by_stream;
-        if let Some(at) = at {
-            **self.coordinate.get_or_insert_default() = at;
+        if let Some(coordinate) = coordinate {
+            **self.coordinate.get_or_insert_default() = coordinate;
         }
     }
 
@@ -228,11 +228,11 @@ impl Peer {
     /// `pause`.
     pub(crate) fn may_notify(&mut self, now: Instant, pause: Duration) -> bool {
         let notified_at = self.failure.as_ref().and_then(|failure| failure.notified_at);
-        let may = notified_at.is_none_or(|at| now.since(at) >= pause);
-        if may {
+        let is_due = notified_at.is_none_or(|at| now.since(at) >= pause);
+        if is_due {
             self.failure().notified_at = Some(now);
         }
-        may
+        is_due
     }
 
     /// Sets when the dead or left member is forgotten. Returns the time before.
@@ -241,7 +241,7 @@ impl Peer {
     }
 
     pub(crate) fn rank(&self) -> Rank<'_> {
-        (self.info.incarnation, self.state, self.corroborated, &self.info)
+        Rank::new(&self.info, self.state, self.corroborated)
     }
 
     pub(crate) fn failed_at(&self) -> Option<Instant> {

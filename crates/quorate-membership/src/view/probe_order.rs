@@ -79,7 +79,7 @@ impl LivePeers {
     ) -> Vec<NodeId> {
         let mut found: Vec<NodeId> = Vec::with_capacity(count);
         // Scan a small list from a random start; draw random members from a large list.
-        if self.ids.len() <= SMALL {
+        if self.ids.len() <= SCAN_MAX {
             let start = if self.ids.is_empty() { 0 } else { rng.index(self.ids.len()) };
             let around = self.ids[start..].iter().chain(&self.ids[..start]);
             found.extend(around.filter(|id| wanted(id)).take(count).cloned());
@@ -95,7 +95,8 @@ impl LivePeers {
     }
 }
 
-const SMALL: usize = 32;
+/// The longest list that [`LivePeers::sample`] scans instead of drawing from it.
+const SCAN_MAX: usize = 32;
 
 #[cfg(test)]
 mod tests {

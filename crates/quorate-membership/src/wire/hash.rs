@@ -14,10 +14,13 @@ pub(crate) fn short_hash(id: &NodeId) -> u32 {
     (text_hash(id.as_str()) >> 32) as u32
 }
 
-/// The cluster hash for the packet header; zero only for [`ClusterId::NONE`].
+/// The cluster hash of a node that has no cluster yet.
+pub(crate) const NO_CLUSTER: u32 = 0;
+
+/// The cluster hash for the packet header; [`NO_CLUSTER`] only for [`ClusterId::NONE`].
 pub(crate) fn cluster_hash_of(cluster: ClusterId) -> u32 {
     if cluster == ClusterId::NONE {
-        return 0;
+        return NO_CLUSTER;
     }
     let folded = mix((cluster.0 >> 64) as u64) ^ cluster.0 as u64;
     ((mix(folded) >> 32) as u32).max(1)

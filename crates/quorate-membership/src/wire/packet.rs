@@ -178,9 +178,13 @@ impl Broadcast {
     /// The longest payload, in bytes.
     pub const BYTES_MAX: usize = 512;
 
+    const fn is_sound(&self) -> bool {
+        self.payload.len() <= Self::BYTES_MAX && self.number < u64::MAX
+    }
+
     pub(crate) fn bytes(&self) -> usize {
-        let payload = number(self.payload.len() as u64) + self.payload.len();
-        text(self.from.as_str()) + number(self.boot.0) + number(self.number) + payload
+        let payload = u64_bytes(self.payload.len() as u64) + self.payload.len();
+        text_bytes(self.from.as_str()) + u64_bytes(self.boot.0) + u64_bytes(self.number) + payload
     }
 }
 
@@ -222,9 +226,9 @@ impl Packet {
     pub fn bytes(&self) -> usize {
         let Self { version: _, name: _, cluster: _, from, incarnation, view: _, body, updates } =
             self;
-        let head = 1 + 4 + 4 + text(from.as_str()) + incarnation.bytes() + 8;
+        let head = 1 + 4 + 4 + text_bytes(from.as_str()) + incarnation.bytes() + 8;
         let updates: usize =
-            number(updates.len() as u64) + updates.iter().map(Update::bytes).sum::<usize>();
+            u64_bytes(updates.len() as u64) + updates.iter().map(Update::bytes).sum::<usize>();
         head + body.bytes() + updates
     }
 
@@ -268,9 +272,7 @@ impl Body {
         match self {
             Self::Digest { parts } => parts.len() == PARTS,
             Self::AckAt { coordinate, .. } => coordinate.is_sound(),
-            Self::Gossip { broadcasts } => broadcasts
-                .iter()
-                .all(|said| said.payload.len() <= Broadcast::BYTES_MAX && said.number < u64::MAX),
+            Self::Gossip { broadcasts } => broadcasts.iter().all(Broadcast::is_sound),
             _ => true,
         }
     }
@@ -278,36 +280,43 @@ impl Body {
     fn bytes(&self) -> usize {
         const SEQ: usize = 4;
         1 + match self {
-            Self::Announce { cluster, .. } => SEQ + 8 + 8 + wide(cluster.0),
-            Self::Welcome { cluster, .. } => SEQ + 8 + wide(cluster.0),
+            Self::Announce { cluster, .. } => SEQ + 8 + 8 + u128_bytes(cluster.0),
+            Self::Welcome { cluster, .. } => SEQ + 8 + u128_bytes(cluster.0),
             Self::Ping { .. } => SEQ + 4,
             Self::PingReq { target, .. } | Self::Observe { target, .. } => {
-                SEQ + text(target.as_str())
+                SEQ + text_bytes(target.as_str())
             }
             Self::Ack { .. } | Self::Nack { .. } => SEQ,
             Self::AckAt { coordinate, .. } => SEQ + coordinate.bytes(),
             Self::Gossip { broadcasts } => {
                 let each = broadcasts.iter().map(Broadcast::bytes);
-                number(broadcasts.len() as u64) + each.sum::<usize>()
+                u64_bytes(broadcasts.len() as u64) + each.sum::<usize>()
             }
-            Self::Digest { parts } => number(parts.len() as u64) + 8 * parts.len(),
+            Self::Digest { parts } => u64_bytes(parts.len() as u64) + 8 * parts.len(),
             Self::Pull { .. } | Self::Page { .. } => 8,
-            Self::Foreign { name, protocol } => text(name) + protocol.bytes(),
-            Self::Refused { holder, .. } => SEQ + text(holder),
+            Self::Foreign { name, protocol } => text_bytes(name) + protocol.bytes(),
+            Self::Refused { holder, .. } => SEQ + text_bytes(holder),
         }
     }
 }
 
 impl Update {
     pub(crate) fn bytes(&self) -> usize {
-        let accusation = self.accusation.map_or(1, |_| 1 + 4 + 1);
-        text(self.id.as_str()) + 1 + small(self.gone_secs) + accusation + self.info.bytes()
+        let accusation = if self.accusation.is_some() { 1 + 4 + 1 } else { 1 };
+        text_bytes(self.id.as_str())
+            + 1
+            + u32_bytes(self.gone_secs)
+            + accusation
+            + self.info.bytes()
     }
 }
 
 impl Info {
     fn bytes(&self) -> usize {
-        self.incarnation.bytes() + text(&self.address) + self.tags.bytes() + self.protocol.bytes()
+        self.incarnation.bytes()
+            + text_bytes(&self.address)
+            + self.tags.bytes()
+            + self.protocol.bytes()
     }
 }
 
@@ -320,28 +329,30 @@ impl Protocol {
 
 impl Incarnation {
     const fn bytes(self) -> usize {
-        number(self.boot.0) + number(self.counter)
+        u64_bytes(self.boot.0) + u64_bytes(self.counter)
     }
 }
 
 impl Tags {
     fn bytes(&self) -> usize {
-        let extra: usize = self.extra.iter().map(|(key, value)| text(key) + text(value)).sum();
-        let count = number(self.extra.len() as u64);
-        let texts = text(&self.api_address) + text(&self.zone);
-        2 + texts + wide(self.cluster.0) + 1 + count + extra + small(self.version)
+        let extra: usize =
+            self.extra.iter().map(|(key, value)| text_bytes(key) + text_bytes(value)).sum();
+        let count = u64_bytes(self.extra.len() as u64);
+        let texts = text_bytes(&self.api_address) + text_bytes(&self.zone);
+        2 + texts + u128_bytes(self.cluster.0) + 1 + count + extra + u32_bytes(self.version)
     }
 }
 
-const fn text(text: &str) -> usize {
-    number(text.len() as u64) + text.len()
+const fn text_bytes(text: &str) -> usize {
+    u64_bytes(text.len() as u64) + text.len()
 }
 
-const fn small(value: u32) -> usize {
-    number(value as u64)
+const fn u32_bytes(value: u32) -> usize {
+    u64_bytes(value as u64)
 }
 
-const fn number(value: u64) -> usize {
+/// The size of `value` in bincode's variable-length encoding.
+const fn u64_bytes(value: u64) -> usize {
     match value {
         0..=250 => 1,
         251..=0xffff => 3,
@@ -350,6 +361,6 @@ const fn number(value: u64) -> usize {
     }
 }
 
-const fn wide(value: u128) -> usize {
-    if value > u64::MAX as u128 { 17 } else { number(value as u64) }
+const fn u128_bytes(value: u128) -> usize {
+    if value > u64::MAX as u128 { 17 } else { u64_bytes(value as u64) }
 }

@@ -102,6 +102,11 @@ pub struct Accusation {
     pub corroborated: bool,
 }
 
+impl Accusation {
+    /// The value of [`by`](Self::by) that names no accuser.
+    pub(crate) const ANONYMOUS: u32 = 0;
+}
+
 impl Update {
     /// Whether this update is newer than `other`, an update about the same member.
     ///
@@ -120,7 +125,7 @@ impl Update {
     }
 
     pub(crate) fn rank(&self) -> Rank<'_> {
-        (self.info.incarnation, self.state, self.is_corroborated(), &self.info)
+        Rank::new(&self.info, self.state, self.is_corroborated())
     }
 
     /// Whether a correct node could have sent the update.
@@ -133,5 +138,17 @@ impl Update {
     }
 }
 
-/// The sort key of updates about one member.
-pub(crate) type Rank<'a> = (Incarnation, State, bool, &'a Info);
+/// The sort key of updates about one member. The fields are compared in the order of their declaration.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Rank<'a> {
+    incarnation: Incarnation,
+    state: State,
+    corroborated: bool,
+    info: &'a Info,
+}
+
+impl<'a> Rank<'a> {
+    pub(crate) const fn new(info: &'a Info, state: State, corroborated: bool) -> Self {
+        Self { incarnation: info.incarnation, state, corroborated, info }
+    }
+}

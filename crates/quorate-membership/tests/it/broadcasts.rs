@@ -38,7 +38,9 @@ pub(crate) fn reported_once(seed: u64) -> Result<(), String> {
 
 #[test]
 fn each_member_reports_each_broadcast_once() {
-    (0..20).for_each(|seed| reported_once(seed).unwrap());
+    for seed in 0..20 {
+        reported_once(seed).unwrap();
+    }
 }
 
 #[test]

@@ -72,7 +72,7 @@ pub(crate) fn updates() -> impl Strategy<Value = Update> {
             id,
             state,
             gone_secs,
-            accusation: accusation.filter(|_| state == State::Suspect),
+            accusation: if state == State::Suspect { accusation } else { None },
             info: Info { incarnation, address, tags, protocol: Protocol::SUPPORTED }.into(),
         },
     )

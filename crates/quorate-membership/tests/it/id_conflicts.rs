@@ -30,7 +30,9 @@ pub(crate) fn duplicate_id(seed: u64) -> Result<(), String> {
 
 #[test]
 fn a_copy_of_a_data_directory_is_rejected_while_the_original_answers() {
-    (0..20).for_each(|seed| duplicate_id(seed).unwrap());
+    for seed in 0..20 {
+        duplicate_id(seed).unwrap();
+    }
 }
 
 #[test]

@@ -267,7 +267,9 @@ fn m6_a_paused_node_detects_that_all_others_crashed() {
             let mut net = Net::joined(seed, LinkQuality::GOOD, Config::lan(), count);
             net.pause("n00", 1_500);
             let names: Vec<_> = (1..count).map(|index| format!("n{index:02}")).collect();
-            names.iter().for_each(|name| net.crash(name));
+            for name in &names {
+                net.crash(name);
+            }
             net.run_for(1_500).expect("no invariant is broken");
             let known =
                 |net: &Net| names.iter().all(|name| net.state("n00", name) != Some(State::Alive));
@@ -286,7 +288,9 @@ fn crash(seed: u64, count: usize, gone: usize) -> Duration {
     let moment = net.sim.rng.below(1_000);
     net.run_for(moment).expect("no invariant is broken");
     let names: Vec<_> = (0..gone).map(|index| format!("n{index:02}")).collect();
-    names.iter().for_each(|name| net.crash(name));
+    for name in &names {
+        net.crash(name);
+    }
     let known = |net: &Net| {
         let silent = |by: &str, name: &String| net.state(by, name) != Some(State::Alive);
         net.running().iter().all(|by| names.iter().all(|name| silent(by.as_str(), name)))

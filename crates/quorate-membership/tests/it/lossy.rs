@@ -24,7 +24,9 @@ pub(crate) fn loss_only(seed: u64) -> Result<(), String> {
 
 #[test]
 fn packet_loss_alone_causes_few_suspicions() {
-    (0..12).for_each(|seed| loss_only(seed).unwrap());
+    for seed in 0..12 {
+        loss_only(seed).unwrap();
+    }
 }
 
 #[test]

@@ -161,8 +161,8 @@ impl Net {
         self.moves += 1;
         let index = self.index(name);
         let address = address_of(1_000 + self.moves);
-        (self.nodes[index].address, self.nodes[index].config.address) =
-            (address, address.to_string());
+        self.nodes[index].address = address;
+        self.nodes[index].config.address = address.to_string();
     }
 
     pub(crate) fn pause(&mut self, name: &str, millis: u64) {
@@ -253,7 +253,10 @@ impl Net {
 
     /// The running node at `address`.
     fn listener(&self, address: SocketAddr) -> Option<usize> {
-        self.sim.machines().map(|(index, _)| index).find(|it| self.nodes[*it].address == address)
+        self.sim
+            .machines()
+            .map(|(index, _)| index)
+            .find(|index| self.nodes[*index].address == address)
     }
 
     fn send(&mut self, from: SocketAddr, to: SocketAddr, over: Channel, packet: Packet) {

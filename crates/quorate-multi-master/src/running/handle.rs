@@ -138,16 +138,16 @@ impl Merged {
         let id = RequestId(self.shared.requests.fetch_add(1, Ordering::Relaxed));
         let (reply, answer) = oneshot::channel();
         let _waiting = self.shared.outlet.replies.insert(id, reply).ok_or(WriteError::Ended)?;
-        let level = self.level;
-        let within = self.within;
-        let input = Input::Write { id, write, level, wall: wall(), within };
-        let asked = async {
+        let input =
+            Input::Write { id, write, level: self.level, wall: wall(), within: self.within };
+        let request = async {
             // An error means that the master has ended, and the answer tells so.
             let _ = self.shared.inputs.send(input.into()).await;
             answer.await.unwrap_or(Err(WriteError::Ended))
         };
         // The master answers in time, unless its disk hangs.
-        timeout(within.saturating_add(HANG_MAX), asked).await.unwrap_or(Err(WriteError::Late))
+        let limit = self.within.saturating_add(HANG_MAX);
+        timeout(limit, request).await.unwrap_or(Err(WriteError::Late))
     }
 
     /// The value of a register on this master.

@@ -140,24 +140,24 @@ pub(super) struct Recorder {
     /// Whether the next snapshot is due regardless of the size of the changes.
     is_snapshot_due: bool,
     token: Token,
-    /// The size of the changes since the last snapshot, and of that snapshot, in bytes.
-    changed: usize,
-    snapshot: usize,
+    /// The size of the changes since the last snapshot.
+    changed_bytes: usize,
+    /// The size of the last snapshot.
+    snapshot_bytes: usize,
     /// The next snapshot, while another thread encodes it.
     encoding: Option<oneshot::Receiver<Snapshot>>,
 }
 
 impl Recorder {
     pub(super) const fn new(storage: StorageThread, tail: Tail) -> Self {
-        let is_snapshot_due = tail.has_range;
         // The first snapshot also replaces the changes of earlier starts.
         Self {
             storage,
             tail,
-            is_snapshot_due,
+            is_snapshot_due: tail.has_range,
             token: Token(0),
-            changed: 0,
-            snapshot: 0,
+            changed_bytes: 0,
+            snapshot_bytes: 0,
             encoding: None,
         }
     }
@@ -165,12 +165,11 @@ impl Recorder {
     /// Writes a change. It is durable when the storage thread has reported the token.
     pub(super) fn write(&mut self, change: &Change) -> Result<Token, String> {
         let bytes = Bytes::from(encode(change).map_err(|error| error.to_string())?);
-        self.changed += bytes.len();
+        self.changed_bytes += bytes.len();
         self.tail.push(change);
         self.is_snapshot_due |= matches!(change, Change::ReplaceRange { until: None, .. });
-        let id = self.id();
-        let time = ClusterTime::ZERO;
-        let entry = Entry { id, time, payload: Payload::Command(bytes) };
+        let entry =
+            Entry { id: self.id(), time: ClusterTime::ZERO, payload: Payload::Command(bytes) };
         self.submit(Record::Entries(vec![entry])).map_err(|error| error.to_string())
     }
 
@@ -185,14 +184,14 @@ impl Recorder {
             }
             self.encoding = None;
             // Counted from here on, so that the disk has this snapshot before the next one needs memory.
-            self.changed = 0;
+            self.changed_bytes = 0;
             if let Ok(snapshot) = encoded {
-                self.snapshot = snapshot.state.len();
+                self.snapshot_bytes = snapshot.state.len();
                 self.submit(Record::Snapshot(snapshot)).map_err(|error| error.to_string())?;
             }
         }
         if std::mem::take(&mut self.is_snapshot_due)
-            || self.changed >= self.snapshot.max(SNAPSHOT_BYTES_MIN)
+            || self.changed_bytes >= self.snapshot_bytes.max(SNAPSHOT_BYTES_MIN)
         {
             let (encoded, encoding) = oneshot::channel();
             let store = store.clone();
@@ -255,11 +254,12 @@ fn encode_snapshot(store: Store, last: LogId) -> Option<Snapshot> {
     // A growing buffer would copy all data again and again, which stalls the other threads, too.
     let mut state = Vec::with_capacity(store.size_bytes());
     match encode_into(&(FORMAT, store), &mut state) {
-        Ok(()) => {
-            let time = ClusterTime::ZERO;
-            let configuration = Configuration::default();
-            Some(Snapshot { last, time, configuration, state: state.into() })
-        }
+        Ok(()) => Some(Snapshot {
+            last,
+            time: ClusterTime::ZERO,
+            configuration: Configuration::default(),
+            state: state.into(),
+        }),
         Err(error) => {
             tracing::error!(%error, "could not snapshot the multi-master data, so its journal keeps growing");
             None

@@ -124,7 +124,10 @@ fn run(
     let broken = failed.clone();
     let storage = StorageThread::start(journal, Durability::Fsync, move |done| match done {
         Ok(token) => released.outlet.release(token),
-        Err(error) => drop(broken.try_send(End::Disk(error.to_string()))),
+        Err(error) => {
+            // An error means that the master is already stopping.
+            let _ = broken.try_send(End::Disk(error.to_string()));
+        }
     })
     .map_err(|error| StartError::Disk(error.to_string()))?;
     let performer =
@@ -147,7 +150,7 @@ fn run(
 
 /// Runs the machine until it is stopped or fails, and frees the data directory.
 async fn serve(mut performer: Performer, mut main: MainLoop<WithPermit<Input>, End>) -> End {
-    let ended = main.run(&mut Shown(Arc::clone(&performer.shared)), &mut performer).await;
+    let ended = main.run(&mut SharedMachine(Arc::clone(&performer.shared)), &mut performer).await;
     drop(main.inputs);
     let store = performer.shared.master.read().store().clone();
     // The storage thread confirms the last writes before it ends. An error is a panic.
@@ -156,9 +159,9 @@ async fn serve(mut performer: Performer, mut main: MainLoop<WithPermit<Input>, E
 }
 
 /// The machine, readable by all handles.
-struct Shown(Arc<Shared>);
+struct SharedMachine(Arc<Shared>);
 
-impl Machine for Shown {
+impl Machine for SharedMachine {
     type Input = Input;
     type Output = Output;
 
@@ -180,7 +183,7 @@ struct Performer {
     recorder: Recorder,
 }
 
-impl Perform<Shown> for Performer {
+impl Perform<SharedMachine> for Performer {
     type Error = End;
 
     fn perform(&mut self, _: Instant, output: Output) -> Result<(), End> {
@@ -202,7 +205,7 @@ impl Perform<Shown> for Performer {
         Ok(())
     }
 
-    fn turned(&mut self, _: Instant, machine: &Shown) -> Result<(), End> {
+    fn turned(&mut self, _: Instant, machine: &SharedMachine) -> Result<(), End> {
         self.shared.turns.send_replace(());
         self.shared.backlog.store(self.recorder.backlog(), Ordering::Relaxed);
         self.recorder.compact(machine.0.master.read().store()).map_err(End::Disk)

@@ -10,7 +10,7 @@ use crate::io::{RequestId, WriteError};
 use crate::lww_cell::Conflict;
 
 /// The outcome of a write.
-type Outcome = Result<(), WriteError>;
+type WriteResult = Result<(), WriteError>;
 
 /// Sends a message to a master. A message that cannot be sent is dropped.
 pub(super) type SendMessage = Box<dyn Fn(&NodeId, Bytes) + Send + Sync>;
@@ -18,7 +18,7 @@ pub(super) type SendMessage = Box<dyn Fn(&NodeId, Bytes) + Send + Sync>;
 /// An effect that waits until the changes before it are durable.
 pub(super) enum Effect {
     Send(NodeId, Bytes),
-    Answer(RequestId, Outcome),
+    Answer(RequestId, WriteResult),
     Conflict(Conflict),
 }
 
@@ -26,7 +26,7 @@ pub(super) enum Effect {
 pub(super) struct Outlet {
     barrier: Mutex<PersistBarrier<Effect>>,
     send: SendMessage,
-    pub(super) replies: Requests<RequestId, oneshot::Sender<Outcome>>,
+    pub(super) replies: Requests<RequestId, oneshot::Sender<WriteResult>>,
     pub(super) conflicts: Listeners<Conflict>,
 }
 

@@ -134,7 +134,9 @@ impl Cluster {
             conflicts: Vec::new(),
             copies_replaced: 0,
         };
-        (0..cluster.nodes.len()).for_each(|node| cluster.start(node));
+        for node in 0..cluster.nodes.len() {
+            cluster.start(node);
+        }
         cluster
     }
 
@@ -192,8 +194,11 @@ impl Cluster {
 
     fn disconnect(&mut self, from: usize, to: usize) {
         let link = self.links.entry((from, to)).or_default();
-        let lost = link.queue.drain(..);
-        link.leftovers.extend(lost.filter(|_| self.rng.chance(300_000)));
+        for message in link.queue.drain(..) {
+            if self.rng.chance(300_000) {
+                link.leftovers.push(message);
+            }
+        }
         if std::mem::take(&mut link.is_connected) {
             self.input(from, Input::Lost(self.nodes[to].id.clone()));
         }
@@ -288,7 +293,9 @@ impl Cluster {
                     }
                 }
                 Output::Answer { id, outcome } => {
-                    if let (Ok(()), Some((write, level))) = (&outcome, self.by_request.get(&id)) {
+                    if outcome.is_ok()
+                        && let Some((write, level)) = self.by_request.get(&id)
+                    {
                         self.check_level(*write, *level);
                         self.confirmed.insert(*write);
                     }
@@ -362,8 +369,12 @@ impl Cluster {
             if self.rng.chance(500_000) {
                 self.heal();
             } else {
-                let side: Vec<usize> =
-                    self.others(node).filter(|_| self.rng.chance(500_000)).collect();
+                let mut side = Vec::new();
+                for other in self.others(node) {
+                    if self.rng.chance(500_000) {
+                        side.push(other);
+                    }
+                }
                 self.cut(&side);
             }
         }
@@ -463,7 +474,9 @@ impl Cluster {
                 let link = &self.links[&(from, to)];
                 let waiting = link.queue.len() + link.leftovers.len();
                 idle &= waiting == 0;
-                (0..waiting).for_each(|_| self.deliver(from, to, true));
+                for _ in 0..waiting {
+                    self.deliver(from, to, true);
+                }
             }
             if idle {
                 return;

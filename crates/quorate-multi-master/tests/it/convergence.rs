@@ -89,7 +89,9 @@ fn g3_masters_of_two_releases_are_equal_after_the_last_fault() {
     for seed in seeds(100) {
         println!("seed {seed}");
         let mut cluster = Cluster::new(seed, 4, old_copies(&mut Rng::stream(seed, "faults")));
-        cluster.nodes[..2].iter_mut().for_each(|node| node.is_released = true);
+        for node in &mut cluster.nodes[..2] {
+            node.is_released = true;
+        }
         cluster.run(3_000);
         cluster.settle();
         cluster.check();

@@ -97,10 +97,10 @@ async fn masters_take_writes_while_others_are_away_and_converge() {
     let a = start(&masters, 0, folder.path()).await;
     let b = start(&masters, 1, folder.path()).await;
     for master in [&a, &b, &c] {
-        until(master, |it| it.count("visits") == 4 && it.get("k").unwrap() == "from c").await;
-        until(master, |it| it.contains("tags", b"red")).await;
+        until(master, |data| data.count("visits") == 4 && data.get("k").unwrap() == "from c").await;
+        until(master, |data| data.contains("tags", b"red")).await;
         assert_eq!(master.elements("tags", None, 9), ["red"]);
-        until(master, |it| it.status().iter().all(|other| other.lag == Some(0))).await;
+        until(master, |data| data.status().iter().all(|other| other.lag == Some(0))).await;
     }
     assert!(c.clock_ahead() < PATIENCE);
 }

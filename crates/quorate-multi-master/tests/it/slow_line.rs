@@ -52,7 +52,9 @@ impl Pair {
             );
         }
         let both = pair.ends.each_ref().map(|end| end.id.clone());
-        (0..2).for_each(|end| pair.give(end, Some(Input::Masters(both.clone().into()))));
+        for end in 0..2 {
+            pair.give(end, Some(Input::Masters(both.clone().into())));
+        }
         pair.connect();
         pair
     }

@@ -80,7 +80,9 @@ proptest! {
             let twin: Option<AllTypes> = twin.map(|(value, _)| value);
             // Compared as text, because a float may be NaN.
             prop_assert_eq!(format!("{:?}", ours.ok()), format!("{twin:?}"));
-            let _ = (decode::<Hello>(&bytes), decode::<Welcome>(&bytes), decode::<Refusal>(&bytes));
+            let _ = decode::<Hello>(&bytes);
+            let _ = decode::<Welcome>(&bytes);
+            let _ = decode::<Refusal>(&bytes);
             let _ = decode_datagram(&bytes);
         }
     }
