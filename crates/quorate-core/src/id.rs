@@ -1,4 +1,4 @@
-//! Ids of nodes, disks, clusters and log entries, terms and indexes. Each has its own type.
+//! Newtypes for the IDs of nodes, disks, clusters and log entries, and for terms and indexes.
 
 use std::fmt;
 use std::str::FromStr;
@@ -9,12 +9,11 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// The permanent name of a node: 1 to 64 characters of `[A-Za-z0-9._-]`, ordered by bytes.
 ///
-/// A node keeps its id when its address changes. Cloning is cheap (a reference count).
+/// A node keeps its ID when its address changes. Cloning is cheap (a reference count).
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeId(Arc<str>);
 
-// Not derived: each message has node ids, and the derived code would copy each of them to a
-// `String`.
+// Written by hand because every message contains node IDs, and the derived code would copy each one to a `String`.
 impl Serialize for NodeId {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_str(&self.0)
@@ -50,11 +49,11 @@ impl NodeId {
     /// The largest length in bytes.
     pub const LEN_MAX: usize = 64;
 
-    /// Makes an id of `name`.
+    /// Creates an ID from `name`.
     ///
     /// # Errors
     ///
-    /// [`InvalidNodeId`] if `name` is empty, too long or contains another character.
+    /// [`InvalidNodeId`] if `name` is empty, too long or contains any other character.
     pub fn new(name: &str) -> Result<Self, InvalidNodeId> {
         let allowed = |b: u8| b.is_ascii_alphanumeric() || matches!(b, b'.' | b'_' | b'-');
         if name.is_empty() || name.len() > Self::LEN_MAX || !name.bytes().all(allowed) {
@@ -63,7 +62,7 @@ impl NodeId {
         Ok(Self(name.into()))
     }
 
-    /// The id as text.
+    /// The ID as text.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
@@ -148,8 +147,7 @@ macro_rules! number {
 }
 
 number! {
-    /// A Raft term: it has at most one leader. Programs that use only the election can use it as
-    /// fencing token.
+    /// A Raft term: it has at most one leader. Programs that use only the election can use it as a fencing token.
     Term, "t"
 }
 number! {
@@ -165,12 +163,12 @@ number! {
     Epoch, "e"
 }
 
-/// The permanent id of a data directory. It is chosen at random at the first start, and durable
+/// The permanent ID of a data directory. It is chosen at random at the first start, and durable
 /// before the node sends its first message.
 ///
-/// A node that lost its disk comes back with the same [`NodeId`] and another disk id. The new disk
-/// lacks the votes and acknowledged entries of the old disk. So its messages must not count as if
-/// it had them. A copy of a data directory has the same id as the original.
+/// A node that lost its disk comes back with the same [`NodeId`] and another disk ID. The new disk lacks the votes and
+/// acknowledged entries of the old disk. Its messages must therefore not count as if it had them. A copy of a data
+/// directory has the same ID as the original.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct DiskId(pub u64);
 
@@ -191,8 +189,8 @@ impl fmt::Debug for DiskId {
     }
 }
 
-/// The id of a log entry, unique in its cluster. Ordered by term, then index: a log is more up to
-/// date if the id of its last entry is higher (Ongaro and Ousterhout 2014, section 5.4.1).
+/// The ID of a log entry, unique in its cluster. Ordered by term, then index: a log is more up to
+/// date if the ID of its last entry is higher (Ongaro and Ousterhout 2014, section 5.4.1).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct LogId {
     /// The term of the leader that appended the entry.
@@ -202,10 +200,10 @@ pub struct LogId {
 }
 
 impl LogId {
-    /// The id before the first entry.
+    /// The ID before the first entry.
     pub const ZERO: Self = Self { term: Term::ZERO, index: LogIndex::ZERO };
 
-    /// An id from a term and an index.
+    /// An ID from a term and an index.
     #[must_use]
     pub const fn new(term: u64, index: u64) -> Self {
         Self { term: Term(term), index: LogIndex(index) }
@@ -224,7 +222,7 @@ impl fmt::Debug for LogId {
     }
 }
 
-/// The id of a cluster, chosen at random at its bootstrap. Clusters never merge.
+/// The ID of a cluster, chosen at random at its bootstrap. Clusters never merge.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct ClusterId(pub u128);
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 /// A small, fast, seeded generator (xoshiro256++). Not for secrets.
 ///
-/// The public API has its own type, so that it does not depend on the version of another crate.
+/// quorate has its own type so that its public API does not depend on the version of another crate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rng {
     state: [u64; 4],
@@ -65,7 +65,7 @@ impl Rng {
         ((self.next_u64() as u128 * bound as u128) >> 64) as u64
     }
 
-    /// A number in `range`, both ends included.
+    /// A number in `low..=high`.
     ///
     /// # Panics
     ///

@@ -1,4 +1,4 @@
-//! Monotonic time of a node and the time of the cluster, as plain numbers.
+//! A node's monotonic clock and the cluster time. Both kinds of time are plain numbers.
 
 use std::fmt;
 use std::ops::{Add, AddAssign, Sub};
@@ -8,8 +8,7 @@ use serde::{Deserialize, Serialize};
 
 /// An instant on a node's own monotonic clock, in nanoseconds since an arbitrary start.
 ///
-/// Instants of different nodes cannot be compared. The clock goes on while the machine is
-/// suspended.
+/// Instants of different nodes cannot be compared. The clock keeps running while the machine is suspended.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct Instant(u64);
 
@@ -83,7 +82,7 @@ impl fmt::Debug for Instant {
     }
 }
 
-/// A driver's clock: monotonic, with an arbitrary start. It goes on while the machine is suspended.
+/// A driver's clock: monotonic, with an arbitrary start. It keeps running while the machine is suspended.
 pub trait Clock: Send + Sync {
     /// The current time.
     fn now(&self) -> Instant;
@@ -91,8 +90,8 @@ pub trait Clock: Send + Sync {
 
 /// The time of the replicated log, in microseconds since the bootstrap of the cluster.
 ///
-/// The time of an entry is the time of the previous entry plus the elapsed time on the leader's
-/// clock. It never goes back and needs no wall clock. A new leader also counts the time since it saw the last entry.
+/// The time of an entry is the time of the previous entry plus the elapsed time on the leader's clock. It never goes
+/// backwards and needs no wall clock. A new leader also counts the time since it saw the last entry.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]

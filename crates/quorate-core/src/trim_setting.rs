@@ -1,5 +1,6 @@
-/// A setting without the white space, byte-order marks and quotes around it, which files, editors and
-/// container tools add.
+//! Trims white space and quotes from the value of a setting.
+
+/// Strips the white space, byte-order marks and quotes that files, editors and container tools add around a setting.
 #[must_use]
 pub fn bare(text: &str) -> &str {
     let text = text.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}');

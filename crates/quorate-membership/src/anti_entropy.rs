@@ -52,7 +52,7 @@ impl AntiEntropy {
         let now = node.now();
         let pause = node.config().probe_interval;
         let since = *self.differs_since.get_or_insert(now);
-        // Updates under way make views differ for a moment. Wait for two probe intervals.
+        // Updates in flight make views differ for a moment. Wait for two probe intervals.
         let settled = urgent || now.since(since) >= pause * 2;
         let rested = self.compared_at.is_none_or(|at| now.since(at) >= pause);
         if settled && rested && !node.own().is_leaving {
@@ -79,7 +79,7 @@ impl AntiEntropy {
     /// Sends `parts` of the view in pages. If they are too large, it sends the first ones and names
     /// the rest. Rate-limited for each requester. O(members).
     ///
-    /// A small request causes a large answer. The pages therefore go to the member's known address,
+    /// A small request causes a large response. The pages therefore go to the member's known address,
     /// so that a forged source address cannot direct them at a victim. An unknown node receives
     /// only one page.
     pub(crate) fn send_pages(

@@ -24,9 +24,9 @@ pub struct Config {
     /// At most [`Self::SEEDS_MAX`] entries.
     pub seeds: Vec<String>,
     /// The time between two probes. A shorter interval detects crashes sooner; each probe costs
-    /// about 70 bytes for the ping and its answer.
+    /// about 70 bytes for the ping and its response.
     pub probe_interval: Duration,
-    /// The minimum time to wait for an answer; it grows with the measured round trips. The ping is
+    /// The minimum time to wait for a response; it grows with the measured round trips. The ping is
     /// repeated after each timeout. After two timeouts other members are asked for an indirect
     /// ping. After four timeouts the probe has failed.
     pub probe_timeout: Duration,

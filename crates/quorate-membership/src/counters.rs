@@ -12,7 +12,7 @@ pub struct Counters {
     pub sent: u64,
     /// Bytes of the sent packets, without frames and headers.
     pub sent_bytes: u64,
-    /// Bytes of pings, indirect pings and their answers.
+    /// Bytes of pings, indirect pings and their responses.
     pub probe_bytes: u64,
     /// Started probes.
     pub probes: u64,
@@ -22,7 +22,7 @@ pub struct Counters {
     pub gossip_bytes: u64,
     /// Bytes of anti-entropy.
     pub sync_bytes: u64,
-    /// Bytes of announces and their answers.
+    /// Bytes of announces and their responses.
     pub join_bytes: u64,
     /// Packets sent over TCP.
     pub by_stream: u64,
@@ -34,11 +34,11 @@ pub struct Counters {
     pub foreign_cluster: u64,
     /// Rejected packets that are too large or have invalid values. A correct node sends none.
     pub malformed: u64,
-    /// Packets and updates from another process with this node's id.
+    /// Packets and updates from another process with this node's ID.
     pub twins: u64,
-    /// Newcomers with the node id of another process.
+    /// Newcomers with the node ID of another process.
     pub vetted: u64,
-    /// Newcomers rejected because the other process with their id still answered.
+    /// Newcomers rejected because the other process with their ID still answered.
     pub refused: u64,
     /// Received updates that were newer than the view.
     pub learned: u64,
@@ -46,7 +46,7 @@ pub struct Counters {
     pub no_room: u64,
     /// Suspicions and requests ignored because the sender exceeded its limit.
     pub over_limit: u64,
-    /// Probes without an answer.
+    /// Probes without a response.
     pub probes_failed: u64,
     /// Pings sent on behalf of other members.
     pub relayed: u64,

@@ -66,8 +66,8 @@ fn forward(broadcast: Broadcast, node: &mut Node) {
 /// Handles received broadcasts. Messages of unknown authors are dropped.
 pub(crate) fn receive(broadcasts: Vec<Broadcast>, node: &mut Node) {
     for broadcast in broadcasts {
-        // Only members are accepted as authors, which bounds the memory. Dead and left members are
-        // included, because their last messages may arrive after the news of their end.
+        // Only members are accepted as authors, which bounds the memory. Dead and left members are included, because
+        // their last messages may arrive after the update that reports them gone.
         let author = &broadcast.from;
         if *author == node.own().me || node.view.get(author).is_none() {
             continue;

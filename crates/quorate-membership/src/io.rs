@@ -12,7 +12,7 @@ use crate::wire::tags::Tags;
 pub enum Channel {
     /// UDP: fast; packets may be lost.
     Datagram,
-    /// TCP, for networks that drop datagrams. The answer to a packet from a TCP connection uses the
+    /// TCP, for networks that drop datagrams. The response to a packet from a TCP connection uses the
     /// same connection while that is open.
     Stream,
 }
@@ -29,7 +29,7 @@ pub enum Input {
         /// The packet; not trusted.
         packet: Packet,
     },
-    /// The answer to an [`Output::Resolve`].
+    /// The response to an [`Output::Resolve`].
     Resolved {
         /// The requested name, `host:port`.
         name: String,
@@ -62,7 +62,7 @@ pub enum Input {
     /// Adds a peer known from an earlier start or from the replicated log. The node announces
     /// itself to the peer until the peer answers. The peer does not count as a seed.
     Known {
-        /// The peer's id.
+        /// The peer's ID.
         id: NodeId,
         /// Its last known address, `host:port`.
         address: String,
@@ -120,7 +120,7 @@ pub enum Event {
         /// The member.
         id: NodeId,
     },
-    /// A member does not answer. Reported early; the member may become reachable again.
+    /// A member does not respond. Reported early; the member may become reachable again.
     Unreachable {
         /// The member.
         id: NodeId,
@@ -180,7 +180,7 @@ pub enum Event {
     ForeignCluster {
         /// The node.
         id: NodeId,
-        /// Its cluster id, if the packet contained it.
+        /// Its cluster ID, if the packet contained it.
         theirs: Option<ClusterId>,
     },
     /// A packet arrived in a version that this build does not read. Reported at most once a minute
@@ -191,7 +191,7 @@ pub enum Event {
         /// The packet's version.
         theirs: u8,
     },
-    /// A member rejected this node, because another process with the same id answers at another
+    /// A member rejected this node, because another process with the same ID answers at another
     /// address. This process must stop.
     Refused {
         /// The member that rejected this node.
@@ -199,7 +199,7 @@ pub enum Event {
         /// The address of the other process.
         holder: String,
     },
-    /// Another process uses this node's id with a higher boot epoch. This process must stop.
+    /// Another process uses this node's ID with a higher boot epoch. This process must stop.
     /// Reported at most once a minute.
     DuplicateId {
         /// The source of the packet: the other process, or a member that knows it.
@@ -207,7 +207,7 @@ pub enum Event {
         /// The boot epoch of the other process.
         boot: BootEpoch,
     },
-    /// This node has an empty data directory, and its clock is behind: an earlier process with its id
+    /// This node has an empty data directory, and its clock is behind: an earlier process with its ID
     /// had a higher boot epoch. The node continues with the epoch `boot`. Set the clock.
     ClockBehind {
         /// The epoch that the node took from its clock.

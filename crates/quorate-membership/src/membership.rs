@@ -33,8 +33,8 @@ use crate::wire::update::{Incarnation, Info, State, Update};
 
 /// One node's part in the membership protocol.
 ///
-/// Each part of the protocol is a type in a file of its own, which changes only its own fields. All
-/// parts use the type in `node`: this node's view, its timers, and the way to send packets.
+/// Each part of the protocol is a separate type that changes only its own fields. The parts share this node's view, its
+/// timers and its outgoing packets.
 ///
 /// ```
 /// use quorate_core::{BootEpoch, Instant, Machine, NodeId, Outbox, Rng};
@@ -64,7 +64,7 @@ pub struct Membership {
     detector: Detector,
     seeds: SeedList,
     contacts: Contacts,
-    /// Newcomers with the id of a member.
+    /// Newcomers with the ID of a member.
     conflicts: Conflicts,
     /// Packets and updates about this node itself.
     own_id: OwnId,
@@ -95,7 +95,7 @@ impl Membership {
     /// Creates the member `me`. It is alone until it finds other members.
     ///
     /// `boot` counts the starts of the node's data directory. `instance` is a random number per
-    /// process: it distinguishes two processes with the same id.
+    /// process: it distinguishes two processes with the same ID.
     ///
     /// # Panics
     ///
@@ -148,7 +148,7 @@ impl Membership {
         self.seeds.start(&mut self.node);
     }
 
-    /// All members in the order of their ids: this node, the other live members, and the dead and
+    /// All members in the order of their IDs: this node, the other live members, and the dead and
     /// left ones until they are forgotten. O(members log members).
     pub fn members(&self) -> impl Iterator<Item = (&NodeId, MemberView<'_>)> {
         self.node.view.sorted().into_iter().map(|(id, peer)| (id, peer.view()))
@@ -295,7 +295,7 @@ impl Membership {
         }
         let me = &self.node.own().me;
         let wrong_about_us = first.contains(me);
-        // Refute only in the answer to a ping. Outdated suspicions remain in circulation for a
+        // Refute only in the response to a ping. Outdated suspicions remain in circulation for a
         // while and need no extra packets.
         first.retain(|id| id != me && matches!(body, Body::Ping { .. }));
         if wrong_about_us || self.leaving.is_some() {
@@ -392,7 +392,7 @@ impl Membership {
         }
     }
 
-    /// Sends the updates about `first` in a gossip packet, if no other answer carries them.
+    /// Sends the updates about `first` in a gossip packet, if no other response carries them.
     fn answer(&mut self, header: &Header, first: &[NodeId]) {
         let due = first.contains(&header.sender) && self.node.may_notify(&header.sender);
         if header.wrong_about_us || due {
@@ -423,7 +423,7 @@ impl Membership {
         }
     }
 
-    /// Handles a rejection because of a duplicate id. Accepted only as the answer to an announce of
+    /// Handles a rejection because of a duplicate ID. Accepted only as the response to an announce of
     /// this node.
     fn refused(&mut self, seq: u32, by: &NodeId, holder: String) {
         let is_seed = self.seeds.address_of(seq).is_some();
@@ -439,7 +439,7 @@ impl Membership {
         }
     }
 
-    /// Accepts newcomers after the known process with their id has ended.
+    /// Accepts newcomers after the known process with their ID has ended.
     fn accept(&mut self, newcomers: impl IntoIterator<Item = Newcomer>) {
         for Newcomer { update, at, announce } in newcomers {
             // This node may have joined a cluster since the conflict began.
@@ -570,7 +570,7 @@ impl Machine for Membership {
         let node = &mut self.node;
         match input {
             Input::Received { from, over, packet } => {
-                self.receive(Route { address: from, channel: over }, packet)
+                self.receive(Route { address: from, channel: over }, packet);
             }
             Input::Unreadable { from, version } => {
                 self.admission.other_version(from, version, node);
@@ -608,8 +608,8 @@ impl Machine for Membership {
             self.node.health.stalled(now);
             self.detector.restart_checks(&mut self.node);
         }
-        // Packets that arrived during a pause are still unread and may contain answers. Delay all
-        // verdicts once. A node that is late at every wake-up decides nevertheless.
+        // Packets that arrived during a pause are still unread and may contain responses. Postpone the timers that
+        // would treat them as missing, but only once, so that a node that always wakes late still reaches a decision.
         let paused = late > timeout;
         let was_paused = std::mem::replace(&mut self.paused, paused);
         let unread = paused && !was_paused;
@@ -628,5 +628,5 @@ impl Machine for Membership {
     }
 }
 
-/// How often an answer carries the sender's coordinate, in millionths.
+/// How often a response carries the sender's coordinate, in millionths.
 const COORDINATE_SHARE: u32 = 100_000;

@@ -1,14 +1,14 @@
-//! [`Time`]: the order of writes, by wall clocks of which some may be wrong.
+//! [`Time`]: the hybrid logical clock that orders writes, even if some wall clocks are wrong.
 
 use std::time::Duration;
 
 use quorate_core::mutant;
 
-/// When a write was made. Of two writes under one key, the one with the later time stays.
+/// When a write was made. Of two writes under one key, the one with the later time wins.
 ///
-/// A clock that is years ahead must not decide for years. The next write therefore passes the rank of
-/// the wrong time, and takes its stamp from the correct clock again. From then on the rank is equal on all
-/// masters, and the stamps decide.
+/// A clock that is years ahead must not decide the order for years. The next write therefore takes a rank above that of
+/// the wrong time, and takes its stamp from the correct clock again. From then on the rank is equal on all masters, and
+/// the stamps decide.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub(crate) struct Time {
     /// Equal to `stamp`, except after a clock was wrong. In microseconds, as `stamp`.
@@ -18,12 +18,12 @@ pub(crate) struct Time {
 }
 
 impl Time {
-    /// The time of which only the rank is known. It is not earlier than the real one.
+    /// A time for which only the rank is known. It is never earlier than the actual time.
     pub(crate) const fn of_rank(rank: u64) -> Self {
         Self { rank, stamp: rank }
     }
 
-    /// A later time than this one, which is the latest that the writer has seen.
+    /// The time of a new write, given that `self` is the latest time that the writer has seen. It is always later.
     pub(crate) fn next(self, wall: u64) -> Self {
         let Self { rank, stamp } = self;
         if wall > rank {
@@ -33,18 +33,18 @@ impl Time {
         } else if is_ahead(stamp, wall) {
             Self { rank: rank.saturating_add(1), stamp: wall }
         } else {
-            // The time between the two is left for `Cell::adopt`.
+            // The microsecond in between is reserved for `Cell::adopt`.
             Self { rank, stamp: wall.max(stamp.saturating_add(2)) }
         }
     }
 }
 
-/// Whether a clock that shows `stamp` is wrong, if `wall` is right.
+/// Whether a clock that shows `stamp` is too far ahead, assuming that `wall` is correct.
 pub(crate) const fn is_ahead(stamp: u64, wall: u64) -> bool {
     stamp.saturating_sub(wall) > AHEAD_MAX.as_micros() as u64
 }
 
-/// How far right clocks may differ: NTP keeps them within less than 1 s.
+/// How far correct clocks may differ. NTP keeps them within 1 s.
 const AHEAD_MAX: Duration = Duration::from_secs(60);
 
 #[cfg(test)]

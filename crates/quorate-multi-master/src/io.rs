@@ -13,13 +13,13 @@ use crate::lww_cell::Conflict;
 use crate::message::Message;
 use crate::store::Change;
 
-/// How many masters must have a write on their disks before it is confirmed.
+/// How many masters must have a write on their disks before it is acknowledged.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]
 #[serde(rename_all = "lowercase")]
 pub enum ConsistencyLevel {
-    /// The master that took the write. The loss of its disk may lose the write.
+    /// The master that accepted the write. The loss of its disk may lose the write.
     #[default]
     Eventual,
     /// A majority of the masters.
@@ -87,7 +87,7 @@ pub enum Write {
     },
 }
 
-/// The number of a request, chosen by the driver and returned with the answer.
+/// The number of a request, chosen by the driver and returned with the response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub u64);
 
@@ -104,7 +104,7 @@ pub enum Input {
         level: ConsistencyLevel,
         /// The wall clock, in microseconds since 1970. It may be wrong.
         wall: u64,
-        /// The time limit for the answer.
+        /// The time limit for the response.
         within: Duration,
     },
     /// A message arrived.
@@ -120,8 +120,8 @@ pub enum Input {
     Lost(NodeId),
     /// The list of masters has changed. It includes this one.
     Masters(BTreeSet<NodeId>),
-    /// This master was removed from the list. It takes no writes until the next list, because no other
-    /// master would get them.
+    /// This master was removed from the list. It rejects writes until it receives a new list, because no other master
+    /// would get them.
     Removed,
 }
 
@@ -138,14 +138,14 @@ pub enum Output {
         /// The message.
         message: Message,
     },
-    /// The answer to a request.
+    /// The response to a request.
     Answer {
         /// The number of the request.
         id: RequestId,
         /// The outcome.
         outcome: Result<(), WriteError>,
     },
-    /// Two masters changed one key without knowledge of each other.
+    /// Two masters changed one key without having seen each other's write.
     Conflict(Conflict),
     /// The data directory held an old copy. The data of `from` has replaced it.
     CopyReplaced {
@@ -154,7 +154,7 @@ pub enum Output {
     },
 }
 
-/// Why a write was not confirmed. Nothing was written, except where the variant says otherwise.
+/// Why a write was not acknowledged. Nothing was written, except where the variant says otherwise.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum WriteError {
@@ -178,13 +178,13 @@ pub enum WriteError {
     /// The master was removed from the others, so they would never get the write. Use another master.
     #[error("nothing was written: this node was removed from the cluster; write to another node")]
     Removed,
-    /// The write stands and spreads, but too few masters have confirmed it in time. Repeating an
-    /// addition counts it twice.
+    /// The write has taken effect and will be replicated, but too few masters have acknowledged it in time. Repeating
+    /// an addition counts it twice.
     #[error(
         "written, but only {disks} of {needed} masters acknowledged it in time; do not repeat an addition"
     )]
     Indeterminate {
-        /// How many masters have confirmed the write.
+        /// How many masters have acknowledged the write.
         disks: usize,
         /// How many masters the level needs.
         needed: usize,
@@ -205,7 +205,7 @@ pub enum WriteError {
         /// The largest length.
         max: usize,
     },
-    /// The part of this master would leave the range of 64 bits.
+    /// This master's share of the counter would overflow 64 bits.
     #[error("nothing was written: the counter would overflow 64 bits")]
     Overflow,
     /// Too many writes wait for other masters. Try again later.
@@ -214,10 +214,10 @@ pub enum WriteError {
         /// The number of waiting writes.
         waiting: usize,
     },
-    /// Unknown outcome: the disk has not confirmed the write in time. The write may still happen.
+    /// Unknown outcome: the disk has not acknowledged the write in time. The write may still happen.
     #[error("the disk did not complete the write in time: it may still take effect")]
     Late,
-    /// Unknown outcome: this master has ended, and the write may have happened.
+    /// Unknown outcome: this master has stopped, and the write may have happened.
     #[error("this master has stopped: the outcome is unknown")]
     Ended,
 }
@@ -229,7 +229,7 @@ pub struct MasterStatus {
     pub master: NodeId,
     /// Whether it is connected and has reported its data.
     pub reachable: bool,
-    /// How many writes of this master's data are not known to be on its disk; `None` if it was not
-    /// heard since the last connection.
+    /// How many writes of this master's data are not known to be on its disk; `None` if it has not reported since it
+    /// last connected.
     pub lag: Option<u64>,
 }

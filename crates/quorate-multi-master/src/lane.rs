@@ -1,4 +1,4 @@
-//! [`Lane`]: ordered messages between two masters without gaps, over any transport.
+//! [`Lane`]: ordered, gap-free delivery of messages between two masters, over any transport.
 
 use quorate_core::mutant;
 
@@ -7,8 +7,8 @@ use crate::version_vector::Actor;
 
 /// The messages to one peer and from it.
 ///
-/// The receiver issues a ticket. The sender puts it on its messages and numbers them. After a lost
-/// message or a new connection the receiver issues another ticket, and the sender begins again.
+/// The receiver issues a ticket. The sender puts it on its messages and numbers them. After a lost message or a new
+/// connection the receiver issues another ticket, and the sender starts over.
 #[derive(Debug)]
 pub(crate) struct Lane {
     /// The ticket for messages from the peer.
@@ -28,11 +28,11 @@ pub(crate) enum Arrival {
     Next(Body),
     /// A message of an earlier lane, or a duplicate.
     Leftover,
-    /// The lane from the peer must begin again: a message was lost, or the peer uses another ticket.
+    /// The lane from the peer must restart: a message was lost, or the peer uses another ticket.
     Broken,
     /// The peer has issued a ticket.
     Opened {
-        /// Whether the lane to the peer begins again.
+        /// Whether the lane to the peer restarts.
         is_new: bool,
         /// Whether the peer knows the ticket that this master has issued.
         knows_ours: bool,
@@ -44,7 +44,7 @@ impl Lane {
         Self { issued: Ticket { receiver: me, count: 0 }, received: 0, granted: None, sent: 0 }
     }
 
-    /// Refuses all messages that the peer has sent until now. `count` was never used before.
+    /// Rejects all messages that the peer has sent so far. `count` must never have been used before.
     pub(crate) const fn restart(&mut self, count: u64) {
         self.issued.count = count;
         self.received = 0;
@@ -59,7 +59,7 @@ impl Lane {
         self.granted.is_some()
     }
 
-    /// Whether a message of the present lane has arrived.
+    /// Whether a message of the current lane has arrived.
     pub(crate) const fn has_begun(&self) -> bool {
         self.received > 0
     }
@@ -72,7 +72,7 @@ impl Lane {
         Some(Message::Numbered { ticket, number, body })
     }
 
-    /// Sorts out a message from the peer.
+    /// Classifies a message from the peer.
     pub(crate) fn receive(&mut self, message: Message) -> Arrival {
         match message {
             Message::Open { ticket, known } => {
@@ -88,7 +88,7 @@ impl Lane {
                     if mutant!("merged-leftovers-accepted") {
                         return Arrival::Next(body);
                     }
-                    // The peer may have received an old `Open` and begun that lane again.
+                    // The peer may have received an old `Open` and restarted that lane.
                     let is_replaced = number == 0 && self.has_begun();
                     return if is_replaced { Arrival::Broken } else { Arrival::Leftover };
                 }

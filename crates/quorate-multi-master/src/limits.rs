@@ -1,6 +1,6 @@
 //! The limits on writes.
 
-/// The most writes that wait for other masters.
+/// The maximum number of writes that can wait for other masters.
 pub(crate) const PENDING_MAX: usize = 10_000;
 
 /// The longest name of a register, counter or set, in bytes.

@@ -1,4 +1,4 @@
-//! [`Cell`]: the newest write under a key, and the rule that merges two of them.
+//! [`Cell`]: the newest write under a key, and the last-writer-wins rule that resolves a conflict between two writes.
 
 use std::sync::Arc;
 
@@ -54,7 +54,7 @@ pub struct Cell {
     /// The write.
     pub(crate) id: WriteId,
     stamp: u64,
-    /// Decides which of two writes stays. Equal to `stamp`, except after a wrong clock and after
+    /// Decides which of two writes wins. It equals `stamp`, except after an incorrect clock or a call to
     /// [`Cell::rescue`].
     pub(crate) rank: u64,
     pub(crate) value: Value,
@@ -74,7 +74,7 @@ impl Cell {
         cell
     }
 
-    /// The same write under a new id, which replaces the old one and no later write.
+    /// The same write under a new ID, which replaces the old one and no later write.
     pub(crate) fn adopt(self, id: WriteId) -> Self {
         Self { stamp: self.stamp.saturating_add(1), ..self.renumber(id) }
     }
@@ -85,7 +85,7 @@ impl Cell {
         cell
     }
 
-    /// The same write under a new id, which stays if a deletion up to `forgotten` would replace it.
+    /// The same write under a new ID, ranked so that it wins against every deletion up to the rank `forgotten`.
     ///
     /// Needed for a write that exists only on a restored copy of a disk. Some masters still have
     /// that deletion and others have forgotten it, so they would not agree on the old write. A
@@ -94,8 +94,8 @@ impl Cell {
         Self { rank: forgotten.saturating_add(1), ..self.renumber(id) }
     }
 
-    /// Merges two writes under one key: the later one stays. Returns the value that was lost if the
-    /// later writer had not seen it.
+    /// Merges two writes under one key: the later one wins. Returns the value that was lost if the later writer had not
+    /// seen it.
     pub(crate) fn merge(self, other: Self) -> (Self, Option<Value>) {
         if self.id == other.id {
             return (self, None);
@@ -125,7 +125,7 @@ impl Cell {
         &self.value
     }
 
-    /// Whether this write stays when it meets `other` under the same key.
+    /// Whether this write wins against `other` under the same key.
     #[must_use]
     pub fn replaces(&self, other: &Self) -> bool {
         self.order() > other.order()
@@ -165,8 +165,8 @@ impl Cell {
     }
 }
 
-/// How many actors a cell remembers. Each restart of a master is another actor. Beyond the limit the
-/// oldest are dropped, and a conflict may be reported that is none.
+/// How many actors a cell remembers. Each restart of a master creates a new actor. Beyond the limit the oldest are
+/// dropped, and a false conflict may be reported.
 const REPLACED_MAX: usize = 16;
 
 /// Two masters changed one key, and neither writer had seen the other write.
@@ -174,7 +174,7 @@ const REPLACED_MAX: usize = 16;
 pub struct Conflict {
     /// The key.
     pub key: Key,
-    /// The value that stayed.
+    /// The value that won.
     pub kept: Value,
     /// The value that was lost.
     pub lost: Value,

@@ -1,4 +1,5 @@
-//! [`MultiMaster`]: the machine of a master. It takes writes and exchanges them with its peers.
+//! [`MultiMaster`]: the state machine of a master. It accepts writes, and replicates them by push and by anti-entropy
+//! pulls.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,7 +16,7 @@ use crate::pending_writes::{PendingWrite, PendingWrites};
 use crate::store::{Change, Forgotten, Received, Store};
 use crate::version_vector::{Actor, VersionVector};
 
-/// One of several masters. Each of them takes writes at any time, and all converge.
+/// One of several masters. Each accepts writes at any time, and all of them converge.
 ///
 /// ```
 /// use quorate_core::{Instant, Machine, NodeId, Outbox};
@@ -43,13 +44,13 @@ pub struct MultiMaster {
     me: NodeId,
     actor: Actor,
     store: Store,
-    /// Whether this master takes writes. With an empty data directory it first needs an exchange:
-    /// otherwise its stamps could be lower than those of writes that it has lost.
+    /// Whether this master accepts writes. With an empty data directory it first needs an exchange: otherwise its
+    /// stamps could be lower than those of writes that it has lost.
     is_ready: bool,
     is_removed: bool,
-    /// The other masters of the present list. Until the first list arrives, all that were ever known.
+    /// The other masters of the current list. Until the first list arrives, all that were ever known.
     peers: BTreeMap<NodeId, Peer>,
-    /// The nodes to which there is a connection, masters or not.
+    /// The connected nodes, whether or not they are masters.
     connected: BTreeSet<NodeId>,
     part_bytes: usize,
     /// The number of tickets and requests so far.
@@ -105,7 +106,7 @@ impl MultiMaster {
         &self.store
     }
 
-    /// Whether this master takes writes at level `eventual`.
+    /// Whether this master accepts writes at level `eventual`.
     #[must_use]
     pub const fn is_ready(&self) -> bool {
         self.is_ready && !self.is_removed
@@ -151,7 +152,7 @@ impl MultiMaster {
         self.restart_lane(now, id, out);
     }
 
-    /// Remembers masters for ever, because each of them may hold deleted writes.
+    /// Remembers masters permanently, because each of them may hold deleted writes.
     fn remember_masters(
         &mut self,
         masters: impl IntoIterator<Item = NodeId>,
@@ -172,8 +173,8 @@ impl MultiMaster {
         }
     }
 
-    /// Plans the messages and timers that follow a change of the data. `from` waits for the
-    /// acknowledgement.
+    /// Schedules the reports and timers that follow a change of the data. `from` is waiting for an acknowledgement, so
+    /// it is told at once.
     fn schedule_after_change(&mut self, now: Instant, from: Option<&NodeId>) {
         for (id, peer) in &mut self.peers {
             let delay = if Some(id) == from { Duration::ZERO } else { TELL_AFTER };
@@ -236,7 +237,7 @@ impl MultiMaster {
         Ok((key, value))
     }
 
-    /// Writes to the own disk, and then sends the write to all peers.
+    /// Writes to the local disk, and then sends the write to all peers.
     fn publish(&mut self, now: Instant, change: Change, out: &mut Outbox<Output>) {
         let Change::Merge(Received { cells, .. }) = &change else { return };
         let cells = cells.clone();
@@ -250,7 +251,7 @@ impl MultiMaster {
         }
     }
 
-    /// Answers the request `id` for the last write when `needed` disks have it.
+    /// Acknowledges the latest write, which has the request `id`, once `needed` disks have it.
     fn confirm(
         &mut self,
         id: RequestId,
@@ -259,7 +260,7 @@ impl MultiMaster {
         out: &mut Outbox<Output>,
     ) {
         if needed == 1 || mutant!("merged-level-not-awaited") {
-            // The driver holds the answer back until the own disk has the write.
+            // The driver holds the response back until the local disk has the write.
             return out.push(Output::Answer { id, outcome: Ok(()) });
         }
         let number = self.store.seen().get(self.actor);
@@ -291,7 +292,7 @@ impl MultiMaster {
         }
     }
 
-    /// Begins the lane from `id` again. Messages that it has sent until now do not count.
+    /// Restarts the lane from `id`, which discards the messages that it has sent so far.
     fn restart_lane(&mut self, now: Instant, id: &NodeId, out: &mut Outbox<Output>) {
         self.count += 1;
         if let Some(peer) = self.peers.get_mut(id) {
@@ -325,7 +326,7 @@ impl MultiMaster {
             }
             Body::Write(key, cell) => self.handle_write(now, from, key, cell, out),
             Body::Pull { request, after, complete } => {
-                self.send_part(from, request, after.as_ref(), complete, out)
+                self.send_part(from, request, after.as_ref(), complete, out);
             }
             Body::Part { request, received, next, forgotten } => {
                 self.handle_part(now, request, received, next, forgotten, out);
@@ -416,8 +417,8 @@ impl MultiMaster {
         self.schedule_after_change(now, Some(from));
     }
 
-    /// Plans a pull if a peer has writes that this master lacks. Writes that are on their way have
-    /// until `at` to arrive.
+    /// Schedules a pull if a peer has writes that this master lacks. Writes that are still in flight have until `at` to
+    /// arrive.
     fn look_for_missing(&mut self, at: Instant) {
         if self.pull.is_some() {
             return;
@@ -484,7 +485,7 @@ impl MultiMaster {
         let after = pull.after.take();
         let is_copy = pull.complete && !self.store.seen().is_empty();
         if pull.complete && after.is_none() && until.is_none() {
-            // Release 29345a6 reads this change, but not `ReplaceRange`.
+            // Release 29345a6 can read this change, but not `ReplaceRange`.
             self.apply_and_persist(Change::Replace { received, forgotten, actor: self.actor }, out);
         } else if pull.complete {
             let until = until.clone();
@@ -514,7 +515,8 @@ impl MultiMaster {
         self.look_for_missing(now);
     }
 
-    /// Numbers the writes again that an interrupted pull has left and that no peer offers any longer.
+    /// Renumbers the writes that an interrupted pull left behind and that no peer offers any more, as this master's
+    /// own.
     fn adopt(&mut self, now: Instant, after: Option<&Key>, out: &mut Outbox<Output>) {
         let store = &self.store;
         let is_done = |peer: &Peer| {
@@ -534,7 +536,7 @@ impl MultiMaster {
         }
     }
 
-    /// Forgets the deletions that every master has on its disk. Returns whether there may be more.
+    /// Discards the tombstones of the deletions that every master has on disk. Returns whether there may be more.
     fn forget_deletions(&mut self) -> bool {
         let others = self.store.masters().iter().filter(|master| **master != self.me);
         let mut everywhere = self.store.seen().clone();
@@ -647,7 +649,7 @@ const OPEN_EVERY: Duration = Duration::from_secs(1);
 /// How often a master without changes reports its writes to its peers.
 const TELL_EVERY: Duration = Duration::from_secs(10);
 
-/// The time after a change until those peers are told that do not wait for an acknowledgement.
+/// How long after a change it is reported to the peers that are not waiting for an acknowledgement.
 const TELL_AFTER: Duration = Duration::from_secs(1);
 
 /// The time for a write to arrive from its writer, after another peer has reported it.
@@ -662,5 +664,5 @@ const ADOPT_AFTER: Duration = Duration::from_secs(10);
 /// How often a master looks for deletions that it can forget.
 const FORGET_EVERY: Duration = Duration::from_secs(1);
 
-/// The pause between two steps if there are many such deletions.
+/// The pause between two batches if there are many such deletions.
 const FORGET_NEXT: Duration = Duration::from_millis(10);

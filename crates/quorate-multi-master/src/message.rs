@@ -21,14 +21,14 @@ pub enum Message {
     Numbered {
         /// The ticket of the lane.
         ticket: Ticket,
-        /// The position in the lane, from 0 on.
+        /// The position in the lane, starting at 0.
         number: u64,
         /// The content.
         body: Body,
     },
 }
 
-/// The id of a lane. It is never used again.
+/// The ID of a lane. It is never used again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ticket {
     pub(crate) receiver: Actor,
@@ -40,29 +40,29 @@ pub struct Ticket {
 pub enum Body {
     /// The writes on the disk of the sender. It is also the acknowledgement of writes.
     Have {
-        /// The writes, as the difference to the previous message of this kind in the lane.
+        /// The writes, as the difference from the previous message of this kind in the lane.
         seen: VersionVector,
-        /// The forgotten deletions, as such a difference.
+        /// The forgotten deletions, also as a difference.
         forgotten: VersionVector,
         /// The highest rank that the sender has seen. Masters of release 29345a6 write above it.
         stamp: u64,
         /// All masters that the sender ever knew.
         masters: Vec<NodeId>,
     },
-    /// A new write that the sender took from a client.
+    /// A new write that the sender accepted from a client.
     Write(Key, Cell),
     /// Requests the next part of the cells that the sender lacks.
     Pull {
-        /// The id of the request.
+        /// The ID of the request.
         request: u64,
         /// The last key of the previous part.
         after: Option<Key>,
-        /// Whether to send all cells, also those that the sender has.
+        /// Whether to send all cells, including those that the sender has.
         complete: bool,
     },
-    /// The answer to `Pull`.
+    /// The response to `Pull`.
     Part {
-        /// The id of the request.
+        /// The ID of the request.
         request: u64,
         /// The cells, and all writes that the sender had seen when it collected them.
         received: Received,

@@ -15,7 +15,7 @@ use crate::version_vector::{Actor, VersionVector};
 pub(crate) struct Peer {
     pub(crate) lane: Lane,
     pub(crate) is_connected: bool,
-    /// The writes on its disk; `None` until it has told them in the present lane.
+    /// The writes on its disk; `None` until it has reported them in the current lane.
     pub(crate) had: Option<VersionVector>,
     /// The deletions that it has forgotten.
     pub(crate) forgotten: VersionVector,
@@ -27,7 +27,7 @@ pub(crate) struct Peer {
     pub(crate) tell_at: Instant,
     /// When its last message arrived.
     pub(crate) heard_at: Instant,
-    /// When to open the lane from it again; `None` if it has answered.
+    /// When to open the lane from it again; `None` if it has responded.
     pub(crate) open_at: Option<Instant>,
 }
 
@@ -46,14 +46,14 @@ impl Peer {
         }
     }
 
-    /// Refuses the messages that the peer has sent until now, and forgets its reports.
+    /// Rejects the messages that the peer has sent so far, and forgets its reports.
     pub(crate) fn restart(&mut self, count: u64) {
         self.lane.restart(count);
         self.had = None;
         self.forgotten = VersionVector::default();
     }
 
-    /// When it counts as unreachable without another message.
+    /// When it will count as unreachable, unless another message arrives.
     pub(crate) fn silent_at(&self) -> Option<Instant> {
         self.had.is_some().then(|| self.heard_at + SILENT_MAX)
     }
@@ -88,8 +88,8 @@ impl Peer {
         self.lane.send(body)
     }
 
-    /// Whether its data can be merged: it has reported its writes, and it is no old copy. An old
-    /// copy lacks deletions that this master has forgotten.
+    /// Whether its data can be merged: it has reported its writes, and it is not an old copy. An old copy lacks
+    /// deletions that this master has forgotten.
     pub(crate) fn is_usable(&self, store: &Store) -> bool {
         self.had.as_ref().is_some_and(|had| had.includes(&store.forgotten().writes))
     }

@@ -37,8 +37,8 @@ impl PendingWrites {
         self.writes.insert(number, write);
     }
 
-    /// Confirms the writes that are on enough disks. `acked` has the highest number on the disk of
-    /// each reachable peer.
+    /// Acknowledges the writes that are on enough disks. `acked` has the highest number on the disk of each reachable
+    /// peer.
     pub(crate) fn settle(&mut self, acked: &[u64], out: &mut Outbox<Output>) {
         self.writes.retain(|number, write| {
             let is_pending = disks(*number, acked) < write.needed;
@@ -49,7 +49,7 @@ impl PendingWrites {
         });
     }
 
-    /// Ends the writes that have waited until their deadline.
+    /// Times out the writes whose deadline has passed.
     pub(crate) fn expire(&mut self, now: Instant, acked: &[u64], out: &mut Outbox<Output>) {
         if self.expire_at.is_none_or(|at| at > now) {
             return;
@@ -68,8 +68,8 @@ impl PendingWrites {
     }
 }
 
-/// The number of disks with the write: those of the peers, and the own one. A peer cannot have
-/// the write before the own disk has it.
+/// The number of disks with the write: the peers' and the local one. A peer cannot have the write before the local disk
+/// has it.
 fn disks(number: u64, acked: &[u64]) -> usize {
     1 + acked.iter().filter(|acked| **acked >= number).count()
 }

@@ -12,8 +12,8 @@ use crate::hybrid_clock::Time;
 use crate::lww_cell::{Cell, Conflict, Key, Value};
 use crate::version_vector::{Actor, VersionVector, WriteId};
 
-/// The data of a master. It changes only by [`Store::apply`], so that a restart which repeats the
-/// changes of the journal finds the same data. Clones share their memory, so cloning is cheap.
+/// The data of a master. It changes only by [`Store::apply`], so that replaying the journal after a restart yields the
+/// same data. Clones share their memory, so cloning is cheap.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Store {
     #[serde(serialize_with = "serialize_cells", deserialize_with = "deserialize_cells")]
@@ -56,20 +56,20 @@ pub struct Received {
 pub enum Change {
     /// Merges new writes.
     Merge(Received),
-    /// Replaces an old copy by the complete data of another master. Writes that the other master
-    /// has not seen are kept.
+    /// Replaces an old copy with the complete data of another master. Writes that the other master has not seen are
+    /// kept.
     Replace {
         /// The complete data.
         received: Received,
         /// The deletions that the other master has forgotten.
         forgotten: Forgotten,
-        /// Numbers the writes that must be written again.
+        /// The actor under which writes are renumbered if they must be written again.
         actor: Actor,
     },
     /// Adds masters to those that this data directory ever knew.
     Masters(Vec<NodeId>),
-    /// As `Replace`, for the keys after `after` up to `until`; without `until`, for all further keys.
-    /// Only then the writes and deletions that the sender has seen count as seen.
+    /// As `Replace`, for the keys after `after` up to `until`; without `until`, for all further keys. Only after that
+    /// last range do the writes and deletions that the sender has seen count as seen.
     ReplaceRange {
         /// The last key of the previous part.
         after: Option<Key>,
@@ -79,7 +79,7 @@ pub enum Change {
         received: Received,
         /// The deletions that the other master has forgotten.
         forgotten: Forgotten,
-        /// Numbers the writes that must be written again.
+        /// The actor under which writes are renumbered if they must be written again.
         actor: Actor,
     },
 }
@@ -93,7 +93,7 @@ pub(crate) struct Part {
 }
 
 impl Store {
-    /// Completes a store that was decoded.
+    /// Rebuilds the fields that are not serialized, after the store was decoded.
     pub(crate) fn index(&mut self) {
         let deleted = self.cells.iter().filter(|(_, cell)| cell.value == Value::Deleted);
         self.deletions = deleted.map(|(key, cell)| (cell.id, key.clone())).collect();
@@ -210,7 +210,7 @@ impl Store {
         Change::Merge(Received { cells: vec![(key, cell)], seen, stamp: time.rank })
     }
 
-    /// The change that numbers the writes `cells` again, as writes of `actor`.
+    /// The change that renumbers `cells` as writes of `actor`.
     pub(crate) fn adopt(&self, actor: Actor, cells: Vec<(Key, Cell)>) -> Change {
         let mut id = WriteId { actor, number: self.seen.get(actor) };
         let adopted = cells.into_iter().map(|(key, cell)| {
@@ -341,7 +341,7 @@ impl Store {
         &self.masters
     }
 
-    /// The newest write under `key`; `None` also if its deletion was forgotten.
+    /// The newest write under `key`; `None` if there is none, or if its deletion was forgotten.
     #[must_use]
     pub fn cell(&self, key: &Key) -> Option<&Cell> {
         self.cells.get(key)
@@ -384,8 +384,8 @@ fn deserialize_cells<'de, D: Deserializer<'de>>(
     Ok(BTreeMap::deserialize(deserializer)?.into_iter().collect())
 }
 
-/// The most cells that a master looks at for one part, so that it answers other masters meanwhile.
+/// The maximum number of cells visited for one part, so that a master stays responsive to the others.
 const PART_VISITS: usize = 50_000;
 
-/// The most deletions that are forgotten at once, for the same reason.
+/// The maximum number of deletions that are forgotten at once, for the same reason.
 const FORGET_MAX: usize = 5_000;

@@ -5,8 +5,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// One life of one process, drawn at random at its start. A restarted process is another actor, so
-/// a disk that was restored from an old copy never uses a number twice.
+/// Identifies one run of a process, and is drawn at random when it starts. A restarted process is a new actor, so a
+/// disk that was restored from an old copy never uses a number twice.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Actor(pub u64);
 
@@ -16,10 +16,10 @@ impl fmt::Debug for Actor {
     }
 }
 
-/// The id of a write. Each actor numbers its writes from 1 on, without gaps.
+/// The ID of a write. Each actor numbers its writes from 1, without gaps.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct WriteId {
-    /// The process that took the write from its client.
+    /// The process that accepted the write from its client.
     pub actor: Actor,
     /// The number of the write.
     pub number: u64,

@@ -1,4 +1,5 @@
-//! The handshake of clients: versions, cluster and access token.
+//! The handshake between a client and a node, which checks the protocol version, the cluster and the access token. The
+//! requests that follow it are defined in `quorate-dist-state`.
 
 use bytes::Bytes;
 use quorate_core::{ClusterId, NodeId};
@@ -9,23 +10,22 @@ use crate::node_handshake::shorten;
 use crate::versions::{HANDSHAKE_VERSION, Versions};
 
 /// The first message of a client, in a frame of kind [`Client`](crate::FrameKind::Client) and
-/// version
-/// 0. The encoding never changes; later versions can add data in `more`.
+/// version 0. The encoding never changes; later versions can add data in `more`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClientHello {
     /// The versions of the client protocol that the client supports.
     pub versions: Versions,
     /// The configured name of the cluster.
     pub cluster_name: String,
-    /// The id of the cluster; [`ClusterId::NONE`] until the client has received it from a node.
+    /// The ID of the cluster; [`ClusterId::NONE`] until the client has received it from a node.
     pub cluster: ClusterId,
     /// The access token; empty if the client has none.
     pub token: ClientToken,
-    /// Additions of later versions. This version sends nothing here and ignores it.
+    /// Reserved for later versions. This version sends nothing here and ignores it.
     pub more: Bytes,
 }
 
-/// A node's answer to a [`ClientHello`], in a frame of the same kind and version. The encoding
+/// A node's response to a [`ClientHello`], in a frame of the same kind and version. The encoding
 /// never changes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ClientGreeting {
@@ -35,16 +35,16 @@ pub enum ClientGreeting {
     Refused(ClientRefusal),
 }
 
-/// The answer to an accepted client.
+/// The response to an accepted client.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClientWelcome {
     /// The version of all further messages, in both directions.
     pub version: u8,
-    /// The answering node.
+    /// The responding node.
     pub node: NodeId,
     /// The cluster of the node.
     pub cluster: ClusterId,
-    /// Additions of later versions. This version sends nothing here and ignores it.
+    /// Reserved for later versions. This version sends nothing here and ignores it.
     pub more: Bytes,
 }
 
@@ -145,14 +145,14 @@ pub struct ClientAdmission<'a> {
     pub node: &'a NodeId,
     /// The name of the node's cluster.
     pub cluster_name: &'a str,
-    /// The id of the node's cluster; [`ClusterId::NONE`] before the node has joined one.
+    /// The ID of the node's cluster; [`ClusterId::NONE`] before the node has joined one.
     pub cluster: ClusterId,
 }
 
 impl ClientAdmission<'_> {
     /// Accepts or refuses the client that sent `hello`.
     ///
-    /// A node without a cluster refuses all clients, because it may join another cluster than the
+    /// A node without a cluster refuses all clients, because it may join a different cluster from the one that the
     /// client expects.
     ///
     /// # Errors
@@ -186,12 +186,12 @@ impl ClientAdmission<'_> {
 }
 
 impl ClientHello {
-    /// Checks the node's answer to this hello: the version and the cluster must match. The node
+    /// Checks the node's response to this hello: the version and the cluster must match. The node
     /// makes the same check before it answers.
     ///
     /// # Errors
     ///
-    /// A [`ClientRefusal`]; then the client must close the connection.
+    /// A [`ClientRefusal`], after which the client must close the connection.
     pub fn confirm(&self, welcome: &ClientWelcome) -> Result<(), ClientRefusal> {
         if welcome.version == HANDSHAKE_VERSION || !self.versions.contains(welcome.version) {
             let ours = Versions { min: welcome.version, max: welcome.version };

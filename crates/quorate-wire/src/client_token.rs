@@ -6,9 +6,8 @@ use std::hint::black_box;
 use quorate_core::bare;
 use serde::{Deserialize, Serialize};
 
-/// The access token of clients. `Debug` does not show it. The time of a comparison does not depend
-/// on the number of equal bytes. White space and quotes around a token do not count, because a file or a
-/// variable may add them on one side only.
+/// The access token of clients. `Debug` does not show it. Comparisons take constant time, however many bytes match.
+/// White space and quotes around a token are ignored, because a file or a variable may add them on one side only.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct ClientToken(String);
@@ -28,8 +27,7 @@ impl ClientToken {
 
 impl PartialEq for ClientToken {
     fn eq(&self, other: &Self) -> bool {
-        // Compares all bytes. With an early exit, the time would reveal the number of correct first
-        // bytes.
+        // Compares all bytes. With an early exit, the time would reveal the number of correct leading bytes.
         let ours = bare(&self.0);
         let theirs = bare(&other.0);
         let bytes = ours.bytes().zip(theirs.bytes());

@@ -43,11 +43,7 @@ impl Limit {
         })
     }
 
-    /// Encodes `value` into a new buffer.
-    ///
-    /// # Errors
-    ///
-    /// Those of [`encode_into`](Self::encode_into).
+    /// Like [`encode_into`](Self::encode_into), but returns a new buffer.
     pub fn encode<T: Serialize + ?Sized>(self, value: &T) -> Result<Vec<u8>, EncodeError> {
         let mut out = Vec::new();
         self.encode_into(value, &mut out)?;
@@ -75,19 +71,11 @@ impl Limit {
 }
 
 /// [`Limit::encode`] within the largest limit, [`Limit::Record`].
-///
-/// # Errors
-///
-/// Those of [`Limit::encode_into`].
 pub fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, EncodeError> {
     Limit::Record.encode(value)
 }
 
 /// [`Limit::encode_into`] within the largest limit, [`Limit::Record`].
-///
-/// # Errors
-///
-/// Those of [`Limit::encode_into`].
 pub fn encode_into<T>(value: &T, out: &mut Vec<u8>) -> Result<(), EncodeError>
 where
     T: Serialize + ?Sized,
@@ -97,10 +85,6 @@ where
 
 /// [`Limit::decode`] within the largest limit, [`Limit::Record`]. Memory is proportional to the
 /// length of `bytes`.
-///
-/// # Errors
-///
-/// Those of [`Limit::decode`].
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
     Limit::Record.decode(bytes)
 }

@@ -17,11 +17,8 @@ pub const DATAGRAM_HEADER_BYTES: usize = 5;
 
 const MAGIC: u8 = b'Q';
 
-/// Appends a datagram with `content` to `out`. After an error, `out` is unchanged.
-///
-/// # Errors
-///
-/// Those of [`Limit::encode_into`], within [`Limit::Datagram`].
+/// Appends a datagram with `content` to `out`. It fails as [`Limit::encode_into`] does for [`Limit::Datagram`]. After
+/// an error, `out` is unchanged.
 pub fn encode_datagram<T>(content: &T, out: &mut Vec<u8>) -> Result<(), EncodeError>
 where
     T: Serialize + ?Sized,

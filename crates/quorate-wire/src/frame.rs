@@ -36,13 +36,13 @@ const SUPPORTED_FEATURES: u16 = 0;
 pub enum FrameKind {
     /// [`Hello`](crate::Hello), the first frame of the node that opened the connection.
     Hello = 1,
-    /// [`Welcome`](crate::Welcome), the answer that accepts the connection.
+    /// [`Welcome`](crate::Welcome), the response that accepts the connection.
     Welcome = 2,
-    /// [`Refusal`](crate::Refusal), the answer that refuses the connection.
+    /// [`Refusal`](crate::Refusal), the response that refuses the connection.
     Refusal = 3,
     /// A message between nodes.
     Message = 4,
-    /// A client's request or its answer. In version 0, the [handshake](crate::ClientHello) of a
+    /// A client's request or its response. In version 0, the [handshake](crate::ClientHello) of a
     /// client.
     Client = 5,
     /// Gossip, by UDP or on a TCP connection.
@@ -91,8 +91,8 @@ impl FrameKind {
     }
 }
 
-/// A cluster id folded to 64 bits. Each frame has it, so that nodes can drop frames of other
-/// clusters. The handshake compares the complete ids.
+/// A cluster ID folded to 64 bits. Each frame has it, so that nodes can drop frames of other
+/// clusters. The handshake compares the complete IDs.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct ClusterTag(u64);
 
@@ -148,11 +148,8 @@ impl FrameHeader {
         Self { kind, version, features: 0, cluster: ClusterTag::of(cluster) }
     }
 
-    /// Appends a frame with `body` to `out`. After an error, `out` is unchanged.
-    ///
-    /// # Errors
-    ///
-    /// Those of [`Limit::encode_into`], within the limit of the kind.
+    /// Appends a frame with `body` to `out`. It fails as [`Limit::encode_into`] does, with the size limit of the
+    /// frame's kind. After an error, `out` is unchanged.
     pub fn encode<T>(&self, body: &T, out: &mut Vec<u8>) -> Result<(), EncodeError>
     where
         T: Serialize + ?Sized,
@@ -214,12 +211,8 @@ impl FrameHeader {
     }
 }
 
-/// Appends a frame of `kind` with `body` to `out`, in the newest version of this build. Use
-/// [`FrameHeader::encode`] for another version. After an error, `out` is unchanged.
-///
-/// # Errors
-///
-/// Those of [`Limit::encode_into`], within the limit of the kind.
+/// Appends a frame of `kind` with `body` to `out`, in the newest version of this build. It is a shorthand for
+/// [`FrameHeader::encode`], which can also write other versions. After an error, `out` is unchanged.
 pub fn encode_frame<T>(
     kind: FrameKind,
     cluster: ClusterId,
@@ -242,11 +235,7 @@ pub struct Frame<B = Bytes> {
 }
 
 impl<B: AsRef<[u8]>> Frame<B> {
-    /// Decodes the body.
-    ///
-    /// # Errors
-    ///
-    /// Those of [`Limit::decode`], within the limit of the kind.
+    /// Decodes the body. It fails as [`Limit::decode`] does, with the size limit of the frame's kind.
     pub fn read<T: DeserializeOwned>(&self) -> Result<T, DecodeError> {
         self.head.kind.limit().decode(self.body.as_ref())
     }
@@ -278,7 +267,7 @@ pub enum FrameError {
     /// The magic number is wrong.
     #[error("not a quorate frame: another program connects to the cluster port")]
     BadMagic,
-    /// The bytes are a record of TLS.
+    /// The bytes are a TLS record.
     #[error("the other side uses TLS, and this side does not: use it on both sides")]
     Tls,
     /// The body is longer than the current limit.
@@ -350,7 +339,7 @@ impl FrameError {
     }
 }
 
-/// The first byte of a connection with TLS: RFC 8446, section 5.1.
+/// The first byte of a TLS connection: RFC 8446, section 5.1.
 const TLS_HANDSHAKE: u8 = 22;
 const TLS_ALERT: u8 = 21;
 
@@ -404,8 +393,7 @@ pub(crate) fn verify(
         return Err(FrameError::UnknownFeatures { bits });
     }
     let ours = ClusterTag::of(cluster);
-    // A handshake passes from any cluster: its answer compares names and ids and explains the
-    // problem.
+    // Handshakes are accepted from any cluster, because the response compares names and IDs and explains the problem.
     if !kind.is_handshake() && !ours.accepts(theirs) {
         return Err(FrameError::ForeignCluster { ours, theirs });
     }

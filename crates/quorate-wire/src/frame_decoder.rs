@@ -18,8 +18,8 @@ const READ_BYTES: usize = 64 << 10;
 /// [`open`](Self::open), all kinds are allowed. The buffer is never larger than the largest allowed
 /// frame.
 ///
-/// After an error, the start of the next frame is unknown. So the connection must be closed, and
-/// each further call returns the same error.
+/// After an error, the start of the next frame is unknown, so the connection must be closed, and each further call
+/// returns the same error.
 #[derive(Debug)]
 pub struct FrameDecoder {
     buffer: BytesMut,
@@ -80,7 +80,7 @@ impl FrameDecoder {
         (HEADER_BYTES + self.limit().bytes()).saturating_sub(self.buffer.len())
     }
 
-    /// The number of bytes in the buffer: complete frames and the begin of the next frame.
+    /// The number of bytes in the buffer: complete frames and the start of the next frame.
     #[must_use]
     pub fn buffered(&self) -> usize {
         self.buffer.len()
@@ -98,9 +98,8 @@ impl FrameDecoder {
         taken
     }
 
-    /// The free space of the buffer, for reads directly from a socket instead of
-    /// [`push`](Self::push). First take all frames out: if the buffer is full, a read returns zero
-    /// bytes, as at the end of the stream.
+    /// The free space of the buffer, for reads directly from a socket instead of [`push`](Self::push). Take all
+    /// complete frames out first: if the buffer is full, a read returns zero bytes, as at the end of the stream.
     pub fn space(&mut self) -> Space<&mut BytesMut> {
         let room = self.room();
         self.buffer.reserve(room.min(READ_BYTES));

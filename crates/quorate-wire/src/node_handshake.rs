@@ -1,4 +1,4 @@
-//! The handshake between nodes: cluster, node id, versions and lease timing must match.
+//! The handshake between nodes: cluster, node ID, versions and lease timing must match.
 
 use bytes::Bytes;
 use quorate_core::{BootEpoch, ClusterId, DiskId, LeaseTiming, NodeId};
@@ -17,16 +17,16 @@ pub struct Hello {
     pub versions: Versions,
     /// The configured cluster name.
     pub cluster_name: String,
-    /// The cluster id; [`ClusterId::NONE`] before the node has joined a cluster.
+    /// The cluster ID; [`ClusterId::NONE`] before the node has joined a cluster.
     pub cluster: ClusterId,
-    /// The node id.
+    /// The node ID.
     pub node: NodeId,
     /// The number of starts with the data directory.
     pub boot: BootEpoch,
-    /// The id of the data directory. Votes and acknowledgements count only for the member on this
+    /// The ID of the data directory. Votes and acknowledgements count only for the member on this
     /// disk. [`DiskId::NONE`] if the sender never votes, such as a client.
     pub disk: DiskId,
-    /// A random number per process. It distinguishes two processes with equal node id and boot
+    /// A random number per process. It distinguishes two processes with equal node ID and boot
     /// epoch, as after a copy of the data directory.
     pub instance: u64,
     /// The lease timing, which must be equal on all nodes of the cluster.
@@ -35,8 +35,8 @@ pub struct Hello {
     pub advertised: String,
     /// Whether the sender is a client, not a node.
     pub client: bool,
-    /// Additions to the first version, such as the node that the sender [wants](Self::wanting). A
-    /// node ignores what it doesn't know.
+    /// Extensions of the first version, such as the node that the sender [wants](Self::wanting). A node ignores what it
+    /// doesn't know.
     pub more: Bytes,
 }
 
@@ -59,45 +59,43 @@ impl Hello {
     }
 }
 
-/// The answer that accepts a connection. The encoding never changes.
+/// The response that accepts a connection. The encoding never changes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Welcome {
     /// The version of all further messages, in both directions.
     pub version: u8,
-    /// The answering node.
+    /// The responding node.
     pub node: NodeId,
     /// The number of starts with its data directory.
     pub boot: BootEpoch,
-    /// The id of its data directory, as in [`Hello::disk`].
+    /// The ID of its data directory, as in [`Hello::disk`].
     pub disk: DiskId,
     /// The number of its process, as in [`Hello::instance`].
     pub instance: u64,
     /// Its cluster; [`ClusterId::NONE`] before it has joined one.
     pub cluster: ClusterId,
-    /// Additions to the first version, such as the response to a query. A node ignores what it
-    /// doesn't know.
+    /// Extensions of the first version, such as the response to a query. A node ignores what it doesn't know.
     pub more: Bytes,
 }
 
-/// The answer that refuses a connection. `ours` is the value of the refusing node, `theirs` the
+/// The response that refuses a connection. `ours` is the value of the refusing node, `theirs` the
 /// value of the refused node. The encoding of a variant never changes. A peer that may not know a
 /// newer variant receives [`Other`](Self::Other) instead.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[non_exhaustive]
 pub enum Refusal {
-    /// Another running process has the same node id. The refused process must stop.
+    /// Another running process has the same node ID. The refused process must stop.
     #[error(
         "node id `{node}` is in use by the running node at {address:?}: \
          give this node another node id, or stop the other process"
     )]
     DuplicateId {
-        /// The node id.
+        /// The node ID.
         node: NodeId,
         /// The address of the other process, if it is known.
         address: String,
     },
-    /// The node connected to itself. This is no error: the seeds may include the node's own
-    /// address.
+    /// The node connected to itself. This is not an error: the seeds may include the node's own address.
     #[error("the node connected to itself: this is harmless if the address is one of its seeds")]
     Itself,
     /// The nodes belong to different clusters with the same name. Clusters never merge.
@@ -147,8 +145,8 @@ pub enum Refusal {
         /// The reason and the fix.
         text: String,
     },
-    /// The lease timing differs. A node with shorter leases could commit writes while the old
-    /// leader still answers reads.
+    /// The lease timing differs. A node with shorter leases could commit writes while the old leader still serves
+    /// reads.
     #[error(
         "the refused node has leases of {theirs}, the other node {ours}: set the same \
          election.lease, election.drift and timing preset on all nodes; to change them, stop all \
@@ -161,7 +159,7 @@ pub enum Refusal {
         /// The lease timing of the refused node.
         theirs: LeaseTiming,
     },
-    /// The hello [wants](Hello::wanting) another node than the one that has this address now.
+    /// The hello [wants](Hello::wanting) a node other than the one that has this address now.
     #[error("the node at this address is `{ours}`, not `{theirs}`")]
     WrongNode {
         /// The refusing node.
@@ -171,10 +169,10 @@ pub enum Refusal {
     },
 }
 
-/// Answers the hello `theirs` for a node with the hello `ours`.
+/// Responds to the hello `theirs` for a node with the hello `ours`.
 ///
 /// The caller must check everything that needs more than the two hellos, such as a third node with
-/// the same id or the number of connections.
+/// the same ID or the number of connections.
 ///
 /// # Errors
 ///
@@ -206,7 +204,7 @@ pub fn negotiate(ours: &Hello, theirs: &Hello) -> Result<Welcome, Refusal> {
     })
 }
 
-/// Checks the answer to the hello `ours` and returns the common version.
+/// Checks the response to the hello `ours` and returns the common version.
 ///
 /// # Errors
 ///

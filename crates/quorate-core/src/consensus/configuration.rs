@@ -17,7 +17,7 @@ pub enum MemberKind {
     Learner,
     /// Stores data and has no vote. It never becomes a voter.
     Observer,
-    /// Votes and stores the ids of entries, but not their commands. It never leads.
+    /// Votes and stores the IDs of entries, but not their commands. It never leads.
     Witness,
     /// A learner with a guaranteed copy: writes at level `strong` wait for it, as for a voter.
     Replica,
@@ -46,7 +46,7 @@ impl MemberKind {
         matches!(self, Self::Voter | Self::Lagging | Self::Replica)
     }
 
-    /// Whether a member of this kind is a learner, marked as replica or not.
+    /// Whether a member of this kind is a learner, whether or not it is marked as a replica.
     #[must_use]
     pub const fn learns(self) -> bool {
         matches!(self, Self::Learner | Self::Replica)
@@ -58,8 +58,8 @@ impl MemberKind {
 pub struct Member {
     /// The kind of the member.
     pub kind: MemberKind,
-    /// A voter of higher priority campaigns earlier. A voter of priority 0 leads only until it can
-    /// transfer its leadership. Default 100.
+    /// A voter with a higher priority campaigns earlier. A voter with priority 0 leads only until it can transfer its
+    /// leadership. Default 100.
     pub priority: u8,
     /// The cluster address when the node joined, as `host:port`, or empty. Gossip has newer
     /// addresses.
@@ -67,9 +67,8 @@ pub struct Member {
     /// The disk of the member. Votes and acknowledgements from any other disk do not count.
     /// Configurations from a bootstrap and from a leader always name the disk.
     ///
-    /// [`DiskId::NONE`] accepts any disk; only configurations written by hand use it. Then a voter
-    /// that lost its disk still counts as if it had its entries, so acknowledged writes can be
-    /// lost.
+    /// [`DiskId::NONE`] accepts any disk; only configurations written by hand use it. With it, a voter that lost its
+    /// disk still counts as if it had its entries, so acknowledged writes can be lost.
     pub disk: DiskId,
 }
 
@@ -89,8 +88,8 @@ pub struct Configuration {
     pub members: BTreeMap<NodeId, Member>,
     /// In a joint configuration, the members before the change; otherwise `None`.
     pub outgoing: Option<BTreeMap<NodeId, Member>>,
-    /// The permanently removed nodes, the latest at the end. They cannot join again by themselves.
-    /// At most [`Configuration::REMOVED_MAX`].
+    /// The permanently removed nodes, most recent last. They cannot join again by themselves. At most
+    /// [`Configuration::REMOVED_MAX`].
     pub removed: Vec<NodeId>,
 }
 
@@ -131,7 +130,7 @@ impl Configuration {
         self.members.get(id).or_else(|| self.outgoing.as_ref()?.get(id))
     }
 
-    /// The kind of the member `id`; `None` if it is no member.
+    /// The kind of the member `id`; `None` if it is not a member.
     #[must_use]
     pub fn kind(&self, id: &NodeId) -> Option<MemberKind> {
         self.effective_member(id).map(|member| member.kind)
@@ -166,15 +165,15 @@ impl Configuration {
         self.kind(id).is_some_and(|kind| kind.leads() || mutant!("observer-leads"))
     }
 
-    /// The disk from which votes and acknowledgements of `id` count; `None` if `id` is no member.
-    /// While the disk of a voter changes, this is the disk from the half in which the node votes.
+    /// The disk from which votes and acknowledgements of `id` count; `None` if `id` is not a member. While the disk of
+    /// a voter changes, this is the disk from the half in which the node votes.
     #[must_use]
     pub fn disk(&self, id: &NodeId) -> Option<DiskId> {
         self.effective_member(id).map(|member| member.disk)
     }
 
-    /// Whether messages of `id` from `disk` count for the member `id`. Always `true` if `id` is no
-    /// member, because its messages do not count anyway.
+    /// Whether messages of `id` from `disk` count for the member `id`. Always `true` if `id` is not a member, because
+    /// its messages do not count anyway.
     #[must_use]
     pub fn accepts_disk(&self, id: &NodeId, disk: DiskId) -> bool {
         self.disk(id).is_none_or(|named| named == DiskId::NONE || named == disk)
@@ -209,7 +208,7 @@ impl Configuration {
     }
 
     /// The result of a vote. `vote` returns `Some(true)` for a granted vote, `Some(false)` for a
-    /// refused vote, and `None` if there is no answer yet. A joint configuration must win in both
+    /// refused vote, and `None` if there is no response yet. A joint configuration must win in both
     /// halves.
     pub fn vote_result(&self, vote: impl Fn(&NodeId) -> Option<bool>) -> VoteResult {
         let mut overall = VoteResult::Won;

@@ -38,10 +38,10 @@ impl fmt::Display for ConsistencyLevel {
 /// on every node, since they follow from committed entries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum WriteState {
-    /// Neither committed nor overwritten yet. Ask again.
+    /// Neither committed nor overwritten yet. Query it again later.
     Pending,
-    /// The entry is committed, and no failover loses it. Its command may still have had no effect:
-    /// a compare-and-swap may have failed, and a numbered retry acts once.
+    /// The entry is committed, and no failover loses it. Its command may still have had no effect: a compare-and-swap
+    /// may have failed, and a numbered retry takes effect only once.
     Committed,
     /// Another entry is committed at its index, or an entry of a later term before it. The write
     /// had no effect and will have none.

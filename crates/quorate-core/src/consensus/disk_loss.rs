@@ -1,4 +1,4 @@
-//! Decides whether a member can lose its disk without loss of committed data or of the quorum.
+//! Decides whether a member can lose its disk without the cluster losing committed data or its quorum.
 //!
 //! A quorum of votes alone does not prove that the data is safe: a witness votes but stores no
 //! data, and a lagging voter votes but lacks the newest entries.
@@ -9,7 +9,7 @@ use crate::consensus::configuration::{Configuration, Member, MemberKind};
 use crate::consensus::quorum::majority;
 use crate::id::{DiskId, NodeId};
 
-/// Why the cluster cannot afford that a member loses its disk.
+/// Why the cluster cannot afford to lose a member's disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DiskLossRisk {
     /// The other members have no quorum without its vote.

@@ -6,7 +6,7 @@ use crate::id::{LogId, LogIndex, NodeId};
 /// The log as an election sees it. The election borrows the log for each decision, because a cached
 /// copy could be out of date.
 pub trait LogView {
-    /// The id of the last entry, durable or not.
+    /// The ID of the last entry, durable or not.
     fn tip(&self) -> LogId;
 
     /// The configuration in force: that of the newest configuration entry, committed or not.
@@ -23,9 +23,9 @@ pub trait LogView {
     /// Whether `id` may campaign and lead: by the configuration in force, or by an earlier
     /// configuration if the later ones are not known to be committed.
     ///
-    /// Earlier configurations count because only the removed node itself may have the removal in
-    /// its log. Until the removal is committed, possibly no other node can win an election (Ongaro
-    /// 2014, section 4.2.2). The default is for a log with a fixed configuration.
+    /// Earlier configurations count because the removed node may be the only one with the removal in its log. Until the
+    /// removal is committed, it may also be the only node that can win an election (Ongaro 2014, section 4.2.2). The
+    /// default is for a log with a fixed configuration.
     fn may_lead(&self, id: &NodeId) -> bool {
         self.configuration().may_lead(id)
     }

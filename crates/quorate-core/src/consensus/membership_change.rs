@@ -9,7 +9,7 @@ use crate::consensus::configuration::{Configuration, Member, MemberKind};
 use crate::id::{DiskId, NodeId};
 use crate::mutant;
 
-/// A change of the members of the cluster.
+/// A change to the cluster's membership.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Change {
     /// Adds a node. It receives the log or a snapshot, and has no vote unless it is a witness.
@@ -19,7 +19,7 @@ pub enum Change {
         /// The new member: a learner, an observer or a witness.
         member: Member,
     },
-    /// Makes learners voters, all in one step: for example from three voters to five.
+    /// Promotes learners to voters in a single step, for example to go from three voters to five.
     Promote {
         /// The learners.
         ids: BTreeSet<NodeId>,
@@ -31,7 +31,7 @@ pub enum Change {
         /// Whether the node may join again by itself, as after an automatic removal of a dead node.
         may_return: bool,
     },
-    /// Removes a voter and makes a learner a voter, in one step.
+    /// Removes a voter and promotes a learner in a single step.
     Replace {
         /// The voter that is removed.
         old: NodeId,
@@ -52,12 +52,12 @@ pub enum Change {
     Prioritise {
         /// The member.
         id: NodeId,
-        /// A voter of higher priority campaigns earlier, and leadership moves to it. A leader of
-        /// priority 0 transfers its leadership as soon as possible.
+        /// A voter with a higher priority campaigns earlier, and leadership moves to it. A leader with priority 0
+        /// transfers its leadership as soon as possible.
         priority: u8,
     },
-    /// Changes the kind of members that store data, all in one step. For example, it marks a
-    /// learner as replica, or moves a vote from one node to another.
+    /// Changes the kind of members that store data, all in one step. For example, it marks a learner as a replica, or
+    /// moves a vote from one node to another.
     Recast {
         /// The new kind of each member: voter, learner or replica.
         kinds: BTreeMap<NodeId, MemberKind>,
@@ -81,7 +81,7 @@ pub enum ChangeRefused {
         /// The node.
         id: NodeId,
     },
-    /// The node is a member already.
+    /// The node is already a member.
     #[error("`{id}` is already a member, as {kind:?}")]
     AlreadyMember {
         /// The member.
@@ -123,7 +123,7 @@ pub enum ChangeRefused {
         /// The number of committed entries that it is not known to have.
         behind: u64,
     },
-    /// After the change, the reachable voters would be no quorum.
+    /// After the change, the reachable voters would not form a quorum.
     #[error(
         "the cluster would lose its quorum: only {reachable} of the {voters} voters after the \
          change are reachable; first start the other voters or remove them"
@@ -140,7 +140,7 @@ pub enum ChangeRefused {
         /// The last voter.
         id: NodeId,
     },
-    /// The cluster has the largest number of members.
+    /// The cluster already has the maximum number of members.
     #[error("the cluster has {most} members, the largest possible number; remove a member first")]
     TooManyMembers {
         /// The limit.
@@ -155,7 +155,7 @@ pub enum ChangeRefused {
         /// The requested address, shortened.
         address: String,
     },
-    /// The disk of the member is this disk already.
+    /// The member is already registered with this disk.
     #[error("`{id}` is already a member on disk {disk}")]
     SameDisk {
         /// The member.
@@ -172,7 +172,7 @@ pub enum ChangeRefused {
         /// The node.
         id: NodeId,
     },
-    /// The node runs on another disk than the change names.
+    /// The node runs on a different disk from the one that the change names.
     #[error("`{id}` is on disk {there}, not on {asked}: leave the disk out of the request")]
     OtherDisk {
         /// The node.

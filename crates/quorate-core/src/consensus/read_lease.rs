@@ -1,21 +1,21 @@
-//! Read lease: its length and the largest clock drift, which must be equal on all nodes.
+//! The timing of the leader's read lease: its length and the maximum clock drift, which all nodes must agree on.
 
 use std::fmt;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// The length of read leases and the largest clock drift.
+/// The length of read leases and the maximum clock drift.
 ///
-/// A leader answers reads from its own state for [`length`](Self::length). The next leader waits
-/// for [`expires_after`](Self::expires_after) on its own clock. This is safe only if all nodes use
-/// the same values. So nodes compare them in the handshake, and a node that starts with new values
-/// first waits until the leases that it acknowledged before have expired.
+/// A leader serves reads from its own state for [`length`](Self::length). The next leader waits for
+/// [`expires_after`](Self::expires_after) on its own clock. This is safe only if all nodes use the same values. Nodes
+/// therefore compare them in the handshake, and a node that starts with new values first waits until the leases that it
+/// acknowledged before have expired.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct LeaseTiming {
     /// The length of a lease in nanoseconds; zero if leases are off.
     pub nanos: u64,
-    /// By how much one clock may run faster than another clock, in millionths.
+    /// How much faster one clock may run than another, in millionths.
     pub drift_millionths: u32,
 }
 
@@ -48,7 +48,7 @@ impl LeaseTiming {
         }
         let nanos =
             u128::from(self.nanos) * (1_000_000 + u128::from(self.drift_millionths)) / 1_000_000;
-        // Rounded up, so that the lease has expired for certain.
+        // Rounded up, so that the lease has certainly expired.
         Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
             .saturating_add(Duration::from_nanos(1))
     }

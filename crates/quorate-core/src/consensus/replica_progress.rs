@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::id::{LogIndex, NodeId};
 
-/// The missing entries.
+/// How far a replica is behind the leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Lag {
     /// The number of missing entries.
@@ -27,15 +27,15 @@ pub struct Position {
     pub lag: Lag,
 }
 
-/// The progress of one replica, as known to the leader. The replica has reached every position
-/// here. It may be further and not have reported it yet.
+/// The progress of one replica, as known to the leader. The replica has reached every position here. It may be further
+/// ahead without having reported that yet.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Replica {
     /// The replica.
     pub id: NodeId,
     /// How the leader replicates to it.
     pub state: PeerState,
-    /// The time since the replica's last answer in this term. `None` before the first answer: then
+    /// The time since the replica's last response in this term. `None` before the first response: then
     /// its positions are unknown, and the lag is an upper bound.
     pub silent_for: Option<Duration>,
     /// The entries sent to it, whether they arrived or not.

@@ -5,10 +5,10 @@ use bytes::Bytes;
 use crate::id::LogId;
 use crate::time::ClusterTime;
 
-/// The id and the time of the entry that is being applied.
+/// The ID and the time of the entry that is being applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Applied {
-    /// The id of the entry.
+    /// The ID of the entry.
     pub id: LogId,
     /// The cluster time of the entry.
     pub time: ClusterTime,
@@ -20,7 +20,7 @@ pub struct Applied {
 /// The state may depend only on the arguments: never on a clock, on randomness or on the iteration
 /// order of a hash map.
 pub trait RawStateMachine: Send {
-    /// Applies a committed command and returns the answer for its client. A command that cannot be
+    /// Applies a committed command and returns the response for its client. A command that cannot be
     /// decoded must leave the state unchanged on all replicas.
     fn apply(&mut self, at: Applied, command: &[u8]) -> Bytes;
 
@@ -28,7 +28,7 @@ pub trait RawStateMachine: Send {
     fn snapshot(&self) -> Bytes;
 
     /// Like [`snapshot`](Self::snapshot), but `None` if the state cannot be saved now. The node then keeps its log, and
-    /// asks again later.
+    /// tries again later.
     fn try_snapshot(&self) -> Option<Bytes> {
         Some(self.snapshot())
     }
@@ -43,9 +43,9 @@ pub trait RawStateMachine: Send {
     /// A digest of the state. At the same index all replicas must have the same digest, also while
     /// they run different releases.
     ///
-    /// Replicas compare digests every few seconds. A replica with another digest than a quorum
-    /// treats its state as damaged. If the state is large, update the digest with each change
-    /// instead of computing it from the whole state. A constant switches the comparison off.
+    /// Replicas compare digests every few seconds. A replica whose digest differs from that of a quorum treats its
+    /// state as damaged. If the state is large, update the digest with each change instead of computing it from the
+    /// whole state. A constant switches the comparison off.
     fn digest(&self) -> u64;
 }
 

@@ -56,9 +56,8 @@ pub struct VoteCertificate {
 
 /// Counts the votes for one candidate in one term.
 ///
-/// The election only passes votes in. Whether they are enough is decided here, with the
-/// configuration in the log. So a bug in the election can delay a new leader, but cannot make two
-/// leaders in one term.
+/// The election only passes votes in. Whether they are enough is decided here, with the configuration in the log. A bug
+/// in the election can therefore delay a new leader, but cannot produce two leaders in one term.
 #[derive(Debug, Hash)]
 pub struct VoteCount {
     term: Term,

@@ -13,7 +13,7 @@ use crate::consensus::quorum::committed_index;
 use crate::id::{LogIndex, NodeId};
 
 impl Configuration {
-    /// Whether a witness votes, in one half at least.
+    /// Whether a witness votes, in at least one half.
     #[must_use]
     pub fn has_witness(&self) -> bool {
         self.halves().any(contains_witness)
@@ -27,8 +27,8 @@ impl Configuration {
         self.has_witness() || self.halves().any(|half| half.values().any(is_lagging))
     }
 
-    /// Whether a witness votes and at most one data voter is in sync. New committed entries are
-    /// then possibly on one disk only.
+    /// Whether a witness votes and at most one data voter is in sync. New committed entries may then exist on only one
+    /// disk.
     #[must_use]
     pub fn is_single_copy(&self) -> bool {
         self.halves().any(|half| {
@@ -50,9 +50,8 @@ impl Configuration {
         LogIndex(copied.min().unwrap_or(u64::MAX))
     }
 
-    /// The same members, with the data voters marked as in sync for which `in_sync` is true, and
-    /// the others as lagging. `None` if nothing changes. Votes stay the same, so no joint
-    /// configuration is necessary.
+    /// The same members, with each data voter marked as in sync or as lagging, according to `in_sync`. `None` if
+    /// nothing changes. Votes stay the same, so no joint configuration is necessary.
     #[must_use]
     pub fn with_in_sync(&self, in_sync: impl Fn(&NodeId) -> bool) -> Option<Self> {
         let mut next = self.clone();
@@ -65,7 +64,7 @@ impl Configuration {
         (next != *self).then_some(next)
     }
 
-    /// Whether the only difference to `other` is which voters are in sync.
+    /// Whether the only difference from `other` is which voters are in sync.
     #[must_use]
     pub fn differs_only_in_sync(&self, other: &Self) -> bool {
         let all = |configuration: &Self| configuration.with_in_sync(|_| true);

@@ -1,4 +1,4 @@
-//! The seam between locks and the parts that need one holder: jobs and failover.
+//! The lock service trait, on which jobs and failover run.
 
 use std::fmt;
 use std::sync::Arc;
@@ -8,10 +8,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::box_future::BoxFuture;
 
-/// The number that a lock service gives to a holder of a lock, or to a caller that waits for it. Numbers rise
-/// over all locks, and none is issued twice. In the queue of a lock the number is called the ticket.
+/// The number that a lock service gives to a holder of a lock, or to a caller that waits for it. Tokens increase across
+/// all locks, and none is issued twice. In a lock's queue, the token is called the ticket.
 ///
-/// Another system that remembers the highest token can refuse a holder that has lost the lock.
+/// Another system that remembers the highest token can reject a holder that has lost the lock.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]
@@ -23,7 +23,7 @@ impl fmt::Display for FencingToken {
     }
 }
 
-/// The lock service did not answer a call.
+/// The lock service did not respond to a call.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Unanswered {
@@ -33,24 +33,24 @@ pub enum Unanswered {
     /// The service refuses every call until its configuration is changed.
     #[error("{0}")]
     Refused(String),
-    /// The service has stopped, as the node around it.
+    /// The service has stopped, along with the node that runs it.
     #[error("the lock service has stopped")]
     Stopped,
 }
 
-/// The future of a call to a [`LockService`]. It ends within a few seconds.
+/// The future of a call to a [`LockService`]. It completes within a few seconds.
 pub type Asked<'a, T> = BoxFuture<'a, Result<T, Unanswered>>;
 
-/// Locks that expire, and a few small records beside them.
+/// Locks that expire, plus a key-value store for a few small records.
 ///
 /// Jobs and failover need nothing else, so they run over any implementation: the shared state of
 /// quorate, its client, or another store. `quorate_lock::check_lock_service` tests an implementation.
 ///
 /// An error never means "no": the call may have taken effect.
 pub trait LockService: Send + Sync {
-    /// Acquires the lock `name` for `ttl`, if it is free. The answer is its ticket, or `None` if
-    /// another owner holds the lock. If `owner` holds it already, the answer is the same ticket, the lock is
-    /// not extended, and its first TTL stays: use another owner for another `ttl`.
+    /// Acquires the lock `name` for `ttl`, if it is free. Returns its ticket, or `None` if another owner holds the
+    /// lock. If `owner` holds it already, the call returns the same ticket without extending the lock or changing its
+    /// TTL. Use a different owner for a different `ttl`.
     fn try_lock<'a>(
         &'a self,
         name: &'a str,
@@ -58,7 +58,7 @@ pub trait LockService: Send + Sync {
         ttl: Duration,
     ) -> Asked<'a, Option<FencingToken>>;
 
-    /// Starts the TTL of the lock again. The answer is `false` if `ticket` no longer holds it.
+    /// Restarts the lock's TTL. Returns `false` if `ticket` no longer holds it.
     fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, bool>;
 
     /// Releases the lock. If `ticket` does not hold it, nothing changes.
@@ -67,11 +67,11 @@ pub trait LockService: Send + Sync {
     /// The owner and the ticket of the holder; `None` if the lock is free.
     fn holder<'a>(&'a self, name: &'a str) -> Asked<'a, Option<(String, FencingToken)>>;
 
-    /// The value of `key`, and its version, which each change raises; `None` if the key does not exist.
+    /// The value of `key`, and its version, which increases with every change; `None` if the key does not exist.
     fn get<'a>(&'a self, key: &'a str) -> Asked<'a, Option<(Vec<u8>, u64)>>;
 
-    /// Sets `key` to `value` if it still has `version`. Version 0 means that the key does not exist. The
-    /// answer is whether the value was set.
+    /// Sets `key` to `value` if it still has `version`. Version 0 means that the key does not exist. Returns whether
+    /// the value was set.
     fn compare_and_swap<'a>(
         &'a self,
         key: &'a str,
@@ -79,25 +79,25 @@ pub trait LockService: Send + Sync {
         value: Vec<u8>,
     ) -> Asked<'a, bool>;
 
-    /// Waits until a key or the holder of a lock below `prefix` has changed since the answer `seen`, but
-    /// not longer than `wait`. The answer is the number for the next call. Begin with 0, which returns at
-    /// once. It may also return without a change.
+    /// Waits until a key or the holder of a lock below `prefix` has changed since the call that returned `seen`, for at
+    /// most `wait`. Returns the value of `seen` for the next call. Start with 0, which returns at once. It may also
+    /// return without a change.
     fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> Asked<'a, u64>;
 
-    /// How long the service may be silent while it elects a new leader. Failover keeps the role for longer.
-    /// By default zero, which changes nothing.
+    /// How long the service may be silent while it elects a new leader. Failover keeps the role for longer than that.
+    /// The default is zero, which has no effect.
     fn election_max(&self) -> Duration {
         Duration::ZERO
     }
 
-    /// Returns when the service begins to stop with this process. Holders should then finish their work and
-    /// release their locks. By default never.
+    /// Returns when the service begins to stop with this process. Holders should then finish their work and release
+    /// their locks. By default it never returns.
     fn stopping(&self) -> BoxFuture<'_, ()> {
         Box::pin(std::future::pending())
     }
 
     /// Explains an earlier [`Unanswered::Stopped`]: `Ok` after a requested stop, and an error with the cause if the
-    /// service has failed. Jobs and failover end with this result. By default `Ok`.
+    /// service has failed. Jobs and failover end with this result. The default is `Ok`.
     fn stopped(&self) -> Asked<'_, ()> {
         Box::pin(async { Ok(()) })
     }
@@ -109,7 +109,7 @@ pub trait LockService: Send + Sync {
     }
 }
 
-// Not for every `Arc<T>`, whose methods would then hide those of `T` with the same names.
+// There is no blanket implementation for `Arc<T>`, because its methods would shadow `T`'s methods of the same names.
 impl LockService for Arc<dyn LockService> {
     fn try_lock<'a>(
         &'a self,
@@ -168,7 +168,7 @@ impl LockService for Arc<dyn LockService> {
 
 /// A [`LockService`] with writes that can depend on a lock.
 pub trait Fenced: LockService {
-    /// The same service. Writes through it take effect only while `ticket` holds the lock `name`.
+    /// Returns a view of the same service whose writes take effect only while `ticket` holds the lock `name`.
     #[must_use]
     fn under_lock(&self, name: &str, ticket: FencingToken) -> Self
     where

@@ -14,9 +14,9 @@ use crate::id::{Epoch, NodeId};
 
 /// The nomination of a node as master (leader) by an external source.
 ///
-/// A nomination alone makes no leader, because two nodes can be nominated at the same time, even
-/// with equal numbers. The nominated node campaigns, and a quorum decides whether it leads. Of two
-/// nominated nodes, the node with the higher pair of epoch and owner goes first.
+/// A nomination alone does not make a node the leader, because two nodes can be nominated at the same time, even with
+/// equal numbers. The nominated node campaigns, and a quorum decides whether it leads. Of two nominated nodes, the node
+/// with the higher pair of epoch and owner takes precedence.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct MasterNomination {
     /// The source's own number of the nomination. It is independent of terms.
@@ -78,13 +78,13 @@ impl FixedMaster {
 
 impl MasterSource for FixedMaster {
     fn named(&mut self) -> BoxFuture<'_, MasterNomination> {
-        // Taken during the poll, so that a future that is dropped before loses no nomination.
+        // Taken during the poll, so that dropping a future that was never polled doesn't lose the nomination.
         Box::pin(poll_fn(|_| self.nomination.take().map_or(Poll::Pending, Poll::Ready)))
     }
 }
 
-/// A source in which the program itself nominates the master, for example on request of an operator
-/// or of a lock service.
+/// A source in which the program itself nominates the master, for example at the request of an operator or a lock
+/// service.
 ///
 /// All clones share the nomination: each clone returns it once.
 ///
@@ -127,10 +127,9 @@ impl NamedMaster {
         Self { shared: Arc::default(), clone: 0, returned: 0 }
     }
 
-    /// Nominates a master and replaces the nomination before, also if its number is higher.
+    /// Nominates a master and replaces the previous nomination, even if that had a higher number.
     ///
-    /// Use increasing numbers. Otherwise, if two nodes have different nominations, the older one
-    /// can go first.
+    /// Use increasing numbers. Otherwise, if two nodes have different nominations, the older one can take precedence.
     pub fn name(&self, nomination: MasterNomination) {
         let waiting = {
             let mut shared = self.shared();
@@ -176,8 +175,7 @@ impl MasterSource for NamedMaster {
 }
 
 impl Clone for NamedMaster {
-    /// The clone returns the current nomination at its first call, also if `self` returned it
-    /// before.
+    /// The clone returns the current nomination at its first call, even if `self` has already returned it.
     fn clone(&self) -> Self {
         let clone = {
             let mut shared = self.shared();

@@ -6,7 +6,7 @@ use crate::id::{ClusterId, DiskId, NodeId};
 /// A source of node addresses, such as DNS or a registry in a database.
 ///
 /// The addresses are only *contacts*, to which a node announces itself. They are never seeds or votes, so an empty,
-/// stale or missing answer can neither remove a member nor create a cluster. `quorate_lock::check_peer_source` tests
+/// stale or missing response can neither remove a member nor create a cluster. `quorate_lock::check_peer_source` tests
 /// an implementation.
 pub trait PeerSource: Send + Sync {
     /// The cluster ports of other nodes, as `host:port`. A host name stands for all of its addresses. `address` is where

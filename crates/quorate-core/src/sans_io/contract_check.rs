@@ -72,8 +72,8 @@ where
     for (step, (now, input)) in script.into_iter().enumerate() {
         assert!(now >= last, "the steps of a script must be in order of time");
         let first_outputs = advance(&mut first, step, now, input.clone(), true)?;
-        // Only the first machine is woken early. So a hidden effect of an early wake shows as a
-        // difference between the machines, too.
+        // Only the first machine is woken early. A hidden effect of an early wake therefore also shows up as a
+        // difference between the machines.
         let second_outputs = advance(&mut second, step, now, input, false)?;
         if first_outputs != second_outputs {
             return Err(ContractViolation::Determinism {

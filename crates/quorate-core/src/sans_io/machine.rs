@@ -1,13 +1,13 @@
-//! The trait of all protocols: state machines without input and output of their own (sans-IO).
+//! The trait that all protocols implement: a sans-I/O state machine.
 
 use crate::time::Instant;
 
-/// A protocol without input and output of its own. It takes an input and the current time, and
-/// returns outputs as plain data. A driver carries them out.
+/// A protocol that performs no I/O of its own. It takes an input and the current time, and returns outputs as plain
+/// data. A driver carries them out.
 ///
 /// # Contract
 ///
-/// 1. **Time.** The driver never passes a `now` that is earlier than in the call before.
+/// 1. **Time.** The driver never passes a `now` that is earlier than in the previous call.
 /// 2. **Determinism.** Equal seeds and equal calls give equal outputs, byte for byte.
 /// 3. **Early wakes.** [`wake`](Self::wake) before [`deadline`](Self::deadline) changes nothing.
 /// 4. **Deadlines.** After `wake(now)`, `deadline()` is `None` or later than `now`.

@@ -70,8 +70,7 @@ impl<E> PersistBarrier<E> {
     /// Adds everything that decides the future behaviour to `hasher`, for model checkers that compare
     /// states. `last` is the last token issued; other tokens count relative to it.
     ///
-    /// Effects that wait for the same record are released together. Their order and equal copies do not
-    /// count.
+    /// Effects that wait for the same record are released together. Their order and any duplicates are ignored.
     pub fn fingerprint(&self, last: Token, hasher: &mut impl Hasher)
     where
         E: Debug,

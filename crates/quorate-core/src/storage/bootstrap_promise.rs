@@ -16,16 +16,16 @@ pub struct BootstrapBallot {
     pub proposer: Option<NodeId>,
 }
 
-/// The proposed id and first configuration of a new cluster.
+/// The proposed ID and first configuration of a new cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BootstrapProposal {
-    /// The new cluster id.
+    /// The new cluster ID.
     pub cluster: ClusterId,
     /// The first members.
     pub configuration: Configuration,
 }
 
-/// The durable state of a node as acceptor during the bootstrap, as in single-decree Paxos.
+/// The durable state of a node as an acceptor during the bootstrap, as in single-decree Paxos.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct BootstrapPromise {
     /// The node has promised to accept no proposal with a lower ballot.

@@ -1,5 +1,5 @@
-//! The formats of log, journal and snapshot that the current node reads. In tests of rolling upgrades, a
-//! node can behave like an older release.
+//! The format versions of the log, the journal and snapshots that the current node reads. In tests of rolling upgrades,
+//! a node can behave like an older release.
 
 /// The newest format of this build.
 const NEWEST: u32 = 4;
@@ -38,8 +38,8 @@ mod simulation {
         NEWEST.get()
     }
 
-    /// Lets all nodes on this thread behave like the last release that reads no format after `format`.
-    /// Returns the number before.
+    /// Lets all nodes on this thread behave like the last release that reads no format after `format`. Returns the
+    /// previous value.
     pub fn simulate_newest_format(format: u32) -> u32 {
         NEWEST.replace(format)
     }

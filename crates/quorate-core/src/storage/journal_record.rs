@@ -50,7 +50,7 @@ pub struct Identity {
     pub cluster: ClusterId,
     /// The number of starts with this data directory, including the current start.
     pub boot: BootEpoch,
-    /// The id of the data directory. It never changes.
+    /// The ID of the data directory. It never changes.
     pub disk: DiskId,
     /// The lease timing with which the node was started last.
     pub lease: LeaseTiming,
@@ -59,12 +59,11 @@ pub struct Identity {
 /// Entries with commands that a node removed from its log, because the leader's log has other
 /// entries at the same indexes.
 ///
-/// A client may have an acknowledgement for them from this node. Another node may still have the
-/// entries, so they can come back. They are lost for certain only when other entries are committed
-/// at their indexes.
+/// A client may have an acknowledgement for them from this node. Another node may still have the entries, so they can
+/// come back. They are permanently lost only when other entries are committed at their indexes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RolledBackEntries {
-    /// The id of the removal: the term of that leader and the first removed index. It is unique on
+    /// The ID of the removal: the term of that leader and the first removed index. It is unique on
     /// a disk, except that a crash can repeat a removal.
     pub at: LogId,
     /// The removed entries that contain commands, in order; at least one.
@@ -92,7 +91,7 @@ pub enum Record {
     /// record is written.
     #[doc(alias = "RolledBack")]
     Rejected(RolledBackEntries),
-    /// Deletes the rolled-back entries with this id, because they have been resubmitted or
+    /// Deletes the rolled-back entries with this ID, because they have been resubmitted or
     /// discarded.
     Settled(LogId),
     /// Puts the journal aside because its content is unreliable, and starts an empty journal with
@@ -136,6 +135,6 @@ pub struct Recovered {
     pub entries: Vec<Entry>,
     /// The highest durable commit index.
     pub commit: LogIndex,
-    /// The rolled-back entries that were not resubmitted or discarded yet, ordered by id.
+    /// The rolled-back entries that were not resubmitted or discarded yet, ordered by ID.
     pub rejected: Vec<RolledBackEntries>,
 }

@@ -22,9 +22,9 @@ thread_local! {
 }
 
 impl SimulatedMachine {
-    /// Runs `process` on this machine: clocks and randomness in this thread are its own meanwhile.
+    /// Runs `process` on this machine. Until it returns, the current thread uses the machine's clocks and randomness.
     pub fn run<T>(&mut self, process: impl FnOnce() -> T) -> T {
-        /// Takes the machine back, also after a panic.
+        /// Writes the machine's state back, even after a panic.
         struct Running<'a>(&'a mut SimulatedMachine);
         impl Drop for Running<'_> {
             fn drop(&mut self) {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::rng::Rng;
 
-/// The time since 1970 on the wall clock. The clock may be set at any time, also back.
+/// The time since 1970 on the wall clock. The clock can jump at any time, even backwards.
 #[must_use]
 pub fn since_1970() -> Duration {
     #[cfg(feature = "simulated")]

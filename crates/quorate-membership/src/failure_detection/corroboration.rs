@@ -1,11 +1,10 @@
 //! Corroboration: before a node suspects a silent member, it asks other members (observers) whether
 //! they reach it.
 //!
-//! On lossy links one failed probe proves little. The node therefore asks a few observers, always
-//! the same ones for the same member. Each observer pings the member at once and votes. If one
-//! observer reaches the member, the inquiry ends without a suspicion. If four fifths find it
-//! silent, the suspicion is marked as corroborated, which shortens the time until death. Only the
-//! observers have work with an inquiry, not the whole cluster.
+//! On lossy links one failed probe proves little. The node therefore asks a few observers, always the same ones for the
+//! same member. Each observer pings the member at once and votes. If one observer reaches the member, the inquiry ends
+//! without a suspicion. If four fifths find it silent, the suspicion is marked as corroborated, which shortens the time
+//! until death. An inquiry involves only the observers, not the whole cluster.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +16,7 @@ use crate::wire::hash::{mix, text_hash};
 use crate::wire::packet::Body;
 use crate::wire::update::{Incarnation, State};
 
-/// The inquiries under way by sequence number.
+/// The inquiries in progress by sequence number.
 #[derive(Debug, Default)]
 pub(crate) struct Inquiries(BTreeMap<u32, Inquiry>);
 
@@ -45,12 +44,12 @@ impl Inquiries {
         self.0.is_empty()
     }
 
-    /// Whether an inquiry about `id` is under way.
+    /// Whether an inquiry about `id` is in progress.
     pub(crate) fn concern(&self, id: &NodeId) -> bool {
         self.0.values().any(|inquiry| inquiry.target == *id)
     }
 
-    /// Asks observers about the live member `id`, unless an inquiry about it is under way.
+    /// Asks observers about the live member `id`, unless an inquiry about it is in progress.
     pub(crate) fn start(&mut self, id: &NodeId, node: &mut Node) -> Option<Finding> {
         let incarnation = node.view.get(id)?.info.incarnation;
         if self.concern(id) {
@@ -70,8 +69,8 @@ impl Inquiries {
         self.ask_observers(seq, node)
     }
 
-    /// Asks the next observers: the members that follow the target in hash order. Observers in
-    /// different zones come first, because one zone may be cut off as a whole.
+    /// Asks the next observers: the members that follow the target in hash order. Observers in different zones come
+    /// first, because one zone may be partitioned as a whole.
     fn ask_observers(&mut self, seq: u32, node: &mut Node) -> Option<Finding> {
         let inquiry = self.0.get_mut(&seq)?;
         inquiry.rounds += 1;
@@ -86,7 +85,7 @@ impl Inquiries {
                 node.send(route, Body::Observe { seq, target }, &[]);
             }
         }
-        // The time for an observer's answer: two pings and the way back, over a slow link.
+        // The time for an observer's response: two pings and the way back, over a slow link.
         let window = node.config().probe_timeout * (OBSERVER_PINGS + 1);
         node.set_timer(Timer::Inquiry(seq), window);
         None
@@ -119,7 +118,7 @@ impl Inquiries {
         asked
     }
 
-    /// The time for the observers' answers is over.
+    /// The time for the observers' responses is over.
     pub(crate) fn timed_out(&mut self, seq: u32, node: &mut Node) -> Option<Finding> {
         let inquiry = self.0.get(&seq)?;
         node.mark_unreachable(&inquiry.target);

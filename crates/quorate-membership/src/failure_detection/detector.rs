@@ -1,5 +1,5 @@
 //! The failure detector: merges updates about other members into the view, and suspects members
-//! that do not answer.
+//! that do not respond.
 
 use std::time::Duration;
 
@@ -18,7 +18,8 @@ use crate::node::timers::Timer;
 use crate::view::change_events::Before;
 use crate::wire::update::{Accusation, Incarnation, State, Update};
 
-/// The parts report their findings, and this type changes the member's state accordingly.
+/// Connects the steps of failure detection. Each step reports its result, and this type changes the member's state
+/// accordingly.
 #[derive(Debug)]
 pub(crate) struct Detector {
     pub(crate) probing: Probing,
@@ -106,9 +107,8 @@ impl Detector {
 
     /// Handles a report that a live member is dead.
     ///
-    /// Invariant: a member dies in this view only after it was suspected here for the minimum time.
-    /// When two halves of a cluster meet again, each has declared the other dead. This rule gives
-    /// all members the time to refute.
+    /// Invariant: a member dies in this view only after it was suspected here for the minimum time. When a network
+    /// partition heals, each side has declared the other dead, and this rule gives all members time to refute that.
     fn merge_death(&mut self, update: Update, node: &mut Node) {
         let id = update.id.clone();
         let Some(peer) = node.view.get(&id) else { return };
@@ -197,7 +197,7 @@ impl Detector {
             return SenderStatus { is_unknown: true, is_accused: false };
         };
         let known = peer.incarnation;
-        // The sender has a lower boot epoch than the known process with its id: it is older, or its
+        // The sender has a lower boot epoch than the known process with its ID: it is older, or its
         // clock is behind. It must learn of that process.
         let is_accused =
             known.boot > incarnation.boot || (peer.state != State::Alive && known >= incarnation);
@@ -240,7 +240,7 @@ impl Detector {
         self.accuse(finding, node);
     }
 
-    /// Suspects the target of a failed probe, if there is a finding.
+    /// Suspects the target of a failed probe, if there is a finding against it.
     fn accuse(&mut self, finding: Option<Finding>, node: &mut Node) {
         let Some(Finding { target, corroborated }) = finding else { return };
         let accusation = Some(Accusation { by: node.own().hash, corroborated });

@@ -79,7 +79,7 @@ impl IndirectPings {
         self.0.insert(own_seq, ping);
     }
 
-    /// Handles a missing answer: pings again, or sends a nack.
+    /// Handles a missing response: pings again, or sends a nack.
     pub(crate) fn timed_out(&mut self, own_seq: u32, node: &mut Node) {
         let Some(ping) = self.0.get_mut(&own_seq) else { return };
         if ping.left > 0 {
@@ -91,7 +91,7 @@ impl IndirectPings {
         }
     }
 
-    /// Handles an answer from `sender`. Returns `false` if `seq` is not an indirect ping; otherwise
+    /// Handles a response from `sender`. Returns `false` if `seq` is not an indirect ping; otherwise
     /// informs the requester.
     pub(crate) fn answered(&mut self, seq: u32, sender: &NodeId, node: &mut Node) -> bool {
         if self.0.get(&seq).is_none_or(|ping| ping.target != *sender) {
@@ -114,7 +114,7 @@ impl IndirectPing {
     }
 }
 
-/// The maximum number of indirect pings under way.
+/// The maximum number of indirect pings in progress.
 const INDIRECT_PINGS_MAX: usize = 256;
 
 /// The maximum for one requester.

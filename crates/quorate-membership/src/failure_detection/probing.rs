@@ -17,7 +17,7 @@ use crate::wire::hash::text_hash;
 use crate::wire::packet::Body;
 use crate::wire::update::Incarnation;
 
-/// The probes under way, and the member to probe next.
+/// The probes in progress, and the member to probe next.
 #[derive(Debug, Default)]
 pub(crate) struct Probing {
     /// By sequence number; usually only one.
@@ -31,7 +31,7 @@ pub(crate) struct Probing {
     coordinate: Coordinate,
 }
 
-/// A probe under way.
+/// A probe in progress.
 #[derive(Debug)]
 struct Probe {
     target: NodeId,
@@ -45,7 +45,7 @@ struct Probe {
     pings: Pings,
     timeout: Duration,
     relays: Vec<NodeId>,
-    /// The relays that got no answer from the target either.
+    /// The relays that got no response from the target either.
     nacks: BTreeSet<NodeId>,
 }
 
@@ -125,7 +125,7 @@ impl Probing {
         next.cloned()
     }
 
-    /// Starts to probe `id`, unless a probe is under way.
+    /// Starts to probe `id`, unless a probe is in progress.
     pub(crate) fn probe(&mut self, id: &NodeId, node: &mut Node) {
         let Some(peer) = node.view.get(id).filter(|peer| peer.state.is_live()) else { return };
         if self.probes.iter().any(|(_, probe)| probe.target == *id) {
@@ -175,7 +175,7 @@ impl Probing {
         None
     }
 
-    /// Handles an answer to `seq` from the target, or from a relay that reached it. Returns the
+    /// Handles a response to `seq` from the target, or from a relay that reached it. Returns the
     /// address at which the target answered.
     pub(crate) fn answered(
         &mut self,
@@ -187,7 +187,7 @@ impl Probing {
     ) -> Option<SocketAddr> {
         let timeouts = (node.config().probe_timeout, node.config().probe_interval);
         let Some((number, sent_at)) = self.probe_of(seq) else {
-            // An answer to a failed probe measures the link, so that the next probe waits longer.
+            // A response to a failed probe measures the link, so that the next probe waits longer.
             let now = node.now();
             let peer = node.view.get_mut(sender)?;
             let rtt = now.since(peer.take_overdue(seq)?);
@@ -230,7 +230,7 @@ impl Probing {
         })
     }
 
-    /// Relay `sender` got no answer from the target of probe `seq`. Returns whether there is such a
+    /// Relay `sender` got no response from the target of probe `seq`. Returns whether there is such a
     /// probe.
     pub(crate) fn nacked(&mut self, seq: u32, sender: &NodeId) -> bool {
         let Some(probe) = self.get_mut(seq) else { return false };
@@ -255,8 +255,9 @@ impl Probing {
 impl Probe {
     /// Sends the next ping. The last ping is also sent over the other channel, in case the network drops datagrams.
     ///
-    /// If most pings are lost, each one is: otherwise a relay may always answer before the last ping, and this node
-    /// would never learn that streams work. While it uses a stream, it also learns that datagrams arrive again.
+    /// If most pings are lost, every ping is sent over both channels. Otherwise a relay might always respond before the
+    /// last ping, and this node would never learn that streams work. While it uses a stream, it also learns that
+    /// datagrams arrive again.
     fn ping(&mut self, probe: u32, node: &mut Node) {
         let sent = self.pings.push(node.now());
         let seq = probe.wrapping_add(sent);

@@ -1,4 +1,5 @@
-//! Packets and updates about this node itself, which may come from another process with its id.
+//! Refutation: handles packets and updates about this node itself. The node refutes a suspicion with a new incarnation,
+//! and detects other processes that use its ID.
 
 use std::net::SocketAddr;
 
@@ -11,11 +12,11 @@ use crate::rate_limit::Throttle;
 use crate::wire::packet::{Body, Packet};
 use crate::wire::update::{Incarnation, Info, Rank, State, Update};
 
-/// Reports a duplicate of this node's id.
+/// Refutes wrong updates about this node, and reports duplicates of its ID.
 #[derive(Debug)]
 pub(crate) struct OwnId {
     /// Separate from the other throttles, so that a flood of other warnings cannot suppress the
-    /// warning about a duplicate of this node's id.
+    /// warning about a duplicate of this node's ID.
     warned: Throttle<()>,
 }
 
@@ -63,7 +64,7 @@ impl OwnId {
         true
     }
 
-    /// Handles a packet with this node's own id: its own announce, or a packet from a duplicate.
+    /// Handles a packet with this node's own ID: its own announce, or a packet from a duplicate.
     pub(crate) fn receive(
         &mut self,
         from: Route,
@@ -92,7 +93,7 @@ impl OwnId {
         self.report_duplicate(from.address, boot, node);
     }
 
-    /// Reports a duplicate of this node's id if the other process has a higher boot epoch, because
+    /// Reports a duplicate of this node's ID if the other process has a higher boot epoch, because
     /// that process has the newer data. A process with a lower epoch is rejected when it announces
     /// itself.
     fn report_duplicate(&mut self, from: SocketAddr, boot: BootEpoch, node: &mut Node) {
@@ -102,8 +103,8 @@ impl OwnId {
     }
 }
 
-/// Whether this node keeps its id against a process with the epoch `boot`, a member of `theirs`.
-/// Before the cluster is formed, the process that started first keeps the id. A member keeps it
+/// Whether this node keeps its ID against a process with the epoch `boot`, a member of `theirs`.
+/// Before the cluster is formed, the process that started first keeps the ID. A member keeps it
 /// against an older process; other members check whether a newer one replaces it.
 fn keeps_id(boot: BootEpoch, theirs: ClusterId, node: &Node) -> bool {
     if node.own().is_leaving {
@@ -114,8 +115,8 @@ fn keeps_id(boot: BootEpoch, theirs: ClusterId, node: &Node) -> bool {
     if has_cluster { boot <= own } else { boot >= own }
 }
 
-/// Whether `update` is about an ended process that this one replaces, although it has the higher
-/// boot epoch. A node with an empty disk takes its epoch from the clock, which may be behind.
+/// Whether `update` is about a terminated process that this one replaces, although it has the higher boot epoch. A node
+/// with an empty disk takes its epoch from the clock, which may be behind.
 ///
 /// A node that belongs to a cluster replaces no other process: it is the older one.
 fn is_predecessor(update: &Update, node: &Node) -> bool {

@@ -1,6 +1,6 @@
-//! Resolves a node id conflict: a newcomer has the id of a member at another address. Either the
-//! member was restarted at the new address, or two processes use the same id. The known process
-//! keeps the id if it still answers; otherwise the newcomer takes it.
+//! Resolves a node ID conflict: a newcomer has the ID of a member at another address. Either the
+//! member was restarted at the new address, or two processes use the same ID. The known process
+//! keeps the ID if it still answers; otherwise the newcomer takes it.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -13,14 +13,15 @@ use crate::node::{Node, Route};
 use crate::wire::packet::Body;
 use crate::wire::update::{State, Update};
 
-/// The conflicts under examination.
+/// The conflicts being resolved.
 #[derive(Debug, Default)]
 pub(crate) struct Conflicts(BTreeMap<NodeId, Conflict>);
 
 #[derive(Debug)]
 struct Conflict {
     newcomer: Newcomer,
-    /// The known process. Gossip from other nodes may replace it in the view with the newcomer, which must not answer for it.
+    /// The known process. Gossip from other nodes may replace it in the view with the newcomer, which must not respond
+    /// in its place.
     holder_address: String,
     holder_boot: BootEpoch,
     /// The sequence number of the pings to the known process.
@@ -28,7 +29,7 @@ struct Conflict {
     asked: u32,
 }
 
-/// A newcomer that waits while the known process with its id is pinged.
+/// A newcomer that waits while the known process with its ID is pinged.
 #[derive(Debug)]
 pub(crate) struct Newcomer {
     pub(crate) update: Update,
@@ -38,7 +39,7 @@ pub(crate) struct Newcomer {
 }
 
 impl Conflicts {
-    /// Whether `update`, sent by its subject, must wait because a member with the same id may still
+    /// Whether `update`, sent by its subject, must wait because a member with the same ID may still
     /// run at another address. `announce` is the sequence number if the packet is an announce.
     pub(crate) fn must_wait(
         &mut self,
@@ -124,7 +125,7 @@ impl Conflicts {
         self.0.get(holder).is_some_and(|conflict| conflict.seq == seq)
     }
 
-    /// Handles the answer of the known process, with its boot epoch. The newcomer is rejected, or
+    /// Handles the response of the known process, with its boot epoch. The newcomer is rejected, or
     /// returned if it is to be accepted.
     pub(crate) fn holder_answered(
         &mut self,
@@ -136,7 +137,7 @@ impl Conflicts {
         let address = conflict.holder_address.clone();
         let holder_boot = conflict.holder_boot;
         let newcomer = self.take(id, node)?;
-        // A host may have several addresses. A later boot epoch in the answer means that the
+        // A host may have several addresses. A later boot epoch in the response means that the
         // newcomer itself answered at the old address.
         if holder_boot < boot {
             return Some(newcomer);
@@ -149,5 +150,5 @@ impl Conflicts {
 /// The number of pings to the known process, spread over half a second with `Config::lan`.
 const HOLDER_PINGS: u32 = 3;
 
-/// The maximum number of conflicts under examination.
+/// The maximum number of conflicts being resolved.
 const CONFLICTS_MAX: usize = 64;

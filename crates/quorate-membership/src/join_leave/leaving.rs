@@ -9,11 +9,11 @@ use crate::node::Node;
 use crate::node::timers::Timer;
 use crate::wire::update::State;
 
-/// A leave under way.
+/// A leave in progress.
 #[derive(Debug)]
 pub(crate) struct Leaving {
-    /// The members that have not acknowledged the leave, with the sequence number of the ping that
-    /// informs each. Answers to older pings do not count.
+    /// The members that have not acknowledged the leave, with the sequence number of the ping that informs each.
+    /// Responses to older pings do not count.
     waiting: BTreeMap<NodeId, u32>,
     until: Instant,
     reported: bool,
@@ -33,7 +33,7 @@ impl Leaving {
 
     /// Pings the members that have not acknowledged the leave. The ping carries the update.
     pub(crate) fn announce(&mut self, node: &mut Node) {
-        // A member that has gone since the start of the leave acknowledges nothing.
+        // A member that has gone since the start of the leave will never acknowledge it.
         self.waiting.retain(|id, _| node.view.is_reachable(id));
         if node.now() < self.until {
             for (id, seq) in &self.waiting {
@@ -44,7 +44,7 @@ impl Leaving {
         self.finish(node);
     }
 
-    /// Handles the answer of `id` to ping `seq`.
+    /// Handles the response of `id` to ping `seq`.
     pub(crate) fn answered(&mut self, seq: u32, id: &NodeId, node: &mut Node) {
         if self.waiting.get(id) == Some(&seq) {
             self.waiting.remove(id);

@@ -71,7 +71,7 @@ impl SeedList {
         self.names.iter().fold(0, |sum, name| sum.wrapping_add(text_hash(name)))
     }
 
-    /// Forgets all answers, and contacts every seed.
+    /// Forgets all responses, and contacts every seed.
     pub(crate) fn start(&mut self, node: &mut Node) {
         for name in self.names.iter().filter(|name| name.parse::<SocketAddr>().is_err()) {
             node.set_timer(Timer::Name(name.clone()), Duration::ZERO);
@@ -145,9 +145,9 @@ impl SeedList {
         self.addresses.iter().find(|(_, seed)| seed.seq == Some(seq)).map(|(address, _)| *address)
     }
 
-    /// Handles the answer of `id` to request `seq`. A node that counts as a seed may take part in
-    /// creating a cluster. A misrouted datagram must therefore not count: the answer must come from
-    /// the requested address, or from a node that advertises this address. An answer over TCP
+    /// Handles the response of `id` to request `seq`. A node that counts as a seed may take part in
+    /// creating a cluster. A misrouted datagram must therefore not count: the response must come from
+    /// the requested address, or from a node that advertises this address. A response over TCP
     /// always comes from the requested address.
     pub(crate) fn answered(&mut self, seq: u32, id: &NodeId, from: Route, node: &mut Node) {
         let Some(address) = self.address_of(seq) else { return };

@@ -74,7 +74,7 @@ pub(crate) struct Identity {
     pub(crate) instance: u64,
     /// The hash of the cluster's name.
     pub(crate) name: u32,
-    /// The hash of the cluster id; `NO_CLUSTER` while the node has no cluster.
+    /// The hash of the cluster ID; `NO_CLUSTER` while the node has no cluster.
     pub(crate) cluster: u32,
     /// The digest of the seed list; `NO_SEEDS` if it is empty.
     pub(crate) seeds: u64,
@@ -302,7 +302,8 @@ impl Node {
         let Identity { instance, seeds, .. } = self.own;
         let cluster = self.info().tags.cluster;
         let body = Body::Announce { seq, instance, seeds, cluster };
-        self.send(to, body, &[self.own.me.clone()]);
+        let me = self.own.me.clone();
+        self.send(to, body, &[me]);
     }
 
     /// Answers announce `seq`, with the updates about this node and `first`.
@@ -314,7 +315,7 @@ impl Node {
         self.send(to, Body::Welcome { seq, seeds, cluster }, &first);
     }
 
-    /// Answers announce `seq`: another process at `holder` has the newcomer's id.
+    /// Answers announce `seq`: another process at `holder` has the newcomer's ID.
     pub(crate) fn refuse(&mut self, to: Route, seq: u32, holder: String) {
         self.counters.refused += 1;
         self.emit(to, self.packet(Body::Refused { seq, holder }));

@@ -1,4 +1,4 @@
-//! Reprobes members that only this node cannot reach.
+//! Queues new probes of members that only this node cannot reach.
 //!
 //! If observers reach a silent member, or if it sends packets without answering pings, it is not
 //! suspected and receives no suspicion to refute. This node must then probe it again by itself, and

@@ -10,13 +10,13 @@ use quorate_core::{Instant, NodeId};
 pub(crate) enum Timer {
     /// Probe the next member.
     Probe,
-    /// The next timeout of a probe under way.
+    /// The next timeout of a probe in progress.
     Step(u32),
-    /// The target of an indirect ping did not answer in time.
+    /// The target of an indirect ping did not respond in time.
     IndirectPing(u32),
-    /// The time for the observers' answers is over.
+    /// The time for the observers' responses is over.
     Inquiry(u32),
-    /// Ping the known process with a newcomer's id once more, or accept the newcomer.
+    /// Ping the known process with a newcomer's ID once more, or accept the newcomer.
     AskHolder(NodeId),
     /// Check a suspected member.
     Suspicion(NodeId),
@@ -57,7 +57,7 @@ impl Timer {
 pub(crate) struct Timers {
     probe: Option<Instant>,
     gossip: Option<Instant>,
-    /// One for each probe under way; seldom more than one.
+    /// One for each probe in progress; seldom more than one.
     steps: Vec<(Instant, u32)>,
     /// Invariant: the earliest time in `order`.
     rest: Option<Instant>,

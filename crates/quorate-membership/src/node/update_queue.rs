@@ -1,4 +1,4 @@
-//! Dissemination: the queue of membership updates to send, and how often each is sent.
+//! Dissemination: the queue of membership updates to send, with the number of times that each was sent.
 
 use std::collections::{BTreeMap, BTreeSet};
 

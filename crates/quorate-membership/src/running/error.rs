@@ -54,9 +54,9 @@ pub enum StartError {
     /// The data directory belongs to another node.
     #[error("the data directory belongs to node {theirs}, not {ours}: use one directory per node")]
     OtherNode {
-        /// The configured id.
+        /// The configured ID.
         ours: NodeId,
-        /// The id in the data directory.
+        /// The ID in the data directory.
         theirs: NodeId,
     },
 }
@@ -79,8 +79,8 @@ pub enum RequestError {
     Ended,
 }
 
-/// A node left without an acknowledgement from all members. The membership has ended nevertheless.
-/// The members that did not receive the leave treat it as a crash.
+/// Not all members acknowledged the leave. The membership has stopped regardless. The members that did not receive the
+/// leave treat it as a crash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum LeaveError {
@@ -98,7 +98,7 @@ pub enum LeaveError {
 pub enum End {
     /// The node left, or the last handle was dropped.
     Asked,
-    /// Another process uses this node's id: it was started later, or it still answers at the
+    /// Another process uses this node's ID: it was started later, or it still answers at the
     /// address that the members know. The node ends for this reason only if its packets are
     /// trustworthy, with keys or on loopback. Otherwise any host could stop it, and only an event
     /// is reported.

@@ -33,7 +33,7 @@ pub struct Running {
 }
 
 impl Running {
-    /// This node's id.
+    /// This node's ID.
     #[must_use]
     pub fn id(&self) -> &NodeId {
         &self.shared.me
@@ -122,11 +122,7 @@ impl Running {
         }
     }
 
-    /// Waits for the end and returns its reason.
-    ///
-    /// # Cancel safety
-    ///
-    /// Cancel safe.
+    /// Waits until the membership has ended, and returns the reason. This method is cancel safe.
     pub async fn ended(&self) -> End {
         self.shared.ended.wait().await
     }

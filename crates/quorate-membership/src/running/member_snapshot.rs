@@ -17,7 +17,7 @@ use crate::wire::update::{Info, State};
 /// old, or some seconds with thousands of members.
 #[derive(Debug, Clone, PartialEq)]
 pub struct MemberSnapshot {
-    /// The member's id.
+    /// The member's ID.
     pub id: NodeId,
     /// The member's state.
     pub state: State,
@@ -87,7 +87,7 @@ impl Members {
         }
     }
 
-    /// This node's id.
+    /// This node's ID.
     #[must_use]
     pub const fn me(&self) -> &NodeId {
         &self.me
@@ -99,12 +99,12 @@ impl Members {
         self.members.get(id).map(|member| &**member)
     }
 
-    /// All members in the order of their ids.
+    /// All members in the order of their IDs.
     pub fn iter(&self) -> impl Iterator<Item = &MemberSnapshot> {
         self.members.values().map(|member| &**member)
     }
 
-    /// The members in the state [`State::Alive`], in the order of their ids.
+    /// The members in the state [`State::Alive`], in the order of their IDs.
     pub fn alive(&self) -> impl Iterator<Item = &MemberSnapshot> {
         self.iter().filter(|member| member.state == State::Alive)
     }

@@ -47,7 +47,7 @@ impl Membership {
     ///
     /// # Errors
     ///
-    /// [`StartError`]; its text names the fix.
+    /// [`StartError`]; its message says what to fix.
     ///
     /// # Cancel safety
     ///

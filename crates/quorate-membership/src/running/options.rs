@@ -56,8 +56,8 @@ impl Options {
         }
     }
 
-    /// The node's permanent id, unique in the cluster. Default: the id in the data directory, or a
-    /// random one. Without a data directory the random id changes at each start.
+    /// The node's permanent ID, unique in the cluster. Default: the ID in the data directory, or a
+    /// random one. Without a data directory the random ID changes at each start.
     pub fn id(mut self, id: NodeId) -> Self {
         self.id = Some(id);
         self
@@ -100,7 +100,7 @@ impl Options {
         self
     }
 
-    /// The data directory, for this node only. It stores the node's id, the number of starts and
+    /// The data directory, for this node only. It stores the node's ID, the number of starts and
     /// the known peers, so that the node can rejoin even if all its seeds are gone. Default: none.
     pub fn data_dir(mut self, directory: impl Into<PathBuf>) -> Self {
         self.directory = Some(directory.into());

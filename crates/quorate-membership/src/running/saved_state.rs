@@ -1,4 +1,4 @@
-//! The state in the data directory: the node's id, its boot epoch, and the peers it knew.
+//! The state in the data directory: the node's ID, its boot epoch, and the peers it knew.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -136,13 +136,13 @@ async fn closed(peers: &watch::Receiver<Peers>) {
     while peers.changed().await.is_ok() {}
 }
 
-/// A random id for a node without a configured one.
+/// A random ID for a node without a configured one.
 fn random_id() -> NodeId {
     let text = format!("node-{:012x}", entropy() & 0xffff_ffff_ffff);
     NodeId::new(&text).expect("letters, a dash and digits are a valid id")
 }
 
-/// The file with the node's id and boot epoch.
+/// The file with the node's ID and boot epoch.
 const NODE: &str = "node";
 const PEERS: &str = "peers";
 /// The version of both files.

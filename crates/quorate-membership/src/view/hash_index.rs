@@ -1,4 +1,4 @@
-//! A hash table from the hash of a node id to the member's slot in the view.
+//! A hash table from the hash of a node ID to the member's slot in the view.
 
 /// Open addressing with linear probing, at most half full, without tombstones after a removal
 /// (Knuth, volume 3, section 6.4, algorithm R). The table is never iterated, so its order cannot

@@ -13,9 +13,9 @@ pub(crate) struct Link {
     smooth: u32,
     spread: u32,
     lost: u32,
-    /// Whether the last answer exceeded the timeout.
+    /// Whether the last response exceeded the timeout.
     late: bool,
-    /// Whether the last ping got no answer.
+    /// Whether the last ping got no response.
     missed: bool,
 }
 
@@ -40,9 +40,9 @@ impl Link {
         self.missed
     }
 
-    /// Records a round trip of `rtt`, for a ping with the given `timeout`. A single late answer is ignored
+    /// Records a round trip of `rtt`, for a ping with the given `timeout`. A single late response is ignored
     /// as a pause: otherwise the longer timeout would delay the detection of a crash soon after.
-    /// Two late answers in a row mean a slow link.
+    /// Two late responses in a row mean a slow link.
     pub(crate) fn measured(&mut self, rtt: Duration, timeout: Duration) {
         let late = rtt > timeout;
         let was_late = std::mem::replace(&mut self.late, late);
@@ -59,7 +59,7 @@ impl Link {
         self.smooth = (self.smooth - self.smooth / 8 + rtt / 8).max(1);
     }
 
-    /// The timeout for an answer, between `floor` and `ceiling`.
+    /// The timeout for a response, between `floor` and `ceiling`.
     pub(crate) fn timeout(&self, floor: Duration, ceiling: Duration) -> Duration {
         if self.smooth == 0 {
             return floor;
@@ -70,7 +70,7 @@ impl Link {
 }
 
 /// When each ping of a probe was sent. The pings have consecutive sequence numbers from the probe's
-/// own number. An answer therefore identifies its ping, and a link slower than the timeout is still
+/// own number. A response therefore identifies its ping, and a link slower than the timeout is still
 /// measured.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Pings {
@@ -100,8 +100,8 @@ impl Pings {
     }
 }
 
-/// The number of timeouts after which a probe has failed. At 25 % packet loss, four pings and three
-/// relays leave one probe in 85 unanswered by chance. Observers then decide about the suspicion.
+/// The number of timeouts after which a probe has failed. At 25 % packet loss, four pings and three relays leave one
+/// probe in 85 unanswered. Observers then decide about the suspicion.
 pub(crate) const TIMEOUTS: u32 = 4;
 
 const MILLION: u32 = 1_000_000;

@@ -21,7 +21,7 @@ use crate::wire::update::{Accusation, Incarnation, State, Update};
 
 /// All members, this node included.
 ///
-/// Every packet needs a lookup by node id, so the lookup is O(1) through a hash table.
+/// Every packet needs a lookup by node ID, so the lookup is O(1) through a hash table.
 #[derive(Debug)]
 pub(crate) struct View {
     index: Index,
@@ -31,7 +31,7 @@ pub(crate) struct View {
     parts: [u64; PARTS],
     /// Invariant: the sum of `parts`.
     sum: u64,
-    /// Invariant: the live members, in the order of their id hashes.
+    /// Invariant: the live members, in the order of their ID hashes.
     order: BTreeSet<(u64, NodeId)>,
     /// Changes with `order`.
     version: u64,
@@ -81,7 +81,7 @@ impl View {
         self.entries.iter().flatten().map(|entry| (&entry.id, &entry.peer))
     }
 
-    /// All members in the order of their ids. O(members log members).
+    /// All members in the order of their IDs. O(members log members).
     pub(crate) fn sorted(&self) -> Vec<(&NodeId, &Peer)> {
         let mut all: Vec<_> = self.iter().collect();
         all.sort_unstable_by_key(|(id, _)| *id);
@@ -89,7 +89,7 @@ impl View {
     }
 
     /// The live members that follow `hash` in hash order, with wrap-around. Hash order is used
-    /// because members with similar ids often share a rack and fail together.
+    /// because members with similar IDs often share a rack and fail together.
     pub(crate) fn members_after(&self, hash: u64, id: &NodeId) -> impl Iterator<Item = &NodeId> {
         let position = (hash, id.clone());
         let behind = self.order.range((Bound::Excluded(&position), Bound::Unbounded));

@@ -25,7 +25,8 @@ pub struct MemberView<'a> {
     pub rtt: Option<Duration>,
     /// The recent share of unanswered pings, in millionths.
     pub loss: u32,
-    /// Whether the member itself did not answer the last ping of this node. `loss` falls slowly after a cut.
+    /// Whether the member itself did not answer the last ping of this node. `loss` falls slowly after a network
+    /// partition.
     pub missed_last_ping: bool,
     /// When this node's own probes began to fail; `None` if the member is reachable.
     pub failed_at: Option<Instant>,
@@ -76,7 +77,7 @@ struct Failure {
     confirmations: u8,
     /// When the member last received the suspicion about itself.
     notified_at: Option<Instant>,
-    /// The pings of the last failed probe. A late answer still measures the link.
+    /// The pings of the last failed probe. A late response still measures the link.
     overdue: Option<(u32, Pings)>,
     /// When a dead or left member is forgotten.
     collect_at: Instant,
@@ -193,7 +194,7 @@ impl Peer {
         }
     }
 
-    /// The time for the member to refute its suspicion begins.
+    /// Starts the time in which the member can refute its suspicion.
     pub(crate) fn suspect(&mut self, now: Instant) {
         let failure = self.failure();
         failure.suspected_at = now;
@@ -235,7 +236,7 @@ impl Peer {
         is_due
     }
 
-    /// Sets when the dead or left member is forgotten. Returns the time before.
+    /// Sets when the dead or left member is forgotten. Returns the previous time.
     pub(crate) fn set_collect_at(&mut self, at: Instant) -> Instant {
         std::mem::replace(&mut self.failure().collect_at, at)
     }

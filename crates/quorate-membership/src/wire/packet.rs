@@ -19,8 +19,8 @@ pub struct Packet {
     /// The hash of the cluster name. Packets with another cluster name are rejected.
     #[serde(with = "crate::wire::fixed_width")]
     pub name: u32,
-    /// The hash of the sender's cluster id; zero while the sender has no cluster. Updates contain
-    /// the full id.
+    /// The hash of the sender's cluster ID; zero while the sender has no cluster. Updates contain
+    /// the full ID.
     #[serde(with = "crate::wire::fixed_width")]
     pub cluster: u32,
     /// The sender.
@@ -41,12 +41,12 @@ pub struct Packet {
 pub enum Body {
     /// A request to join, sent to a seed or a lost peer. The sender needs to know only the address.
     Announce {
-        /// The sequence number, repeated in the answer.
+        /// The sequence number, repeated in the response.
         #[serde(with = "crate::wire::fixed_width")]
         seq: u32,
         /// A random number of the sender's process. A node that receives its own announce, through
         /// a seed address that is its own, recognises it by this number. An announce of another
-        /// process with the same id has another number.
+        /// process with the same ID has another number.
         #[serde(with = "crate::wire::fixed_width")]
         instance: u64,
         /// The digest of the sender's seed list; zero if it has none.
@@ -55,7 +55,7 @@ pub enum Body {
         /// The sender's cluster.
         cluster: ClusterId,
     },
-    /// The answer to [`Announce`](Self::Announce).
+    /// The response to [`Announce`](Self::Announce).
     Welcome {
         /// The sequence number of the announce.
         #[serde(with = "crate::wire::fixed_width")]
@@ -68,20 +68,20 @@ pub enum Body {
     },
     /// A probe.
     Ping {
-        /// The sequence number, repeated in the answer.
+        /// The sequence number, repeated in the response.
         #[serde(with = "crate::wire::fixed_width")]
         seq: u32,
-        /// The hash of the target's id. Another node at the same address must not answer.
+        /// The hash of the target's ID. Another node at the same address must not respond.
         #[serde(with = "crate::wire::fixed_width")]
         target: u32,
     },
-    /// The answer to a ping. From a relay or an observer: the target of the request answers.
+    /// The response to a ping. From a relay or an observer, it means that the target of the request responded.
     Ack {
         /// The sequence number of the ping or the request.
         #[serde(with = "crate::wire::fixed_width")]
         seq: u32,
     },
-    /// An [`Ack`](Self::Ack) with the sender's network coordinate, in one of ten answers.
+    /// An [`Ack`](Self::Ack) with the sender's network coordinate, in one of ten responses.
     AckAt {
         /// The sequence number of the ping.
         #[serde(with = "crate::wire::fixed_width")]
@@ -91,16 +91,16 @@ pub enum Body {
     },
     /// An indirect ping: asks a relay to ping `target` once.
     PingReq {
-        /// The sequence number, repeated in the answer.
+        /// The sequence number, repeated in the response.
         #[serde(with = "crate::wire::fixed_width")]
         seq: u32,
         /// The member to ping, at the address that the relay knows.
         target: NodeId,
     },
-    /// Asks an observer whether it reaches `target`, which is silent for the sender. The answer is
+    /// Asks an observer whether it reaches `target`, which is silent for the sender. The response is
     /// [`Ack`](Self::Ack) or [`Nack`](Self::Nack).
     Observe {
-        /// The sequence number, repeated in the answer.
+        /// The sequence number, repeated in the response.
         #[serde(with = "crate::wire::fixed_width")]
         seq: u32,
         /// The member to ping, at the address that the observer knows.
@@ -136,14 +136,14 @@ pub enum Body {
         #[serde(with = "crate::wire::fixed_width")]
         left: u64,
     },
-    /// The answer to an announce from another cluster, so that its operator learns the reason.
+    /// The response to an announce from another cluster, so that its operator learns the reason.
     Foreign {
         /// The name of the sender's cluster.
         name: String,
         /// The packet versions that the sender reads.
         protocol: Protocol,
     },
-    /// Rejects an announce: another process with the same node id still answers.
+    /// Rejects an announce: another process with the same node ID still answers.
     Refused {
         /// The sequence number of the announce.
         #[serde(with = "crate::wire::fixed_width")]
@@ -191,13 +191,13 @@ impl Broadcast {
 /// The purpose of a packet, for counting bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Class {
-    /// Pings, indirect pings, and their answers.
+    /// Pings, indirect pings, and their responses.
     Probe,
     /// Membership updates and application messages.
     Gossip,
     /// Anti-entropy.
     Sync,
-    /// Announces and their answers.
+    /// Announces and their responses.
     Join,
 }
 

@@ -18,7 +18,7 @@ pub struct Tags {
     pub api_address: String,
     /// The failure domain: a rack, a zone or a region. At most [`Self::ZONE_MAX`] bytes.
     pub zone: String,
-    /// The id of the member's cluster; [`ClusterId::NONE`] before the bootstrap.
+    /// The ID of the member's cluster; [`ClusterId::NONE`] before the bootstrap.
     pub cluster: ClusterId,
     /// The member's health as it reports it.
     pub health: HealthDigest,

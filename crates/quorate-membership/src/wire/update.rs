@@ -24,9 +24,9 @@ pub struct Incarnation {
 }
 
 impl Incarnation {
-    /// The highest counter accepted from the network, so that an increment never overflows. 2^48
-    /// suffices for a refutation per microsecond for nine years. A forged update with this counter
-    /// cannot be refuted before the next restart. Keys, or a trusted network, protect from forgery.
+    /// The highest counter accepted from the network, so that an increment never overflows. 2^48 suffices for a
+    /// refutation per microsecond for nine years. A forged update with this counter cannot be refuted before the next
+    /// restart. Keys, or a trusted network, protect against forgery.
     pub const COUNTER_MAX: u64 = 1 << 48;
 
     /// The first incarnation after a start.
@@ -46,7 +46,7 @@ impl Incarnation {
 pub enum State {
     /// The member answers, or no node has reported otherwise.
     Alive,
-    /// The member does not answer. It can refute this with a new incarnation.
+    /// The member does not respond. It can refute this with a new incarnation.
     Suspect,
     /// The member did not refute its suspicion in time. Final for this incarnation.
     Dead,
@@ -94,7 +94,7 @@ pub struct Update {
 /// The origin of a suspicion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Accusation {
-    /// The hash of the accuser's id, so that the number of suspicions per accuser is limited. Zero
+    /// The hash of the accuser's ID, so that the number of suspicions per accuser is limited. Zero
     /// in a forwarded update.
     #[serde(with = "crate::wire::fixed_width")]
     pub by: u32,

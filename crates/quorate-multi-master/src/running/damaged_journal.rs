@@ -9,9 +9,9 @@ use crate::store::{Change, Received, Store};
 
 /// The readable data, and the index of the last readable change.
 ///
-/// Up to the first missing change this is an old copy of the disk. Later changes add their writes without
-/// a claim to have all writes before them. This master then merges the writes of the other masters, and
-/// gives new numbers to the writes that only it has.
+/// Up to the first missing change this is an old copy of the disk. Later changes add their writes without claiming to
+/// have all earlier ones. This master then merges the writes of the other masters, and renumbers the writes that only
+/// it has.
 pub(super) fn restore(remains: Remains) -> Result<(Store, LogIndex), DecodeError> {
     let mut store = Store::default();
     let mut last = LogIndex::ZERO;

@@ -1,9 +1,9 @@
-//! Why a master was not started, and why it ended.
+//! Why a master failed to start, and why it stopped.
 
 use quorate_core::NodeId;
 use quorate_tokio::{BindError, DataDirError, JournalError};
 
-/// Why a master was not started. Nothing runs then, and no port is bound.
+/// Why a master failed to start. Nothing is left running, and no port is bound.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StartError {
@@ -42,8 +42,8 @@ pub enum End {
     Disk(String),
     /// Another process uses the same name.
     DuplicateId,
-    /// quorate has a bug. The log names the place.
+    /// quorate has a bug. The log shows where it panicked.
     Panicked,
-    /// The tokio runtime on which it was started has ended.
+    /// The tokio runtime on which it was started has shut down.
     RuntimeEnded,
 }

@@ -20,8 +20,11 @@ use crate::io::{ConsistencyLevel, Input, MasterStatus, RequestId, Write, WriteEr
 use crate::lww_cell::Conflict;
 use crate::master::MultiMaster;
 
-/// The data that several masters write at once. Clones refer to the same master; dropping the last
-/// one ends it.
+/// A handle to the multi-master data of a running master. Clones refer to the same master, which stops when the last
+/// one is dropped.
+///
+/// Every write fails with a [`WriteError`], which says whether the value was written. Dropping the future of a write
+/// does not cancel the write. [`wait_until`](Self::wait_until) and [`ended`](Self::ended) are cancel safe.
 #[derive(Clone)]
 pub struct Merged {
     pub(super) shared: Arc<Shared>,
@@ -46,7 +49,7 @@ pub(super) struct Shared {
 }
 
 impl Shared {
-    /// Warns if `writer` has just written with a clock that is wrong beside this machine's clock.
+    /// Warns if `writer` has just written with a clock that is far ahead of this machine's.
     pub(super) fn warn_if_ahead(&self, writer: &NodeId, stamp: u64) {
         let now = wall();
         if is_ahead(stamp, now) && is_ahead(now, self.warned_at.load(Ordering::Relaxed)) {
@@ -68,72 +71,46 @@ impl Merged {
         &self.shared.me
     }
 
-    /// The same data with another level for writes. The default is [`ConsistencyLevel::Eventual`].
+    /// A handle to the same data that writes at `level`. The default is [`ConsistencyLevel::Eventual`].
     #[must_use]
     pub fn at_level(&self, level: ConsistencyLevel) -> Self {
         Self { level, ..self.clone() }
     }
 
-    /// The same data with another time limit for writes. The default is 5 s.
+    /// A handle to the same data with a different timeout for writes. The default is 5 s.
     #[must_use]
     pub fn within(&self, within: Duration) -> Self {
         Self { within, ..self.clone() }
     }
 
     /// Sets a register.
-    ///
-    /// # Errors
-    ///
-    /// [`WriteError`] tells whether the value was written.
-    ///
-    /// # Cancel safety
-    ///
-    /// Dropping the future does not cancel the write. This is true for all writes.
     pub async fn set(&self, name: &str, value: impl Into<Bytes>) -> Result<(), WriteError> {
         self.write(Write::Set { name: name.into(), value: value.into() }).await
     }
 
     /// Deletes a register.
-    ///
-    /// # Errors
-    ///
-    /// As [`set`](Self::set).
     pub async fn delete(&self, name: &str) -> Result<(), WriteError> {
         self.write(Write::Delete { name: name.into() }).await
     }
 
     /// Adds to a counter, which begins at zero. `by` may be negative.
     ///
-    /// # Errors
-    ///
-    /// As [`set`](Self::set). After an unknown outcome, a repetition may count twice.
+    /// Retrying after an unknown outcome may count the addition twice.
     pub async fn add(&self, name: &str, by: i64) -> Result<(), WriteError> {
         self.write(Write::Add { name: name.into(), by }).await
     }
 
     /// Inserts an element into a set.
-    ///
-    /// # Errors
-    ///
-    /// As [`set`](Self::set).
     pub async fn insert(&self, name: &str, element: impl Into<Bytes>) -> Result<(), WriteError> {
         self.write(Write::Insert { name: name.into(), element: element.into() }).await
     }
 
     /// Removes an element from a set.
-    ///
-    /// # Errors
-    ///
-    /// As [`set`](Self::set).
     pub async fn remove(&self, name: &str, element: impl Into<Bytes>) -> Result<(), WriteError> {
         self.write(Write::Remove { name: name.into(), element: element.into() }).await
     }
 
-    /// Requests any write.
-    ///
-    /// # Errors
-    ///
-    /// As [`set`](Self::set).
+    /// Performs any kind of write.
     pub async fn write(&self, write: Write) -> Result<(), WriteError> {
         let id = RequestId(self.shared.requests.fetch_add(1, Ordering::Relaxed));
         let (reply, answer) = oneshot::channel();
@@ -141,11 +118,11 @@ impl Merged {
         let input =
             Input::Write { id, write, level: self.level, wall: wall(), within: self.within };
         let request = async {
-            // An error means that the master has ended, and the answer tells so.
+            // An error means that the master has ended, which the response reports.
             let _ = self.shared.inputs.send(input.into()).await;
             answer.await.unwrap_or(Err(WriteError::Ended))
         };
-        // The master answers in time, unless its disk hangs.
+        // The master responds in time, unless its disk hangs.
         let limit = self.within.saturating_add(HANG_MAX);
         timeout(limit, request).await.unwrap_or(Err(WriteError::Late))
     }
@@ -177,10 +154,6 @@ impl Merged {
 
     /// Waits until `holds` returns `true` for this master. It is called after each change of the
     /// data or of the [`status`](Self::status). Returns `false` if this master ends first.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe: nothing is lost.
     pub async fn wait_until(&self, holds: impl Fn(&Self) -> bool) -> bool {
         let mut turns = self.shared.turns.subscribe();
         loop {
@@ -203,14 +176,14 @@ impl Merged {
         self.shared.outlet.conflicts.subscribe()
     }
 
-    /// Whether this master takes writes at level `eventual`. With an empty data directory it must first reach
-    /// another master. A removed or ended master takes none.
+    /// Whether this master accepts writes at level `eventual`. With an empty data directory it must first reach another
+    /// master. A removed or stopped master accepts none.
     #[must_use]
     pub fn is_ready(&self) -> bool {
         !self.shared.ended.is_set() && self.shared.master.read().is_ready()
     }
 
-    /// The number of the oldest change that an answer or a message waits for. It stays the same while the disk
+    /// The number of the oldest change that a response or a message waits for. It stays the same while the disk
     /// hangs.
     #[must_use]
     pub fn waits_for_disk(&self) -> Option<u64> {
@@ -223,15 +196,15 @@ impl Merged {
         self.shared.master.read().status()
     }
 
-    /// How far the latest write is ahead of the clock of this machine. More than a few seconds mean
-    /// that the clock of some master is wrong.
+    /// How far the latest write is ahead of the clock of this machine. More than a few seconds means that some master's
+    /// clock is wrong.
     #[must_use]
     pub fn clock_ahead(&self) -> Duration {
         let stamp = self.shared.master.read().store().stamp();
         Duration::from_micros(stamp.saturating_sub(wall()))
     }
 
-    /// Stops this master and waits until the data directory is free.
+    /// Stops this master and waits until the data directory is unlocked.
     ///
     /// # Cancel safety
     ///
@@ -242,10 +215,6 @@ impl Merged {
     }
 
     /// Waits until this master has ended, and returns the reason.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe: nothing is lost.
     pub async fn ended(&self) -> End {
         self.shared.ended.wait().await
     }
@@ -262,7 +231,7 @@ fn wall() -> u64 {
     u64::try_from(since_1970().as_micros()).unwrap_or(u64::MAX)
 }
 
-/// The default time limit of a write.
+/// The default timeout of a write.
 const WITHIN: Duration = Duration::from_secs(5);
 
 /// How much longer a call may take if the disk hangs.

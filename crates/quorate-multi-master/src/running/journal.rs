@@ -50,7 +50,7 @@ impl Tail {
 pub(super) fn open(data_dir: &Path, me: &NodeId) -> Result<Opened, StartError> {
     let (mut journal, recovered) = open_journal(data_dir, me)?;
     let identity = identity(me, recovered.identity.as_ref())?;
-    // The journal is empty also after a crash between putting the old one aside and restoring from it.
+    // The journal is also empty after a crash between putting the old one aside and restoring from it.
     let is_empty = recovered.snapshot.is_none() && recovered.entries.is_empty();
     let remains = if is_empty { journal.remains().map_err(JournalError::from)? } else { None };
     let mut write = |record: &Record| {
@@ -101,7 +101,7 @@ fn open_disk(data_dir: &Path) -> Result<Box<dyn Disk>, StartError> {
     })
 }
 
-/// The identity for this start; `known` is that of the last one.
+/// The identity for this start; `known` is the previous start's.
 fn identity(me: &NodeId, known: Option<&Identity>) -> Result<Identity, StartError> {
     next_identity(me, known).map_err(|theirs| StartError::OtherMaster { ours: me.clone(), theirs })
 }
@@ -173,9 +173,8 @@ impl Recorder {
         self.submit(Record::Entries(vec![entry])).map_err(|error| error.to_string())
     }
 
-    /// Replaces the changes by the complete data as soon as they are larger than the last snapshot, and after a
-    /// copy that came in several parts.
-    /// `store` must have exactly the written changes. Called after each turn of the loop.
+    /// Compacts the journal into a snapshot as soon as its changes are larger than the last snapshot, and after a copy
+    /// that came in several parts. `store` must have exactly the written changes. Called after each turn of the loop.
     pub(super) fn compact(&mut self, store: &Store) -> Result<(), String> {
         if let Some(encoding) = &mut self.encoding {
             let encoded = encoding.try_recv();
@@ -196,7 +195,7 @@ impl Recorder {
             let (encoded, encoding) = oneshot::channel();
             let store = store.clone();
             let last = self.id();
-            // Encoding all data here would silence the whole node for seconds.
+            // Encoding all data here would stall the whole node for seconds.
             tokio::spawn(quorate_tokio::blocking(move || {
                 if let Some(snapshot) = encode_snapshot(store, last) {
                     // An error means that the master has ended.
@@ -223,7 +222,7 @@ impl Recorder {
         self.storage.stats().queued_bytes
     }
 
-    /// Writes everything and frees the data directory. Blocks on the disk. `store` has the written changes.
+    /// Writes everything and unlocks the data directory. Blocks on the disk. `store` has the written changes.
     pub(super) fn stop(self, store: Store) {
         let last = self.id();
         // The storage thread abandons a snapshot that it is still writing.

@@ -38,7 +38,7 @@ impl Link {
         self.pass(Input::Masters(masters).into()).await;
     }
 
-    /// This master was removed from the list: it takes no writes until the next list.
+    /// This master was removed from the list: it rejects writes until it receives a new list.
     pub async fn removed(&self) {
         self.pass(Input::Removed.into()).await;
     }
@@ -53,7 +53,7 @@ impl Link {
         self.pass(Input::Lost(peer).into()).await;
     }
 
-    /// A message arrived. `room` is released when the master has taken the message.
+    /// A message arrived. `room` is released when the master has processed the message.
     pub async fn received(&self, from: NodeId, bytes: &[u8], room: MemoryPermit) {
         if let Some(input) = self.read(from, bytes, room) {
             self.pass(input).await;
@@ -85,7 +85,7 @@ impl Link {
         has_room.then(|| WithPermit::new(Input::Received { from, message }, room))
     }
 
-    /// As [`received`](Self::received), but never waits: a busy master loses the message.
+    /// Like [`received`](Self::received), but never waits: a busy master drops the message.
     pub fn offer(&self, from: NodeId, bytes: &[u8], room: MemoryPermit) {
         if let Some(input) = self.read(from, bytes, room) {
             // An error means that the master is busy or has ended.
@@ -105,7 +105,7 @@ impl fmt::Debug for Link {
     }
 }
 
-/// Passes the events of the master's own transport on.
+/// Forwards the events of the master's own transport.
 pub(super) async fn listen(mut events: PeerEvents<Message>, link: Link) {
     loop {
         let event = tokio::select! {
@@ -130,5 +130,5 @@ pub(super) async fn listen(mut events: PeerEvents<Message>, link: Link) {
     }
 }
 
-/// The most changes that may wait for the disk while messages are accepted, in bytes.
+/// The size of the changes waiting for the disk above which messages are dropped, in bytes.
 const BACKLOG_MAX: u64 = 64 << 20;

@@ -41,7 +41,7 @@ impl MultiMaster {
     ///
     /// # Errors
     ///
-    /// [`StartError`]; its text names the fix. Nothing runs then.
+    /// [`StartError`]; its message says what to fix. Nothing is left running.
     ///
     /// # Cancel safety
     ///
@@ -75,13 +75,9 @@ impl MultiMaster {
         Ok(merged)
     }
 
-    /// Runs a master over a network that the caller already has. `send` sends a message to another
-    /// master, in order or not at all, and must not block. The caller passes arriving messages to
-    /// the [`Link`], and first of all the list of masters.
-    ///
-    /// # Errors
-    ///
-    /// As [`start`](Self::start).
+    /// Like [`start`](Self::start), and with the same errors, but uses the caller's own network. `send` sends a message
+    /// to another master, in order or not at all, and must not block. The caller first passes the list of masters to
+    /// the [`Link`], and then every message that arrives.
     ///
     /// # Panics
     ///
@@ -100,7 +96,7 @@ async fn open(data_dir: PathBuf, me: NodeId) -> Result<Opened, StartError> {
     opened.map_err(|error| StartError::Disk(error.to_string()))?
 }
 
-/// Starts the loop of a master. `transport` is closed at its end.
+/// Starts the main loop of a master, which closes `transport` when it exits.
 fn run(
     opened: Opened,
     send: SendMessage,
@@ -148,12 +144,12 @@ fn run(
     Ok((Merged::new(shared, stop), link))
 }
 
-/// Runs the machine until it is stopped or fails, and frees the data directory.
+/// Runs the machine until it is stopped or fails, and unlocks the data directory.
 async fn serve(mut performer: Performer, mut main: MainLoop<WithPermit<Input>, End>) -> End {
     let ended = main.run(&mut SharedMachine(Arc::clone(&performer.shared)), &mut performer).await;
     drop(main.inputs);
     let store = performer.shared.master.read().store().clone();
-    // The storage thread confirms the last writes before it ends. An error is a panic.
+    // The storage thread acknowledges the last writes before it exits. An error means that it panicked.
     let _ = quorate_tokio::blocking(move || performer.recorder.stop(store)).await;
     ended.err().unwrap_or(End::Asked)
 }
@@ -218,5 +214,5 @@ impl From<WithPermit<Self>> for Input {
     }
 }
 
-/// The most inputs that may wait for the machine. Further senders must wait.
+/// The capacity of the machine's input queue. Senders wait while it is full.
 const INPUTS_MAX: usize = 4_096;

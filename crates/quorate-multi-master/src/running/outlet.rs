@@ -1,4 +1,4 @@
-//! [`Outlet`]: holds messages and answers back until the changes before them are durable.
+//! [`Outlet`]: holds messages and responses back until the changes before them are durable.
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -79,7 +79,7 @@ impl Outlet {
     }
 }
 
-/// By how many conflicts a listener may lag behind.
+/// How many conflicts a listener may lag behind.
 const CONFLICTS_MAX: usize = 1_024;
 
 #[cfg(test)]
