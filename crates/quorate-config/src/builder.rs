@@ -8,10 +8,10 @@ use quorate_failover::{FailoverPolicy, FailoverRole};
 use quorate_replication::ConsistencyLevel;
 use toml::Value;
 
+use crate::config::{Config, ReplicationMode, Timing};
 use crate::error::ConfigError;
-use crate::layers::{Layers, Origin};
-use crate::strategy::Preset;
-use crate::typed::{Config, ReplicationMode, Timing};
+use crate::sources::layers::{Layers, Origin};
+use crate::sources::presets::Preset;
 
 /// Collects settings; [`build`](Self::build) checks them.
 ///

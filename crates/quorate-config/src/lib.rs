@@ -25,37 +25,30 @@
 //! ```
 
 mod builder;
-mod check;
+mod config;
 mod deprecated;
-mod ephemeral;
+mod derived;
 mod error;
-mod failover;
-mod flags;
-mod health;
-mod host;
-mod keys;
-mod layers;
 mod listing;
-mod notes;
+mod option_table;
 mod secret;
-mod spelling;
-mod state_machine;
-mod store;
-mod strategy;
-mod typed;
+mod sections;
+mod sources;
+mod validation;
+mod warnings;
 
 pub use builder::ConfigBuilder;
-pub use ephemeral::EphemeralConfig;
-pub use error::ConfigError;
-pub use layers::Origin;
-pub use listing::{ConfigFlag, ConfigOption};
-pub use secret::Secret;
-pub use spelling::text_of_file;
-pub use state_machine::StateMachineConfig;
-pub use store::{StoreConfig, StoreUse};
-pub use strategy::{HaConfig, Preset, Strategy};
-pub use typed::{
+pub use config::{
     ApiConfig, ArbiterConfig, ClusterConfig, Config, ElectionConfig, FailoverConfig, GossipTiming,
     HealthConfig, NodeConfig, PlainGossip, ReplicationConfig, ReplicationMode, StateConfig,
     StorageConfig, Timing,
 };
+pub use derived::ephemeral::EphemeralConfig;
+pub use error::ConfigError;
+pub use listing::{ConfigFlag, ConfigOption};
+pub use secret::Secret;
+pub use sections::state::StateMachineConfig;
+pub use sections::store::{StoreConfig, StoreUse};
+pub use sources::layers::Origin;
+pub use sources::presets::{HaConfig, Preset, Strategy};
+pub use sources::spelling::text_of_file;

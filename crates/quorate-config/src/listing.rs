@@ -1,8 +1,8 @@
 //! Lists all options and flags with their meanings and values, for pages and command lines.
 
-use crate::keys::{ALIASES, KEYS, SPECIAL, Shape};
-use crate::layers::Origin;
-use crate::typed::Config;
+use crate::config::Config;
+use crate::option_table::{ALIASES, KEYS, SPECIAL, Shape};
+use crate::sources::layers::Origin;
 
 /// An option with its current value.
 #[derive(Debug, Clone, PartialEq, Eq)]

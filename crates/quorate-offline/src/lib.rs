@@ -18,8 +18,8 @@
 //! }
 //! ```
 
-mod backup;
-mod bootstrap;
+mod backup_format;
+mod bootstrap_abort;
 mod error;
 mod inspection;
 mod recovery;
@@ -30,8 +30,8 @@ use quorate_core::{Disk, Identity, Instant, Recovered};
 use quorate_replication::{self as replication, Replicator};
 use quorate_storage::{DataDirView, FileDisk, Journal, Opened};
 
-pub use backup::{Backup, InvalidBackup, restore, restore_to, restore_with};
-pub use bootstrap::BootstrapAbort;
+pub use backup_format::{Backup, InvalidBackup, restore, restore_to, restore_with};
+pub use bootstrap_abort::BootstrapAbort;
 pub use error::OfflineError;
 pub use inspection::{Aside, Inspection, inspect};
 pub use recovery::{Recovery, Statement, is_recovered};

@@ -1,6 +1,6 @@
 //! Serves network clients on the cluster port.
 
-mod waits;
+mod long_polls;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use quorate_dist_state::running::QueuePlace;
 use quorate_dist_state::{ClientRequest, Failure, ReadLevel};
 use quorate_tokio::{ClientGone, ClientStream};
 
-use self::waits::{OpenWaits, await_turn, wait_for};
+use self::long_polls::{OpenWaits, await_turn, wait_for};
 use crate::runtime::inner::{Caller, Inner, Ready, Responses};
 use crate::{Answer, ClientCall, NodeMessage, Request};
 

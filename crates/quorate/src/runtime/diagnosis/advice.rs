@@ -3,9 +3,9 @@
 use quorate_core::{Instant, MemberKind, NodeId, since_1970};
 use quorate_election::BootstrapStatus;
 
+use super::certificate_expiry::{Renewal, renewals};
 use super::ephemeral;
-use super::own_warnings::{DATA_DIR, FULL, HANGS, NO_LEADER};
-use super::renewals::{Renewal, renewals};
+use super::warning_tags::{DATA_DIR, FULL, HANGS, NO_LEADER};
 use crate::PeerStatus;
 use crate::runtime::handles::{Cluster, Node};
 use quorate_machine::{NodeState, NodeStatus};

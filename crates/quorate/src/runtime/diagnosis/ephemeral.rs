@@ -7,7 +7,7 @@ use quorate_core::{BootClock, Clock as _, NodeId};
 use quorate_machine::internal::Survey;
 use quorate_machine::{NodeState, NodeStatus, Remedy, is_ephemeral};
 
-use crate::runtime::handles::survey::survey;
+use crate::runtime::handles::ephemeral::survey::survey;
 use crate::runtime::inner::Inner;
 
 /// Repeats the survey on which the advice depends while this node has no leader, until the node stops.

@@ -2,15 +2,15 @@
 
 mod advice;
 mod apply_lag;
+mod certificate_expiry;
 pub(super) mod ephemeral;
-pub(super) mod log;
-pub(super) mod own_warnings;
-mod problems;
-mod renewals;
+mod health_summary;
 mod situation;
 mod size_advice;
 mod stop_guards;
+pub(super) mod summary_log;
 pub(super) mod unserved_api;
+pub(super) mod warning_tags;
 
 use std::time::Duration;
 

@@ -7,8 +7,8 @@ use quorate_failover::FailoverStatus;
 
 use super::advice::{api_address, disk_of, problems};
 use super::apply_lag::{Lagging, lagging};
-use super::own_warnings::HANGS;
-use super::renewals::renewals;
+use super::certificate_expiry::renewals;
+use super::warning_tags::HANGS;
 use crate::runtime::handles::Node;
 use crate::runtime::inner::RecentRefusal;
 use quorate_machine::NodeState;

@@ -18,7 +18,7 @@ use tokio::sync::mpsc;
 use super::effects::Performer;
 use super::state_machine::complete_snapshot;
 use crate::runtime::error::{StopReason, catching};
-use crate::runtime::handles::recovery;
+use crate::runtime::handles::ephemeral::live_recovery;
 use crate::runtime::inner::Inner;
 use crate::{Answer, Effect, NamedStateMachine, NodeInput, NodeMachine};
 use quorate_dist_state::Failure;
@@ -101,7 +101,7 @@ pub(super) async fn run(
     let mark = performer.mark.take();
     let recovers = reason == StopReason::Asked && inner.stop.is_recovering();
     // A leader may have returned while this node drained.
-    let is_due = recovers && recovery::is_still_due(&inner);
+    let is_due = recovers && live_recovery::is_still_due(&inner);
     let own = inner.dry_runs.as_ref().map(|runs| runs.own.clone());
     // Joining the thread blocks on the disk, so do it outside of the runtime's threads.
     let stop = move || {

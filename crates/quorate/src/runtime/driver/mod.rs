@@ -1,19 +1,18 @@
 //! Drives the [`NodeMachine`](crate::NodeMachine): starts it, feeds it inputs, carries out its effects, and stops it.
 
 mod builder;
-mod discovery;
 mod disk_lease;
 mod effects;
 mod event_loop;
-mod identity;
 mod known_peers;
-mod listener;
 mod named_master;
+mod peer_discovery;
 mod power_loss;
 mod snapshots;
 mod start;
 mod start_error;
 mod state_machine;
+mod transport_events;
 
 pub use self::builder::NodeBuilder;
 pub use self::disk_lease::DiskLease;

@@ -1,25 +1,24 @@
 //! The public handles to a running node.
 
 mod cluster;
-pub(super) mod creation;
+pub(super) mod ephemeral;
 pub(super) mod failover;
 #[cfg(feature = "health")]
 pub(super) mod health_checks;
-mod leaving;
 mod node;
 mod readiness;
-pub(super) mod recovery;
 mod replication;
-mod rolled_back;
+mod rolled_back_writes;
 pub(super) mod shutdown;
-pub(super) mod survey;
 
 pub use self::cluster::{Cluster, ClusterInfo, LeaderNode, Transferred};
-pub use self::creation::InitError;
+pub use self::ephemeral::init::InitError;
+pub use self::ephemeral::live_recovery::RecoverError;
 pub use self::failover::Failover;
 pub use self::node::Node;
 pub use self::readiness::NotReady;
-pub use self::recovery::RecoverError;
 pub use self::replication::{NodeLag, Replication, ReplicationStatus};
-pub use self::rolled_back::{Resubmitted, RolledBackBatch, RolledBackWrite, RolledBackWrites};
+pub use self::rolled_back_writes::{
+    Resubmitted, RolledBackBatch, RolledBackWrite, RolledBackWrites,
+};
 pub use self::shutdown::StopDelay;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use quorate_core::{LogId, NodeId};
 use quorate_replication::{ConsistencyLevel, Replica, WriteStatus};
 
-use super::rolled_back::RolledBackWrites;
+use super::rolled_back_writes::RolledBackWrites;
 use crate::config::ReplicationMode;
 use crate::runtime::error::{ReadError, WriteError};
 use crate::runtime::inner::Inner;

@@ -9,8 +9,9 @@ use quorate_tokio::StopSignals;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
+use super::ephemeral::leave;
+use super::failover;
 use super::node::Node;
-use super::{failover, leaving};
 use crate::runtime::error::StopReason;
 use crate::runtime::inner::Inner;
 
@@ -163,8 +164,8 @@ pub(crate) async fn on_request(node: Node) {
         tokio::join!(drain(node.clone()), stop.servers_ended());
     };
     let left = async {
-        if let (Some(end), ()) = tokio::join!(leaving::begin_leaving(&node.inner), drained) {
-            leaving::leave(&node.inner, end).await;
+        if let (Some(end), ()) = tokio::join!(leave::begin_leaving(&node.inner), drained) {
+            leave::leave(&node.inner, end).await;
         }
     };
     tokio::select! {

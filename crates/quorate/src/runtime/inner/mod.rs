@@ -3,13 +3,13 @@
 
 mod calls;
 mod discovery;
-mod health;
+mod health_reports;
 mod keyring;
 #[cfg(feature = "multi-master")]
 mod multi_master;
 mod network;
-mod published;
-mod stop;
+mod published_status;
+mod shutdown_state;
 mod symptoms;
 mod waits;
 
@@ -26,14 +26,14 @@ use crate::runtime::error::StopReason;
 pub(crate) use self::calls::{Caller, Calls, Number, OwnCalls, Ready, Responses};
 pub use self::calls::{OperationKindStats, OperationStats};
 pub(crate) use self::discovery::{CreationIntent, Discovery};
-pub(crate) use self::health::NodeHealth;
+pub(crate) use self::health_reports::NodeHealth;
 pub use self::keyring::{KeyStatus, Keyring, KeyringError};
 #[cfg(feature = "multi-master")]
 pub(crate) use self::multi_master::MergedData;
 pub(crate) use self::network::Network;
-pub use self::published::Leadership;
-pub(crate) use self::published::Published;
-pub(crate) use self::stop::Stop;
+pub use self::published_status::Leadership;
+pub(crate) use self::published_status::Published;
+pub(crate) use self::shutdown_state::Stop;
 pub(crate) use self::symptoms::{RecentRefusal, StoreCheck, Symptoms};
 pub use self::waits::LockStats;
 pub(crate) use self::waits::{Reading, Waits, change_size};

@@ -1,9 +1,9 @@
 //! [`Local`]: the shared state through the node in this process.
 
 mod backup;
-mod changed;
 mod locks;
 mod newest_state;
+mod prefix_changes;
 mod state_machine;
 mod upgrades;
 mod watches;

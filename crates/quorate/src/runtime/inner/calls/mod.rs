@@ -2,8 +2,8 @@
 
 mod direct_reads;
 mod operation_stats;
-mod own_sessions;
 mod responses;
+mod state_machine_sessions;
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -24,8 +24,8 @@ use crate::{Answer, NodeInput, Request, RequestId};
 use quorate_dist_state::{Failure, Revision, UnknownOutcome};
 
 pub use self::operation_stats::{OperationKindStats, OperationStats};
-pub(crate) use self::own_sessions::{Number, OwnCalls};
 pub(crate) use self::responses::{Caller, Ready, Responses};
+pub(crate) use self::state_machine_sessions::{Number, OwnCalls};
 
 /// The queue of the node's loop, and the callers that wait for answers.
 pub(crate) struct Calls {

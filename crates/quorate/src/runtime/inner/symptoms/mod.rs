@@ -1,8 +1,8 @@
 //! [`Symptoms`]: the signs of trouble that the driver notices, for the diagnosis.
 
 mod disk_progress;
-mod gossip_heard;
 mod refusals;
+mod udp_loss;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,8 +13,8 @@ use quorate_core::{BootClock, Clock as _, Instant};
 use quorate_machine::{LimitUsage, NodeMachine};
 
 use self::disk_progress::DiskProgress;
-use self::gossip_heard::GossipHeard;
 use self::refusals::Refusals;
+use self::udp_loss::GossipHeard;
 
 pub(crate) use self::refusals::RecentRefusal;
 

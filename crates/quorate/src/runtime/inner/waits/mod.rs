@@ -1,14 +1,14 @@
 //! [`Waits`]: the callers that wait for a change in the state of this node.
 
-mod lock_turns;
+mod lock_waiters;
 mod newest_state;
 mod watch_buffer;
 
-use self::lock_turns::LockTurns;
+use self::lock_waiters::LockTurns;
 use self::newest_state::NewestStateCalls;
 use self::watch_buffer::Changes;
 
-pub use self::lock_turns::LockStats;
+pub use self::lock_waiters::LockStats;
 pub(crate) use self::watch_buffer::{Reading, change_size};
 
 /// Watches, waiters for locks, and reads of the newest state. The node's loop wakes them.

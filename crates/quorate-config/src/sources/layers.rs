@@ -7,12 +7,12 @@ use quorate_core::bare;
 use toml::Value;
 
 use crate::error::ConfigError;
-use crate::flags::is_flag;
-use crate::keys::{
+use crate::option_table::{
     ALIASES, KEYS, Key, SPECIAL, Shape, find, nearest, nearest_long_variable, nearest_variable,
 };
 use crate::secret::SHOWN;
-use crate::spelling::{duration, element, is_endpoint, whole, with_port};
+use crate::sources::flags::is_flag;
+use crate::sources::spelling::{duration, element, is_endpoint, whole, with_port};
 
 /// The origin of a value; later ones take precedence.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -450,7 +450,7 @@ fn is_ours(name: &str) -> bool {
 mod tests {
     use quorate_wire::ClientToken;
 
-    use crate::typed::Config;
+    use crate::config::Config;
 
     /// The value of `name` with the settings of a file and of the environment.
     fn value(name: &str, file: &str, variables: &[(&str, &str)]) -> Result<String, String> {

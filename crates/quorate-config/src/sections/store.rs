@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::config::Config;
 use crate::error::ConfigError;
 use crate::secret::Secret;
-use crate::typed::Config;
 
 /// An outside store. `docs/guides/swapping.md` explains its uses.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::config::{ClusterConfig, Config, ReplicationMode};
 use crate::error::ConfigError;
-use crate::typed::{ClusterConfig, Config, ReplicationMode};
 
 /// Ephemeral nodes, which never return once they have stopped. See `docs/operations/ephemeral.md`.
 ///

@@ -1,5 +1,7 @@
 //! Starts a node: opens the disk and the ports, and spawns the loop and the background tasks.
 
+mod identity;
+
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -15,20 +17,22 @@ use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
 
+use self::identity::{handle_power_loss, identify, new_disk, wait_for_old_lease};
 use super::builder::{NodeBuilder, Part, Parts};
 use super::effects::{Performer, Storage, storage_failed};
 use super::event_loop::{Resources, StoppedOnDrop, run};
-use super::identity::{handle_power_loss, identify, new_disk, wait_for_old_lease};
 use super::known_peers::KnownPeers;
-use super::listener::listen;
+use super::peer_discovery;
 use super::power_loss::PowerMark;
 use super::snapshots::Snapshots;
 use super::start_error::StartError;
-use super::{discovery, named_master, state_machine};
+use super::transport_events::listen;
+use super::{named_master, state_machine};
 use crate::config::{Config, ConfigError};
-use crate::runtime::diagnosis::{SizeLog, ephemeral, log, own_warnings, unserved_api};
+use crate::runtime::diagnosis::{SizeLog, ephemeral, summary_log, unserved_api, warning_tags};
 use crate::runtime::error::catching;
-use crate::runtime::handles::{Node, failover, shutdown, survey};
+use crate::runtime::handles::ephemeral::survey;
+use crate::runtime::handles::{Node, failover, shutdown};
 #[cfg(feature = "multi-master")]
 use crate::runtime::inner::MergedData;
 use crate::runtime::inner::{
@@ -299,7 +303,7 @@ impl NodeBuilder {
             tokio::spawn(named_master::follow(source, node.clone()));
         }
         if inner.discovery.source().is_some() {
-            tokio::spawn(discovery::run(inner.clone()));
+            tokio::spawn(peer_discovery::run(inner.clone()));
         }
         if inner.config.ephemeral.enabled {
             tokio::spawn(ephemeral::keep_surveying(inner.clone()));
@@ -332,8 +336,8 @@ impl NodeBuilder {
         }
         tokio::spawn(shutdown::on_request(node.clone()));
         tokio::spawn(unserved_api::warn(inner.clone()));
-        tokio::spawn(own_warnings::publish(inner.clone(), own_directory));
-        tokio::spawn(log::follow(node.clone()));
+        tokio::spawn(warning_tags::publish(inner.clone(), own_directory));
+        tokio::spawn(summary_log::follow(node.clone()));
         Ok(node)
     }
 }
@@ -351,7 +355,7 @@ fn gossip_tags(config: &Config, api: Option<String>, has_peer_source: bool) -> T
         ..Tags::default()
     };
     if has_peer_source {
-        discovery::forbid_bootstrap(config, &mut tags);
+        peer_discovery::forbid_bootstrap(config, &mut tags);
     }
     if let Some(replace_after) = config.ephemeral_replace_after() {
         quorate_machine::make_ephemeral(&mut tags, replace_after);

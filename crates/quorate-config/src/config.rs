@@ -13,16 +13,16 @@ use quorate_machine::AutopilotConfig;
 use quorate_replication::ConsistencyLevel;
 use serde::{Deserialize, Serialize};
 
-use crate::ephemeral::EphemeralConfig;
+use crate::derived::ephemeral::EphemeralConfig;
 use crate::error::ConfigError;
-use crate::host;
-use crate::keys::KEYS;
-use crate::layers::{Layers, Origin};
+use crate::option_table::KEYS;
 use crate::secret::Secret;
-use crate::spelling::plain_error;
-use crate::state_machine::StateMachineConfig;
-use crate::store::{StoreConfig, StoreUse};
-use crate::strategy::HaConfig;
+use crate::sections::state::StateMachineConfig;
+use crate::sections::store::{StoreConfig, StoreUse};
+use crate::sources::host_names::address_to_bind;
+use crate::sources::layers::{Layers, Origin};
+use crate::sources::presets::HaConfig;
+use crate::sources::spelling::plain_error;
 
 /// A consistent configuration of a node. Everything is disabled by default.
 #[derive(Debug, Clone)]
@@ -523,8 +523,8 @@ impl Config {
         layers.add_implied()?;
         let cluster = ClusterConfig::default().port;
         let api = ApiConfig::default().port;
-        layers.resolve_address("cluster", cluster, host::address_to_bind)?;
-        layers.resolve_address("api", api, host::address_to_bind)?;
+        layers.resolve_address("cluster", cluster, address_to_bind)?;
+        layers.resolve_address("api", api, address_to_bind)?;
         let unreadable = |error: toml::de::Error| {
             ConfigError::Syntax(layers.without_secrets(&plain_error(&error.to_string())))
         };

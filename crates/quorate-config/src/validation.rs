@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use quorate_core::{Durability, bare};
 use quorate_wire::ClientToken;
 
+use crate::config::{ApiConfig, ClusterConfig, Config, PlainGossip, ReplicationMode};
 use crate::error::ConfigError;
-use crate::typed::{ApiConfig, ClusterConfig, Config, PlainGossip, ReplicationMode};
 
 impl Config {
     /// Validates the options again, after a change of the public fields.

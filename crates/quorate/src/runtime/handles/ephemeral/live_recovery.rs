@@ -6,8 +6,8 @@ use quorate_core::{BootClock, Clock as _, NodeId};
 use quorate_machine::Remedy;
 use quorate_machine::internal::{LEADERLESS_MIN, Survey};
 
-use super::node::Node;
 use super::survey::{refresh_contacts, survey};
+use crate::runtime::handles::node::Node;
 use crate::runtime::inner::Inner;
 
 /// Why [`Node::recover_live`] was refused. Nothing was changed.

@@ -7,9 +7,9 @@ use quorate_core::{BootClock, Clock as _, ClusterId, ClusterRecord, NodeId, entr
 use quorate_machine::internal::{Creator, FirstState};
 use tokio::time::sleep;
 
-use super::node::Node;
 use super::survey::{ask_source, refresh_contacts, survey};
 use crate::offline::Backup;
+use crate::runtime::handles::node::Node;
 use crate::runtime::inner::{CreationIntent, Inner};
 
 /// Why [`Node::init`] created no cluster.

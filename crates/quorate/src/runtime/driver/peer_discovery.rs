@@ -12,8 +12,12 @@ use tokio::time::sleep;
 
 use crate::NodeInput;
 use crate::config::Config;
-use crate::runtime::handles::creation::{become_creator, create, first_state, new_cluster_id};
-use crate::runtime::handles::survey::{ask_source, query, refresh_contacts, resolve_seeds, survey};
+use crate::runtime::handles::ephemeral::init::{
+    become_creator, create, first_state, new_cluster_id,
+};
+use crate::runtime::handles::ephemeral::survey::{
+    ask_source, query, refresh_contacts, resolve_seeds, survey,
+};
 use crate::runtime::inner::{CreationIntent, Inner};
 
 /// Keeps a node without seeds from creating a cluster until its source allows that.

@@ -8,7 +8,7 @@ use std::time::Duration;
 use toml::Value;
 
 use crate::error::ConfigError;
-use crate::layers::Layers;
+use crate::sources::layers::Layers;
 
 impl Layers {
     /// Replaces a host name in `SECTION.address` by an address of this machine. Peers and clients get the
@@ -90,7 +90,7 @@ const LOOKUP_MAX: Duration = Duration::from_secs(5);
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::layers::Origin;
+    use crate::sources::layers::Origin;
 
     /// The address and the advertised address for a text in `cluster.address`.
     fn resolved(text: &str, addresses: &[&str]) -> Result<(String, Option<String>), ConfigError> {

@@ -1,7 +1,7 @@
 //! The checks of the option `health.checks`.
 
+use crate::config::Config;
 use crate::error::ConfigError;
-use crate::typed::Config;
 
 impl Config {
     /// Checks `health.checks`.

@@ -1,7 +1,7 @@
 //! Remarks about valid settings that are probably a mistake.
 
-use crate::layers::Origin;
-use crate::typed::Config;
+use crate::config::Config;
+use crate::sources::layers::Origin;
 
 impl Config {
     /// Remarks about valid settings that are probably a mistake. Each remark names the fix.

@@ -9,7 +9,7 @@ use crate::NodeInput;
 use crate::runtime::inner::Inner;
 
 /// Waits until the node begins to stop, and gives up its vote. Returns the time by which it must have left.
-pub(super) async fn begin_leaving(inner: &Inner) -> Option<Instant> {
+pub(crate) async fn begin_leaving(inner: &Inner) -> Option<Instant> {
     inner.stop.drained().await;
     if !inner.config.ephemeral.enabled || inner.stop.is_recovering() {
         return None;
@@ -20,7 +20,7 @@ pub(super) async fn begin_leaving(inner: &Inner) -> Option<Instant> {
 }
 
 /// Asks for the removal of this node, and waits for it until `end`.
-pub(super) async fn leave(inner: &Inner, end: Instant) {
+pub(crate) async fn leave(inner: &Inner, end: Instant) {
     inner.send(NodeInput::drained()).await;
     let progress = async {
         sleep(Duration::from_secs(2)).await;

@@ -9,8 +9,8 @@ use quorate_core::{
 use quorate_offline::log_of;
 use quorate_tokio::{boot_by_clock, entropy};
 
-use super::start_error::StartError;
 use crate::config::Config;
+use crate::runtime::driver::start_error::StartError;
 
 /// A random disk id. 0 stands for an unknown disk, so it is never used.
 pub(super) fn new_disk() -> DiskId {

@@ -5,9 +5,9 @@ use std::net::IpAddr;
 use quorate_core::bare;
 
 use crate::error::ConfigError;
-use crate::keys::{KEYS, Key};
-use crate::layers::{Layers, Origin};
-use crate::strategy::Preset;
+use crate::option_table::{KEYS, Key};
+use crate::sources::layers::{Layers, Origin};
+use crate::sources::presets::Preset;
 
 /// The options that a flag sets. `flag` is spelled as in a file.
 fn set_by(flag: &str) -> impl Iterator<Item = &'static Key> {
@@ -90,9 +90,9 @@ impl Layers {
 
 #[cfg(test)]
 mod tests {
+    use crate::config::{Config, Timing};
     use crate::error::ConfigError;
-    use crate::strategy::Preset;
-    use crate::typed::{Config, Timing};
+    use crate::sources::presets::Preset;
 
     fn file(text: &str) -> Result<Config, ConfigError> {
         Config::builder().file(text).build()

@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 use toml::Value;
 
 use crate::error::ConfigError;
-use crate::keys::find;
-use crate::layers::{Layers, Origin};
+use crate::option_table::find;
+use crate::sources::layers::{Layers, Origin};
 
 /// Presets and strategies.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -159,7 +159,7 @@ impl Layers {
 mod tests {
     use super::*;
     use crate::builder::ConfigBuilder;
-    use crate::typed::{Config, ReplicationMode, Timing};
+    use crate::config::{Config, ReplicationMode, Timing};
 
     fn from_environment(variables: &[(&str, &str)]) -> ConfigBuilder {
         let owned = variables.iter().map(|(name, text)| ((*name).into(), (*text).into()));

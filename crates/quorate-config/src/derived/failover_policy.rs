@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_failover::FailoverPolicy;
 
-use crate::typed::{Config, FailoverConfig, Timing};
+use crate::config::{Config, FailoverConfig, Timing};
 
 impl Config {
     /// When the role of the primary moves.
