@@ -8,10 +8,12 @@ use quorate_failover::{FailoverPolicy, FailoverRole};
 use quorate_replication::ConsistencyLevel;
 use toml::Value;
 
-use crate::config::{Config, ReplicationMode, Timing};
+use crate::config::Config;
 use crate::error::ConfigError;
+use crate::sections::election::Timing;
+use crate::sections::ha::Preset;
+use crate::sections::replication::ReplicationMode;
 use crate::sources::layers::{Layers, Origin};
-use crate::sources::presets::Preset;
 
 /// Collects settings; [`build`](Self::build) checks them.
 ///

@@ -34,21 +34,27 @@ mod option_table;
 mod secret;
 mod sections;
 mod sources;
+mod suggestions;
 mod validation;
 mod warnings;
 
 pub use builder::ConfigBuilder;
-pub use config::{
-    ApiConfig, ArbiterConfig, ClusterConfig, Config, ElectionConfig, FailoverConfig, GossipTiming,
-    HealthConfig, NodeConfig, PlainGossip, ReplicationConfig, ReplicationMode, StateConfig,
-    StorageConfig, Timing,
-};
-pub use derived::ephemeral::EphemeralConfig;
+pub use config::Config;
 pub use error::ConfigError;
 pub use listing::{ConfigFlag, ConfigOption};
 pub use secret::Secret;
-pub use sections::state::StateMachineConfig;
+pub use sections::api::ApiConfig;
+pub use sections::arbiter::ArbiterConfig;
+pub use sections::cluster::{ClusterConfig, GossipTiming, PlainGossip};
+pub use sections::election::{ElectionConfig, Timing};
+pub use sections::ephemeral::EphemeralConfig;
+pub use sections::failover::FailoverConfig;
+pub use sections::ha::{HaConfig, Preset, Strategy};
+pub use sections::health::HealthConfig;
+pub use sections::node::NodeConfig;
+pub use sections::replication::{ReplicationConfig, ReplicationMode};
+pub use sections::state::{StateConfig, StateMachineConfig};
+pub use sections::storage::StorageConfig;
 pub use sections::store::{StoreConfig, StoreUse};
 pub use sources::layers::Origin;
-pub use sources::presets::{HaConfig, Preset, Strategy};
 pub use sources::spelling::text_of_file;

@@ -1,12 +1,15 @@
-//! Checks that the options of a configuration are consistent.
+//! Validation: checks that the options of a configuration are consistent with each other.
 
 use std::net::SocketAddr;
 
 use quorate_core::{Durability, bare};
 use quorate_wire::ClientToken;
 
-use crate::config::{ApiConfig, ClusterConfig, Config, PlainGossip, ReplicationMode};
+use crate::config::Config;
 use crate::error::ConfigError;
+use crate::sections::api::ApiConfig;
+use crate::sections::cluster::{ClusterConfig, PlainGossip};
+use crate::sections::replication::ReplicationMode;
 
 impl Config {
     /// Validates the options again, after a change of the public fields.
@@ -19,6 +22,22 @@ impl Config {
             return Err(ConfigError::ClusterOff);
         }
         self.check_ephemeral()?;
+        self.check_timing()?;
+        self.check_membership()?;
+        self.check_replication_mode()?;
+        self.check_bootstrap()?;
+        self.check_arbiter()?;
+        self.check_store()?;
+        self.check_health()?;
+        self.check_cluster_secrets()?;
+        self.check_api_tokens()?;
+        self.check_tls()?;
+        self.check_cluster_port()?;
+        self.check_api_port()
+    }
+
+    /// Checks elections, and the parts whose timing depends on them: failover, replication and the leader lease.
+    fn check_timing(&self) -> Result<(), ConfigError> {
         self.election_config().validate()?;
         if self.failover.enabled {
             if !self.state.enabled {
@@ -35,6 +54,10 @@ impl Config {
         if self.election.drift > DRIFT_MAX {
             return Err(ConfigError::Drift(self.election.drift));
         }
+        Ok(())
+    }
+
+    fn check_membership(&self) -> Result<(), ConfigError> {
         let max_voters = self.cluster.max_voters;
         if max_voters.is_multiple_of(2) || max_voters > 7 {
             return Err(ConfigError::MaxVoters(max_voters));
@@ -46,26 +69,39 @@ impl Config {
         // Port 0 is replaced by a free port before it is published.
         let bound = SocketAddr::new(self.cluster.address, self.cluster.port.max(1));
         self.membership_config(&bound.to_string()).validate()?;
+        Ok(())
+    }
+
+    fn check_replication_mode(&self) -> Result<(), ConfigError> {
         let is_merged = self.replication.mode == ReplicationMode::MultiMaster;
         if is_merged && !cfg!(feature = "multi-master") {
             let key = "replication.mode".to_owned();
             let part = "feature `multi-master`".to_owned();
             return Err(ConfigError::NotInThisVersion { key, part });
         }
-        self.check_founding()?;
-        self.check_arbiter()?;
-        self.check_store()?;
-        self.check_health()?;
+        Ok(())
+    }
+
+    const fn check_store(&self) -> Result<(), ConfigError> {
+        if self.store.url.is_some() && self.store.uses.is_empty() {
+            let fix = "say what `store.url` is for: peers, leader or failover";
+            return Err(ConfigError::Missing { key: "store.uses", fix });
+        }
+        Ok(())
+    }
+
+    /// Checks the gossip keys and the client token.
+    fn check_cluster_secrets(&self) -> Result<(), ConfigError> {
         if !self.cluster.keyring.is_empty() && self.cluster.keyring_file.is_some() {
             return Err(ConfigError::TwoKeyrings);
         }
         #[cfg(feature = "tokio")]
         self.keyring_of_config()?;
-        if let Some(token) = &self.cluster.client_token
-            && !(ClientToken::BYTES_MIN..=ClientToken::BYTES_MAX)
-                .contains(&bare(token.reveal()).len())
-        {
-            return Err(ConfigError::ClientToken { bytes: bare(token.reveal()).len() });
+        if let Some(token) = &self.cluster.client_token {
+            let bytes = bare(token.reveal()).len();
+            if !(ClientToken::BYTES_MIN..=ClientToken::BYTES_MAX).contains(&bytes) {
+                return Err(ConfigError::ClientToken { bytes });
+            }
         }
         if self.cluster.plain != PlainGossip::Refused
             && self.cluster.keyring.is_empty()
@@ -73,9 +109,10 @@ impl Config {
         {
             return Err(ConfigError::PlainWithoutKeyring);
         }
-        self.check_api_tokens()?;
-        self.check_tls()?;
-        self.check_cluster_port()?;
+        Ok(())
+    }
+
+    fn check_api_port(&self) -> Result<(), ConfigError> {
         let ApiConfig { address, insecure, .. } = self.api;
         let is_protected = self.api.tls_cert.is_some() && self.api.token.is_some();
         if !address.is_loopback() && !insecure && !is_protected {
@@ -116,15 +153,15 @@ impl Config {
         let api = [("api.tls_cert", &self.api.tls_cert), ("api.tls_key", &self.api.tls_key)];
         for files in [&cluster[..], &api[..]] {
             let missing = files.iter().find(|(_, file)| file.is_none());
-            if let Some((key, _)) = missing.filter(|_| files.iter().any(|(_, file)| file.is_some()))
-            {
+            let uses_tls = files.iter().any(|(_, file)| file.is_some());
+            if uses_tls && let Some((key, _)) = missing {
                 return Err(ConfigError::Missing { key, fix: "TLS needs all of its files" });
             }
         }
         Ok(())
     }
 
-    fn check_founding(&self) -> Result<(), ConfigError> {
+    fn check_bootstrap(&self) -> Result<(), ConfigError> {
         let ClusterConfig { join, witness, observer, max_voters, .. } = self.cluster;
         let is_alone = !self.finds_peers();
         if witness && is_alone {
@@ -136,7 +173,10 @@ impl Config {
         if join && is_alone {
             return Err(ConfigError::JoinAlone);
         }
-        if let Some(min_nodes) = self.cluster.min_nodes.filter(|nodes| join && *nodes != 1) {
+        if join
+            && let Some(min_nodes) = self.cluster.min_nodes
+            && min_nodes != 1
+        {
             return Err(ConfigError::JoinFounds { min_nodes });
         }
         let min_nodes = self.min_nodes();
@@ -172,7 +212,8 @@ impl Config {
             return Err(ConfigError::InsecureCluster { address: address.to_string() });
         }
         // Names are not resolved here, so only addresses are checked.
-        let mut seeds = self.cluster.seeds.iter().filter_map(|it| it.parse::<SocketAddr>().ok());
+        let mut seeds =
+            self.cluster.seeds.iter().filter_map(|seed| seed.parse::<SocketAddr>().ok());
         let elsewhere = seeds.find(|seed| !seed.ip().is_loopback());
         if let Some(advertise) = &self.cluster.advertise {
             let published = advertise.parse::<SocketAddr>().map(|published| published.ip());
@@ -185,10 +226,12 @@ impl Config {
         if address.is_unspecified() {
             return Err(ConfigError::NoAdvertise { address: address.to_string() });
         }
-        match elsewhere.filter(|_| address.is_loopback()) {
-            Some(seed) => Err(ConfigError::SeedsElsewhere { seed, address }),
-            None => Ok(()),
+        if address.is_loopback()
+            && let Some(seed) = elsewhere
+        {
+            return Err(ConfigError::SeedsElsewhere { seed, address });
         }
+        Ok(())
     }
 }
 

@@ -1,14 +1,15 @@
-//! Remarks about valid settings that are probably a mistake.
+//! Warnings about settings that are valid, but probably a mistake.
 
 use crate::config::Config;
 use crate::sources::layers::Origin;
 
 impl Config {
-    /// Remarks about valid settings that are probably a mistake. Each remark names the fix.
+    /// Warnings about settings that are valid, but probably a mistake. Each one names the fix.
     /// `NodeBuilder::start` logs them.
     #[must_use]
     pub fn notes(&self) -> Vec<String> {
-        let set = |name: &str| self.layers.origin(name).is_some_and(|it| it != Origin::Preset);
+        let set =
+            |name: &str| self.layers.origin(name).is_some_and(|origin| origin != Origin::Preset);
         let mut notes = Vec::new();
         let mut note = |text: &str| notes.push(text.to_owned());
         let cluster = &self.cluster;

@@ -1,65 +1,25 @@
-//! The options of ephemeral nodes.
+//! The defaults that `cluster.ephemeral` changes, and the options that it rules out.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-
-use crate::config::{ClusterConfig, Config, ReplicationMode};
+use crate::config::Config;
 use crate::error::ConfigError;
-
-/// Ephemeral nodes, which never return once they have stopped. See `docs/operations/ephemeral.md`.
-///
-/// In a file, these options belong to the section `cluster`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-#[non_exhaustive]
-pub struct EphemeralConfig {
-    /// Whether this node is ephemeral: the option `cluster.ephemeral`. Default off.
-    #[serde(rename = "ephemeral")]
-    pub enabled: bool,
-    /// How long a stopping node waits until it has handed over its vote and is removed. Default 20 s.
-    #[serde(with = "humantime_serde")]
-    pub leave_timeout: Duration,
-}
-
-impl Default for EphemeralConfig {
-    fn default() -> Self {
-        Self { enabled: false, leave_timeout: Duration::from_secs(20) }
-    }
-}
-
-impl EphemeralConfig {
-    /// Removes these options from the sections of a file.
-    pub(crate) fn take(sections: &mut toml::Table) -> toml::Table {
-        let Some(toml::Value::Table(cluster)) = sections.get_mut("cluster") else {
-            return toml::Table::new();
-        };
-        ["ephemeral", "leave_timeout"]
-            .into_iter()
-            .filter_map(|name| cluster.remove_entry(name))
-            .collect()
-    }
-
-    /// Adds these options to the sections of a file.
-    pub(crate) fn add_to(&self, sections: &mut toml::Table) {
-        if let Some(toml::Value::Table(cluster)) = sections.get_mut("cluster") {
-            cluster.extend(toml::Table::try_from(self).unwrap_or_default());
-        }
-    }
-}
+use crate::sections::cluster::ClusterConfig;
+use crate::sections::replication::ReplicationMode;
 
 impl Config {
     /// How long this node may be unreachable before it is replaced; `None` unless it is ephemeral.
     #[doc(hidden)]
     #[must_use]
     pub fn ephemeral_replace_after(&self) -> Option<Duration> {
+        if !self.ephemeral.enabled {
+            return None;
+        }
         let ClusterConfig { replace_after, stabilisation, .. } = self.cluster;
         let is_set = self.origin("cluster.replace_after").is_some()
             || replace_after != ClusterConfig::default().replace_after;
-        self.ephemeral
-            .enabled
-            .then(|| if is_set { replace_after } else { stabilisation.max(Duration::from_secs(5)) })
+        Some(if is_set { replace_after } else { stabilisation.max(Duration::from_secs(5)) })
     }
 
     /// How many empty ephemeral nodes must see each other before their peer discovery lets them create a cluster.
@@ -74,25 +34,29 @@ impl Config {
     #[doc(hidden)]
     #[must_use]
     pub fn temporary_data_dir(&self) -> Option<PathBuf> {
+        if !self.ephemeral.enabled {
+            return None;
+        }
         let is_plain = |c: char| c.is_alphanumeric() || matches!(c, '.' | '_' | '-');
         let name: String =
             self.cluster.name.chars().take(48).map(|c| if is_plain(c) { c } else { '_' }).collect();
-        self.ephemeral
-            .enabled
-            .then(|| std::env::temp_dir().join(format!("quorate-{name}-{}", self.cluster.port)))
+        Some(std::env::temp_dir().join(format!("quorate-{name}-{}", self.cluster.port)))
     }
 
     /// Checks that an ephemeral node can find its cluster. A program may plug in its discovery after `build`.
     #[doc(hidden)]
     pub fn check_ephemeral_peers(&self) -> Result<(), ConfigError> {
         let fix = "`cluster.ephemeral` needs seeds or peer discovery to find the other nodes";
-        match self.ephemeral.enabled && !self.finds_peers() {
-            true => Err(ConfigError::Missing { key: "cluster.seeds", fix }),
-            false => Ok(()),
+        if self.ephemeral.enabled && !self.finds_peers() {
+            return Err(ConfigError::Missing { key: "cluster.seeds", fix });
         }
+        Ok(())
     }
 
     pub(crate) fn check_ephemeral(&self) -> Result<(), ConfigError> {
+        if !self.ephemeral.enabled {
+            return Ok(());
+        }
         let conflicts = [
             (self.cluster.witness, "cluster.witness", "a witness cannot hand over its vote"),
             (
@@ -111,9 +75,12 @@ impl Config {
                 "a node could leave with writes that no other master has",
             ),
         ];
-        let conflict = conflicts.into_iter().find(|(is_set, ..)| *is_set && self.ephemeral.enabled);
-        conflict
-            .map_or(Ok(()), |(_, option, why)| Err(ConfigError::NotWithEphemeral { option, why }))
+        for (is_set, option, why) in conflicts {
+            if is_set {
+                return Err(ConfigError::NotWithEphemeral { option, why });
+            }
+        }
+        Ok(())
     }
 }
 

@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use quorate_failover::FailoverPolicy;
 
-use crate::config::{Config, FailoverConfig, Timing};
+use crate::config::Config;
+use crate::sections::election::Timing;
+use crate::sections::failover::FailoverConfig;
 
 impl Config {
     /// When the role of the primary moves.

@@ -1,4 +1,4 @@
-//! The checks of the option `health.checks`.
+//! Parses and validates the option `health.checks`.
 
 use crate::config::Config;
 use crate::error::ConfigError;
@@ -8,7 +8,10 @@ impl Config {
     #[cfg(not(feature = "health"))]
     pub(crate) fn check_health(&self) -> Result<(), ConfigError> {
         let why = "enable the feature `health` of the crate quorate";
-        self.health.checks.first().map_or(Ok(()), |check| Err(refused(check, why)))
+        match self.health.checks.first() {
+            Some(check) => Err(refused(check, why)),
+            None => Ok(()),
+        }
     }
 
     /// Checks `health.checks`.

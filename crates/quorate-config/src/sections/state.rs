@@ -1,6 +1,14 @@
-//! The options for the program's own state machine.
+//! The sections `[state]` and `[state_machine]`: the shared state and the program's own state machine.
 
 use serde::{Deserialize, Serialize};
+
+/// The shared state.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct StateConfig {
+    /// Enable the shared state, and with it the cluster.
+    pub enabled: bool,
+}
 
 /// The program's own state machine. See `docs/guides/state-machine.md`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,9 +1,7 @@
-//! The options for an outside store, such as PostgreSQL, that takes over parts of a node.
+//! The section `[store]`: an external store, such as PostgreSQL, that takes over parts of a node.
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::Config;
-use crate::error::ConfigError;
 use crate::secret::Secret;
 
 /// An outside store. `docs/guides/swapping.md` explains its uses.
@@ -28,19 +26,4 @@ pub enum StoreUse {
     Leader,
     /// Keeping the role of the primary.
     Failover,
-}
-
-impl Config {
-    /// Whether this node has a way to find others.
-    pub(crate) fn finds_peers(&self) -> bool {
-        !self.cluster.seeds.is_empty() || self.store.uses.contains(&StoreUse::Peers)
-    }
-
-    pub(crate) const fn check_store(&self) -> Result<(), ConfigError> {
-        if self.store.url.is_some() && self.store.uses.is_empty() {
-            let fix = "say what `store.url` is for: peers, leader or failover";
-            return Err(ConfigError::Missing { key: "store.uses", fix });
-        }
-        Ok(())
-    }
 }

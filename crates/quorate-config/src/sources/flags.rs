@@ -4,10 +4,10 @@ use std::net::IpAddr;
 
 use quorate_core::bare;
 
+use super::layers::{Layers, Origin};
 use crate::error::ConfigError;
 use crate::option_table::{KEYS, Key};
-use crate::sources::layers::{Layers, Origin};
-use crate::sources::presets::Preset;
+use crate::sections::ha::Preset;
 
 /// The options that a flag sets. `flag` is spelled as in a file.
 fn set_by(flag: &str) -> impl Iterator<Item = &'static Key> {
@@ -41,11 +41,8 @@ impl Layers {
                     let wanted = names.to_owned();
                     return Err(ConfigError::WrongValue { key, value: text.to_owned(), wanted });
                 }
-                self.set_text(
-                    if is_timing { "election.timing" } else { "ha.preset" },
-                    text,
-                    origin,
-                )?;
+                let option = if is_timing { "election.timing" } else { "ha.preset" };
+                self.set_text(option, text, origin)?;
             }
             "enable" => {
                 for part in text.split([',', ' ', '\n']).map(bare).filter(|part| !part.is_empty()) {
@@ -79,20 +76,24 @@ impl Layers {
     ) -> Result<(), ConfigError> {
         let text = bare(text);
         let is_address = text.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
-        let (host, port) = match text.rsplit_once(':').filter(|_| !is_address) {
-            Some((host, port)) => (host, Some(port)),
-            None => (text, None),
+        let (host, port) = match text.rsplit_once(':') {
+            Some((host, port)) if !is_address => (host, Some(port)),
+            _ => (text, None),
         };
         self.set_text(&format!("{section}.address"), host, origin)?;
-        port.map_or(Ok(()), |port| self.set_text(&format!("{section}.port"), port, origin))
+        if let Some(port) = port {
+            self.set_text(&format!("{section}.port"), port, origin)?;
+        }
+        Ok(())
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::config::{Config, Timing};
+    use crate::config::Config;
     use crate::error::ConfigError;
-    use crate::sources::presets::Preset;
+    use crate::sections::election::Timing;
+    use crate::sections::ha::Preset;
 
     fn file(text: &str) -> Result<Config, ConfigError> {
         Config::builder().file(text).build()

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use toml::Value;
 
+use super::layers::Layers;
 use crate::error::ConfigError;
-use crate::sources::layers::Layers;
 
 impl Layers {
     /// Replaces a host name in `SECTION.address` by an address of this machine. Peers and clients get the
@@ -19,8 +19,9 @@ impl Layers {
         port: u16,
         look_up: impl Fn(&str) -> IpAddr,
     ) -> Result<(), ConfigError> {
-        let [address, port_name, advertise] =
-            ["address", "port", "advertise"].map(|option| format!("{section}.{option}"));
+        let address = format!("{section}.address");
+        let port_name = format!("{section}.port");
+        let advertise = format!("{section}.advertise");
         let Some((Value::String(text), origin)) = self.get(&address) else { return Ok(()) };
         let text = text.trim().trim_start_matches('[').trim_end_matches(']').to_owned();
         if text.parse::<IpAddr>().is_ok() {
@@ -61,14 +62,17 @@ pub(crate) fn address_to_bind(host: &str) -> IpAddr {
 fn addresses_of(host: &str) -> Vec<IpAddr> {
     let (found, addresses) = mpsc::channel();
     let name = host.to_owned();
-    // A lookup cannot be stopped, so it has a thread of its own.
+    // A lookup cannot be cancelled, so it runs on a thread of its own.
     let look_up = move || {
         let all = (name, 0).to_socket_addrs().map(|all| all.map(|it| it.ip()).collect());
-        // After an error the caller has stopped waiting.
+        // An error means that the caller has stopped waiting.
         let _ = found.send(all.unwrap_or_default());
     };
     let started = thread::Builder::new().name("quorate-lookup".into()).spawn(look_up);
-    started.ok().and_then(|_| addresses.recv_timeout(LOOKUP_MAX).ok()).unwrap_or_default()
+    if started.is_err() {
+        return Vec::new();
+    }
+    addresses.recv_timeout(LOOKUP_MAX).unwrap_or_default()
 }
 
 /// The address to bind for a name with these addresses: one of this machine, or else all of them. IPv4 takes

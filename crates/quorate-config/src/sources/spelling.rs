@@ -13,9 +13,11 @@ pub fn text_of_file(bytes: &[u8]) -> Result<String, &'static str> {
     const WRONG: &str = "it is not UTF-8: save it with this encoding";
     let utf16 = |decode: fn([u8; 2]) -> u16| {
         let (pairs, rest) = bytes[2..].as_chunks::<2>();
+        if !rest.is_empty() {
+            return Err(WRONG);
+        }
         let units: Vec<u16> = pairs.iter().map(|pair| decode(*pair)).collect();
-        let text = String::from_utf16(&units).ok().filter(|_| rest.is_empty());
-        text.ok_or(WRONG)
+        String::from_utf16(&units).map_err(|_| WRONG)
     };
     let text = match bytes {
         [0xFF, 0xFE, ..] => utf16(u16::from_le_bytes),
@@ -65,7 +67,7 @@ pub(crate) fn with_port(address: &str) -> String {
     if let Ok(ip) = address.trim_matches(['[', ']']).parse::<Ipv6Addr>() {
         return format!("[{ip}]:{PORT}");
     }
-    // Names of DNS SRV, such as `_quorate._tcp.example`, have no port.
+    // DNS SRV names, such as `_quorate._tcp.example`, have no port.
     if address.contains(':') || address.starts_with('_') {
         return address.to_owned();
     }
@@ -81,13 +83,13 @@ pub(crate) fn element(text: &str) -> &str {
     if is_of_list { bare(text.trim_matches(['[', ']'])) } else { text }
 }
 
-/// Whether `text` may be `host:port` or a name of DNS SRV. A wrong separator in a list joins two nodes to one
-/// impossible name.
+/// Whether `text` may be `host:port` or a DNS SRV name. A wrong separator in a list joins two nodes into one
+/// invalid name.
 pub(crate) fn is_endpoint(text: &str) -> bool {
     let host = text.rsplit_once(':').map_or(text, |(host, _)| host);
     let v6 = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
     let is_allowed = |c: char| c.is_alphanumeric() || matches!(c, '.' | '-' | '_');
-    v6.map_or_else(|| host.chars().all(is_allowed), |it| it.contains(':'))
+    v6.map_or_else(|| host.chars().all(is_allowed), |ip| ip.contains(':'))
 }
 
 /// The default of `cluster.port`.

@@ -1,0 +1,15 @@
+//! The section `[health]`: the health checks.
+
+use serde::{Deserialize, Serialize};
+
+/// Health checks. They need the feature `health` of this crate, which `quorated` has.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct HealthConfig {
+    /// Whether to run the checks; absent: yes.
+    pub enabled: Option<bool>,
+    /// Whether the checks repair what has failed; absent: yes.
+    pub recovery: Option<bool>,
+    /// The checks, each as `NAME=KIND://ADDRESS`, for example `db=postgres://127.0.0.1:5432`.
+    pub checks: Vec<String>,
+}

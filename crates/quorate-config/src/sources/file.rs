@@ -1,0 +1,60 @@
+//! Reads the settings of a TOML file.
+
+use std::collections::BTreeMap;
+
+use toml::Value;
+
+use super::environment::is_variable;
+use super::flags::is_flag;
+use super::layers::{Layers, Origin};
+use super::values::text_of;
+use crate::error::ConfigError;
+use crate::option_table::{KEYS, find};
+use crate::suggestions::{nearest, nearest_variable};
+
+impl Layers {
+    /// Adds the settings of a file.
+    pub(crate) fn file(&mut self, text: &str) -> Result<(), ConfigError> {
+        let table: toml::Table = text.parse().map_err(|error| unreadable(text, &error))?;
+        // Keys before the first section are the names of environment variables and flags.
+        let mut variables = BTreeMap::new();
+        for (section, value) in table {
+            let Value::Table(options) = value else {
+                let name = section.to_ascii_lowercase().replace('-', "_");
+                if is_flag(&name) {
+                    self.set_by_flag(&name, &text_of(&value), Origin::File)?;
+                } else {
+                    variables.insert(name.to_ascii_uppercase(), text_of(&value));
+                }
+                continue;
+            };
+            for (option, value) in options {
+                let name = format!("{section}.{option}").to_ascii_lowercase().replace('-', "_");
+                self.set(&name, value, Origin::File)?;
+            }
+        }
+        if let Some(variable) = variables.keys().find(|variable| !is_variable(variable)) {
+            return Err(ConfigError::UnknownKey {
+                hint: nearest_variable(variable)
+                    .or_else(|| nearest(&variable.to_ascii_lowercase()))
+                    .map(str::to_owned),
+                key: variable.to_ascii_lowercase(),
+            });
+        }
+        self.variables(variables, Origin::File)
+    }
+}
+
+/// The error for an invalid file. It quotes the offending line, unless the file may hold a secret.
+fn unreadable(text: &str, error: &toml::de::Error) -> ConfigError {
+    let secrets = KEYS.iter().filter(|key| key.shape.is_secret());
+    let mut options = secrets.filter_map(|key| key.name.split_once('.'));
+    if !options.any(|(_, option)| text.contains(option)) {
+        return ConfigError::Syntax(format!("{error}{QUOTES}"));
+    }
+    let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
+    let line = before.matches('\n').count() + 1;
+    ConfigError::Syntax(format!("line {line}: {}; {QUOTES}", error.message()))
+}
+
+const QUOTES: &str = "write strings as \"text\", and booleans as true or false";
