@@ -8,8 +8,8 @@ use quorate_core::{
 };
 use quorate_storage::{Journal, Options};
 
+use crate::data_dir::{Contents, log_of, read};
 use crate::error::OfflineError;
-use crate::{log_of, read};
 
 /// A prepared abort of a bootstrap; nothing has changed yet. Locks the data directory.
 ///
@@ -30,7 +30,7 @@ impl BootstrapAbort {
     /// [`OfflineError::Born`] if the node has a cluster, or the reason why the directory cannot be
     /// read.
     pub fn prepare(mut disk: Box<dyn Disk>) -> Result<Self, OfflineError> {
-        let (identity, recovered, _) = read(&mut *disk)?;
+        let Contents { identity, recovered, .. } = read(&mut *disk)?;
         let has_log = !log_of(&identity, &recovered).log().configuration().is_empty();
         if has_log || identity.cluster != ClusterId::NONE {
             return Err(OfflineError::Born { cluster: identity.cluster });

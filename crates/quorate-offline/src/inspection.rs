@@ -8,9 +8,9 @@ use quorate_core::{
 };
 use quorate_storage::{DataDirView, Journal, OpenError, Torn};
 
+use crate::data_dir::log_of;
 use crate::error::OfflineError;
-use crate::log_of;
-use crate::recovery::statements;
+use crate::statement::statements;
 
 /// The contents of a data directory, as far as they can be read.
 #[derive(Debug)]
@@ -20,7 +20,7 @@ pub struct Inspection {
     pub in_use: bool,
     /// Why a node would not start on it. The other fields then show the state before the damage.
     pub damage: Option<OpenError>,
-    /// The incomplete record that a crash left at the end; it was never confirmed.
+    /// The incomplete record that a crash left at the end; it was never acknowledged.
     pub torn: Option<Torn>,
     /// The node that owns it; `None` if that cannot be read.
     pub identity: Option<Identity>,
@@ -89,13 +89,13 @@ impl Inspection {
     fn of(disk: &mut dyn Disk, in_use: bool) -> Self {
         let examined = Journal::examine(disk);
         let recovered = examined.recovered;
-        let (tip, commit, configuration) = log_summary(&recovered);
+        let LogSummary { tip, commit, configuration } = LogSummary::of(&recovered);
         let size = |snapshot: &quorate_core::Snapshot| (snapshot.last, snapshot.state.len());
         Self {
             in_use,
             damage: examined.damage,
             // In a running node an incomplete record is a write in progress.
-            torn: examined.opened.torn.filter(|_| !in_use),
+            torn: if in_use { None } else { examined.opened.torn },
             tip,
             commit,
             configuration,
@@ -113,16 +113,24 @@ fn aside(disk: &mut dyn Disk) -> Vec<Aside> {
     // If not even the file names can be read, another field reports that already.
     let examined = Journal::examine_aside(disk).unwrap_or_default().into_iter();
     let all = examined.map(|(prefix, examined)| {
-        let (tip, commit, _) = log_summary(&examined.recovered);
+        let LogSummary { tip, commit, .. } = LogSummary::of(&examined.recovered);
         Aside { prefix, damage: examined.damage, tip, commit }
     });
     all.collect()
 }
 
-/// The last entry, the commit index and the configuration.
-fn log_summary(recovered: &Recovered) -> (LogId, LogIndex, Configuration) {
-    let Some(identity) = &recovered.identity else { return Default::default() };
-    let replicator = log_of(identity, recovered);
-    let log = replicator.log();
-    (log.tip(), log.commit(), log.configuration().clone())
+#[derive(Default)]
+struct LogSummary {
+    tip: LogId,
+    commit: LogIndex,
+    configuration: Configuration,
+}
+
+impl LogSummary {
+    fn of(recovered: &Recovered) -> Self {
+        let Some(identity) = &recovered.identity else { return Self::default() };
+        let replicator = log_of(identity, recovered);
+        let log = replicator.log();
+        Self { tip: log.tip(), commit: log.commit(), configuration: log.configuration().clone() }
+    }
 }

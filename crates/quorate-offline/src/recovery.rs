@@ -1,20 +1,20 @@
 //! Disaster recovery: turns one data directory into a new cluster of one node, after the quorum of
 //! the old cluster is permanently lost.
 
-use std::{fmt, io};
+use std::fmt;
 
 use quorate_core::{
     Ballot, BootstrapPromise, ClusterId, Configuration, Disk, DiskId, Identity, LogId, LogIndex,
-    LogView as _, Member, MemberKind, NodeId, Payload, Recovered, Snapshot, Term, entropy,
-    since_1970,
+    LogView as _, Member, MemberKind, Payload, Snapshot, Term, entropy, since_1970,
 };
 use quorate_dist_state::{Limits, Revision};
 use quorate_machine::NamedStateMachine;
 use quorate_machine::internal::{Applier, is_of_witness};
-use quorate_storage::{Journal, Opened, Options, Torn};
+use quorate_storage::{Journal, Options};
 
+use crate::data_dir::{Contents, log_of, read};
 use crate::error::OfflineError;
-use crate::{log_of, read};
+use crate::statement::{Statement, record_statement};
 
 /// How much higher the new term is than the last known one: 2^32.
 const TERM_STRIDE: u64 = 1 << 32;
@@ -33,6 +33,24 @@ pub const fn is_recovered(term: Term) -> bool {
     term.0 >= TERM_STRIDE
 }
 
+/// Where the log index and the revision of a recovered cluster continue.
+#[derive(Clone, Copy)]
+pub(crate) enum Numbering {
+    /// At least one stride higher. See [`Recovery::prepare`] for `earlier`.
+    Strides { earlier: u32 },
+    /// At the Unix time in microseconds, as in an ephemeral cluster.
+    Clock,
+}
+
+impl Numbering {
+    const fn earlier(self) -> u32 {
+        match self {
+            Self::Strides { earlier } => earlier,
+            Self::Clock => 0,
+        }
+    }
+}
+
 /// A prepared recovery; nothing has changed yet. Locks the data directory.
 pub struct Recovery {
     disk: Box<dyn Disk>,
@@ -43,50 +61,6 @@ pub struct Recovery {
     pledge: BootstrapPromise,
     snapshot: Snapshot,
     statement: Statement,
-}
-
-/// The effects of a recovery, for its records. Displayed as one line.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Statement {
-    /// The node that forms the new cluster.
-    pub node: NodeId,
-    /// The id of the old cluster.
-    pub from: ClusterId,
-    /// The id of the new cluster.
-    pub to: ClusterId,
-    /// The last entry known to be committed.
-    pub commit: LogIndex,
-    /// The last entry in the directory. All entries up to it are kept.
-    pub tip: LogId,
-    /// Commands after `commit`. Some may have been acknowledged, others reported as failed; all
-    /// take effect.
-    pub in_doubt: u64,
-    /// The last revision of the old cluster in this directory, and the first of the new one.
-    pub revisions: (Revision, Revision),
-    /// The highest term of the old cluster in this directory, and the first of the new one.
-    pub terms: (Term, Term),
-    /// Higher than that of every earlier recovery of the cluster. Pass it as `earlier` when you
-    /// recover a directory that does not descend from this one. It is 0 for an ephemeral cluster, which needs none.
-    pub number: u64,
-    /// All other members. Data that only they had is lost.
-    pub cut_off: Vec<NodeId>,
-    /// Whether the node was a data voter with this disk. If not, the directory may lack many
-    /// entries, and another node has more.
-    pub is_voters: bool,
-    /// The incomplete record that a crash left at the end.
-    pub torn: Option<Torn>,
-}
-
-impl fmt::Display for Statement {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { node, from, to, commit, tip, in_doubt, revisions, terms, number, .. } = self;
-        write!(f, "node={node} from={from} to={to} commit={commit} tip={tip} in_doubt={in_doubt}")?;
-        write!(f, " revision={}->{} term={}->{}", revisions.0, revisions.1, terms.0, terms.1)?;
-        write!(f, " number={number} cut_off=")?;
-        let cut_off: Vec<&str> = self.cut_off.iter().map(NodeId::as_str).collect();
-        f.write_str(&cut_off.join(","))
-    }
 }
 
 impl Recovery {
@@ -101,19 +75,15 @@ impl Recovery {
         Self::prepare_with(disk, earlier, None)
     }
 
-    /// As [`prepare`](Self::prepare), for the directory of a program with a state machine of its own. Only
-    /// that program can recover it.
-    ///
-    /// # Errors
-    ///
-    /// As `prepare`.
+    /// Like [`prepare`](Self::prepare), for the directory of a program with a state machine of its own. Only
+    /// that program can recover it. Fails in the same cases.
     pub fn prepare_with(
         mut disk: Box<dyn Disk>,
         earlier: u32,
         state_machine: Option<NamedStateMachine>,
     ) -> Result<Self, OfflineError> {
-        let found = read(&mut *disk)?;
-        Self::of(disk, found, Some(earlier), state_machine)
+        let contents = read(&mut *disk)?;
+        Self::of(disk, contents, Numbering::Strides { earlier }, state_machine)
     }
 
     /// Like [`prepare_with`](Self::prepare_with), for an ephemeral node. Log index and revision continue at the Unix time
@@ -123,18 +93,18 @@ impl Recovery {
         mut disk: Box<dyn Disk>,
         state_machine: Option<NamedStateMachine>,
     ) -> Result<Self, OfflineError> {
-        let found = read(&mut *disk)?;
-        Self::of(disk, found, None, state_machine)
+        let contents = read(&mut *disk)?;
+        Self::of(disk, contents, Numbering::Clock, state_machine)
     }
 
-    /// Prepares a recovery from an identity and a log. The journal on `disk` may be empty. Without `earlier`, the new
-    /// numbers come from the clock.
+    /// Prepares a recovery from `contents`. The journal on `disk` may be empty.
     pub(crate) fn of(
         disk: Box<dyn Disk>,
-        (before, recovered, opened): (Identity, Recovered, Opened),
-        earlier: Option<u32>,
+        contents: Contents,
+        numbering: Numbering,
         state_machine: Option<NamedStateMachine>,
     ) -> Result<Self, OfflineError> {
+        let Contents { identity: before, recovered, torn } = contents;
         let replicator = log_of(&before, &recovered);
         let log = replicator.log();
         let members = log.configuration();
@@ -165,14 +135,12 @@ impl Recovery {
         let in_doubt = in_doubt.filter(|entry| matches!(entry.payload, Payload::Command(_)));
 
         let term = recovered.ballot.term.max(tip.term);
-        let next_term = Term(raised(term.0, TERM_STRIDE, earlier.unwrap_or(0))?);
-        let earlier = earlier.filter(|_| tip.index.0 < CLOCK_INDEX_MIN);
+        let next_term = Term(raised(term.0, TERM_STRIDE, numbering.earlier())?);
+        let numbering = if tip.index.0 < CLOCK_INDEX_MIN { numbering } else { Numbering::Clock };
         let now = u64::try_from(since_1970().as_micros()).map_err(|_| OfflineError::Spent)?;
-        let next = |last: u64| {
-            earlier.map_or_else(
-                || Ok(now.max(last + 1)),
-                |earlier| raised(last, INDEX_STRIDE, earlier),
-            )
+        let next = |last: u64| match numbering {
+            Numbering::Strides { earlier } => raised(last, INDEX_STRIDE, earlier),
+            Numbering::Clock => Ok(now.max(last + 1)),
         };
         let last = LogId { term: next_term, index: LogIndex(next(tip.index.0)?) };
         let revision = applier.store().revision();
@@ -193,11 +161,14 @@ impl Recovery {
             in_doubt: in_doubt.count() as u64,
             revisions: (revision, next_revision),
             terms: (term, next_term),
-            number: earlier.map_or(0, |_| last.index.0 / INDEX_STRIDE),
+            number: match numbering {
+                Numbering::Strides { .. } => last.index.0 / INDEX_STRIDE,
+                Numbering::Clock => 0,
+            },
             cut_off: members.ids().filter(|id| **id != before.node).cloned().collect(),
             is_voters: members.kind(&before.node) == Some(MemberKind::Voter)
                 && members.accepts_disk(&before.node, before.disk),
-            torn: opened.torn,
+            torn,
         };
         applier.begin_anew(last, next_revision, sole_member(members, &identity));
         let snapshot = applier.image().encode().ok_or(OfflineError::TooLarge)?;
@@ -207,7 +178,7 @@ impl Recovery {
         Ok(Self { disk, is_disk_new: false, identity, ballot, pledge, snapshot, statement })
     }
 
-    /// The same for a disk without a journal.
+    /// Marks the disk as one that has no journal yet.
     pub(crate) fn on_new_disk(self) -> Self {
         Self { is_disk_new: true, ..self }
     }
@@ -273,34 +244,3 @@ fn raised(last: u64, stride: u64, earlier: u32) -> Result<u64, OfflineError> {
     // Leave enough numbers for the new cluster.
     if next < u64::MAX / 4 { Ok(next) } else { Err(OfflineError::Spent) }
 }
-
-/// Appends a line to the record of recoveries; durable on return.
-fn record_statement(disk: &mut dyn Disk, statement: &Statement) -> io::Result<()> {
-    let now = since_1970().as_secs();
-    let mut file = disk.open(STATEMENTS)?;
-    let size = file.size()?;
-    // The previous line may be incomplete.
-    let begin = if size > 0 { "\n" } else { "" };
-    file.write_at(size, format!("{begin}unix={now} {statement}").as_bytes())?;
-    file.sync()?;
-    disk.sync_names()
-}
-
-/// The lines written by [`record_statement`]; none if they cannot be read.
-pub(crate) fn statements(disk: &mut dyn Disk) -> Vec<String> {
-    let mut read = || {
-        if !disk.names().ok()?.iter().any(|name| name == STATEMENTS) {
-            return None;
-        }
-        let file = disk.open(STATEMENTS).ok()?;
-        let mut bytes = vec![0; usize::try_from(file.size().ok()?.min(STATEMENTS_MAX)).ok()?];
-        file.read_at(0, &mut bytes).ok()?;
-        Some(String::from_utf8_lossy(&bytes).lines().map(str::to_owned).collect())
-    };
-    read().unwrap_or_default()
-}
-
-/// The file with the record of recoveries, for people.
-const STATEMENTS: &str = "recoveries";
-/// How many bytes of it are read: enough for thousands of recoveries.
-const STATEMENTS_MAX: u64 = 1 << 20;

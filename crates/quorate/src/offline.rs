@@ -18,29 +18,11 @@
 //!
 //! # Invariants
 //!
-//! - **U1** After a crash at any moment, a directory is either unchanged or completely recovered.
-//! - **U2** A recovered node keeps all entries of its directory, also those after the commit index,
-//!   because some of them may have been acknowledged.
-//! - **U3** Terms, log indexes, revisions and sessions of a recovered cluster are higher than all
-//!   those of the old cluster, and of every earlier recovery of it.
-//! - **U4** A recovered cluster shares no cluster id, disk id or log index with the rest of the old
-//!   one. So the two never merge or elect a leader together, and a copy of the old log is replaced
-//!   as a whole.
-//! - **U5** Directories that are in use or damaged are not changed, and an inspection changes
-//!   nothing.
-//! - **U6** An aborted bootstrap keeps the promised ballot, so no message of its rounds is accepted
-//!   again. The directory of a node with a cluster is not changed.
-//! - **U7** A restored cluster has the state of one moment of the old cluster, and U3 and U4 hold for it.
-//! - **U8** After a restore that failed or was interrupted, no node starts on the directory, and the next
-//!   restore works.
+//! The crate [`quorate_offline`] implements these tools, and lists their guarantees.
 //!
 //! # Out of scope
 //!
 //! Tasks that need a running node: use its API. Confirmation by the operator: `quoratectl` asks.
-//!
-//! # Sources
-//!
-//! hashicorp/raft's `RecoverCluster` also takes the whole log as committed.
 
 pub use quorate_offline::{
     Aside, Backup, BootstrapAbort, Inspection, InvalidBackup, OfflineError, Recovery, Statement,

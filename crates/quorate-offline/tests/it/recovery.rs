@@ -1,89 +1,21 @@
-//! Offline tools: inspection, recovery and the abort of a bootstrap.
+//! Disaster recovery from the data directory of one member.
 
 use std::time::Duration;
 
-use bytes::Bytes;
-use quorate::offline::{BootstrapAbort, OfflineError, Recovery, inspect, lock};
-use quorate::{
-    Answer, Command, DataDirError, Effect, NodeInput, Op, PeerMessage, Reply, Request, SessionId,
-};
 use quorate_core::{
-    Ballot, BootEpoch, BootstrapBallot, BootstrapPromise, BootstrapProposal, Change, ClusterId,
-    ClusterTime, Configuration, Disk, DiskId, Entry, Identity, LeaseTiming, LogId, LogIndex,
-    LogView as _, Member, MemberKind, Payload, Record, Recovered, Rng, Term,
+    Change, ClusterId, Configuration, DiskId, LogId, LogIndex, LogView as _, Member, MemberKind,
+    Payload, Record, Rng, Term,
 };
-use quorate_election::BootstrapMessage;
-use quorate_storage::{CrashMode, FileDisk, Journal, Options, SimDisk};
+use quorate_dist_state::{Answer, Command, Op, Reply, Request, SessionId};
+use quorate_machine::{Effect, NodeInput};
+use quorate_offline::{OfflineError, Recovery};
+use quorate_storage::{CrashMode, SimDisk};
 
+use crate::common::{
+    DISK_A, OLD, STRIDE, directory, entry, history, identity, member, put, read, records, start,
+    value, write,
+};
 use crate::test_node::{TestNode, id, set};
-
-/// The lost cluster, and the disk of its member `a`.
-const OLD: ClusterId = ClusterId(7);
-const DISK_A: DiskId = DiskId(0xa);
-/// How much a recovery raises the revision.
-const STRIDE: u64 = 1 << 40;
-
-const fn member(disk: u64) -> Member {
-    let disk = DiskId(disk);
-    Member { kind: MemberKind::Voter, priority: 100, address: String::new(), disk }
-}
-
-fn identity(node: &str, cluster: ClusterId, disk: DiskId) -> Record {
-    let node = id(node);
-    let boot = BootEpoch(5);
-    let lease = LeaseTiming::NONE;
-    Record::Identity(Identity { node, cluster, boot, disk, lease })
-}
-
-const fn entry(term: u64, index: u64, payload: Payload) -> Entry {
-    Entry { id: LogId::new(term, index), time: ClusterTime(index), payload }
-}
-
-fn command(op: Op) -> Payload {
-    let bytes = quorate_wire::encode(&Command { tag: None, op }).expect("a command is short");
-    Payload::Command(Bytes::from(bytes))
-}
-
-fn put(key: &'static str, value: &'static str) -> Payload {
-    command(Op::Set { key: key.into(), value: value.into() })
-}
-
-/// The log of a cluster of three with `first`, a session and `second`. The last write is after the
-/// commit index on the disk.
-fn history() -> Vec<Entry> {
-    let members = [("a", 0xa), ("b", 0xb), ("c", 0xc)].map(|(name, disk)| (id(name), member(disk)));
-    let configuration = Configuration::of_members(members.into());
-    vec![
-        entry(0, 1, Payload::Configuration(configuration)),
-        entry(1, 2, Payload::Noop),
-        entry(1, 3, put("first", "1")),
-        entry(1, 4, command(Op::OpenSession { ttl_ms: 60_000 })),
-        entry(3, 5, Payload::Noop),
-        entry(3, 6, put("second", "2")),
-    ]
-}
-
-fn write(disk: Box<dyn Disk>, records: &[Record]) {
-    let (mut journal, _) = Journal::open(disk, Options::default()).expect("it is sound");
-    records.iter().for_each(|record| journal.write(record).expect("it fits"));
-    journal.mark_durable().expect("the disk works");
-}
-
-fn records() -> Vec<Record> {
-    vec![
-        identity("a", OLD, DISK_A),
-        Record::Ballot(Ballot { term: Term(3), vote: Some(id("b")) }),
-        Record::Entries(history()),
-        Record::Commit(LogIndex(4)),
-    ]
-}
-
-/// The data directory of a member of the lost cluster.
-fn directory() -> SimDisk {
-    let disk = SimDisk::new();
-    write(disk.attach(), &records());
-    disk
-}
 
 /// The same directory after a recovery.
 fn recovered() -> SimDisk {
@@ -91,26 +23,6 @@ fn recovered() -> SimDisk {
     let recovery = Recovery::prepare(disk.attach(), 0).expect("it can be recovered");
     recovery.carry_out().expect("the disk works");
     disk
-}
-
-pub(crate) fn read(disk: &SimDisk) -> Recovered {
-    let examined = Journal::examine(&mut *disk.attach());
-    assert!(examined.damage.is_none(), "{:?}", examined.damage);
-    examined.recovered
-}
-
-/// Starts the node of a directory, and lets it lead if it can do so alone.
-pub(crate) fn start(name: &str, recovered: &Recovered) -> TestNode {
-    let mut setup = TestNode::setup_without_cluster(1, &[]);
-    setup.me = id(name);
-    setup.disk = recovered.identity.as_ref().expect("the directory has an identity").disk;
-    let mut node = TestNode::start(setup, recovered);
-    node.run_until(node.now + Duration::from_secs(2), true);
-    node
-}
-
-pub(crate) fn value(node: &TestNode, key: &str) -> Option<Bytes> {
-    node.node.store().get(key.as_bytes()).map(|item| item.value)
 }
 
 /// Roughly how many disk operations a recovery of [`directory`] takes.
@@ -200,7 +112,7 @@ fn u3_terms_indexes_and_revisions_continue_above_the_old_ones() {
     let deadline = node.now + Duration::from_secs(5);
     node.ask(1, deadline, set("first", "new"));
     let open = Command { tag: None, op: Op::OpenSession { ttl_ms: 60_000 } };
-    let level = quorate::ConsistencyLevel::Quorum;
+    let level = quorate_replication::ConsistencyLevel::Quorum;
     node.ask(2, deadline, Request::Write { command: open, level });
     node.run_until(node.now + Duration::from_secs(1), true);
     let [Answer::Written { reply: Reply::Set { mod_revision, version }, at, .. }] =
@@ -318,161 +230,4 @@ fn u4_cluster_and_disk_get_new_ids() {
     let members = after.snapshot.expect("the state").configuration;
     assert!(members.members.keys().eq([&id("a")]) && !members.is_joint());
     assert_eq!(members.disk(&id("a")), Some(identity.disk));
-}
-
-#[test]
-fn u5_a_damaged_directory_is_inspected_but_not_changed() {
-    let temporary = tempfile::tempdir().expect("a temporary directory");
-    let path = temporary.path();
-    assert!(matches!(inspect(path), Err(OfflineError::Unused)));
-    assert!(matches!(lock(path), Err(OfflineError::Unused)));
-    assert!(matches!(inspect(path.join("absent")), Err(OfflineError::Folder(_))));
-    assert!(matches!(lock(path.join("absent")), Err(OfflineError::Folder(_))));
-    assert!(!path.join("absent").exists(), "it is not created");
-
-    write(Box::new(FileDisk::open(path).expect("it is free")), &records());
-    let segment =
-        std::fs::read_dir(path).expect("it is there").map(|it| it.expect("a file").path());
-    let segment = segment.filter(|it| it.to_string_lossy().contains("journal-")).max();
-    let segment = segment.expect("there is a journal");
-    let whole = std::fs::read(&segment).expect("it can be read");
-    let used = whole.iter().rposition(|byte| *byte != 0).expect("it is not empty");
-    let mut damaged = 0;
-    for at in (0..used).step_by(7) {
-        let mut bytes = whole.clone();
-        bytes[at] ^= 0x10;
-        std::fs::write(&segment, &bytes).expect("it can be written");
-        let found = inspect(path).expect("it is described");
-        if found.damage.is_some() {
-            damaged += 1;
-            let refused = Recovery::prepare(lock(path).expect("it is free"), 0);
-            assert!(matches!(refused, Err(OfflineError::Damaged(_))), "{refused:?}");
-            let refused = BootstrapAbort::prepare(lock(path).expect("it is free"));
-            assert!(matches!(refused, Err(OfflineError::Damaged(_))), "{refused:?}");
-        }
-        // The first record holds the identity.
-        if at > used / 2 {
-            assert_eq!(found.identity.map(|it| it.node), Some(id("a")), "byte {at}");
-        }
-        assert!(std::fs::read(&segment).expect("it can be read") == bytes, "it was changed");
-    }
-    assert!(damaged > 10, "{damaged}");
-}
-
-#[test]
-fn u5_a_directory_in_use_is_inspected_but_not_changed() {
-    let temporary = tempfile::tempdir().expect("a temporary directory");
-    let disk = FileDisk::open(temporary.path()).expect("it is free");
-    let (mut journal, _) = Journal::open(Box::new(disk), Options::default()).expect("it is new");
-    records().iter().for_each(|record| journal.write(record).expect("it fits"));
-    journal.sync().expect("the disk works");
-    let found = inspect(temporary.path()).expect("it can be read");
-    assert!(found.in_use && found.damage.is_none());
-    assert_eq!((found.tip, found.commit), (LogId::new(3, 6), LogIndex(4)));
-    let refused = lock(temporary.path()).map(drop);
-    assert!(matches!(refused, Err(OfflineError::Folder(DataDirError::Locked { .. }))));
-    drop(journal);
-    assert!(!inspect(temporary.path()).expect("it can be read").in_use);
-    assert!(lock(temporary.path()).is_ok());
-}
-
-/// A proposal of `b` in this round.
-fn proposal_of_b(round: u64) -> (BootstrapBallot, BootstrapProposal) {
-    let ballot = BootstrapBallot { round, priority: 100, proposer: Some(id("b")) };
-    let configuration = Configuration::of_voters(["a", "b", "c"].map(id));
-    (ballot, BootstrapProposal { cluster: OLD, configuration })
-}
-
-/// The data directory of a node that has accepted the proposal of `b`.
-fn accepted(ballot: &BootstrapBallot, proposal: &BootstrapProposal) -> SimDisk {
-    let accepted = Some((ballot.clone(), proposal.clone()));
-    let pledge = BootstrapPromise { promised: ballot.clone(), accepted };
-    let disk = SimDisk::new();
-    write(disk.attach(), &[identity("a", ClusterId::NONE, DISK_A), Record::Pledge(pledge)]);
-    disk
-}
-
-#[test]
-fn u6_an_interrupted_abort_changes_all_or_nothing_and_can_be_repeated() {
-    let (ballot, proposal) = proposal_of_b(4);
-    let mut kept = 0;
-    let mut withdrawn = 0;
-    let mut finished = 0;
-    for (seed, after) in (0..).zip((0..60).flat_map(|after| [after; 4])) {
-        let disk = accepted(&ballot, &proposal);
-        let mut rng = Rng::seeded(seed);
-        let abort = BootstrapAbort::prepare(disk.attach()).expect("it has no cluster");
-        disk.cut_power_after(after);
-        let done = abort.carry_out();
-        disk.crash(&mut rng, CrashMode::ALL[seed as usize % 4]);
-        let again = BootstrapAbort::prepare(disk.attach()).expect("it has no cluster");
-        match again.accepted() {
-            None => withdrawn += 1,
-            Some(found) => {
-                assert!(done.is_err() && *found == proposal, "seed {seed}: an abort is lost");
-                kept += 1;
-            }
-        }
-        again.carry_out().expect("the disk works");
-        let BootstrapPromise { promised, accepted } = read(&disk).pledge;
-        assert!(accepted.is_none() && promised > ballot, "seed {seed}: {promised:?}");
-        // The power now lasts for the whole abort, so later cuts would repeat the same runs.
-        finished += u32::from(done.is_ok());
-        if finished == 8 {
-            break;
-        }
-    }
-    assert_eq!(finished, 8, "the power was never cut after the last step");
-    assert!(kept > 5 && withdrawn > 5, "{kept} kept and {withdrawn} withdrawn: too few to tell");
-}
-
-#[test]
-fn u6_an_aborted_bootstrap_is_not_accepted_again() {
-    let (ballot, proposal) = proposal_of_b(4);
-    let disk = accepted(&ballot, &proposal);
-    let abort = BootstrapAbort::prepare(disk.attach()).expect("it has no cluster");
-    assert_eq!(abort.accepted(), Some(&proposal));
-    abort.carry_out().expect("the disk works");
-    let again = BootstrapAbort::prepare(disk.attach()).expect("it has no cluster");
-    assert_eq!(again.accepted(), None);
-
-    let mut node = start("a", &read(&disk));
-    assert_eq!(
-        node.node.status().cluster,
-        None,
-        "its promise keeps it from creating a cluster \
-        alone"
-    );
-    // `b` is still running, or its message was delayed.
-    let accept = BootstrapMessage::Accept { ballot: ballot.clone(), proposal };
-    node.receive("b", PeerMessage::Bootstrap(accept));
-    node.receive("b", PeerMessage::Bootstrap(BootstrapMessage::Prepare { ballot }));
-    node.sync();
-    let replies = node.effects.iter().filter_map(|effect| match effect {
-        Effect::Send { message: PeerMessage::Bootstrap(message), .. } => Some(message),
-        _ => None,
-    });
-    let replies: Vec<_> = replies.collect();
-    let refused = |message: &&BootstrapMessage| matches!(message, BootstrapMessage::Refused { .. });
-    assert!(replies.len() == 2 && replies.iter().all(refused), "{replies:?}");
-}
-
-#[test]
-fn u6_a_node_with_a_cluster_cannot_abort_its_bootstrap() {
-    let refused = BootstrapAbort::prepare(directory().attach());
-    assert!(matches!(refused, Err(OfflineError::Born { cluster: OLD })), "{refused:?}");
-    // With the log but without the cluster's id, and the reverse.
-    for records in [
-        vec![identity("a", ClusterId::NONE, DISK_A), Record::Entries(history())],
-        vec![identity("a", OLD, DISK_A)],
-    ] {
-        let disk = SimDisk::new();
-        write(disk.attach(), &records);
-        let refused = BootstrapAbort::prepare(disk.attach());
-        assert!(matches!(refused, Err(OfflineError::Born { .. })), "{refused:?}");
-    }
-    let disk = SimDisk::new();
-    write(disk.attach(), &[identity("a", ClusterId::NONE, DISK_A)]);
-    let without_cluster = Recovery::prepare(disk.attach(), 0);
-    assert!(matches!(without_cluster, Err(OfflineError::NoCluster)), "{without_cluster:?}");
 }

@@ -2,11 +2,10 @@
 
 use quorate::Node;
 use quorate::offline::{Backup, InvalidBackup, OfflineError, Recovery, restore, restore_to};
-use quorate_core::{Ballot, NodeId, Record, Rng, Term};
-use quorate_storage::{CrashMode, FileDisk, Journal, OpenError, Options, SimDisk};
+use quorate_core::{Ballot, NodeId, Record, Term};
+use quorate_storage::{FileDisk, Journal, Options, SimDisk};
 
 use crate::common::{PATIENCE, local, started};
-use crate::offline;
 
 async fn start(directory: &std::path::Path) -> Node {
     started(local("a").data_dir(directory).enable_state()).await
@@ -91,74 +90,4 @@ async fn a_disk_with_nothing_but_the_backup_of_init_can_be_recovered() {
     Recovery::prepare(journal.into_disk(), 0).and_then(Recovery::carry_out).unwrap();
     let item = start_on(&disk).await.state().within(PATIENCE).get("k").await.unwrap();
     assert_eq!(item.unwrap().value, "v");
-}
-
-/// How a restore ends early.
-#[derive(Debug, Clone, Copy)]
-enum End {
-    /// The machine or the process ends after so many changes of the disk.
-    Crash(u64, CrashMode),
-    /// The disk has room for so many bytes.
-    Full(u64),
-}
-
-/// Each possible end, on a new disk and on one with an empty journal, as earlier releases left it.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn u8_no_node_starts_on_half_a_restore_and_the_next_restore_works() {
-    let directory = tempfile::tempdir().unwrap();
-    let node = start(directory.path()).await;
-    node.state().within(PATIENCE).set("k", "v").await.expect("a write");
-    let backup = node.state().within(PATIENCE).backup().await.expect("a backup");
-    node.shutdown().await;
-
-    let me = || NodeId::new("a").unwrap();
-    let restore = |disk: &SimDisk| {
-        restore_to(disk.attach(), me(), &backup, 0, None).and_then(|it| it.carry_out())
-    };
-    let crashes = (0..24).flat_map(|after| CrashMode::ALL.map(|mode| End::Crash(after, mode)));
-    let full = (0..60).map(|step| End::Full(step * 16));
-    let mut refused = 0;
-    let mut whole = 0;
-    for (seed, end) in (0..).zip(crashes.chain(full)) {
-        for has_empty_journal in [false, true] {
-            let disk = SimDisk::new();
-            let mut rng = Rng::seeded(seed);
-            if has_empty_journal {
-                let options = Options::default().segment_bytes(512);
-                Journal::open(disk.attach(), options).unwrap();
-            }
-            let before = disk.names();
-            match end {
-                End::Crash(after, _) => disk.cut_power_after(after),
-                End::Full(bytes) => disk.set_capacity(Some(bytes)),
-            }
-            let done = restore(&disk);
-            disk.set_capacity(None);
-            if let End::Crash(_, mode) = end {
-                disk.crash(&mut rng, mode);
-            }
-            let left = disk.names();
-            match Journal::open(disk.attach(), Options::default()) {
-                Err(OpenError::RestoreUnfinished) => {
-                    assert!(done.is_err(), "{end:?}: a completed restore is lost");
-                    refused += 1;
-                    restore(&disk).unwrap_or_else(|error| panic!("{end:?}: {error}"));
-                }
-                Ok((_, found)) if found.identity.is_none() => {
-                    // The restore had not begun.
-                    let is_unchanged = left.iter().all(|name| before.contains(name));
-                    assert!(done.is_err() && is_unchanged, "{end:?}: {left:?}");
-                    restore(&disk).unwrap_or_else(|error| panic!("{end:?}: {error}"));
-                }
-                opened => {
-                    opened.unwrap_or_else(|error| panic!("{end:?}: {error}"));
-                    whole += 1;
-                }
-            }
-            let node = offline::start("a", &offline::read(&disk));
-            assert_eq!(offline::value(&node, "k").as_deref(), Some(&b"v"[..]), "{end:?}");
-            assert!(matches!(restore(&disk), Err(OfflineError::Used)), "{end:?}");
-        }
-    }
-    assert!(refused > 40 && whole > 40, "{refused} refused and {whole} whole: too few to tell");
 }

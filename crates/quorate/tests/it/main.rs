@@ -1,4 +1,4 @@
-//! Tests of running nodes and of the offline tools.
+//! Tests of running nodes.
 #![cfg(feature = "tokio")]
 
 mod backup;
@@ -10,7 +10,6 @@ mod failover;
 mod health;
 mod large_states;
 mod locks;
-mod offline;
 mod one_node_down;
 mod reads;
 mod released;

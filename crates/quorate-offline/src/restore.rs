@@ -1,0 +1,76 @@
+//! Restores a backup into a new data directory, as a new cluster of one node.
+
+use std::path::Path;
+
+use quorate_core::{
+    Ballot, BootEpoch, Disk, DiskId, Identity, LeaseTiming, NodeId, Recovered, entropy,
+};
+use quorate_machine::NamedStateMachine;
+use quorate_storage::{Examined, FileDisk, Journal, OpenError};
+
+use crate::backup_format::Backup;
+use crate::error::OfflineError;
+use crate::recovery::Recovery;
+
+/// Prepares a new cluster with the state of `backup`. Its only member is `node`, with the new data
+/// directory `path`. Nothing is written before [`Recovery::carry_out`]. If that fails or is interrupted, no
+/// node starts on the directory until a backup is restored there.
+///
+/// `earlier` has the same meaning as in [`Recovery::prepare`].
+///
+/// # Errors
+///
+/// [`OfflineError::Used`] if the directory has data.
+pub fn restore(
+    path: impl AsRef<Path>,
+    node: NodeId,
+    backup: &Backup,
+    earlier: u32,
+) -> Result<Recovery, OfflineError> {
+    restore_with(path, node, backup, earlier, None)
+}
+
+/// Like [`restore`], for a backup from a program with a state machine of its own. Only that program can
+/// restore it. Fails in the same cases.
+pub fn restore_with(
+    path: impl AsRef<Path>,
+    node: NodeId,
+    backup: &Backup,
+    earlier: u32,
+    state_machine: Option<NamedStateMachine>,
+) -> Result<Recovery, OfflineError> {
+    restore_to(Box::new(FileDisk::open(path)?), node, backup, earlier, state_machine)
+}
+
+/// Like [`restore_with`], for any disk. Fails in the same cases.
+pub fn restore_to(
+    mut disk: Box<dyn Disk>,
+    node: NodeId,
+    backup: &Backup,
+    earlier: u32,
+    state_machine: Option<NamedStateMachine>,
+) -> Result<Recovery, OfflineError> {
+    let Examined { damage, recovered, .. } = Journal::examine(&mut *disk);
+    match damage {
+        // The restore removes all journal files.
+        None if recovered != Recovered::default() => return Err(OfflineError::Used),
+        None | Some(OpenError::RestoreUnfinished) => {}
+        Some(damage) => return Err(damage.into()),
+    }
+    let identity = Identity {
+        node,
+        cluster: backup.cluster(),
+        boot: BootEpoch::default(),
+        disk: DiskId(entropy().max(1)),
+        lease: LeaseTiming::default(),
+    };
+    let snapshot = backup.snapshot();
+    let recovered = Recovered {
+        ballot: Ballot { term: snapshot.last.term, vote: None },
+        commit: snapshot.last.index,
+        snapshot: Some(snapshot.clone()),
+        ..Recovered::default()
+    };
+    let contents = Contents { identity, recovered, torn: None };
+    Ok(Recovery::of(disk, contents, Numbering::Strides { earlier }, state_machine)?.on_new_disk())
+}
