@@ -42,13 +42,13 @@ mod running {
     use std::time::Duration;
 
     use quorate_core::{ClusterId, Configuration, NodeId};
+    use quorate_dist_state::UnknownOutcome;
+    use quorate_tokio::TransportStats;
 
     use crate::runtime::{
-        Cluster, Keyring, Node, NodeBuilder, Replication, StopReason, TransferError, Transferred,
-        WriteError,
+        Cluster, DiskLease, Keyring, Node, NodeBuilder, Replication, StopReason, TransferError,
+        Transferred, WriteError,
     };
-    use crate::{DiskLease, TransportStats};
-    use quorate_dist_state::UnknownOutcome;
 
     /// See [`DiskLease`].
     #[doc(hidden)]

@@ -7,14 +7,14 @@ use std::time::Duration;
 use quorate_core::{BootClock, Clock as _, FencingToken, millis};
 use quorate_dist_state::running::{LockQueue as _, QueuePlace, TakeLock, Turn, take_lock_for};
 use quorate_dist_state::{
-    CLAIM, Failure, LockError, LockOp, Revision, TicketState, UnknownOutcome, WAITS_MAX, Watched,
+    Answer, CLAIM, Failure, Found, LockError, LockOp, Revision, TicketState, UnknownOutcome,
+    WAITS_MAX, WaitCall, Watched,
 };
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
 use crate::runtime::inner::Inner;
 use crate::runtime::link::Local;
-use crate::{Answer, Found, WaitCall};
 
 /// The open waits of one client. They end with its connection.
 #[derive(Default)]

@@ -7,12 +7,13 @@ use std::time::Duration;
 
 use quorate_core::{BootClock, Clock as _};
 use quorate_dist_state::running::QueuePlace;
-use quorate_dist_state::{ClientRequest, Failure, ReadLevel};
+use quorate_dist_state::{
+    Answer, ClientCall, ClientRequest, Failure, NodeMessage, ReadLevel, Request,
+};
 use quorate_tokio::{ClientGone, ClientStream};
 
 use self::long_polls::{OpenWaits, await_turn, wait_for};
 use crate::runtime::inner::{Caller, Inner, Ready, Responses};
-use crate::{Answer, ClientCall, NodeMessage, Request};
 
 /// Serves a client until it disconnects, breaks the protocol, or the node has stopped.
 pub(crate) async fn serve(inner: Arc<Inner>, mut client: Box<ClientStream>) {

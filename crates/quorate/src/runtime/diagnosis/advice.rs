@@ -2,13 +2,12 @@
 
 use quorate_core::{Instant, MemberKind, NodeId, since_1970};
 use quorate_election::BootstrapStatus;
+use quorate_machine::{NodeState, NodeStatus, PeerStatus};
 
 use super::certificate_expiry::{Renewal, renewals};
 use super::ephemeral;
 use super::warning_tags::{DATA_DIR, FULL, HANGS, NO_LEADER};
-use crate::PeerStatus;
 use crate::runtime::handles::{Cluster, Node};
-use quorate_machine::{NodeState, NodeStatus};
 
 impl Cluster {
     /// Suggestions and problems, each in one sentence. The [health summary](Self::verdict) weighs them,

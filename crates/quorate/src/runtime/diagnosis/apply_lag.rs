@@ -1,8 +1,7 @@
 //! Reports the nodes on which the program's state machine is behind, as their gossip tags tell.
 
-use quorate_machine::internal::{APPLY_BEHIND, APPLY_STUCK};
-
 use quorate_machine::NodeStatus;
+use quorate_machine::internal::{APPLY_BEHIND, APPLY_STUCK};
 
 /// A node whose state machine is behind.
 #[derive(Debug)]

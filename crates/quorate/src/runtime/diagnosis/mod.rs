@@ -14,12 +14,11 @@ pub(super) mod warning_tags;
 
 use std::time::Duration;
 
-use quorate_dist_state::{Failure, Query, ReadLevel};
+use quorate_dist_state::{Answer, Failure, Query, ReadLevel, Request};
 use serde::Serialize;
 
 use self::situation::Situation;
 use crate::runtime::handles::{Cluster, Node};
-use crate::{Answer, Request};
 
 pub(crate) use self::size_advice::SizeLog;
 pub use self::stop_guards::StopGuard;

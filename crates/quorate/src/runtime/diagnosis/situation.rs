@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use quorate_core::{MemberKind, NodeId, since_1970};
 use quorate_failover::FailoverStatus;
+use quorate_machine::NodeState;
 
 use super::advice::{api_address, disk_of, problems};
 use super::apply_lag::{Lagging, lagging};
@@ -11,7 +12,6 @@ use super::certificate_expiry::renewals;
 use super::warning_tags::HANGS;
 use crate::runtime::handles::Node;
 use crate::runtime::inner::RecentRefusal;
-use quorate_machine::NodeState;
 
 /// The cluster, as this node sees it.
 #[derive(Debug, Default)]
@@ -176,7 +176,7 @@ impl Situation {
                 .ephemeral
                 .enabled
                 .then(|| super::ephemeral::without_leader(inner, &status)),
-            limits: node.limits().iter().filter_map(crate::status::LimitUsage::problem).collect(),
+            limits: node.limits().iter().filter_map(quorate_machine::LimitUsage::problem).collect(),
             hints: pending_upgrade(node).into_iter().chain(node.cluster().size_advice()).collect(),
         }
     }

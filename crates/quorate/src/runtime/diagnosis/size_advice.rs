@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use quorate_config::Config;
 use quorate_core::{Configuration, Instant, MemberKind};
 
-use crate::config::Config;
 use crate::runtime::handles::Cluster;
 
 impl Cluster {
@@ -86,7 +86,7 @@ mod tests {
     use quorate_core::NodeId;
 
     use super::*;
-    use crate::config::Preset;
+    use quorate_config::Preset;
 
     #[test]
     fn advice_names_missing_nodes_and_even_votes() {

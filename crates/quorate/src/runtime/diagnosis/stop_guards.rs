@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use quorate_core::{BootClock, Clock as _, Configuration, MemberKind, NodeId};
+use quorate_dist_state::Failure;
+use quorate_machine::NodeState;
 
 use crate::runtime::error::ReadError;
 use crate::runtime::handles::{Cluster, NodeLag};
-use quorate_dist_state::Failure;
-use quorate_machine::NodeState;
 
 /// A reason not to stop a node now.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

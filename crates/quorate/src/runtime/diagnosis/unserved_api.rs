@@ -38,7 +38,7 @@ const PATIENCE: Duration = Duration::from_secs(10);
 
 #[cfg(test)]
 mod tests {
-    use crate::config::Config;
+    use quorate_config::Config;
 
     #[test]
     fn only_options_that_are_set_cause_the_warning() {

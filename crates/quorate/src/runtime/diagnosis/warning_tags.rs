@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::{BootClock, Clock as _, NodeId, since_1970};
+use quorate_machine::NodeInput;
 use quorate_machine::internal::CUT_OFF;
 use quorate_tokio::blocking;
 use tokio::task::JoinHandle;
 
-use crate::NodeInput;
 use crate::runtime::inner::Inner;
 
 /// The tag for a problem of the disk: [`FULL`] or [`HANGS`].

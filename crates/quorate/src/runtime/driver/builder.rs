@@ -2,16 +2,16 @@
 
 use std::marker::PhantomData;
 
+use quorate_config::{Config, ConfigError, StoreUse};
 use quorate_core::{
     BootstrapProposal, ClusterId, Configuration, Disk, LockService, MasterSource, PeerSource,
 };
+use quorate_machine::NamedStateMachine;
+use quorate_raft::StateMachine;
 
 use super::disk_lease::DiskLease;
 use super::start_error::StartError;
-use crate::NamedStateMachine;
-use crate::config::{Config, ConfigError, StoreUse};
 use crate::runtime::handles::Node;
-use quorate_raft::StateMachine;
 
 /// Builds a node.
 #[derive(Debug)]

@@ -8,7 +8,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use quorate_core::{Instant, Lane, NodeId, Record, Token};
+use quorate_dist_state::{Answer, Failure};
 use quorate_election::BootstrapStatus;
+use quorate_machine::{
+    Effect, EventDescription, NodeEvent, NodeInput, NodeMachine, NodeStatus, PeerMessage,
+};
 use quorate_membership::{self as membership, Channel};
 use quorate_tokio::{
     Perform, Resolver, SendError, StorageEnded, StorageError, StorageThread, blocking,
@@ -25,9 +29,6 @@ use super::snapshots::Snapshots;
 use crate::runtime::diagnosis::SizeLog;
 use crate::runtime::error::{StopReason, catching};
 use crate::runtime::inner::Inner;
-use crate::{Answer, Effect, EventDescription, NodeInput, NodeMachine, PeerMessage};
-use quorate_dist_state::Failure;
-use quorate_machine::{NodeEvent, NodeStatus};
 
 pub(super) struct Performer {
     pub(super) inner: Arc<Inner>,

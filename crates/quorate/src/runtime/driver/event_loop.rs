@@ -8,6 +8,8 @@ use std::task::Poll;
 use std::time::Duration;
 
 use quorate_core::{Clock as _, Machine as _, Outbox, Record};
+use quorate_dist_state::{Answer, Failure};
+use quorate_machine::{Effect, NamedStateMachine, NodeInput, NodeMachine};
 use quorate_offline::Recovery;
 use quorate_storage::Journal;
 use quorate_tokio::{
@@ -20,8 +22,6 @@ use super::state_machine::complete_snapshot;
 use crate::runtime::error::{StopReason, catching};
 use crate::runtime::handles::ephemeral::live_recovery;
 use crate::runtime::inner::Inner;
-use crate::{Answer, Effect, NamedStateMachine, NodeInput, NodeMachine};
-use quorate_dist_state::Failure;
 
 /// What a running node holds. If its runtime shuts down, the fields are dropped in this order.
 pub(super) struct Resources {

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use quorate_core::{MasterSource, NodeId};
+use quorate_machine::NodeState;
 use tokio::time::Instant;
 
 use crate::runtime::handles::Node;
-use quorate_machine::NodeState;
 
 /// While this node leads, transfers leadership to the node that `source` names, as soon as that
 /// node has nearly all entries. Writes wait during a transfer.

@@ -4,14 +4,14 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_config::Config;
 use quorate_core::{ClusterId, ClusterRecord, PeerSource, mutant};
+use quorate_machine::NodeInput;
 use quorate_machine::internal::{BOOTSTRAP_TAG, MAY_CREATE};
 use quorate_membership::{Input, Tags};
 use quorate_tokio::Joinable;
 use tokio::time::sleep;
 
-use crate::NodeInput;
-use crate::config::Config;
 use crate::runtime::handles::ephemeral::init::{
     become_creator, create, first_state, new_cluster_id,
 };

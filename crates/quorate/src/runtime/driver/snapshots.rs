@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate_core::{Instant, LogIndex, RestoreError, SnapshotSource};
+use quorate_machine::{NodeInput, NodeMachine, StateImage};
 use quorate_replication::SnapshotHead;
 use quorate_tokio::blocking;
 use tokio::runtime::Handle;
 
 use crate::runtime::error::catching;
 use crate::runtime::inner::Inner;
-use crate::{NodeInput, NodeMachine, StateImage};
 
 #[derive(Default)]
 pub(super) struct Snapshots {

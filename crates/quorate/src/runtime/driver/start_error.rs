@@ -2,14 +2,14 @@
 
 use std::io;
 
+use quorate_config::ConfigError;
 use quorate_core::InvalidNodeId;
+use quorate_machine::NodeError;
 use quorate_membership::TagsError;
 use quorate_storage::{DataDirError, OpenError};
 use quorate_tls::TlsError;
 use quorate_tokio::BindError;
 
-use crate::NodeError;
-use crate::config::ConfigError;
 use crate::runtime::inner::KeyringError;
 
 /// Why a node did not start. No part of it runs.

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_config::Config;
 use quorate_core::{BootClock, Clock as _, Instant};
+use quorate_machine::NamedStateMachine;
 use quorate_machine::internal::{CHECKED, CallTimer, DryRuns, Supervision};
 use quorate_storage::Journal;
 
-use crate::NamedStateMachine;
-use crate::config::Config;
 use crate::runtime::inner::Symptoms;
 
 /// Whether the data on the disk of `journal` is checked strictly. That of a new disk is. Blocks.

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::{Clock as _, ClusterId};
+use quorate_machine::NodeInput;
 use quorate_membership::{Channel, Packet};
 use quorate_tokio::{BootClock, Joinable, MemoryPermit, TransportEvent, WithPermit, decode_packet};
 use quorate_wire::Refusal;
 use tokio::sync::mpsc;
 
-use crate::NodeInput;
 use crate::runtime::clients;
 use crate::runtime::error::StopReason;
 use crate::runtime::inner::Inner;

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use quorate_core::{Change, ClusterId, Configuration, MemberKind, NodeId, Term};
+use quorate_dist_state::{Answer, Request};
+use quorate_machine::{NodeInput, NodeState};
 use quorate_membership::HealthDigest;
 
 use super::node::Node;
 use crate::runtime::error::{TransferError, WriteError};
-use crate::{Answer, NodeInput, Request};
-use quorate_machine::NodeState;
 
 /// The cluster as this node sees it.
 #[derive(Debug, Clone)]

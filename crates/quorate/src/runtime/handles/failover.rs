@@ -3,15 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_config::ConfigError;
 use quorate_core::{BootClock, Clock as _, LockService, Unanswered};
 use quorate_failover::{FailoverOptions, FailoverRole, HANDOVER};
 use quorate_lock::{STORE_ID_PREFIX, store_id};
+use quorate_machine::NodeEvent;
 
 use super::node::Node;
-use crate::config::ConfigError;
 use crate::runtime::inner::{Inner, StoreCheck};
 use crate::runtime::link::{Local, State};
-use quorate_machine::NodeEvent;
 
 /// Failover: one of the nodes is the primary. `docs/guides/failover.md` has examples.
 pub type Failover = quorate_failover::Failover<State>;

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
 use quorate_health::{ComponentHealth, Health, HealthStatus, overall_status};
+use quorate_machine::NodeState;
 use quorate_membership::HealthDigest;
 use tokio::sync::watch;
 
 use super::node::Node;
 use super::readiness::NotReady;
 use crate::runtime::inner::Inner;
-use quorate_machine::NodeState;
 
 impl<S> Node<S> {
     /// The health checks of this node, which begin with those of the option `health.checks`.

@@ -5,8 +5,12 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_config::Config;
 use quorate_core::{Clock as _, Instant, NodeId};
+use quorate_dist_state::{Answer, Failure, Request};
 use quorate_lock::Job;
+use quorate_machine::{NodeEvent, NodeStatus};
+use quorate_raft::StateMachine;
 use quorate_tls::{ServerTls, Validity};
 use quorate_tokio::{BootClock, TransportStats};
 use tokio::sync::broadcast;
@@ -14,13 +18,8 @@ use tokio::sync::broadcast;
 use super::cluster::Cluster;
 use super::failover::Failover;
 use super::replication::Replication;
-use crate::config::Config;
 use crate::runtime::inner::{Inner, Keyring, Leadership, LockStats, OperationStats};
 use crate::runtime::link::{Local, Runner, State, StateMachineHandle};
-use crate::{Answer, Request};
-use quorate_dist_state::Failure;
-use quorate_machine::{NodeEvent, NodeStatus};
-use quorate_raft::StateMachine;
 
 /// A running node; clones are handles to the same node. It runs on when all handles are dropped;
 /// [`shutdown`](Self::shutdown) stops it.
@@ -107,7 +106,7 @@ impl<S> Node<S> {
 
     /// How close this node's copy of the state is to each limit at which writes are refused.
     #[must_use]
-    pub fn limits(&self) -> Vec<crate::status::LimitUsage> {
+    pub fn limits(&self) -> Vec<quorate_machine::LimitUsage> {
         self.inner.symptoms.limits()
     }
 
@@ -132,7 +131,7 @@ impl<S> Node<S> {
     /// `multi_master` and this node stores data.
     #[cfg(feature = "multi-master")]
     #[must_use]
-    pub fn merged(&self) -> Option<crate::merged::Merged> {
+    pub fn merged(&self) -> Option<quorate_multi_master::Merged> {
         self.inner.merged.as_ref().map(|data| data.merged().clone())
     }
 

@@ -4,15 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_config::ReplicationMode;
 use quorate_core::{LogId, NodeId};
+use quorate_dist_state::{Answer, Failure, Request};
 use quorate_replication::{ConsistencyLevel, Replica, WriteStatus};
 
 use super::rolled_back_writes::RolledBackWrites;
-use crate::config::ReplicationMode;
 use crate::runtime::error::{ReadError, WriteError};
 use crate::runtime::inner::Inner;
-use crate::{Answer, Request};
-use quorate_dist_state::Failure;
 
 /// A handle to the replication; cheap to clone.
 #[derive(Debug, Clone)]

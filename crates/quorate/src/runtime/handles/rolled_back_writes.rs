@@ -4,13 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::{BootClock, Clock as _, Entry, LogId};
-use quorate_dist_state::{Command, Failure, NotDone, Rejection, Tag, UnknownOutcome};
+use quorate_dist_state::{
+    Answer, Command, Failure, NotDone, Rejection, Request, Tag, UnknownOutcome,
+};
 use quorate_machine::internal::command;
 use quorate_replication::ConsistencyLevel;
 
 use crate::runtime::error::WriteError;
 use crate::runtime::inner::Inner;
-use crate::{Answer, Request};
 
 /// The rolled-back writes of one node: entries that were in its log until another leader's entries
 /// replaced them. Other nodes may hold further ones.

@@ -1,10 +1,10 @@
 //! Merges the two sources of a node's health: the program's reports and the health checks.
 
 use parking_lot::Mutex;
+use quorate_machine::NodeInput;
 use quorate_membership::HealthDigest;
 
 use super::calls::Calls;
-use crate::NodeInput;
 
 /// The last status from each source.
 #[derive(Debug, Default)]

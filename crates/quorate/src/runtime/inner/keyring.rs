@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use quorate_config::{Config, ConfigError, PlainGossip};
 use quorate_core::bare;
 use quorate_tokio::{Key, KeyError, KeyId, Plain};
 
-use crate::config::{Config, ConfigError};
-use crate::{PlainGossip, platform};
+use crate::platform;
 
 /// A handle to the keyring of a node: the keys that decrypt gossip, and the one that encrypts it.
 ///

@@ -16,11 +16,11 @@ mod waits;
 use std::fmt;
 use std::sync::Arc;
 
+use quorate_config::Config;
 use quorate_core::NodeId;
+use quorate_machine::NodeInput;
 use quorate_machine::internal::DryRuns;
 
-use crate::NodeInput;
-use crate::config::Config;
 use crate::runtime::error::StopReason;
 
 pub(crate) use self::calls::{Caller, Calls, Number, OwnCalls, Ready, Responses};

@@ -7,10 +7,9 @@ use std::time::Duration;
 use parking_lot::{Mutex, RwLock};
 use quorate_core::{Instant, LogIndex, NodeId, Term};
 use quorate_election::Role;
+use quorate_machine::{NodeEvent, NodeStatus};
 use quorate_tokio::Pulse;
 use tokio::sync::{broadcast, watch};
-
-use quorate_machine::{NodeEvent, NodeStatus};
 
 /// Who leads the cluster, as far as this node knows: see [`Node::leadership`](crate::Node::leadership).
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]

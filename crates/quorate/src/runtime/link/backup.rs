@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use quorate_dist_state::running::CopyState;
+use quorate_offline::Backup;
 
 use super::Local;
-use crate::offline::Backup;
 use crate::runtime::error::ReadError;
 
 /// Why there is no backup.

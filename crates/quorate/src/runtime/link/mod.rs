@@ -17,13 +17,15 @@ use quorate_core::{Asked, BoxFuture, NodeId, Unanswered};
 use quorate_dist_state::running::{
     self, Changes, Error, Link, Pools, TakeLock, TakenLock, WriteFailure,
 };
+use quorate_dist_state::{
+    Answer, Command, Failure, Found, LockError, Query, Ran, ReadLevel, Request, Revision, Seen,
+    UnknownOutcome,
+};
 use quorate_replication::ConsistencyLevel;
 use tokio::sync::watch;
 
 use crate::runtime::error::{ReadError, StopReason, WriteError};
 use crate::runtime::inner::Inner;
-use crate::{Answer, Command, Found, Query, Request};
-use quorate_dist_state::{Failure, LockError, Ran, ReadLevel, Revision, Seen, UnknownOutcome};
 
 pub use self::backup::BackupError;
 pub use self::locks::Lock;

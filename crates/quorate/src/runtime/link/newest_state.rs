@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use quorate_dist_state::running::Link as _;
+use quorate_dist_state::{Failure, Query, ReadLevel, Request, Revision};
+use quorate_machine::NodeMachine;
 use tokio::sync::oneshot;
 
 use super::Local;
 use crate::runtime::error::ReadError;
-use crate::{NodeMachine, Query, Request};
-use quorate_dist_state::{Failure, ReadLevel, Revision};
 
 impl Local {
     /// Runs `call` in the loop of the node when the state contains every write that was acknowledged

@@ -11,11 +11,11 @@ use quorate_dist_state::running::unexpected;
 use quorate_dist_state::{
     Command, Failure, Op, Ran, Rejection, Reply, StateMachineOp, UnknownOutcome,
 };
+use quorate_machine::NodeMachine;
 use quorate_raft::internal::encode_command;
 use quorate_raft::{StateMachine, decode, finalization};
 
 use super::{State, upgrades};
-use crate::NodeMachine;
 use crate::runtime::error::{ReadError, WriteError};
 use crate::runtime::inner::{Number, OwnCalls};
 

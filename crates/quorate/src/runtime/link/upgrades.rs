@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{BootClock, Clock as _, Instant, MemberKind, NodeId};
+use quorate_dist_state::Failure;
+use quorate_machine::NodeStatus;
 use quorate_machine::internal::{DryRuns, Echo, is_same_data};
 
 use crate::runtime::inner::Inner;
-use quorate_dist_state::Failure;
-use quorate_machine::NodeStatus;
 
 /// How long a dry run waits for a member that hangs.
 const ECHO_MAX: Duration = Duration::from_millis(500);

@@ -5,10 +5,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_dist_state::running::{ChangeSource, Error};
-use quorate_dist_state::{ReadLevel, Seen, Watched};
+use quorate_dist_state::{Query, ReadLevel, Seen, Watched};
 
 use super::Local;
-use crate::Query;
 use crate::runtime::inner::{Inner, Reading, change_size};
 
 /// The changes of all keys with one prefix. [`State::watch`](super::State::watch) returns it.

@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use quorate_config::Config;
 use quorate_core::{
     BootEpoch, ClusterId, DiskId, DiskLossRisk, Identity, LeaseTiming, LogView as _, NodeId,
     Recovered,
@@ -9,7 +10,6 @@ use quorate_core::{
 use quorate_offline::log_of;
 use quorate_tokio::{boot_by_clock, entropy};
 
-use crate::config::Config;
 use crate::runtime::driver::start_error::StartError;
 
 /// A random disk id. 0 stands for an unknown disk, so it is never used.
@@ -29,7 +29,7 @@ pub(super) fn identify(config: &Config, recovered: &Recovered) -> Result<Identit
         && known.node != node
     {
         let theirs = known.node.clone();
-        return Err(crate::NodeError::OtherNode { ours: node, theirs }.into());
+        return Err(quorate_machine::NodeError::OtherNode { ours: node, theirs }.into());
     }
     let (cluster, boot) = known
         .as_ref()

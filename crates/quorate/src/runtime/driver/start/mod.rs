@@ -5,7 +5,9 @@ mod identity;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use quorate_config::{Config, ConfigError};
 use quorate_core::{Clock as _, Disk, Machine as _, MemberKind, Outbox, Record, Recovered};
+use quorate_machine::{Effect, NamedStateMachine, NodeInput, NodeMachine, NodeSetup};
 use quorate_membership::Tags;
 use quorate_storage::{FileDisk, Journal, Options, PutAside};
 use quorate_tls::PeerTls;
@@ -22,13 +24,11 @@ use super::builder::{NodeBuilder, Part, Parts};
 use super::effects::{Performer, Storage, storage_failed};
 use super::event_loop::{Resources, StoppedOnDrop, run};
 use super::known_peers::KnownPeers;
-use super::peer_discovery;
 use super::power_loss::PowerMark;
 use super::snapshots::Snapshots;
 use super::start_error::StartError;
 use super::transport_events::listen;
-use super::{named_master, state_machine};
-use crate::config::{Config, ConfigError};
+use super::{named_master, peer_discovery, state_machine};
 use crate::runtime::diagnosis::{SizeLog, ephemeral, summary_log, unserved_api, warning_tags};
 use crate::runtime::error::catching;
 use crate::runtime::handles::ephemeral::survey;
@@ -39,7 +39,6 @@ use crate::runtime::inner::{
     Calls, Discovery, Inner, Keyring, Network, NodeHealth, OwnCalls, Published, Stop, Symptoms,
     Waits,
 };
-use crate::{Effect, NamedStateMachine, NodeInput, NodeMachine, NodeSetup};
 
 /// How many inputs the loop queues before their senders must wait.
 const INPUTS_MAX: usize = 4_096;
@@ -365,7 +364,7 @@ fn gossip_tags(config: &Config, api: Option<String>, has_peer_source: bool) -> T
 
 /// Another crate may have enabled a feature of `quorate-config` that this crate lacks.
 fn check_features(config: &Config) -> Result<(), ConfigError> {
-    let is_merged = config.replication.mode == crate::config::ReplicationMode::MultiMaster;
+    let is_merged = config.replication.mode == quorate_config::ReplicationMode::MultiMaster;
     let (key, feature) = if is_merged && !cfg!(feature = "multi-master") {
         ("replication.mode", "multi-master")
     } else if !config.health.checks.is_empty() && !cfg!(feature = "health") {
@@ -417,7 +416,7 @@ fn client_access(config: &Config) -> Option<quorate_tokio::ClientAccess> {
         .client_token
         .as_ref()
         .map(|token| quorate_wire::ClientToken::new(token.reveal()));
-    let access = quorate_tokio::ClientAccess { versions: crate::CLIENT_VERSIONS, token };
+    let access = quorate_tokio::ClientAccess { versions: quorate_wire::CLIENT_VERSIONS, token };
     config.state.enabled.then_some(access)
 }
 
@@ -427,7 +426,7 @@ async fn start_merged(
     config: &Config,
     me: &quorate_core::NodeId,
 ) -> Result<Option<MergedData>, StartError> {
-    if config.replication.mode != crate::config::ReplicationMode::MultiMaster
+    if config.replication.mode != quorate_config::ReplicationMode::MultiMaster
         || config.cluster.witness
     {
         return Ok(None);

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use quorate_core::{BootClock, Clock as _, ClusterId, ClusterRecord, NodeId, entropy, since_1970};
 use quorate_machine::internal::{Creator, FirstState};
+use quorate_offline::Backup;
 use tokio::time::sleep;
 
 use super::survey::{ask_source, refresh_contacts, survey};
-use crate::offline::Backup;
 use crate::runtime::handles::node::Node;
 use crate::runtime::inner::{CreationIntent, Inner};
 

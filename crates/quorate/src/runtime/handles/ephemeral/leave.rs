@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use quorate_core::{BootClock, Clock as _, Instant};
+use quorate_machine::NodeInput;
 use tokio::time::{sleep, timeout};
 
-use crate::NodeInput;
 use crate::runtime::inner::Inner;
 
 /// Waits until the node begins to stop, and gives up its vote. Returns the time by which it must have left.

@@ -10,12 +10,12 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate_core::Clock as _;
-use quorate_dist_state::{Query, ReadLevel, Revision};
+use quorate_dist_state::{Answer, Found, Query, ReadLevel, Request, Revision};
 use quorate_machine::internal::ReadView;
+use quorate_machine::{NodeInput, NodeMachine, RequestId};
 use quorate_tokio::{BootClock, Ended, ViewSlots};
 
 use super::{Caller, Calls};
-use crate::{Answer, Found, NodeInput, NodeMachine, Request, RequestId};
 
 #[derive(Debug, Default)]
 pub(crate) struct DirectReads {

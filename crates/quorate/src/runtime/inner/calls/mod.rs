@@ -13,6 +13,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use quorate_core::Clock as _;
 use quorate_dist_state::running::Pools;
+use quorate_dist_state::{Answer, Failure, Request, Revision, UnknownOutcome};
+use quorate_machine::{NodeInput, RequestId};
 use quorate_tokio::{BootClock, WithPermit};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
@@ -20,8 +22,6 @@ use tokio::time::Sleep;
 
 use self::direct_reads::DirectReads;
 use self::operation_stats::{Operation, OperationCounts};
-use crate::{Answer, NodeInput, Request, RequestId};
-use quorate_dist_state::{Failure, Revision, UnknownOutcome};
 
 pub use self::operation_stats::{OperationKindStats, OperationStats};
 pub(crate) use self::responses::{Caller, Ready, Responses};

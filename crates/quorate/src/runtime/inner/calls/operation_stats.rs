@@ -4,8 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use quorate_core::Instant;
-
-use crate::{Answer, Request};
+use quorate_dist_state::{Answer, Request};
 
 /// The reads and writes of the shared state that a node was asked for.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize)]

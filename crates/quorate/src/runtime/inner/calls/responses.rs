@@ -5,13 +5,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use quorate_dist_state::{Failure, Item, KeyChange, Reply, Watched};
+use quorate_dist_state::{Answer, Failure, Found, Item, KeyChange, Reply, Watched};
 use quorate_tokio::ClientMemory;
 use tokio::sync::{Notify, oneshot};
 
 use super::direct_reads::RoundReply;
 use super::operation_stats::Operation;
-use crate::{Answer, Found};
 
 /// The sender of a request, to which the answer goes.
 #[derive(Debug)]

@@ -7,10 +7,10 @@ use bytes::Bytes;
 use parking_lot::RwLock;
 use quorate_core::{ClusterTime, Instant, LogIndex, millis};
 use quorate_dist_state::{CLAIM, FencingToken, LockImage, Place, Store, TicketState};
+use quorate_machine::NodeMachine;
 use tokio::sync::Notify;
 
 use super::watch_buffer::{Changes, Reading};
-use crate::NodeMachine;
 
 /// How many locks are in use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]

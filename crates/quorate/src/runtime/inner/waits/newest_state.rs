@@ -3,9 +3,8 @@
 use std::fmt;
 
 use parking_lot::Mutex;
-
-use crate::NodeMachine;
 use quorate_dist_state::Revision;
+use quorate_machine::NodeMachine;
 
 /// A call. Its argument is `None` while the state is older than the call needs. Returns whether the call is
 /// over.
