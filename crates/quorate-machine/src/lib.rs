@@ -123,8 +123,6 @@ pub mod internal {
     pub use crate::peers::{BOOTSTRAP_TAG, MAY_CREATE};
     pub use crate::read_view::ReadView;
     pub use crate::rolled_back::command;
-    #[cfg(feature = "tokio")]
-    pub use crate::running::dry_runs::{DryRuns, Echo};
     pub use crate::state_machine::Unreadable;
     pub use crate::status::CUT_OFF;
     pub use crate::witness::is_of_witness;

@@ -1,7 +1,5 @@
 //! The parts of a node that need `quorate-tokio`.
 
-pub(crate) mod dry_runs;
-
 use quorate_tokio::WithPermit;
 
 use crate::effect::NodeInput;

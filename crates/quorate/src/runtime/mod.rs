@@ -3,12 +3,13 @@
 //! Each module uses only those above it in this list, and `cargo xtask tidy` checks that:
 //!
 //! 1. `error`: the errors of calls, and why a node stops.
-//! 2. `inner`: the state that the handles share with the node's loop.
-//! 3. `link`: the shared state through this node, with locks and watches.
-//! 4. `clients`: the server for remote clients.
-//! 5. `handles`: `Node`, `Cluster` and the other public handles.
-//! 6. `diagnosis`: the health summary and the advice for operators.
-//! 7. `driver`: start, event loop and shutdown.
+//! 2. `upgrades`: dry runs, which keep a command out of the log until all members can apply it.
+//! 3. `inner`: the state that the handles share with the node's loop.
+//! 4. `link`: the shared state through this node, with locks and watches.
+//! 5. `clients`: the server for remote clients.
+//! 6. `handles`: `Node`, `Cluster` and the other public handles.
+//! 7. `diagnosis`: the health summary and the advice for operators.
+//! 8. `driver`: start, event loop and shutdown.
 
 mod clients;
 mod diagnosis;
@@ -17,6 +18,7 @@ mod error;
 mod handles;
 mod inner;
 mod link;
+mod upgrades;
 
 pub use diagnosis::{Level, StopGuard, Verdict};
 pub use driver::{DiskLease, NodeBuilder, StartError};

@@ -6,10 +6,11 @@ use std::time::Duration;
 use quorate_config::Config;
 use quorate_core::{BootClock, Clock as _, Instant};
 use quorate_machine::NamedStateMachine;
-use quorate_machine::internal::{CHECKED, CallTimer, DryRuns, Supervision};
+use quorate_machine::internal::{CHECKED, CallTimer, Supervision};
 use quorate_storage::Journal;
 
 use crate::runtime::inner::Symptoms;
+use crate::runtime::upgrades::DryRuns;
 
 /// Whether the data on the disk of `journal` is checked strictly. That of a new disk is. Blocks.
 pub(super) fn is_checked(journal: &mut Journal, is_new: bool) -> bool {

@@ -15,13 +15,16 @@ mod waits;
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use quorate_config::Config;
 use quorate_core::NodeId;
-use quorate_machine::NodeInput;
-use quorate_machine::internal::DryRuns;
+use quorate_machine::{NodeInput, NodeStatus};
+use quorate_tokio::Transport;
+use tokio::time::Sleep;
 
 use crate::runtime::error::StopReason;
+use crate::runtime::upgrades::{DryRuns, ThisNode};
 
 pub(crate) use self::calls::{Caller, Calls, Number, OwnCalls, Ready, Responses};
 pub use self::calls::{OperationKindStats, OperationStats};
@@ -73,5 +76,31 @@ impl Inner {
         self.published.close_events();
         self.waits.newest_state().end();
         self.stop.ended().set(reason);
+    }
+}
+
+impl ThisNode for Inner {
+    fn id(&self) -> &NodeId {
+        &self.me
+    }
+
+    fn dry_runs(&self) -> Option<&DryRuns> {
+        self.dry_runs.as_ref()
+    }
+
+    fn status(&self) -> Arc<NodeStatus> {
+        self.published.status()
+    }
+
+    fn transport(&self) -> &Transport {
+        self.network.transport()
+    }
+
+    fn has_stopped(&self) -> bool {
+        self.stop.ended().is_set()
+    }
+
+    fn sleep(&self, wait: Duration) -> Sleep {
+        self.calls.sleep(wait)
     }
 }

@@ -5,7 +5,6 @@ mod locks;
 mod newest_state;
 mod prefix_changes;
 mod state_machine;
-mod upgrades;
 mod watches;
 
 use std::fmt;

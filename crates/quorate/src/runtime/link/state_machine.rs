@@ -15,9 +15,10 @@ use quorate_machine::NodeMachine;
 use quorate_raft::internal::encode_command;
 use quorate_raft::{StateMachine, decode, finalization};
 
-use super::{State, upgrades};
+use super::State;
 use crate::runtime::error::{ReadError, WriteError};
 use crate::runtime::inner::{Number, OwnCalls};
+use crate::runtime::upgrades;
 
 /// Why [`apply`](StateMachineHandle::apply) returned no reply, and whether the command took effect.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -135,7 +136,7 @@ impl<S: StateMachine> StateMachineHandle<S> {
         let command = encode_command::<S>(&command, drop_fields)
             .map_err(|error| ApplyError::Encoding(error.0))?;
         let end = BootClock.now() + self.state.timeout();
-        let agreed = upgrades::agree_on(&self.state.link().inner, command, required, end).await;
+        let agreed = upgrades::agree_on(&*self.state.link().inner, command, required, end).await;
         let reply = self.propose(agreed.map_err(ApplyError::Failed)?, end).await?;
         decode(&reply).map_err(|error| ApplyError::UnreadableReply(error.0))
     }
@@ -151,7 +152,7 @@ impl<S: StateMachine> StateMachineHandle<S> {
     ///
     /// Dropping the future does not cancel the upgrade.
     pub async fn finalize_upgrade(&self) -> Result<u32, ApplyError> {
-        let inner = &self.state.link().inner;
+        let inner = &*self.state.link().inner;
         let end = BootClock.now() + self.state.timeout();
         let Some(runs) = inner.dry_runs.as_ref().filter(|runs| S::VERSION > runs.active().max(1))
         else {

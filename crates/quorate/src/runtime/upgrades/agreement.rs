@@ -1,46 +1,62 @@
 //! Keeps a command out of the log until all members can apply it.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{BootClock, Clock as _, Instant, MemberKind, NodeId};
 use quorate_dist_state::Failure;
 use quorate_machine::NodeStatus;
-use quorate_machine::internal::{DryRuns, Echo, is_same_data};
+use quorate_raft::internal::is_same_data;
+use quorate_tokio::Transport;
+use tokio::time::Sleep;
 
-use crate::runtime::inner::Inner;
+use super::dry_runs::{DryRuns, Echo};
 
 /// How long a dry run waits for a member that hangs.
 const ECHO_MAX: Duration = Duration::from_millis(500);
 const RETRY_AFTER: Duration = Duration::from_millis(20);
 
+/// The parts of the running node that an agreement needs. They belong to the layer above, which owns the [`DryRuns`].
+pub(crate) trait ThisNode {
+    fn id(&self) -> &NodeId;
+    /// `None` without a state machine.
+    fn dry_runs(&self) -> Option<&DryRuns>;
+    fn status(&self) -> Arc<NodeStatus>;
+    fn transport(&self) -> &Transport;
+    fn has_stopped(&self) -> bool;
+    /// A timer that also works for callers outside of any runtime.
+    fn sleep(&self, wait: Duration) -> Sleep;
+}
+
 /// Returns the encoding of `command` to propose: the shortest one that means the same to all builds.
-pub(super) async fn agree_on(
-    inner: &Inner,
+pub(crate) async fn agree_on(
+    node: &impl ThisNode,
     mut command: Bytes,
     required: u32,
     end: Instant,
 ) -> Result<Bytes, Failure> {
-    let Some(runs) = &inner.dry_runs else { return Ok(command) };
+    let Some(runs) = node.dry_runs() else { return Ok(command) };
     let original = command.clone();
     loop {
-        let status = inner.published.status();
+        let status = node.status();
         // Echoes also carry the active version, which a witness or a lagging node does not know.
         let needs_version = required > runs.active().max(1);
         let needs_echo = |id: &NodeId| {
-            *id != inner.me && has_data(&status, id) && (needs_version || !runs.trusts(id))
+            id != node.id() && has_data(&status, id) && (needs_version || !runs.trusts(id))
         };
         let asked = status
             .configuration
             .ids()
             .filter(|id| status.connected.contains(*id) && needs_echo(id));
-        let echoes = ask(inner, runs, asked, &original, end).await;
+        let echoes = ask(node, runs, asked, &original, end).await;
         let active = runs.active();
         if required > active && active > 0 {
             return Err(Failure::UpgradePending { required, active });
         }
         let mut members = Vec::new();
-        for (id, echo) in echoes.iter().filter_map(|(id, echo)| Some((id, echo.as_ref()?))) {
+        for (id, echo) in &echoes {
+            let Some(echo) = echo else { continue };
             let is_lossless = |echo: &&Bytes| {
                 runs.own.recode(echo).is_ok_and(|read| is_same_data(&read, &original))
             };
@@ -59,33 +75,34 @@ pub(super) async fn agree_on(
         if is_agreed && required <= active.max(1) {
             return Ok(command);
         }
-        if inner.stop.ended().is_set() {
+        if node.has_stopped() {
             return Err(Failure::Stopping);
         }
         if BootClock.now() + RETRY_AFTER >= end {
             return Err(Failure::NoLeader);
         }
-        inner.calls.sleep(RETRY_AFTER).await;
+        node.sleep(RETRY_AFTER).await;
     }
 }
 
 /// Asks every data member whether it supports `version`. Gossip would be stale just after a rollback.
-pub(super) async fn check_all_support(
-    inner: &Inner,
+pub(crate) async fn check_all_support(
+    node: &impl ThisNode,
     version: u32,
     end: Instant,
 ) -> Result<(), Failure> {
-    let status = inner.published.status();
-    let Some(runs) = inner.dry_runs.as_ref().filter(|_| !status.configuration.is_empty()) else {
+    let status = node.status();
+    let Some(runs) = node.dry_runs() else { return Err(Failure::NoLeader) };
+    if status.configuration.is_empty() {
         return Err(Failure::NoLeader);
-    };
+    }
     let others =
-        || status.configuration.ids().filter(|id| **id != inner.me && has_data(&status, id));
+        || status.configuration.ids().filter(|id| *id != node.id() && has_data(&status, id));
     let echoes =
-        ask(inner, runs, others().filter(|id| status.connected.contains(*id)), &[], end).await;
+        ask(node, runs, others().filter(|id| status.connected.contains(*id)), &[], end).await;
     let supports = |id: &NodeId| {
         echoes.iter().any(|(from, echo)| {
-            from == id && echo.as_ref().is_some_and(|it| it.supported >= version)
+            from == id && echo.as_ref().is_some_and(|echo| echo.supported >= version)
         })
     };
     let members: Vec<NodeId> = others().filter(|id| !supports(id)).cloned().collect();
@@ -100,22 +117,22 @@ fn has_data(status: &NodeStatus, id: &NodeId) -> bool {
     status.configuration.kind(id) != Some(MemberKind::Witness)
 }
 
-/// The answers of those `peers` that respond in time.
-fn ask<'a, I: Iterator<Item = &'a NodeId>>(
-    inner: &'a Inner,
+/// The responses of those `peers` that respond in time.
+fn ask<'a, N: ThisNode, I: Iterator<Item = &'a NodeId>>(
+    node: &'a N,
     runs: &DryRuns,
     peers: I,
     command: &[u8],
     end: Instant,
-) -> impl Future<Output = Vec<(NodeId, Option<Echo>)>> + use<'a, I> {
+) -> impl Future<Output = Vec<(NodeId, Option<Echo>)>> + use<'a, N, I> {
     let asked: Vec<_> =
-        peers.map(|id| (id.clone(), runs.ask(inner.network.transport(), id, command))).collect();
+        peers.map(|id| (id.clone(), runs.ask(node.transport(), id, command))).collect();
     async move {
         let mut echoes = Vec::new();
         if asked.is_empty() {
             return echoes;
         }
-        let mut late = std::pin::pin!(inner.calls.sleep(ECHO_MAX.min(end.since(BootClock.now()))));
+        let mut late = std::pin::pin!(node.sleep(ECHO_MAX.min(end.since(BootClock.now()))));
         for (id, answer) in asked {
             tokio::select! {
                 biased;

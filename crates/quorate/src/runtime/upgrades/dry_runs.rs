@@ -12,35 +12,33 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use quorate_core::{ConsistencyLevel, Lane, LogId, NodeId};
 use quorate_dist_state::{Answer, Command, Op, Reply, Request, Revision, StateMachineOp};
+use quorate_machine::{NamedStateMachine, PeerMessage};
 use quorate_tokio::Transport;
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
-
-use crate::message::PeerMessage;
-use crate::state_machine::NamedStateMachine;
 
 const PREFIX: &[u8] = &[0xc1, 0xc1];
 
 /// The IDs of forwarded requests stay far below this one.
 const FIRST_ID: u64 = 1 << 63;
 
-/// A member's answer to a dry run.
+/// A member's response to a dry run.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Echo {
+pub(super) struct Echo {
     build: u32,
     /// The highest version of the state machine that it supports.
-    pub supported: u32,
+    pub(super) supported: u32,
     /// The active version, as far as it knows.
     active: u32,
     /// The command after decoding and encoding; `None` if the member cannot read it.
-    pub command: Option<Bytes>,
+    pub(super) command: Option<Bytes>,
 }
 
 /// The dry runs of a node with a state machine.
 #[derive(Debug)]
-pub struct DryRuns {
+pub(crate) struct DryRuns {
     /// The state machine, in its initial state.
-    pub own: NamedStateMachine,
+    pub(crate) own: NamedStateMachine,
     /// Identifies the executable and the type of the state machine.
     build: u32,
     active: AtomicU32,
@@ -51,9 +49,8 @@ pub struct DryRuns {
 }
 
 impl DryRuns {
-    /// `seed` keeps answers to an earlier process from matching. The first call reads the executable.
-    #[must_use]
-    pub fn new(own: NamedStateMachine, seed: u64) -> Self {
+    /// `seed` keeps responses to an earlier process from matching. The first call reads the executable.
+    pub(crate) fn new(own: NamedStateMachine, seed: u64) -> Self {
         let build = crc32c::crc32c_append(executable_checksum(), own.type_name().as_bytes());
         let active = AtomicU32::new(0);
         let next = AtomicU64::new(FIRST_ID + (seed >> 16));
@@ -61,27 +58,27 @@ impl DryRuns {
     }
 
     /// The highest version known to be active; 0 until the state machine has begun.
-    pub fn active(&self) -> u32 {
+    pub(crate) fn active(&self) -> u32 {
         self.active.load(Ordering::Relaxed)
     }
 
     /// Records that `version` is active.
-    pub fn saw_active(&self, version: u32) {
+    pub(crate) fn saw_active(&self, version: u32) {
         self.active.fetch_max(version, Ordering::Relaxed);
     }
 
     /// Whether `peer` needs no dry run.
-    pub fn trusts(&self, peer: &NodeId) -> bool {
+    pub(super) fn trusts(&self, peer: &NodeId) -> bool {
         self.trusted.lock().contains(peer)
     }
 
     /// The connection to `peer` has changed, so it may run another build now.
-    pub fn forget(&self, peer: &NodeId) {
+    pub(crate) fn forget(&self, peer: &NodeId) {
         self.trusted.lock().remove(peer);
     }
 
-    /// Sends `command` to `peer`. The answer is `None` if the peer takes no part in dry runs.
-    pub fn ask(
+    /// Sends `command` to `peer`. The response is `None` if the peer takes no part in dry runs.
+    pub(super) fn ask(
         &self,
         transport: &Transport,
         peer: &NodeId,
@@ -103,7 +100,12 @@ impl DryRuns {
     }
 
     /// Handles `message` if it belongs to a dry run, and returns whether it did.
-    pub fn handle(&self, transport: &Transport, from: &NodeId, message: &PeerMessage) -> bool {
+    pub(crate) fn handle(
+        &self,
+        transport: &Transport,
+        from: &NodeId,
+        message: &PeerMessage,
+    ) -> bool {
         match message {
             PeerMessage::Forward { id, request: Request::Write { command, .. }, .. }
                 if *id >= FIRST_ID =>
@@ -122,7 +124,9 @@ impl DryRuns {
                 if echo.as_ref().is_none_or(|echo| echo.build == self.build) {
                     self.trusted.lock().insert(from.clone());
                 }
-                self.saw_active(echo.as_ref().map_or(0, |echo| echo.active));
+                if let Some(echo) = &echo {
+                    self.saw_active(echo.active);
+                }
                 // An error means that the caller has given up.
                 let _ = caller.send(echo);
             }
@@ -133,7 +137,10 @@ impl DryRuns {
 
     fn echo(&self, op: &Op) -> Option<Answer> {
         let Op::StateMachine(StateMachineOp::Apply { name, command }) = op else { return None };
-        let command = command.strip_prefix(PREFIX).filter(|_| name == self.own.name())?;
+        if name != self.own.name() {
+            return None;
+        }
+        let command = command.strip_prefix(PREFIX)?;
         let recode = std::panic::AssertUnwindSafe(|| self.own.recode(command).ok());
         let command = std::panic::catch_unwind(recode).ok().flatten();
         let echo = Echo {
