@@ -1,0 +1,112 @@
+//! Opens the data directory, and records this start in it.
+
+use std::path::PathBuf;
+
+use quorate_config::Config;
+use quorate_core::{Disk, Identity, Record, Recovered};
+use quorate_storage::{FileDisk, Journal, Options, PutAside};
+
+use super::identity::{handle_power_loss, identify, new_disk, wait_for_old_lease};
+use super::run_blocking;
+use crate::runtime::driver::builder::Part;
+use crate::runtime::driver::known_peers::{Addresses, KnownPeers, Writer};
+use crate::runtime::driver::power_loss::PowerMark;
+use crate::runtime::driver::start_error::StartError;
+use crate::runtime::driver::state_machine;
+
+/// The open data directory, or the disk that takes its place. If the start fails, the fields are dropped in this order.
+pub(super) struct DataDir {
+    pub(super) journal: Journal,
+    pub(super) mark: Option<PowerMark>,
+    /// The file of known peers, with its writer.
+    pub(super) known_peers: Option<(KnownPeers, Writer)>,
+    /// `None` if the program has plugged in a disk of its own.
+    pub(super) path: Option<PathBuf>,
+    pub(super) identity: Identity,
+}
+
+/// What earlier runs have left in the data directory.
+pub(super) struct Stored {
+    /// The contents of the journal, with the identity of this start.
+    pub(super) recovered: Recovered,
+    /// Whether a node has run on this disk before.
+    pub(super) was_used: bool,
+    /// Whether the data of the program's state machine is checked strictly.
+    pub(super) is_checked: bool,
+    pub(super) known_peers: Addresses,
+}
+
+impl DataDir {
+    /// Reads the journal, handles a power loss, and makes the identity of this start durable.
+    pub(super) async fn open(
+        config: &Config,
+        disk: Option<Part<dyn Disk>>,
+        has_state_machine: bool,
+    ) -> Result<(Self, Stored), StartError> {
+        let path = if disk.is_some() { None } else { config.node.data_dir.clone() };
+        let (mut journal, mut recovered) = open_journal(config, disk).await?;
+        log_damage(&journal);
+        let (addresses, known_peers) = KnownPeers::open(path.as_deref());
+        let durability = config.replication.durability;
+        let (mut mark, lost_power) = PowerMark::open(path.as_deref(), durability)?;
+
+        let mut identity = identify(config, &recovered)?;
+        if lost_power {
+            handle_power_loss(&mut identity, &recovered)?;
+        }
+        let old_lease = recovered.identity.as_ref().map(|before| before.lease);
+        wait_for_old_lease(old_lease, identity.lease).await;
+
+        let record = Record::Identity(identity.clone());
+        let is_new = recovered.snapshot.is_none() && recovered.identity.is_none();
+        let write_identity = move || {
+            let is_checked = has_state_machine && state_machine::is_checked(&mut journal, is_new);
+            journal.write(&record)?;
+            journal.sync()?;
+            Ok::<_, StartError>((journal, is_checked))
+        };
+        let (journal, is_checked) = run_blocking(write_identity).await??;
+        let was_used = recovered.identity.replace(identity.clone()).is_some();
+        if let Some(mark) = &mut mark {
+            let unwritten = |source| quorate_storage::WriteError::Disk { source };
+            mark.leave(durability).map_err(unwritten)?;
+        }
+        let stored = Stored { recovered, was_used, is_checked, known_peers: addresses };
+        Ok((Self { journal, mark, known_peers, path, identity }, stored))
+    }
+}
+
+async fn open_journal(
+    config: &Config,
+    disk: Option<Part<dyn Disk>>,
+) -> Result<(Journal, Recovered), StartError> {
+    let options = Options::default().segment_bytes(config.storage.segment_bytes);
+    let directory = config.node.data_dir.clone();
+    let is_temporary = directory == config.temporary_data_dir();
+    let open = move || {
+        let disk = match disk {
+            Some(Part(disk)) => disk,
+            None => {
+                let open = if is_temporary { FileDisk::open_own } else { FileDisk::open };
+                Box::new(open(directory.ok_or(StartError::NoDataDir)?)?)
+            }
+        };
+        Ok(Journal::open_or_put_aside(disk, options, new_disk())?)
+    };
+    run_blocking(open).await?
+}
+
+fn log_damage(journal: &Journal) {
+    if let Some(PutAside { prefix, why }) = &journal.opened().put_aside {
+        tracing::error!(
+            damage = why,
+            files = %format_args!("{prefix}*"),
+            "the data directory was damaged. Its contents were set aside in the files named here, and \
+             this node now counts as having lost its disk. It does not vote until it has copied the \
+             data from the others"
+        );
+    }
+    for file in &journal.opened().unreadable {
+        tracing::error!(file, "cannot read a file of rolled-back writes; it is left unchanged");
+    }
+}

@@ -1,0 +1,147 @@
+//! Rebuilds the [`NodeMachine`] from the snapshot and the log on the disk.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use quorate_config::Config;
+use quorate_core::{BootstrapProposal, Clock as _, Identity, Instant, Machine as _, Outbox};
+use quorate_machine::{Effect, NamedStateMachine, NodeInput, NodeMachine, NodeSetup};
+use quorate_membership::Tags;
+use quorate_tokio::{BootClock, Transport};
+
+use super::data_dir::Stored;
+use super::run_blocking;
+use crate::runtime::driver::start_error::StartError;
+use crate::runtime::driver::state_machine;
+use crate::runtime::error::catching;
+#[cfg(feature = "multi-master")]
+use crate::runtime::inner::MergedData;
+use crate::runtime::inner::{OwnCalls, Symptoms};
+use crate::runtime::upgrades::DryRuns;
+
+/// What the program has chosen for its [`NodeMachine`], apart from the configuration.
+pub(super) struct MachineOptions {
+    pub(super) own: Option<NamedStateMachine>,
+    pub(super) founders: Option<BootstrapProposal>,
+    pub(super) tags: Tags,
+    pub(super) initial_format: u32,
+    pub(super) own_thread: bool,
+}
+
+/// The state of a node that is ready to run.
+pub(super) struct Replayed {
+    pub(super) machine: NodeMachine,
+    /// The effects of the start, which the loop carries out first.
+    pub(super) first_effects: Vec<Effect>,
+    pub(super) started_at: Instant,
+    /// Where other nodes reach this one.
+    pub(super) address: String,
+    pub(super) dry_runs: Option<DryRuns>,
+    pub(super) own_calls: OwnCalls,
+    pub(super) symptoms: Arc<Symptoms>,
+    #[cfg(feature = "multi-master")]
+    pub(super) merged: Option<MergedData>,
+}
+
+/// Replays the log, and opens the multi-master data.
+pub(super) async fn replay(
+    config: &Config,
+    identity: &Identity,
+    stored: Stored,
+    options: MachineOptions,
+    transport: &Transport,
+    seed: u64,
+) -> Result<Replayed, StartError> {
+    let Stored { recovered, was_used, is_checked, known_peers } = stored;
+    let MachineOptions { own, founders, tags, initial_format, own_thread } = options;
+    let clock = BootClock::new();
+    let setup = NodeSetup {
+        me: identity.node.clone(),
+        election: config.election_config(),
+        replication: config.replication_config(),
+        limits: quorate_dist_state::Limits::default(),
+        membership: config.membership_config(&transport.local_addr().to_string()),
+        tags,
+        bootstrap: config.bootstrap_config(),
+        boot: identity.boot,
+        disk: identity.disk,
+        was_used,
+        instance: seed,
+        founders,
+        autopilot: config.autopilot_config(),
+    };
+    let address = setup.membership.address.clone();
+    let own_calls = OwnCalls::new(own.as_ref().map_or("", NamedStateMachine::name));
+    let symptoms = Arc::new(Symptoms::new(clock.now()));
+
+    // Applying a large log takes seconds, so it runs outside of the runtime's threads.
+    let recover = {
+        let config = config.clone();
+        let symptoms = symptoms.clone();
+        move || {
+            let dry_runs =
+                own.map(|own| state_machine::supervise(own, &config, is_checked, symptoms, seed));
+            let own = dry_runs.as_ref().map(|runs| runs.own.clone());
+            let mut out = Outbox::new();
+            let now = clock.now();
+            let machine = NodeMachine::with_initial_format(
+                setup,
+                own,
+                initial_format,
+                &recovered,
+                seed,
+                now,
+                &mut out,
+            )?;
+            Ok::<_, StartError>(NewMachine { machine, dry_runs, out, now })
+        }
+    };
+    let caught = run_blocking(|| catching(recover)).await?;
+    let NewMachine { mut machine, dry_runs, mut out, now } =
+        caught.map_err(|panic| StartError::StateMachine(panic.to_string()))??;
+    #[cfg(feature = "multi-master")]
+    let merged = start_merged(config, &identity.node).await?;
+
+    if own_thread {
+        machine.run_commands_in_batches();
+    }
+    for (id, address) in known_peers.into_iter().filter(|(id, _)| *id != identity.node) {
+        let known = quorate_membership::Input::Known { id, address };
+        machine.handle(now, NodeInput::Gossip(known), &mut out);
+    }
+    Ok(Replayed {
+        machine,
+        first_effects: out.drain().collect(),
+        started_at: now,
+        address,
+        dry_runs,
+        own_calls,
+        symptoms,
+        #[cfg(feature = "multi-master")]
+        merged,
+    })
+}
+
+/// The result of the blocking part of [`replay`].
+struct NewMachine {
+    machine: NodeMachine,
+    dry_runs: Option<DryRuns>,
+    out: Outbox<Effect>,
+    now: Instant,
+}
+
+/// `None` unless this node is one of several masters.
+#[cfg(feature = "multi-master")]
+async fn start_merged(
+    config: &Config,
+    me: &quorate_core::NodeId,
+) -> Result<Option<MergedData>, StartError> {
+    if config.replication.mode != quorate_config::ReplicationMode::MultiMaster
+        || config.cluster.witness
+    {
+        return Ok(None);
+    }
+    let simulated = || quorate_tokio::simulated_disk().map(|_| std::path::PathBuf::new());
+    let data_dir = config.node.data_dir.clone().or_else(simulated).ok_or(StartError::NoDataDir)?;
+    Ok(Some(MergedData::start(&data_dir, me).await?))
+}

@@ -1,0 +1,220 @@
+//! Connects the parts of a starting node with queues, and spawns its loop and its background tasks.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use quorate_config::Config;
+use quorate_core::{Durability, Instant, MasterSource, PeerSource};
+use quorate_machine::{Effect, NodeInput, NodeMachine};
+use quorate_storage::Journal;
+use quorate_tokio::{Resolver, RuntimeThread, StorageThread, TransportEvent, WithPermit};
+use tokio::runtime::Handle;
+use tokio::sync::mpsc;
+use tokio::sync::mpsc::error::TrySendError;
+
+use super::cluster_port::{ClusterPort, Credentials};
+use super::data_dir::DataDir;
+use super::replay::Replayed;
+use crate::runtime::diagnosis::{SizeLog, ephemeral, summary_log, unserved_api, warning_tags};
+use crate::runtime::driver::builder::Part;
+use crate::runtime::driver::disk_lease::DiskLease;
+use crate::runtime::driver::effects::{Performer, Storage, storage_failed};
+use crate::runtime::driver::event_loop::{Resources, StoppedOnDrop, run};
+use crate::runtime::driver::known_peers::{KnownPeers, Writer};
+use crate::runtime::driver::power_loss::PowerMark;
+use crate::runtime::driver::snapshots::Snapshots;
+use crate::runtime::driver::start_error::StartError;
+use crate::runtime::driver::transport_events::listen;
+use crate::runtime::driver::{named_master, peer_discovery};
+use crate::runtime::error::StopReason;
+use crate::runtime::handles::ephemeral::survey;
+use crate::runtime::handles::{Failover, Node, shutdown};
+use crate::runtime::inner::{
+    Calls, Discovery, Inner, Network, NodeHealth, Published, Stop, Symptoms, Waits,
+};
+
+/// How many inputs the loop queues before their senders must wait.
+const INPUTS_MAX: usize = 4_096;
+
+/// A node whose parts are connected, but whose loop doesn't run yet. If the start fails, the fields are dropped in this
+/// order.
+pub(super) struct WiredNode {
+    inner: Arc<Inner>,
+    storage: Storage,
+    /// Stops the node.
+    failed: mpsc::Sender<StopReason>,
+    failure: mpsc::Receiver<StopReason>,
+    inputs: mpsc::Receiver<WithPermit<NodeInput>>,
+    first_effects: Vec<Effect>,
+    machine: NodeMachine,
+    started_at: Instant,
+    events: mpsc::Receiver<TransportEvent>,
+    thread: Option<RuntimeThread>,
+    mark: Option<PowerMark>,
+    known_peers: Option<(KnownPeers, Writer)>,
+    directory: Option<PathBuf>,
+}
+
+impl WiredNode {
+    /// Starts the storage thread, and builds the state that the handles share with the loop.
+    pub(super) fn new(
+        config: Config,
+        peers: Option<Part<dyn PeerSource>>,
+        data_dir: DataDir,
+        port: ClusterPort,
+        replayed: Replayed,
+    ) -> Result<Self, StartError> {
+        let (sender, inputs) = mpsc::channel(INPUTS_MAX);
+        let (failed, failure) = mpsc::channel(1);
+        let storage = start_storage(
+            data_dir.journal,
+            config.replication.durability,
+            sender.clone(),
+            failed.clone(),
+            replayed.symptoms.clone(),
+        )?;
+        let identity = data_dir.identity;
+        let Credentials { keyring, tls } = port.credentials;
+        let inner = Arc::new(Inner {
+            config,
+            me: identity.node,
+            calls: Calls::new(sender, replayed.own_calls, Handle::current()),
+            dry_runs: replayed.dry_runs,
+            published: Published::new(replayed.machine.status()),
+            waits: Waits::default(),
+            discovery: Discovery::new(
+                peers.map(|Part(source)| source),
+                replayed.address,
+                identity.disk,
+                Resolver::new(port.transport.local_addr()),
+            ),
+            network: Arc::new(Network::new(port.transport, identity.boot, keyring, tls)),
+            symptoms: replayed.symptoms,
+            health: NodeHealth::default(),
+            stop: Stop::new(),
+            #[cfg(feature = "multi-master")]
+            merged: replayed.merged,
+        });
+        survey::respond(&inner);
+        Ok(Self {
+            inner,
+            storage,
+            failed,
+            failure,
+            inputs,
+            first_effects: replayed.first_effects,
+            machine: replayed.machine,
+            started_at: replayed.started_at,
+            events: port.events,
+            thread: port.thread,
+            mark: data_dir.mark,
+            known_peers: data_dir.known_peers,
+            directory: data_dir.path,
+        })
+    }
+
+    pub(super) const fn inner(&self) -> &Arc<Inner> {
+        &self.inner
+    }
+
+    /// Spawns the node's loop and its background tasks. Simulated runs depend on their order.
+    pub(super) fn spawn(
+        self,
+        failover: Failover,
+        master: Option<Part<dyn MasterSource>>,
+        disk_lease: Option<DiskLease>,
+    ) -> Node {
+        let inner = self.inner;
+        let node = Node::new(inner.clone(), failover);
+        #[cfg(feature = "health")]
+        crate::runtime::handles::health_checks::start_configured(&node);
+        #[cfg(feature = "multi-master")]
+        if let Some(data) = &inner.merged {
+            data.attach(&inner.network);
+        }
+        let node_runtime = match &self.thread {
+            Some(thread) => thread.handle().clone(),
+            None => Handle::current(),
+        };
+        node_runtime.spawn(listen(
+            self.events,
+            inner.calls.inputs().clone(),
+            inner.clone(),
+            self.failed.clone(),
+        ));
+        spawn_pollers(&node, master);
+
+        let known_peers =
+            self.known_peers.map(|(peers, writer)| (peers, tokio::spawn(writer.run())));
+        let performer = Performer {
+            inner: inner.clone(),
+            storage: self.storage,
+            failed: self.failed,
+            resolver: Resolver::new(inner.network.transport().local_addr()),
+            lookups: Arc::default(),
+            snapshots: Snapshots::default(),
+            size_log: SizeLog::new(self.started_at),
+            has_created_cluster: false,
+            priority_checked: false,
+            known_peers,
+            distrusted_logged_at: None,
+            mark: self.mark,
+            disk_lease,
+        };
+        let resources = Resources { inputs: self.inputs, performer, stopped: StoppedOnDrop(inner) };
+        node_runtime.spawn(run(resources, self.machine, self.first_effects, self.failure));
+        if let Some(thread) = self.thread {
+            // The thread ends with the node, or with the program's runtime.
+            let node = node.clone();
+            tokio::spawn(async move { drop((node.stopped().await, thread)) });
+        }
+        tokio::spawn(shutdown::on_request(node.clone()));
+        spawn_diagnosis(&node, self.directory);
+        node
+    }
+}
+
+/// Starts the thread that writes the journal. It reports durable records to `inputs`, and an error to `failed`.
+fn start_storage(
+    journal: Journal,
+    durability: Durability,
+    inputs: mpsc::Sender<WithPermit<NodeInput>>,
+    failed: mpsc::Sender<StopReason>,
+    symptoms: Arc<Symptoms>,
+) -> Result<Storage, StartError> {
+    let thread = StorageThread::start(journal, durability, move |done| match done {
+        Ok(token) => {
+            symptoms.disk().finish(token);
+            // This runs on the storage thread, which may block on the loop's queue. The loop never
+            // waits for that thread.
+            if let Err(TrySendError::Full(done)) =
+                inputs.try_send(NodeInput::Persisted(token).into())
+            {
+                drop(inputs.blocking_send(done));
+            }
+        }
+        Err(error) => drop(failed.try_send(storage_failed(&error))),
+    });
+    thread.map(Storage::new).map_err(StartError::Thread)
+}
+
+/// Spawns the tasks that poll the named master, the peer source and the other ephemeral nodes, where these exist.
+fn spawn_pollers(node: &Node, master: Option<Part<dyn MasterSource>>) {
+    let inner = &node.inner;
+    if let Some(Part(source)) = master {
+        tokio::spawn(named_master::follow(source, node.clone()));
+    }
+    if inner.discovery.source().is_some() {
+        tokio::spawn(peer_discovery::run(inner.clone()));
+    }
+    if inner.config.ephemeral.enabled {
+        tokio::spawn(ephemeral::keep_surveying(inner.clone()));
+    }
+}
+
+/// Spawns the tasks that warn operators of problems.
+fn spawn_diagnosis(node: &Node, directory: Option<PathBuf>) {
+    tokio::spawn(unserved_api::warn(node.inner.clone()));
+    tokio::spawn(warning_tags::publish(node.inner.clone(), directory));
+    tokio::spawn(summary_log::follow(node.clone()));
+}
