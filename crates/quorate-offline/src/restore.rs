@@ -9,8 +9,9 @@ use quorate_machine::NamedStateMachine;
 use quorate_storage::{Examined, FileDisk, Journal, OpenError};
 
 use crate::backup_format::Backup;
+use crate::data_dir::Contents;
 use crate::error::OfflineError;
-use crate::recovery::Recovery;
+use crate::recovery::{Numbering, Recovery};
 
 /// Prepares a new cluster with the state of `backup`. Its only member is `node`, with the new data
 /// directory `path`. Nothing is written before [`Recovery::carry_out`]. If that fails or is interrupted, no

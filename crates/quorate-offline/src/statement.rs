@@ -2,11 +2,9 @@
 
 use std::{fmt, io};
 
-use quorate_core::{ClusterId, Disk, LogId, LogIndex, LogView as _, NodeId, Term, since_1970};
+use quorate_core::{ClusterId, Disk, LogId, LogIndex, NodeId, Term, since_1970};
 use quorate_dist_state::Revision;
 use quorate_storage::Torn;
-
-use crate::read;
 
 /// The effects of a recovery, for its records. Displayed as one line.
 #[derive(Debug, Clone, PartialEq, Eq)]

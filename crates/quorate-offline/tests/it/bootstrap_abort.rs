@@ -8,7 +8,7 @@ use quorate_machine::{Effect, PeerMessage};
 use quorate_offline::{BootstrapAbort, OfflineError, Recovery};
 use quorate_storage::{CrashMode, SimDisk};
 
-use crate::common::{DISK_A, OLD, directory, history, identity, read, records, start, write};
+use crate::common::{DISK_A, OLD, directory, history, identity, read, start, write};
 use crate::test_node::id;
 
 /// A proposal of `b` in this round.

@@ -5,8 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_core::{
     Ballot, BootEpoch, ClusterId, ClusterTime, Configuration, Disk, DiskId, Entry, Identity,
-    LeaseTiming, LogId, LogIndex, LogView as _, Member, MemberKind, Payload, Record, Recovered,
-    Term,
+    LeaseTiming, LogId, LogIndex, Member, MemberKind, Payload, Record, Recovered, Term,
 };
 use quorate_dist_state::{Command, Op};
 use quorate_storage::{Journal, Options, SimDisk};

@@ -4,7 +4,7 @@ use quorate_core::{LogId, LogIndex};
 use quorate_offline::{BootstrapAbort, OfflineError, Recovery, inspect, lock};
 use quorate_storage::{DataDirError, FileDisk, Journal, Options};
 
-use crate::common::{identity, records, write};
+use crate::common::{records, write};
 use crate::test_node::id;
 
 #[test]
