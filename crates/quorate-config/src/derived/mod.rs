@@ -1,8 +1,10 @@
 //! Settings that are computed from the options: the configuration of each protocol, the addresses, the failover policy,
-//! the health checks and the defaults of ephemeral nodes.
+//! the health checks, the gossip keys and the defaults of ephemeral nodes.
 
 mod addresses;
 mod ephemeral;
 mod failover_policy;
 mod health_checks;
+#[cfg(feature = "tokio")]
+mod keyring;
 mod protocol_configs;

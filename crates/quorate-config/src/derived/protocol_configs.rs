@@ -6,8 +6,6 @@ use quorate_election::BootstrapConfig;
 use quorate_machine::AutopilotConfig;
 
 use crate::config::Config;
-use crate::error::ConfigError;
-use crate::secret::Secret;
 use crate::sections::cluster::GossipTiming;
 use crate::sections::election::Timing;
 use crate::sections::store::StoreUse;
@@ -61,19 +59,6 @@ impl Config {
             pause_tolerance: self.cluster.pause_tolerance.unwrap_or(preset.pause_tolerance),
             ..preset
         }
-    }
-
-    /// The keys in the configuration itself.
-    #[cfg(feature = "tokio")]
-    #[doc(hidden)]
-    pub fn keyring_of_config(&self) -> Result<Vec<quorate_tokio::Key>, ConfigError> {
-        let parse = |(n, key): (usize, &Secret)| {
-            key.reveal().parse().map_err(|why: quorate_tokio::KeyError| ConfigError::Key {
-                position: n + 1,
-                why: why.to_string(),
-            })
-        };
-        self.cluster.keyring.iter().enumerate().map(parse).collect()
     }
 
     /// The bootstrap configuration. A node that may create a cluster alone does so without delay.

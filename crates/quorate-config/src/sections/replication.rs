@@ -23,7 +23,7 @@ pub struct ReplicationConfig {
     /// continue from.
     pub durability: Durability,
     /// How long a data voter may lag or be unreachable before a witness stands in for it and writes
-    /// are confirmed by a single copy; absent: the longest election timeout. A longer time delays
+    /// are acknowledged with a single copy; absent: the longest election timeout. A longer time delays
     /// writes for longer. A shorter one leaves a node behind after a brief problem; it must catch
     /// up before the other node may fail.
     #[serde(with = "humantime_serde")]

@@ -9,7 +9,7 @@ use super::flags::is_flag;
 use super::layers::{Layers, Origin};
 use super::values::text_of;
 use crate::error::ConfigError;
-use crate::option_table::{KEYS, find};
+use crate::option_table::KEYS;
 use crate::suggestions::{nearest, nearest_variable};
 
 impl Layers {

@@ -5,7 +5,7 @@ use toml::Value;
 
 use super::spelling::{duration, element, is_endpoint, whole, with_port};
 use crate::error::ConfigError;
-use crate::option_table::{Key, Shape, find};
+use crate::option_table::{Key, Shape};
 
 /// The value of an option from the text of a variable, a flag or a quoted value.
 pub(super) fn value_of(key: &Key, text: &str) -> Result<Value, ConfigError> {
