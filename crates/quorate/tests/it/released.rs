@@ -66,8 +66,8 @@ pub(crate) async fn value(state: &State, key: &str) -> Option<String> {
 /// A node with the state in `directory` up to the entry `commit`.
 fn node(directory: &Path, commit: u64) -> NodeMachine {
     let disk = FileDisk::open(directory).expect("it is free");
-    let (_, mut recovered) =
-        Journal::open(Box::new(disk), Options::default()).expect("it is whole");
+    let opened = Journal::open(Box::new(disk), Options::default());
+    let (_, mut recovered) = opened.expect("it is whole");
     // The commit index on the disk is behind the real one.
     recovered.commit = LogIndex(commit);
     let setup = quorate::NodeSetup { me: id("n2"), ..TestNode::setup_without_cluster(1, &[]) };

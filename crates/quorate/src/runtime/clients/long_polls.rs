@@ -1,4 +1,4 @@
-//! The requests of remote clients that wait for others: for a change, or for their turn at a lock.
+//! Long polls of remote clients: requests that wait for a change, or for their turn at a lock.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,8 +29,10 @@ impl OpenWaits {
     /// requests, and so cost it its locks.
     pub(super) fn is_full(&mut self, inner: &Inner) -> bool {
         while let Some(ended) = self.tasks.try_join_next() {
-            // An error means that the runtime ends.
-            ended.ok().and_then(|number| self.cancels.remove(&number));
+            // An error means that the runtime is shutting down.
+            if let Ok(number) = ended {
+                self.cancels.remove(&number);
+            }
         }
         let is_full = self.cancels.len() >= WAITS_MAX;
         if is_full {
@@ -62,19 +64,23 @@ impl OpenWaits {
     }
 
     pub(super) fn cancel(&mut self, number: u64) {
-        // The wait may have ended already.
-        let _ = self.cancels.remove(&number).map(|cancel| cancel.send(()));
+        if let Some(cancel) = self.cancels.remove(&number) {
+            // The wait may have ended already.
+            let _ = cancel.send(());
+        }
     }
 }
 
 /// Serves [`ClientRequest::AwaitTurn`](quorate_dist_state::ClientRequest::AwaitTurn).
 pub(super) async fn await_turn(inner: Arc<Inner>, place: QueuePlace, wait: Duration) -> Answer {
     let state = Local::state(&inner);
-    let mut abandoned = Abandoned { inner: &inner, place: Some(&place).filter(|it| it.call != 0) };
+    // Calls have no number before format 4, or if several callers share the owner.
+    let is_numbered = place.call != NO_CALL_NUMBER;
+    let mut abandoned = Abandoned { inner: &inner, place: is_numbered.then_some(&place) };
     let turn = state.link().turn(&place, wait).await;
     abandoned.place = None;
     let turn = match turn {
-        Ok(Turn::Holds { ttl: Some(ttl), .. }) if place.call == 0 => Found::Changed(millis(ttl)),
+        Ok(Turn::Holds { ttl: Some(ttl), .. }) if !is_numbered => Found::Changed(millis(ttl)),
         Ok(Turn::Holds { .. }) => Found::Ticket(TicketState::Holds),
         _ => Found::Ticket(TicketState::Waits),
     };
@@ -84,7 +90,7 @@ pub(super) async fn await_turn(inner: Arc<Inner>, place: QueuePlace, wait: Durat
 /// Serves a [`WaitCall`], and responds after `wait` at the latest.
 pub(super) async fn wait_for(inner: Arc<Inner>, call: WaitCall, wait: Duration) -> Answer {
     if inner.config.cluster.witness {
-        // It has no state to wait for. The client goes on to a node with data.
+        // A witness has no state to wait for, so the client moves on to a node with data.
         return Answer::Failed(Failure::NoLeader);
     }
     let lock = |name, owner: String, call, ttl_ms, wait_ms| {
@@ -94,7 +100,7 @@ pub(super) async fn wait_for(inner: Arc<Inner>, call: WaitCall, wait: Duration) 
     };
     match call {
         WaitCall::Lock { name, owner, ttl_ms, wait_ms } => {
-            let call = lock(name, owner, 0, ttl_ms, wait_ms);
+            let call = lock(name, owner, NO_CALL_NUMBER, ttl_ms, wait_ms);
             take_lock(&inner, call, |ticket, _| Found::Lock(Ok(ticket))).await
         }
         WaitCall::LockCall { name, owner, call, ttl_ms, wait_ms } => {
@@ -183,6 +189,9 @@ const fn newest(changes: &[Watched]) -> Revision {
         _ => Revision::ZERO,
     }
 }
+
+/// The call number on the wire of a lock call that has none.
+const NO_CALL_NUMBER: u64 = 0;
 
 /// How long a client that lost its connection may need to continue at another node.
 const RECONNECT_WITHIN: Duration = Duration::from_secs(2);

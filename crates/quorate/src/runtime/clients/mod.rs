@@ -19,10 +19,10 @@ use crate::runtime::inner::{Caller, Inner, Ready, Responses};
 pub(crate) async fn serve(inner: Arc<Inner>, mut client: Box<ClientStream>) {
     let responses = Arc::new(Responses::new(client.memory()));
     // Protocol errors are counted where they are found.
-    let _: Result<(), ClientGone> = talk(&inner, &mut client, &responses).await;
+    let _: Result<(), ClientGone> = exchange_messages(&inner, &mut client, &responses).await;
 }
 
-async fn talk(
+async fn exchange_messages(
     inner: &Arc<Inner>,
     client: &mut ClientStream,
     responses: &Arc<Responses>,
@@ -31,22 +31,30 @@ async fn talk(
     let mut batch = Vec::new();
     let mut waits = OpenWaits::default();
     loop {
-        // Check this first: a node that has stopped has given all its answers by then.
+        // Check this first: a node that has stopped has produced all its responses by then.
         let is_over = stopped.borrow_and_update().is_some();
         while let Some((message, bytes)) = client.next_message()? {
             let wait = |millis: u32| Duration::from_millis(millis.into()).min(WAIT_MAX);
             let refused = match message {
                 ClientRequest::Ask { number, wait_ms, call: ClientCall::Wait(call) } => {
                     let waiting = wait_for(Arc::clone(inner), call, wait(wait_ms));
-                    begin_wait(inner, responses, &mut waits, (number, bytes), waiting)
+                    begin_wait(inner, responses, &mut waits, RequestHead { number, bytes }, waiting)
                 }
                 ClientRequest::AwaitTurn { number, wait_ms, name, ticket, call } => {
                     let place = QueuePlace { name, ticket, call };
                     let waiting = await_turn(Arc::clone(inner), place, wait(wait_ms));
-                    begin_wait(inner, responses, &mut waits, (number, bytes), waiting)
+                    begin_wait(inner, responses, &mut waits, RequestHead { number, bytes }, waiting)
                 }
                 ClientRequest::Ask { number, wait_ms, call } => {
-                    ask(inner, client, responses, (number, bytes), call, wait(wait_ms)).await?
+                    ask(
+                        inner,
+                        client,
+                        responses,
+                        RequestHead { number, bytes },
+                        call,
+                        wait(wait_ms),
+                    )
+                    .await?
                 }
                 ClientRequest::Cancel { number } => {
                     waits.cancel(number);
@@ -96,7 +104,7 @@ async fn talk(
 fn put(client: &mut ClientStream, number: u64, answer: Answer) -> Result<usize, ClientGone> {
     let message = NodeMessage::Answer { number, answer };
     let put = client.put(&message).or_else(|error| {
-        // One answer that is too large must not end the other calls of the client.
+        // One oversized response must not fail the other calls of the client.
         let NodeMessage::Answer { answer, .. } = &message else { return Err(error) };
         let answer = answer.instead(true).ok_or(error)?;
         client.put(&NodeMessage::Answer { number, answer })
@@ -107,15 +115,21 @@ fn put(client: &mut ClientStream, number: u64, answer: Answer) -> Result<usize, 
     })
 }
 
+/// The client's number for a request, and the size of the request.
+struct RequestHead {
+    number: u64,
+    bytes: usize,
+}
+
 /// The number of a request that was refused at once, and the reason.
 type Refused = Option<(u64, Failure)>;
 
-/// Runs a request of so many `bytes` that waits for other clients.
+/// Runs a request that waits for other clients.
 fn begin_wait(
     inner: &Inner,
     responses: &Arc<Responses>,
     waits: &mut OpenWaits,
-    (number, bytes): (u64, usize),
+    RequestHead { number, bytes }: RequestHead,
     waiting: impl Future<Output = Answer> + Send + 'static,
 ) -> Refused {
     if waits.is_full(inner) || !responses.reserve(bytes) {
@@ -126,12 +140,12 @@ fn begin_wait(
     None
 }
 
-/// Passes a request of so many `bytes` to the node, which answers into `responses`.
+/// Passes a request to the node, which puts its response into `responses`.
 async fn ask(
     inner: &Arc<Inner>,
     client: &ClientStream,
     responses: &Arc<Responses>,
-    (number, bytes): (u64, usize),
+    RequestHead { number, bytes }: RequestHead,
     call: ClientCall,
     wait: Duration,
 ) -> Result<Refused, ClientGone> {
@@ -160,7 +174,7 @@ async fn ask(
 /// The longest wait for one request.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
-/// Answers are sent when so many bytes are encoded.
+/// The encoded responses are flushed once they exceed this size.
 const BATCH_BYTES: usize = 1 << 20;
 
 /// The capacity that an idle connection keeps; there may be many of them.

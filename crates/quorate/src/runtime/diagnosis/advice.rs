@@ -2,7 +2,7 @@
 
 use quorate_core::{Instant, MemberKind, NodeId, since_1970};
 use quorate_election::BootstrapStatus;
-use quorate_machine::{NodeState, NodeStatus, PeerStatus};
+use quorate_machine::{NodeState, NodeStatus};
 
 use super::certificate_expiry::{Renewal, renewals};
 use super::ephemeral;
@@ -11,13 +11,13 @@ use crate::runtime::handles::{Cluster, Node};
 
 impl Cluster {
     /// Suggestions and problems, each in one sentence. The [health summary](Self::verdict) weighs them,
-    /// and adds the nodes that do not answer.
+    /// and adds the nodes that are not responding.
     #[must_use]
     pub fn advice(&self) -> Vec<String> {
         let node = self.node.clone();
         let renewals = renewals(&node.status(), since_1970());
         let problems = problems(&node, &renewals);
-        let expired = renewals.into_iter().filter(|it| it.has_expired).map(|it| it.text);
+        let expired = renewals.into_iter().filter(|cert| cert.has_expired).map(|cert| cert.text);
         self.size_advice().into_iter().chain(problems).chain(expired).collect()
     }
 }
@@ -85,92 +85,100 @@ fn without_cluster(node: &Node, status: &NodeStatus) -> Vec<String> {
 fn of_members(status: &NodeStatus, has_autopilot: bool) -> Vec<String> {
     let members = &status.configuration;
     let nodes = status.nodes();
-    let waiting = nodes.iter().filter(|(id, state)| {
-        !has_autopilot && members.member(id).is_none() && **state == NodeState::Joining
-    });
-    let waiting = waiting.map(|(id, _)| {
-        format!(
-            "`{id}` is waiting to join, because `cluster.autopilot` is off: `quoratectl add {id}`"
-        )
-    });
-    let lost = status.another_disk.iter().map(|(id, disk)| {
-        format!(
-            "`{id}` has returned with a new disk, {disk}: it cannot vote until it has joined again"
-        )
-    });
-    let without_copy = members.members.iter().filter_map(|(id, member)| match member.kind {
-        MemberKind::Replica if nodes.get(id) == Some(&NodeState::Unreachable) => Some(format!(
-            "replica `{id}` is unreachable: strong writes fail, other writes have one copy fewer"
-        )),
-        MemberKind::Lagging => {
-            Some(format!("voter `{id}` is lagging, so writes do not wait for it: check this node"))
+    let mut problems = Vec::new();
+    for (id, state) in &nodes {
+        if !has_autopilot && members.member(id).is_none() && *state == NodeState::Joining {
+            problems.push(format!(
+                "`{id}` is waiting to join, because `cluster.autopilot` is off: `quoratectl add {id}`"
+            ));
         }
-        _ => None,
-    });
-    let waits_for = status.change_waits_for().into_iter().map(|id| {
-        format!("a membership change is waiting for `{id}`, which is unreachable: start this node")
-    });
-    waiting.chain(lost).chain(without_copy).chain(waits_for).collect()
+    }
+    for (id, disk) in &status.another_disk {
+        problems.push(format!(
+            "`{id}` has returned with a new disk, {disk}: it cannot vote until it has joined again"
+        ));
+    }
+    for (id, member) in &members.members {
+        if member.kind == MemberKind::Replica && nodes.get(id) == Some(&NodeState::Unreachable) {
+            problems.push(format!(
+                "replica `{id}` is unreachable: strong writes fail, other writes have one copy fewer"
+            ));
+        } else if member.kind == MemberKind::Lagging {
+            problems.push(format!(
+                "voter `{id}` is lagging, so writes do not wait for it: check this node"
+            ));
+        }
+    }
+    for id in status.change_waits_for() {
+        problems.push(format!(
+            "a membership change is waiting for `{id}`, which is unreachable: start this node"
+        ));
+    }
+    problems
 }
 
-/// Nodes that run, and cannot talk to each other.
+/// Nodes that are running, but cannot reach each other.
 fn of_links(status: &NodeStatus, now: Instant, is_refused: bool) -> Vec<String> {
     let me = &status.node;
     let cut_off = status.cut_off(now);
-    let own = cut_off.iter().map(|(id, address)| {
+    let mut problems = Vec::new();
+    for (id, address) in &cut_off {
         let fix = format!(
             ": allow TCP and UDP between them, or correct the option cluster.advertise of {id}"
         );
         let fix = if is_refused { "" } else { &fix };
-        format!("`{id}` is running, but {me} cannot connect to it at {address}{fix}")
-    });
-    let others = status.cut_links(now).into_iter();
-    let others = others.filter(|link| !link.iter().any(|id| cut_off.contains_key(id)));
-    let others = others.map(|[one, other]| {
-        format!(
-            "`{one}` and `{other}` are running, but cannot connect to each other: allow TCP and UDP between them"
-        )
-    });
+        problems
+            .push(format!("`{id}` is running, but {me} cannot connect to it at {address}{fix}"));
+    }
+    for [one, other] in status.cut_links(now) {
+        if !cut_off.contains_key(&one) && !cut_off.contains_key(&other) {
+            problems.push(format!(
+                "`{one}` and `{other}` are running, but cannot connect to each other: allow TCP and UDP between them"
+            ));
+        }
+    }
     let deaf = status.without_gossip(now);
     let deaf = deaf.iter().map(|id| format!("`{id}`")).collect::<Vec<_>>().join(", ");
-    let deaf = (!deaf.is_empty()).then(|| {
-        format!(
+    if !deaf.is_empty() {
+        problems.push(format!(
             "there are connections to {deaf}, but their gossip cannot be read: compare the options \
              cluster.keyring and cluster.name"
-        )
-    });
-    own.chain(others).chain(deaf).collect()
+        ));
+    }
+    problems
 }
 
-/// The problems that gossip tells about each node.
+/// The problems that each node reports through gossip.
 fn of_peers(status: &NodeStatus) -> Vec<String> {
     let members = &status.configuration;
-    let of_peer = |(id, peer): (&NodeId, &PeerStatus)| {
+    let mut problems = Vec::new();
+    for (id, peer) in &*status.neighbours {
         let is_other = *id != status.node && peer.state.is_live();
-        let removed = (is_other && members.removed.contains(id)).then(|| {
-            format!(
+        if is_other && members.removed.contains(id) {
+            problems.push(format!(
                 "`{id}` is running, but was removed from the cluster: stop it, or run `quoratectl add {id}`"
-            )
-        });
-        // Of several nodes without a leader each tells for itself.
+            ));
+        }
+        // If this node has no leader either, each node reports that for itself.
         let is_left_out = is_other && status.leader.is_some() && members.member(id).is_some();
-        let leaderless = (is_left_out && peer.tags.extra.contains_key(NO_LEADER)).then(|| {
+        if is_left_out && peer.tags.extra.contains_key(NO_LEADER) {
             let why = ask(api_address(status, id).as_deref(), "status", &format!("on {id}"));
-            format!("`{id}` is running, but cannot reach a leader, so its clients fail. To see why: {why}")
-        });
-        let disk = match disk_of(status, id) {
-            Some(FULL) => Some(format!(
+            problems.push(format!(
+                "`{id}` is running, but cannot reach a leader, so its clients fail. To see why: {why}"
+            ));
+        }
+        match disk_of(status, id) {
+            Some(FULL) => problems.push(format!(
                 "the disk of `{id}` is almost full (`df`, `df -i`): free some space, or {id} will stop"
             )),
-            Some(HANGS) if peer.state.is_live() => Some(format!(
+            Some(HANGS) if peer.state.is_live() => problems.push(format!(
                 "the disk of `{id}` has not completed a write for several seconds (`dmesg`, `iostat -x`): \
                  repair it, and keep its data, which may be the only copy of the newest writes"
             )),
-            _ => None,
-        };
-        [removed, leaderless, disk]
-    };
-    status.neighbours.iter().flat_map(of_peer).flatten().collect()
+            _ => {}
+        }
+    }
+    problems
 }
 
 /// The problem that `id` reports of its disk.
@@ -184,7 +192,7 @@ pub(super) fn api_address(status: &NodeStatus, id: &NodeId) -> Option<String> {
     (!address.is_empty()).then(|| address.clone())
 }
 
-/// The command that asks another node. `place` says where, if its API answers only on its own machine.
+/// The command that queries another node. If its API is only reachable locally, `place` says where to run it.
 pub(super) fn ask(api: Option<&str>, command: &str, place: &str) -> String {
     match api {
         Some(api) => format!("`quoratectl --api {api} {command}`"),

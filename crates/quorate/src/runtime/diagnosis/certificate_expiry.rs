@@ -1,10 +1,10 @@
-//! Advice about the certificates of all nodes that end soon.
+//! Advice about the certificates of all nodes that expire soon.
 
 use std::time::Duration;
 
 use quorate_machine::NodeStatus;
 
-/// Advice about a certificate that ends soon.
+/// Advice about a certificate that expires soon.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Renewal {
     pub(super) text: String,

@@ -47,7 +47,9 @@ const ELECTION_MAX: Duration = Duration::from_secs(3);
 
 /// The steps for a node without a leader.
 pub(super) fn without_leader(inner: &Inner, status: &NodeStatus) -> Vec<String> {
-    if let Some(obstacle) = inner.discovery.obstacle().filter(|_| status.cluster.is_none()) {
+    if let Some(obstacle) = inner.discovery.obstacle()
+        && status.cluster.is_none()
+    {
         return vec![obstacle];
     }
     let missing = missing_voters(status);
@@ -95,7 +97,10 @@ fn beside_successor(survey: &Survey, status: &NodeStatus) -> Option<Vec<String>>
 
 /// The advice for an empty node that has found a cluster, but hasn't joined it.
 fn beside_cluster(survey: &Survey, status: &NodeStatus) -> Option<Vec<String>> {
-    let other = survey.in_a_cluster().next().filter(|_| status.cluster.is_none())?;
+    if status.cluster.is_some() {
+        return None;
+    }
+    let other = survey.in_a_cluster().next()?;
     Some(vec![format!(
         "{} at {} has the data of the cluster {}. This node joins that cluster once it has a leader, unless a \
          registry names another one. If it gets no leader within 30 s, the status names the next step.",
@@ -115,14 +120,16 @@ fn missing_voters(status: &NodeStatus) -> Option<String> {
 
 /// The warning if only some of the voters are ephemeral.
 pub(super) fn mixed_voters(status: &NodeStatus) -> Option<String> {
-    let known = status
-        .configuration
-        .voters()
-        .filter_map(|id| Some((id.as_str(), status.neighbours.get(id)?)));
-    let (ephemeral, others): (Vec<_>, Vec<_>) =
-        known.partition(|(_, peer)| is_ephemeral(&peer.tags));
-    let others: Vec<&str> = others.into_iter().map(|(id, _)| id).collect();
-    (!ephemeral.is_empty() && !others.is_empty()).then(|| {
+    let mut has_ephemeral = false;
+    let mut others = Vec::new();
+    for id in status.configuration.voters() {
+        match status.neighbours.get(id) {
+            Some(peer) if is_ephemeral(&peer.tags) => has_ephemeral = true,
+            Some(_) => others.push(id.as_str()),
+            None => {}
+        }
+    }
+    (has_ephemeral && !others.is_empty()).then(|| {
         format!("only some voters are ephemeral, and {} will not hand over a vote when stopped: set `cluster.ephemeral` on all nodes", others.join(", "))
     })
 }

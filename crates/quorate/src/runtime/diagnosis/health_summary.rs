@@ -6,7 +6,7 @@ use super::advice::ask;
 use super::situation::{Failover, Situation};
 use super::{Level, Verdict};
 
-/// A problem, in order of their weight.
+/// One problem in a health summary.
 struct Problem {
     level: Level,
     title: String,
@@ -28,7 +28,7 @@ impl Situation {
             return Verdict { level: Level::Bad, title, because, next: Vec::new() };
         }
         if self.is_removed {
-            // Not this node, which reaches no leader.
+            // Name the API of another node, because this one reaches no leader.
             let me = &self.me;
             let api = self.other_api.as_deref().unwrap_or("HOST:PORT");
             let next = format!(
@@ -45,15 +45,24 @@ impl Situation {
         }
         let problems = self.problems();
         let mut because = vec![self.leadership()];
-        because.extend(self.failover.as_ref().filter(|it| it.has_primary).map(Failover::sentence));
+        if let Some(failover) = &self.failover
+            && failover.has_primary
+        {
+            because.push(failover.sentence());
+        }
         // Any host can cause a refusal, so it only explains a problem.
-        let refusals = self.refusals.iter().filter(|_| !problems.is_empty() || self.is_alone);
-        let (causes, others): (Vec<_>, Vec<_>) = refusals.partition(|refusal| {
+        let mut causes = Vec::new();
+        let mut other_refusals = Vec::new();
+        if !problems.is_empty() || self.is_alone {
             let is_lost = |node: &NodeId| self.lost.iter().any(|id| id == node.as_str());
-            !self.is_alone && refusal.node.as_ref().is_none_or(is_lost)
-        });
-        let [causes, others] =
-            [causes, others].map(|all| all.into_iter().map(|refusal| refusal.text.clone()));
+            for refusal in &self.refusals {
+                if !self.is_alone && refusal.node.as_ref().is_none_or(is_lost) {
+                    causes.push(refusal.text.clone());
+                } else {
+                    other_refusals.push(refusal.text.clone());
+                }
+            }
+        }
         let mut next: Vec<String> = self.expired.into_iter().chain(causes).collect();
         let is_well = problems.is_empty() && next.is_empty() && self.advice.is_empty();
         let (level, title) = match problems.first() {
@@ -64,7 +73,7 @@ impl Situation {
         // An operator repairs the cluster before making it larger.
         let hints = if is_well { self.hints } else { Vec::new() };
         let steps = problems.into_iter().flat_map(|problem| problem.steps);
-        next.extend(steps.chain(self.advice).chain(others).chain(hints));
+        next.extend(steps.chain(self.advice).chain(other_refusals).chain(hints));
         Verdict { level, title, because, next }
     }
 
@@ -73,19 +82,24 @@ impl Situation {
         if let Some(cause) = self.why_no_writes() {
             return vec![cause];
         }
-        let primary = self.failover.as_ref().filter(|failover| !failover.has_primary);
-        let primary = primary.map(|failover| {
+        let mut problems = Vec::new();
+        if let Some(failover) = &self.failover
+            && !failover.has_primary
+        {
             let steps = std::iter::once(sentence(&failover.reason)).chain(failover.command());
             let title = "No node is primary".to_owned();
-            Problem { level: Level::Bad, title, steps: steps.collect() }
-        });
-        let nodes = [self.away(), self.stopped(), self.hanging(), self.unwell()];
-        let mut problems: Vec<_> = primary.into_iter().chain(nodes.into_iter().flatten()).collect();
-        problems
-            .extend(self.lagging.iter().map(|it| Problem::warning(it.title(), vec![it.step()])));
-        problems.extend(
-            self.limits.iter().cloned().map(|(title, step)| Problem::warning(title, vec![step])),
-        );
+            problems.push(Problem { level: Level::Bad, title, steps: steps.collect() });
+        }
+        problems.extend(self.away());
+        problems.extend(self.stopped());
+        problems.extend(self.hanging());
+        problems.extend(self.unwell());
+        for node in &self.lagging {
+            problems.push(Problem::warning(node.title(), vec![node.step()]));
+        }
+        for (title, step) in &self.limits {
+            problems.push(Problem::warning(title.clone(), vec![step.clone()]));
+        }
         if self.has_single_copy {
             let title = "New writes are on one disk only".to_owned();
             let next = format!(
@@ -101,12 +115,12 @@ impl Situation {
         problems
     }
 
-    /// The reason why this node takes no writes. It makes other problems uncertain.
+    /// Why this node cannot accept writes. If there is such a reason, the other problems are uncertain.
     fn why_no_writes(&self) -> Option<Problem> {
         let me = &self.me;
-        let hanging = self.hanging().filter(|_| {
-            self.reachable >= self.needed && self.reachable < self.needed + self.hanging_voters
-        });
+        let needs_hanging_disk =
+            self.reachable >= self.needed && self.reachable < self.needed + self.hanging_voters;
+        let hanging = if needs_hanging_disk { self.hanging() } else { None };
         let (title, steps) = match (&self.leader, hanging) {
             (_, Some(hanging)) => {
                 let others = [self.away(), self.stopped()].into_iter().flatten();
@@ -122,7 +136,7 @@ impl Situation {
                 vec![format!("Allow TCP and UDP from {me} to {leader}.")],
             ),
             (Some(leader), None) => {
-                let stuck = self.lagging.iter().find(|it| it.is_stuck && it.id == *leader)?;
+                let stuck = self.lagging.iter().find(|node| node.is_stuck && node.id == *leader)?;
                 (
                     format!("{}, so the cluster cannot accept writes", stuck.title()),
                     vec![stuck.step()],
@@ -132,7 +146,7 @@ impl Situation {
         Some(Problem { level: Level::Bad, title, steps })
     }
 
-    /// The advice has the steps.
+    /// The disks that hang. The steps to fix them are part of the advice.
     fn hanging(&self) -> Option<Problem> {
         let names = join(self.hanging.iter(), "and");
         let title = match self.hanging.len() {
@@ -146,7 +160,7 @@ impl Situation {
     fn away(&self) -> Option<Problem> {
         let names = join(self.away.iter().map(|it| &it.id), "and");
         let verb = if self.away.len() == 1 { "is" } else { "are" };
-        let silent = join(self.away.iter().filter(|it| !it.runs).map(|it| &it.id), "and");
+        let silent = join(self.away.iter().filter(|node| !node.runs).map(|node| &node.id), "and");
         let start = format!(
             "Start {silent} again. If a node exits immediately, the last line of its log says why. If it \
              is running, fix its network. If it hangs, kill it first."
@@ -222,7 +236,7 @@ impl Situation {
         }
         let Self { me, lost, data_dir, .. } = self;
         let missing = self.needed.saturating_sub(self.reachable);
-        if self.away.iter().any(|it| it.votes && it.runs) {
+        if self.away.iter().any(|node| node.votes && node.runs) {
             return Vec::new();
         }
         let status = ask(self.other_api.as_deref(), "status", "there");
@@ -236,7 +250,7 @@ impl Situation {
             let start = format!(
                 "If no node has a leader, start {names}: only they may have the newest writes."
             );
-            return std::iter::once(wait).chain((!lost.is_empty()).then_some(start)).collect();
+            return if lost.is_empty() { vec![wait] } else { vec![wait, start] };
         }
         let ask =
             format!("Query another node: {status}. If it has a leader, fix the network of {me}.");
@@ -285,7 +299,10 @@ impl Situation {
 impl Failover {
     /// How an operator chooses the next primary.
     fn command(&self) -> Option<String> {
-        let best = self.ready.first().filter(|_| self.needs_order)?;
+        if !self.needs_order {
+            return None;
+        }
+        let best = self.ready.first()?;
         let resume = if self.is_paused { "`quoratectl resume`, or " } else { "" };
         Some(format!("Run {resume}`quoratectl switchover {best}`."))
     }

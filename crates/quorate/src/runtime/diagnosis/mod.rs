@@ -1,4 +1,4 @@
-//! The health summary of the cluster: one judgement for the program, the log, `quoratectl status` and the dashboard.
+//! The health summary of the cluster: one assessment for the program, the log, `quoratectl status` and the dashboard.
 
 mod advice;
 mod apply_lag;
@@ -44,7 +44,7 @@ pub struct Verdict {
 pub enum Level {
     /// Nothing needs attention.
     Good,
-    /// The cluster needs attention, or this node is no member of it.
+    /// The cluster needs attention, or this node is not a member of it.
     Warning,
     /// This node takes no writes, or no node is primary.
     Bad,
@@ -52,7 +52,7 @@ pub enum Level {
 
 impl Cluster {
     /// The state of the cluster, with reasons and next steps. `quoratectl status` and the dashboard show the same,
-    /// and the node logs each change. The call returns at once, or within 2 s if the leader does not answer.
+    /// and the node logs each change. The call returns at once, or within 2 s if the leader does not respond.
     ///
     /// ```no_run
     /// # async fn run(node: quorate::Node) {
@@ -62,23 +62,15 @@ impl Cluster {
     /// }
     /// # }
     /// ```
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
     pub async fn verdict(&self) -> Verdict {
         self.verdict_within(READ_MAX).await
     }
 
     /// Like [`verdict`](Self::verdict), but waits no longer than `wait` for the leader.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
     pub async fn verdict_within(&self, wait: Duration) -> Verdict {
         let node = self.node.clone();
         let is_unheard = is_unheard(&node, wait.min(READ_MAX)).await;
-        // An error means that failover is off, or that the node stops.
+        // An error means that failover is off, or that the node is stopping.
         let failover = node.failover().last_status().await.ok();
         let is_optional = node.inner.symptoms.is_primary_optional();
         let failover = failover.filter(|status| !is_optional || status.epoch.0 > 0);
@@ -86,8 +78,8 @@ impl Cluster {
     }
 }
 
-/// Whether the requests of this node do not reach the leader, although it hears the leader. A lost ping alone may
-/// be chance, so a read decides.
+/// Whether this node hears the leader, but its requests don't reach the leader. A single lost ping proves nothing,
+/// so a read decides.
 async fn is_unheard(node: &Node, wait: Duration) -> bool {
     let status = node.status();
     let leader = status.leader.as_ref().and_then(|leader| status.neighbours.get(leader));

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_core::{MemberKind, NodeId, since_1970};
 use quorate_failover::FailoverStatus;
-use quorate_machine::NodeState;
+use quorate_machine::{LimitUsage, NodeState};
 
 use super::advice::{api_address, disk_of, problems};
 use super::apply_lag::{Lagging, lagging};
@@ -23,15 +23,15 @@ pub(super) struct Situation {
     pub(super) reachable: usize,
     pub(super) needed: usize,
     pub(super) leader: Option<String>,
-    /// This node hears the leader, but its requests get no answer.
+    /// This node hears the leader, but its requests get no response.
     pub(super) is_unheard: bool,
     /// Why this node has stopped, if it has.
     pub(super) stop_reason: Option<String>,
     /// An operator removed this node.
     pub(super) is_removed: bool,
-    /// The members that do not answer.
+    /// The members that are not responding.
     pub(super) away: Vec<Away>,
-    /// The voters that do not run, or are cut off.
+    /// The voters that are down or partitioned from this node.
     pub(super) lost: Vec<String>,
     /// The voters that run with an empty disk.
     pub(super) emptied: Vec<String>,
@@ -58,7 +58,7 @@ pub(super) struct Situation {
     pub(super) lagging: Vec<Lagging>,
     /// `None` while failover is off.
     pub(super) failover: Option<Failover>,
-    /// Confirmed writes may be on one disk only.
+    /// Acknowledged writes may be on one disk only.
     pub(super) has_single_copy: bool,
     /// This node may lack the newest writes.
     pub(super) is_behind: bool,
@@ -74,7 +74,7 @@ pub(super) struct Situation {
     pub(super) ephemeral_steps: Option<Vec<String>>,
 }
 
-/// A member that does not answer.
+/// A member that is not responding.
 #[derive(Debug, Default)]
 pub(super) struct Away {
     pub(super) id: String,
@@ -169,14 +169,18 @@ impl Situation {
             failover,
             has_single_copy: info.is_single_copy,
             is_behind: status.is_behind && members.has_witness(),
-            expired: renewals.into_iter().filter(|it| it.has_expired).map(|it| it.text).collect(),
+            expired: renewals
+                .into_iter()
+                .filter(|cert| cert.has_expired)
+                .map(|cert| cert.text)
+                .collect(),
             advice,
             ephemeral_steps: inner
                 .config
                 .ephemeral
                 .enabled
                 .then(|| super::ephemeral::without_leader(inner, &status)),
-            limits: node.limits().iter().filter_map(quorate_machine::LimitUsage::problem).collect(),
+            limits: node.limits().iter().filter_map(LimitUsage::problem).collect(),
             hints: pending_upgrade(node).into_iter().chain(node.cluster().size_advice()).collect(),
         }
     }

@@ -1,4 +1,4 @@
-//! Checks for rolling restarts: can a node be stopped while the cluster goes on?
+//! Checks for rolling restarts: can a node be stopped without stopping the cluster?
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::runtime::handles::{Cluster, NodeLag};
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum StopGuard {
-    /// No leader answers, so the state of the other nodes is unknown.
+    /// No leader responds, so the state of the other nodes is unknown.
     #[error("no leader is responding: wait until one is")]
     NoLeader,
     /// A membership change is under way and may need the node.
@@ -45,16 +45,12 @@ fn listed(unwell: &[NodeId]) -> String {
 }
 
 impl Cluster {
-    /// The reasons not to stop `node` now; empty if the cluster goes on without it. Ask before each
+    /// The reasons not to stop `node` now; empty if the cluster keeps working without it. Check this before each
     /// stop of a rolling restart. `cluster.autopilot` must be the same on all nodes.
     ///
     /// # Errors
     ///
-    /// [`ReadError`] if the leader did not answer within `wait`.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
+    /// [`ReadError`] if the leader did not respond within `wait`.
     pub async fn stop_guards(
         &self,
         node: &NodeId,
@@ -118,10 +114,11 @@ fn guards(
         let unwell: Vec<_> = others().filter(|id| !goes_on(id)).cloned().collect();
         let is_apart = |id: &NodeId| others().any(|other| is_cut(id, other));
         let nodes: Vec<_> = others().filter(|id| is_apart(id)).cloned().collect();
-        guards.push(match unwell.is_empty() && !nodes.is_empty() {
-            true => StopGuard::Apart { nodes },
-            false => StopGuard::Quorum { unwell },
-        });
+        if unwell.is_empty() && !nodes.is_empty() {
+            guards.push(StopGuard::Apart { nodes });
+        } else {
+            guards.push(StopGuard::Quorum { unwell });
+        }
     }
     guards
 }

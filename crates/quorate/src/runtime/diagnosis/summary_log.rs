@@ -11,11 +11,11 @@ use crate::runtime::handles::Node;
 pub(crate) async fn follow(node: Node) {
     let mut log = VerdictLog::new(node.now());
     loop {
-        let due = node.now() + LOOK_EVERY;
+        let due = node.now() + CHECK_EVERY;
         tokio::select! {
             biased;
             () = node.stopping() => return,
-            () = tokio::time::sleep(LOOK_EVERY) => {}
+            () = tokio::time::sleep(CHECK_EVERY) => {}
         }
         report_stall(&node, node.now().since(due));
         let verdict = node.cluster().verdict().await;
@@ -58,8 +58,10 @@ const STALL_MIN: Duration = Duration::from_millis(500);
 /// Decides which health summaries are worth a line.
 #[derive(Debug)]
 struct VerdictLog {
-    /// The problems at the last look, and since when they are the same.
-    seen: (Option<Problems>, Instant),
+    /// The problems at the last check.
+    seen: Option<Problems>,
+    /// Since when they have been the same.
+    seen_since: Instant,
     /// The last line and its time.
     logged: Option<(Verdict, Instant)>,
 }
@@ -73,13 +75,14 @@ fn problems(verdict: &Verdict) -> Option<Problems> {
 
 impl VerdictLog {
     const fn new(now: Instant) -> Self {
-        Self { seen: (None, now), logged: None }
+        Self { seen: None, seen_since: now, logged: None }
     }
 
     fn is_due(&mut self, now: Instant, verdict: &Verdict) -> bool {
         let found = problems(verdict);
-        if found != self.seen.0 {
-            self.seen = (found, now);
+        if found != self.seen {
+            self.seen = found;
+            self.seen_since = now;
             return false;
         }
         let is_news = match &self.logged {
@@ -90,7 +93,7 @@ impl VerdictLog {
                 (verdict.level == Level::Bad || has_details) && now.since(*at) >= REPEAT_EVERY
             }
         };
-        let is_due = is_news && now.since(self.seen.1) >= SETTLED;
+        let is_due = is_news && now.since(self.seen_since) >= SETTLED;
         if is_due {
             self.logged = Some((verdict.clone(), now));
         }
@@ -98,7 +101,7 @@ impl VerdictLog {
     }
 }
 
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const CHECK_EVERY: Duration = Duration::from_secs(1);
 
 /// Longer than several elections take.
 const SETTLED: Duration = Duration::from_secs(4);
@@ -111,7 +114,7 @@ mod tests {
     use super::*;
 
     /// The seconds at which lines are logged, if each health summary begins at its second and there is
-    /// one look a second.
+    /// one check a second.
     fn logged(verdicts: &[(u64, Level, &str, &[&str])]) -> Vec<u64> {
         let mut log = VerdictLog::new(Instant::ZERO);
         let is_due = |second: &u64| {

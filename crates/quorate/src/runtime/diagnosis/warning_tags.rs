@@ -1,4 +1,4 @@
-//! Publishes the problems of this node that others cannot see, because an operator may ask any of them.
+//! Publishes the problems that only this node can see as gossip tags, because an operator may query any node.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -24,16 +24,16 @@ pub(super) const NO_LEADER: &str = "no_leader";
 /// Publishes the warnings as tags until the node stops. `directory` is that of the journal.
 pub(crate) async fn publish(inner: Arc<Inner>, directory: Option<PathBuf>) {
     let mut published: BTreeMap<&str, String> = BTreeMap::new();
-    let mut watch = OwnWatch { directory, ..OwnWatch::default() };
+    let mut checks = SelfChecks { directory, ..SelfChecks::default() };
     loop {
-        let warnings = watch.look(&inner).await;
+        let warnings = checks.run(&inner).await;
         for name in published.keys().filter(|name| !warnings.contains_key(*name)) {
-            tell(&inner, name, None).await;
+            set_tag(&inner, name, None).await;
         }
         for (name, value) in
             warnings.iter().filter(|(name, value)| published.get(*name) != Some(value))
         {
-            tell(&inner, name, Some(value.clone())).await;
+            set_tag(&inner, name, Some(value.clone())).await;
         }
         published = warnings;
         tokio::select! {
@@ -44,27 +44,31 @@ pub(crate) async fn publish(inner: Arc<Inner>, directory: Option<PathBuf>) {
     }
 }
 
-/// The results of the earlier looks at this node.
+/// The results of the earlier checks of this node.
 #[derive(Debug, Default)]
-struct OwnWatch {
+struct SelfChecks {
     directory: Option<PathBuf>,
-    /// The question whether the disk is almost full, until it is answered. A file system that hangs blocks it.
-    asking: Option<JoinHandle<bool>>,
+    /// The pending check of whether the disk is almost full. It blocks if the file system hangs.
+    space_check: Option<JoinHandle<bool>>,
     is_almost_full: bool,
-    /// The journal of the log, and that of multi-master data.
-    waits: [DiskWait; 2],
-    looks_without_leader: u32,
+    log_wait: DiskWait,
+    /// The same for the journal of multi-master data.
+    merged_wait: DiskWait,
+    checks_without_leader: u32,
 }
 
-impl OwnWatch {
+impl SelfChecks {
     /// The warnings, by the names of their tags.
-    async fn look(&mut self, inner: &Inner) -> BTreeMap<&'static str, String> {
+    async fn run(&mut self, inner: &Inner) -> BTreeMap<&'static str, String> {
         let date = since_1970();
-        let ending = inner.network.certificates().filter_map(|(option, validity)| {
-            let until = validity.filter(|it| it.ends_soon(date))?.until;
-            Some((option, until.as_secs().to_string()))
-        });
-        let mut warnings: BTreeMap<_, _> = ending.collect();
+        let mut warnings = BTreeMap::new();
+        for (option, validity) in inner.network.certificates() {
+            if let Some(validity) = validity
+                && validity.ends_soon(date)
+            {
+                warnings.insert(option, validity.until.as_secs().to_string());
+            }
+        }
         if self.disk_hangs(inner) {
             warnings.insert(DATA_DIR, HANGS.to_owned());
         } else if self.is_almost_full().await {
@@ -73,8 +77,8 @@ impl OwnWatch {
         let status = inner.published.status();
         let lacks_leader =
             status.leader.is_none() && status.configuration.member(&inner.me).is_some();
-        self.looks_without_leader = if lacks_leader { self.looks_without_leader + 1 } else { 0 };
-        if self.looks_without_leader >= LOOKS_MAX {
+        self.checks_without_leader = if lacks_leader { self.checks_without_leader + 1 } else { 0 };
+        if self.checks_without_leader >= CHECKS_MAX {
             warnings.insert(NO_LEADER, "true".to_owned());
         }
         let voters = |id: &NodeId| status.configuration.votes(id);
@@ -88,50 +92,51 @@ impl OwnWatch {
 
     fn disk_hangs(&mut self, inner: &Inner) -> bool {
         #[cfg(feature = "multi-master")]
-        self.waits[1].look(inner.merged.as_ref().and_then(|data| data.merged().waits_for_disk()));
-        self.waits[0].look(inner.symptoms.disk().waits_after());
-        self.waits.iter().any(|wait| wait.looks >= LOOKS_MAX)
+        self.merged_wait
+            .observe(inner.merged.as_ref().and_then(|data| data.merged().waits_for_disk()));
+        self.log_wait.observe(inner.symptoms.disk().waits_after());
+        self.log_wait.checks >= CHECKS_MAX || self.merged_wait.checks >= CHECKS_MAX
     }
 
     async fn is_almost_full(&mut self) -> bool {
         let Some(directory) = self.directory.clone() else { return false };
         let ask = move || matches!(quorate_storage::is_almost_full(&directory), Ok(true));
-        let asking = self
-            .asking
+        let space_check = self
+            .space_check
             .get_or_insert_with(|| tokio::spawn(async { blocking(ask).await.unwrap_or_default() }));
-        if let Ok(answer) = tokio::time::timeout(CHECK_EVERY, asking).await {
-            self.asking = None;
+        if let Ok(answer) = tokio::time::timeout(CHECK_EVERY, space_check).await {
+            self.space_check = None;
             self.is_almost_full = answer.unwrap_or_default();
         }
         self.is_almost_full
     }
 }
 
-/// The place at which a journal waits for the disk, and for how many looks it has been the same.
+/// The place at which a journal waits for the disk, and for how many checks it has been the same.
 #[derive(Debug, Default)]
 struct DiskWait {
     place: Option<u64>,
-    looks: u32,
+    checks: u32,
 }
 
 impl DiskWait {
-    fn look(&mut self, place: Option<u64>) {
+    fn observe(&mut self, place: Option<u64>) {
         let is_same = place.is_some() && place == self.place;
-        *self = Self { place, looks: if is_same { self.looks + 1 } else { 0 } };
+        *self = Self { place, checks: if is_same { self.checks + 1 } else { 0 } };
     }
 }
 
-async fn tell(inner: &Inner, name: &str, value: Option<String>) {
+async fn set_tag(inner: &Inner, name: &str, value: Option<String>) {
     let tag = NodeInput::Tag { name: name.to_owned(), value };
     // An error means that the node has stopped.
     let _ = inner.calls.inputs().send(tag.into()).await;
 }
 
-/// The room for tags is small.
+/// How many unreachable voters a tag names. Tags have little room.
 const NAMED_MAX: usize = 2;
 
-/// An election, and a write to a slow disk, take less than this many looks.
-const LOOKS_MAX: u32 = 3;
+/// An election, and a write to a slow disk, take less than this many checks.
+const CHECKS_MAX: u32 = 3;
 
-/// A look costs microseconds.
+/// A check costs microseconds.
 const CHECK_EVERY: Duration = Duration::from_secs(2);

@@ -1,4 +1,4 @@
-//! The options of a node that are no configuration: [`NodeBuilder`].
+//! [`NodeBuilder`]: the parts of a node that a program plugs in, as opposed to those that it configures.
 
 use std::marker::PhantomData;
 
@@ -48,10 +48,13 @@ impl Parts {
             (StoreUse::Leader, self.master.is_some(), "NodeBuilder::master"),
             (StoreUse::Failover, self.failover.is_some(), "NodeBuilder::failover_over"),
         ];
-        let missing =
-            parts.into_iter().find(|(part, is_set, _)| !is_set && config.store.uses.contains(part));
-        let fix = "`store.uses` names this part, so the program must plug it in";
-        missing.map_or(Ok(()), |(_, _, key)| Err(ConfigError::Missing { key, fix }))
+        for (part, is_set, key) in parts {
+            if !is_set && config.store.uses.contains(&part) {
+                let fix = "`store.uses` names this part, so the program must plug it in";
+                return Err(ConfigError::Missing { key, fix });
+            }
+        }
+        Ok(())
     }
 }
 
@@ -102,7 +105,7 @@ impl NodeBuilder {
 }
 
 impl<S> NodeBuilder<S> {
-    /// The same builder for a node with another type.
+    /// Changes the type of the state machine.
     fn typed<T>(self) -> NodeBuilder<T> {
         NodeBuilder { config: self.config, parts: self.parts, of: PhantomData }
     }
@@ -167,7 +170,7 @@ impl<S> NodeBuilder<S> {
     /// Lets an external source name the leader: a setting, an operator or a lock service. Use it on
     /// all nodes.
     ///
-    /// Elections go on, so that another node leads while the named one is down. A leader that is
+    /// Elections still take place, so that another node leads while the named one is down. A leader that is
     /// not the named one transfers its leadership as soon as the named node has all entries, but at most once in 10 s.
     /// Leave the priorities equal: a node of higher priority would take leadership back.
     pub fn master(mut self, source: impl MasterSource + 'static) -> Self {

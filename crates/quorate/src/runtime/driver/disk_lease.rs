@@ -26,8 +26,8 @@ impl DiskLease {
     }
 
     /// Extends the lease, or ends it once the disk belongs to another node. `end` is on the clock
-    /// that counts suspend. Derive it from the time when the disk was *asked*, not from that of its
-    /// answer.
+    /// that keeps running during a suspend. Derive it from the time when the request to the disk was
+    /// *sent*, not from when the response arrived.
     pub fn set_end(&self, end: Instant) {
         self.end.store(end.as_nanos(), Ordering::SeqCst);
     }

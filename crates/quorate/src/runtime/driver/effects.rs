@@ -1,6 +1,5 @@
 //! The node's driver: carries out the effects that the machine emits, and logs its events.
 
-use std::collections::BTreeSet;
 use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +10,8 @@ use quorate_core::{Instant, Lane, NodeId, Record, Token};
 use quorate_dist_state::{Answer, Failure};
 use quorate_election::BootstrapStatus;
 use quorate_machine::{
-    Effect, EventDescription, NodeEvent, NodeInput, NodeMachine, NodeStatus, PeerMessage,
+    Effect, EncodedState, EventDescription, NodeEvent, NodeInput, NodeMachine, NodeStatus,
+    PeerMessage,
 };
 use quorate_membership::{self as membership, Channel};
 use quorate_tokio::{
@@ -23,6 +23,7 @@ use tokio::task::JoinHandle;
 use tracing::Level;
 
 use super::disk_lease::DiskLease;
+use super::dns_lookups::{Lookups, resolve};
 use super::known_peers::KnownPeers;
 use super::power_loss::PowerMark;
 use super::snapshots::Snapshots;
@@ -90,11 +91,101 @@ impl Performer {
             Ok(bytes) => self.inner.network.transport().send(to, lane, Bytes::from(bytes)),
             Err(error) => return tracing::error!(%error, %to, "could not encode a message"),
         };
-        // Without any answer, the client of the peer would wait for its deadline.
-        if let (Err(error), PeerMessage::Answer { id, answer }) = (sent, message)
+        // Without a response, the peer's client would wait until its deadline.
+        if let Err(error) = sent
+            && let PeerMessage::Answer { id, answer } = message
             && let Some(answer) = answer.instead(error == SendError::TooLarge)
         {
             self.send(to, lane, &PeerMessage::Answer { id: *id, answer });
+        }
+    }
+
+    /// Decodes a snapshot outside of the loop, and passes the state to the node.
+    fn decode_in_background(&self, state: EncodedState) {
+        let inputs = self.inner.calls.inputs().clone();
+        let failed = self.failed.clone();
+        tokio::spawn(async move {
+            match blocking(|| catching(|| state.decode())).await {
+                Ok(Ok(state)) => drop(inputs.send(NodeInput::Decoded(state).into()).await),
+                // Without this state the node can apply nothing more.
+                Ok(Err(panic)) => drop(failed.try_send(panic)),
+                Err(_) => drop(failed.try_send(StopReason::RuntimeEnded)),
+            }
+        });
+    }
+
+    /// Logs an event, records what the health summary needs of it, and publishes it.
+    fn handle_event(&mut self, now: Instant, event: NodeEvent) -> Result<(), StopReason> {
+        self.log_rate_limited(now, &event);
+        if is_refusal(&event) {
+            let EventDescription { name, text, .. } = event.describe();
+            self.inner.symptoms.refusals().note(name, event.node(), text, now);
+        }
+        if let NodeEvent::StatesDiffer { peer, .. } = &event {
+            let text = format!(
+                "the data of `{peer}` differs from the leader's: check that both run the same program"
+            );
+            self.inner.symptoms.incident("diverged", &text, Duration::from_secs(30));
+        }
+        if matches!(event, NodeEvent::Founded { .. }) {
+            self.has_created_cluster = true;
+        }
+        // Without keys any host could send this packet. Then only a peer that refuses the
+        // connection counts.
+        if let NodeEvent::Member(membership::Event::Refused { by, holder }) = &event
+            && self.inner.network.transport().trusts_packets()
+        {
+            let text = format!(
+                "{by} reports another process with this node id at {holder}: give this \
+                 node another node id, or stop the other process"
+            );
+            return Err(StopReason::DuplicateId(text));
+        }
+        if let NodeEvent::Member(membership::Event::ClockBehind { boot, .. }) = &event {
+            self.inner.network.set_boot(*boot);
+        }
+        if event == NodeEvent::Member(membership::Event::LeaveSpread) {
+            self.inner.stop.has_left();
+        }
+        self.inner.published.tell(event);
+        Ok(())
+    }
+
+    /// Logs `event`, unless it is a protocol violation of a peer and the last one was logged recently.
+    fn log_rate_limited(&mut self, now: Instant, event: &NodeEvent) {
+        if matches!(event, NodeEvent::Distrusted { .. }) {
+            if self.distrusted_logged_at.is_some_and(|at| now.since(at) < DISTRUSTED_LOG_EVERY) {
+                return;
+            }
+            self.distrusted_logged_at = Some(now);
+        }
+        log(event);
+    }
+
+    fn note_foreign_seeds(&self, machine: &NodeMachine, status: &NodeStatus) {
+        if status.gossip.counters.foreign_name + status.gossip.counters.foreign_cluster > 0 {
+            let problem = machine.membership().foreign_seeds().next().map(|seed| {
+                format!("the seed {seed} belongs to another cluster: correct `cluster.seeds`, or reset that node")
+            });
+            self.inner.symptoms.set_outside_problem("seeds", problem);
+        }
+    }
+
+    /// Warns once if the cluster has another priority for this member than its configuration.
+    fn warn_if_priority_differs(&mut self, status: &NodeStatus) {
+        if !self.priority_checked
+            && let Some(member) = status.configuration.member(&status.node)
+        {
+            self.priority_checked = true;
+            let set = self.inner.config.election.priority;
+            if member.priority != set {
+                tracing::warn!(
+                    set,
+                    counts = member.priority,
+                    "`election.priority` applies to new members only: this member keeps its \
+                     priority in the cluster until POST /v1/members/{{id}}/priority changes it"
+                );
+            }
         }
     }
 
@@ -158,18 +249,7 @@ impl Perform<NodeMachine> for Performer {
                 tokio::spawn(resolve(name, resolver, lookups, self.inner.clone()));
             }
             Effect::Encode(image) => self.snapshots.take(now, image, self.inner.clone()),
-            Effect::Decode(state) => {
-                let inputs = self.inner.calls.inputs().clone();
-                let failed = self.failed.clone();
-                tokio::spawn(async move {
-                    match blocking(|| catching(|| state.decode())).await {
-                        Ok(Ok(state)) => drop(inputs.send(NodeInput::Decoded(state).into()).await),
-                        // Without this state the node can apply nothing more.
-                        Ok(Err(panic)) => drop(failed.try_send(panic)),
-                        Err(_) => drop(failed.try_send(StopReason::RuntimeEnded)),
-                    }
-                });
-            }
+            Effect::Decode(state) => self.decode_in_background(state),
             Effect::Discard(state) => drop(tokio::spawn(blocking(|| drop(state)))),
             Effect::Connect { peer, address } => {
                 self.inner.network.transport().set_peer(peer, address);
@@ -184,47 +264,7 @@ impl Perform<NodeMachine> for Performer {
                 self.inner.calls.answer(id, answer);
             }
             Effect::Changed(changes) => self.inner.waits.keys().add(changes),
-            Effect::Event(event) => {
-                let is_distrusted = matches!(event, NodeEvent::Distrusted { .. });
-                let logged_at = self.distrusted_logged_at.filter(|_| is_distrusted);
-                if logged_at.is_none_or(|at| now.since(at) >= DISTRUSTED_LOG_EVERY) {
-                    log(&event);
-                    if is_distrusted {
-                        self.distrusted_logged_at = Some(now);
-                    }
-                }
-                if is_refusal(&event) {
-                    let EventDescription { name, text, .. } = event.describe();
-                    self.inner.symptoms.refusals().note(name, event.node(), text, now);
-                }
-                if let NodeEvent::StatesDiffer { peer, .. } = &event {
-                    let text = format!(
-                        "the data of `{peer}` differs from the leader's: check that both run the same program"
-                    );
-                    self.inner.symptoms.incident("diverged", &text, Duration::from_secs(30));
-                }
-                if matches!(event, NodeEvent::Founded { .. }) {
-                    self.has_created_cluster = true;
-                }
-                // Without keys any host could send this packet. Then only a peer that refuses the
-                // connection counts.
-                if let NodeEvent::Member(membership::Event::Refused { by, holder }) = &event
-                    && self.inner.network.transport().trusts_packets()
-                {
-                    let text = format!(
-                        "{by} reports another process with this node id at {holder}: give this \
-                         node another node id, or stop the other process"
-                    );
-                    return Err(StopReason::DuplicateId(text));
-                }
-                if let NodeEvent::Member(membership::Event::ClockBehind { boot, .. }) = &event {
-                    self.inner.network.set_boot(*boot);
-                }
-                if event == NodeEvent::Member(membership::Event::LeaveSpread) {
-                    self.inner.stop.has_left();
-                }
-                self.inner.published.tell(event);
-            }
+            Effect::Event(event) => self.handle_event(now, event)?,
         }
         Ok(())
     }
@@ -239,20 +279,7 @@ impl Perform<NodeMachine> for Performer {
 
     fn turned(&mut self, now: Instant, machine: &NodeMachine) -> Result<(), StopReason> {
         self.check_disk_lease(now)?;
-        if let Some(error) = machine.failure() {
-            return Err(StopReason::Snapshot(error.to_string()));
-        }
-        if machine.is_stranded() {
-            return Err(StopReason::Stranded);
-        }
-        if machine.must_restart() {
-            let diverged = machine.has_diverged();
-            return Err(if diverged {
-                StopReason::Diverged
-            } else {
-                StopReason::RestoredFromOldCopy
-            });
-        }
+        check_can_continue(machine)?;
         if let Some((known_peers, _)) = &mut self.known_peers {
             known_peers.update(machine.membership());
         }
@@ -265,16 +292,16 @@ impl Perform<NodeMachine> for Performer {
         if let Some(image) = self.snapshots.to_retry(now, machine) {
             self.perform(now, Effect::Encode(image))?;
         }
-        if let Some((snapshot, thread)) =
-            self.snapshots.unsubmitted(machine).zip(self.storage.0.as_ref())
+        if let Some(snapshot) = self.snapshots.unsubmitted(machine)
+            && let Some(thread) = &self.storage.0
         {
             thread.compact(snapshot).map_err(|error| StopReason::Storage(error.to_string()))?;
         }
         self.inner.symptoms.turned(now, machine);
         let conflict = machine.state_machine_conflict().map(|event| event.describe().text);
         self.inner.symptoms.set_outside_problem("state machine", conflict);
-        if let Some((runs, version)) =
-            self.inner.dry_runs.as_ref().zip(machine.state_machine_version())
+        if let Some(runs) = &self.inner.dry_runs
+            && let Some(version) = machine.state_machine_version()
         {
             runs.saw_active(version);
         }
@@ -285,91 +312,39 @@ impl Perform<NodeMachine> for Performer {
         if !matches!(status.bootstrap, BootstrapStatus::Formed(_)) {
             self.note_silent_seeds(machine);
         }
-        if status.gossip.counters.foreign_name + status.gossip.counters.foreign_cluster > 0 {
-            let problem = machine.membership().foreign_seeds().next().map(|seed| {
-                format!("the seed {seed} belongs to another cluster: correct `cluster.seeds`, or reset that node")
-            });
-            self.inner.symptoms.set_outside_problem("seeds", problem);
-        }
+        self.note_foreign_seeds(machine, &status);
         self.size_log.check(now, &self.inner.config, &status.configuration);
         #[cfg(feature = "multi-master")]
         if let Some(data) = &self.inner.merged {
             data.members(&status.node, &status.configuration);
         }
-        if !self.priority_checked
-            && let Some(member) = status.configuration.member(&status.node)
-        {
-            self.priority_checked = true;
-            let set = self.inner.config.election.priority;
-            if member.priority != set {
-                tracing::warn!(
-                    set,
-                    counts = member.priority,
-                    "`election.priority` applies to new members only: this member keeps its \
-                     priority in the cluster until POST /v1/members/{{id}}/priority changes it"
-                );
-            }
-        }
+        self.warn_if_priority_differs(&status);
         self.inner.published.update(now, status, machine.is_applying_on_time());
-        // Last, because an answer to a reader contains the revision of the status.
+        // Last, because a response to a reader contains the revision of the status.
         self.inner.waits.keys().reached(machine.store().revision());
         Ok(())
     }
 }
 
+/// Fails if the machine has reached a state in which the node must stop.
+fn check_can_continue(machine: &NodeMachine) -> Result<(), StopReason> {
+    if let Some(error) = machine.failure() {
+        return Err(StopReason::Snapshot(error.to_string()));
+    }
+    if machine.is_stranded() {
+        return Err(StopReason::Stranded);
+    }
+    if machine.must_restart() {
+        let diverged = machine.has_diverged();
+        return Err(if diverged { StopReason::Diverged } else { StopReason::RestoredFromOldCopy });
+    }
+    Ok(())
+}
+
 /// How often protocol violations of peers are logged.
 const DISTRUSTED_LOG_EVERY: Duration = Duration::from_secs(10);
 
-/// What has been logged about the lookups of host names.
-#[derive(Debug, Default)]
-pub(super) struct Lookups {
-    /// Names without an address at their last lookup.
-    unresolved: BTreeSet<String>,
-    has_warned_of_seed: bool,
-}
-
-/// Looks up a name. The node asks again if there is no address.
-async fn resolve(
-    name: String,
-    resolver: Resolver,
-    lookups: Arc<Mutex<Lookups>>,
-    inner: Arc<Inner>,
-) {
-    let addresses = match resolver.resolve(&name).await {
-        Ok(addresses) => {
-            lookups.lock().unresolved.remove(&name);
-            let cluster = &inner.config.cluster;
-            let may_create = !cluster.join
-                && !inner.config.ephemeral.enabled
-                && inner.published.status().cluster.is_none();
-            if may_create
-                && addresses.len() > 1
-                && cluster.seeds.contains(&name)
-                && !std::mem::replace(&mut lookups.lock().has_warned_of_seed, true)
-            {
-                tracing::warn!(
-                    %name,
-                    "each address of this name counts as a seed, so nodes that get different DNS answers could \
-                     create two clusters. List each node in `cluster.seeds`, or use peer discovery"
-                );
-            }
-            addresses
-        }
-        Err(error) => {
-            // Log this once until the name has an address again. Containers that start together have no names at
-            // first. A node that finds no cluster warns of it later, with the names.
-            if lookups.lock().unresolved.insert(name.clone()) {
-                let error: &(dyn Error + 'static) = &error;
-                tracing::info!(%name, error, "a host name did not resolve; it will be looked up again");
-            }
-            Vec::new()
-        }
-    };
-    // An error means that the node has stopped.
-    let _ = inner.calls.inputs().send(NodeInput::Resolved { name, addresses }.into()).await;
-}
-
-/// Whether the event says why this node and another one have nothing to do with each other.
+/// Whether the event explains why this node and another one refuse each other.
 const fn is_refusal(event: &NodeEvent) -> bool {
     use membership::Event::{DuplicateId, ForeignCluster, ForeignName, OtherVersion, Refused};
     matches!(

@@ -66,26 +66,15 @@ pub(super) async fn run(
     let reason = ended.err().unwrap_or(StopReason::Asked);
     // From now on another node may lead.
     inner.published.clear_leader();
-    // Close the inputs first. Otherwise a request that arrived after the last turn would wait
-    // forever for an answer, and the storage thread for room in the queue.
-    resources.inputs.close();
-    // This also waits for a caller that has just reserved its place in the queue.
-    while let Ok(Some(input)) = tokio::time::timeout(RESERVED_MAX, resources.inputs.recv()).await {
-        if let NodeInput::Request { id, .. } = input.release() {
-            inner.calls.answer(id, Answer::Failed(Failure::Stopping));
-        }
-    }
+    reject_queued_requests(&inner, &mut resources.inputs).await;
     inner.calls.end();
     let performer = &mut resources.performer;
     // Close the transport before the disk, which may take long: otherwise peers would take a new
     // process with this node id for a duplicate. If that process may run already, because the disk
     // was taken over, send nothing more.
     let is_replaced = performer.disk_lease.is_some() && reason != StopReason::Asked;
-    inner
-        .network
-        .transport()
-        .close(if is_replaced { Duration::ZERO } else { Transport::CLOSE_MAX })
-        .await;
+    let linger = if is_replaced { Duration::ZERO } else { Transport::CLOSE_MAX };
+    inner.network.transport().close(linger).await;
     let has_snapshot =
         reason == StopReason::Asked && take_last_snapshot(&mut machine, performer).await;
     #[cfg(feature = "multi-master")]
@@ -97,11 +86,40 @@ pub(super) async fn run(
         drop(known_peers);
         let _ = writer.await;
     }
+    let reason = close_journal(performer, reason, has_snapshot).await;
+    inner.stop.release_ports().await;
+    // The last writes may have failed.
+    inner.end(match (reason, failure.try_recv()) {
+        (StopReason::Asked, Ok(why @ (StopReason::Storage(_) | StopReason::DiskFull))) => why,
+        (reason, _) => reason,
+    });
+}
+
+async fn reject_queued_requests(inner: &Inner, inputs: &mut mpsc::Receiver<WithPermit<NodeInput>>) {
+    // Close the inputs first. Otherwise a request that arrived after the last turn would wait
+    // forever for a response, and the storage thread for room in the queue.
+    inputs.close();
+    // This also waits for a caller that has just reserved its place in the queue.
+    while let Ok(Some(input)) = tokio::time::timeout(RESERVED_MAX, inputs.recv()).await {
+        if let NodeInput::Request { id, .. } = input.release() {
+            inner.calls.answer(id, Answer::Failed(Failure::Stopping));
+        }
+    }
+}
+
+/// Stops the storage thread and closes the journal. If the node stops to recover its cluster, this does so too. Returns
+/// the final reason for the stop.
+async fn close_journal(
+    performer: &mut Performer,
+    reason: StopReason,
+    has_snapshot: bool,
+) -> StopReason {
+    let inner = &performer.inner;
     let storage = performer.storage.0.take();
     let mark = performer.mark.take();
     let recovers = reason == StopReason::Asked && inner.stop.is_recovering();
     // A leader may have returned while this node drained.
-    let is_due = recovers && live_recovery::is_still_due(&inner);
+    let is_due = recovers && live_recovery::is_still_due(inner);
     let own = inner.dry_runs.as_ref().map(|runs| runs.own.clone());
     // Joining the thread blocks on the disk, so do it outside of the runtime's threads.
     let stop = move || {
@@ -118,17 +136,14 @@ pub(super) async fn run(
             Err("the cluster has a leader again".to_owned())
         }
     };
-    let reason = match blocking(stop).await.unwrap_or_else(|error| Err(error.to_string())) {
-        _ if !recovers => reason,
+    let recovery = blocking(stop).await.unwrap_or_else(|error| Err(error.to_string()));
+    if !recovers {
+        return reason;
+    }
+    match recovery {
         Ok(()) => StopReason::Recovered,
         Err(why) => StopReason::NotRecovered(why),
-    };
-    inner.stop.release_ports().await;
-    // The last writes may have failed.
-    inner.end(match (reason, failure.try_recv()) {
-        (StopReason::Asked, Ok(why @ (StopReason::Storage(_) | StopReason::DiskFull))) => why,
-        (reason, _) => reason,
-    });
+    }
 }
 
 /// Turns the data of a stopped ephemeral node into a new cluster. Blocks.
@@ -149,13 +164,19 @@ async fn serve(
 ) -> Result<(), StopReason> {
     let clock = BootClock;
     let pulse = inner.published.pulse();
-    let mut ended = first.into_iter().try_for_each(|effect| performer.perform(clock.now(), effect));
+    let mut ended = Ok(());
+    for effect in first {
+        ended = performer.perform(clock.now(), effect);
+        if ended.is_err() {
+            break;
+        }
+    }
     if ended.is_ok() {
         ended =
             quorate_tokio::run(machine, inputs, performer, pulse, inner.stop.ordered(), failure)
                 .await;
     }
-    // Resign and answer all open requests. After a failed write only the answers are sent.
+    // Resign and answer all open requests. After a failed write only the responses are sent.
     let mut out = Outbox::new();
     performer.stepping();
     machine.handle(clock.now(), NodeInput::Stop, &mut out);
@@ -169,7 +190,7 @@ async fn serve(
         }
     }
     ended?;
-    // Run on for a while, so that the leave message spreads by gossip even if a datagram is
+    // Keep running for a while, so that the leave message spreads by gossip even if a datagram is
     // lost, and a new leader with all entries takes over.
     let transfer_max = machine.transfer_patience();
     let leaving = async {

@@ -58,7 +58,7 @@ impl KnownPeers {
         (known, Some((Self { known: sender, version: 0 }, writer)))
     }
 
-    /// Takes over changes from `membership`.
+    /// Copies the peers of `membership`, if they have changed.
     pub(super) fn update(&mut self, membership: &Membership) {
         let version = membership.known_peers_version();
         if version == self.version {

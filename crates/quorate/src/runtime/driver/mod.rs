@@ -2,6 +2,7 @@
 
 mod builder;
 mod disk_lease;
+mod dns_lookups;
 mod effects;
 mod event_loop;
 mod known_peers;

@@ -11,10 +11,10 @@ use crate::runtime::handles::Node;
 /// While this node leads, transfers leadership to the node that `source` names, as soon as that
 /// node has nearly all entries. Writes wait during a transfer.
 ///
-/// Elections go on. They decide which node leads while none is named, or the named one cannot lead.
+/// Elections still take place. They decide which node leads while none is named, or the named one cannot lead.
 pub(super) async fn follow(mut source: Box<dyn MasterSource>, node: Node) {
     let mut stopped = std::pin::pin!(node.stopped());
-    let mut named = None;
+    let mut named: Option<NodeId> = None;
     let mut pause = PAUSE_MIN;
     let mut not_before = Instant::now();
     loop {
@@ -30,9 +30,10 @@ pub(super) async fn follow(mut source: Box<dyn MasterSource>, node: Node) {
             .map(|why| format!("the source that nominates the leader is failing: {why}"));
         node.inner.symptoms.set_outside_problem("master", problem);
         let leads = node.status().leader.as_ref() == Some(node.id());
-        let Some(owner) = named.as_ref().filter(|owner| leads && *owner != node.id()) else {
+        let Some(owner) = &named else { continue };
+        if !leads || owner == node.id() {
             continue;
-        };
+        }
         // A degraded node would transfer leadership back at once.
         let is_well = node.status().nodes().get(owner) == Some(&NodeState::Active);
         if !is_well || Instant::now() < not_before || !follows_closely(&node, owner).await {
@@ -43,7 +44,7 @@ pub(super) async fn follow(mut source: Box<dyn MasterSource>, node: Node) {
                 tracing::info!(%owner, "transferred leadership to the named master");
                 pause = PAUSE_MIN;
             }
-            // It is tried again, and each attempt raises events.
+            // The transfer is retried, and each attempt emits events.
             Err(error) => {
                 tracing::debug!(%owner, %error, "the named master cannot lead yet");
                 pause = (pause * 2).min(PAUSE_MAX);

@@ -190,7 +190,7 @@ impl<'a> Poller<'a> {
         Ok(may_create)
     }
 
-    /// Lets an ephemeral node create the first cluster of its source, once nothing speaks against that.
+    /// Lets an ephemeral node create the first cluster of its source, once there is no sign of another cluster.
     async fn create_if_first(&mut self, record: ClusterRecord) -> Result<(), String> {
         let is_unused = match record {
             ClusterRecord::Vacant => true,
@@ -210,7 +210,8 @@ impl<'a> Poller<'a> {
             return Ok(());
         }
         let cluster = self.new_cluster;
-        let state = first_state(self.inner, cluster, None).await.map_err(|it| it.to_string())?;
+        let state =
+            first_state(self.inner, cluster, None).await.map_err(|error| error.to_string())?;
         if let Some(intent) = self.claim_creation(record).await?
             && let Err(error) = create(self.inner, intent, cluster, state).await
         {

@@ -42,7 +42,7 @@ impl PowerMark {
             return Ok((None, false));
         }
         let mut directory = StateDir::open(directory)?;
-        let run = run_of_machine();
+        let run = machine_boot_id();
         let is_lost = match directory.read::<Option<String>>(FILE) {
             Ok(mark) => mark.flatten().is_some_and(|marked| marked != run),
             // There was a mark, so entries counted early. Its boot is unknown, so assume the worst.
@@ -59,12 +59,12 @@ impl PowerMark {
     pub(super) fn leave(&mut self, durability: Durability) -> io::Result<()> {
         let trusts_memory = durability == Durability::Memory;
         match self {
-            Self::File { directory, run } => {
-                return directory.write(FILE, &trusts_memory.then_some(run));
+            Self::File { directory, run } => directory.write(FILE, &trusts_memory.then_some(run)),
+            Self::Simulated(disk) => {
+                disk.trust_memory(trusts_memory);
+                Ok(())
             }
-            Self::Simulated(disk) => disk.trust_memory(trusts_memory),
         }
-        Ok(())
     }
 
     /// Removes the mark if all entries of `journal` are on the disk. Blocks on the disk.
@@ -80,7 +80,7 @@ impl PowerMark {
 
 /// An id that is unique for each boot of any machine. If the system has none, a random id of this
 /// process.
-fn run_of_machine() -> String {
+fn machine_boot_id() -> String {
     crate::platform::boot_id().unwrap_or_else(|| format!("{:016x}", entropy()))
 }
 
@@ -100,7 +100,9 @@ mod tests {
         let data = tempfile::tempdir().unwrap();
         let open = |durability| {
             let (mut mark, is_lost) = PowerMark::open(Some(data.path()), durability).unwrap();
-            mark.iter_mut().for_each(|mark| mark.leave(durability).unwrap());
+            if let Some(mark) = &mut mark {
+                mark.leave(durability).unwrap();
+            }
             is_lost
         };
         assert!(!open(Durability::Fsync) && !data.path().join(SUBDIRECTORY).exists());

@@ -50,7 +50,13 @@ impl Snapshots {
 
     /// The state to take a snapshot of, if it is time to repeat a failed one.
     pub(super) fn to_retry(&self, now: Instant, machine: &NodeMachine) -> Option<StateImage> {
-        self.retry_at.lock().take_if(|at| *at <= now && machine.is_state_whole())?;
+        let mut retry_at = self.retry_at.lock();
+        let is_due = retry_at.is_some_and(|at| at <= now) && machine.is_state_whole();
+        if !is_due {
+            return None;
+        }
+        *retry_at = None;
+        drop(retry_at);
         machine.copy_state()
     }
 

@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_core::{Clock as _, ClusterId};
-use quorate_machine::NodeInput;
+use quorate_core::{Clock as _, ClusterId, Instant, NodeId};
+use quorate_machine::{NodeInput, PeerMessage};
 use quorate_membership::{Channel, Packet};
 use quorate_tokio::{BootClock, Joinable, MemoryPermit, TransportEvent, WithPermit, decode_packet};
 use quorate_wire::Refusal;
@@ -23,7 +23,7 @@ pub(super) async fn listen(
     inner: Arc<Inner>,
     failed: mpsc::Sender<StopReason>,
 ) {
-    let mut warned_at = BTreeMap::new();
+    let mut listener = Listener { inner, failed, warned_at: BTreeMap::new() };
     loop {
         let event = tokio::select! {
             biased;
@@ -32,109 +32,133 @@ pub(super) async fn listen(
             () = inputs.closed() => return,
         };
         let Some(event) = event else { return };
+        let Some(input) = listener.handle(event) else { continue };
+        if inputs.send(input).await.is_err() {
+            return;
+        }
+    }
+}
+
+struct Listener {
+    inner: Arc<Inner>,
+    /// Stops the node.
+    failed: mpsc::Sender<StopReason>,
+    /// When each reason for a rejection was last logged.
+    warned_at: BTreeMap<&'static str, Instant>,
+}
+
+impl Listener {
+    /// Returns the input for the node, unless the event is handled here.
+    fn handle(&mut self, event: TransportEvent) -> Option<WithPermit<NodeInput>> {
         #[cfg(feature = "multi-master")]
-        let event = match &inner.merged {
-            Some(data) => match data.hear(event) {
-                Some(event) => event,
-                None => continue,
-            },
+        let event = match &self.inner.merged {
+            Some(data) => data.hear(event)?,
             None => event,
         };
-        let mut held = MemoryPermit::default();
         let input = match event {
             TransportEvent::Message { from, disk, bytes, room } => {
-                match quorate_wire::decode(&bytes) {
-                    Ok(message) => {
-                        let transport = inner.network.transport();
-                        if inner
-                            .dry_runs
-                            .as_ref()
-                            .is_some_and(|runs| runs.handle(transport, &from, &message))
-                        {
-                            continue;
-                        }
-                        held = room;
-                        NodeInput::Message { from, disk, message }
-                    }
-                    Err(error) => {
-                        inner.network.count_undecodable();
-                        tracing::debug!(%error, %from, "could not decode a message");
-                        continue;
-                    }
-                }
+                let message = self.peer_message(&from, &bytes)?;
+                return Some(WithPermit::new(NodeInput::Message { from, disk, message }, room));
             }
             TransportEvent::Client(client) => {
-                tokio::spawn(clients::serve(inner.clone(), client));
-                continue;
+                tokio::spawn(clients::serve(self.inner.clone(), client));
+                return None;
             }
             TransportEvent::Datagram { from, bytes } => {
-                let Some(input) = packet(&inner, from, Channel::Datagram, &bytes) else { continue };
-                input
+                packet(&self.inner, from, Channel::Datagram, &bytes)?
             }
             TransportEvent::StreamPacket { from, bytes } => {
-                let Some(input) = packet(&inner, from, Channel::Stream, &bytes) else { continue };
-                input
+                packet(&self.inner, from, Channel::Stream, &bytes)?
             }
             TransportEvent::DuplicateOfUs { address, boot } => {
                 tracing::error!(%address, boot = boot.0, "refused another process with this node \
                     id");
-                continue;
+                return None;
             }
             TransportEvent::StreamRefused { address } => {
                 NodeInput::Gossip(quorate_membership::Input::Refused { address })
             }
             TransportEvent::Rejected { from, why } => {
-                tracing::debug!(%from, why, "refused");
-                if why == "client_overloaded" {
-                    let text = "clients are refused because too many are connected: share one `Client` in each \
-                                process, or check the open-file limit";
-                    inner.symptoms.incident("clients", text, WARN_EVERY);
-                }
-                let now = BootClock.now();
-                let Some(cause) = wrong_setting(why) else { continue };
-                inner.symptoms.refusals().note(
-                    why,
-                    None,
-                    format!("{cause} (seen from {from})"),
-                    now,
-                );
-                if warned_at.get(why).is_none_or(|at| now.since(*at) >= WARN_EVERY) {
-                    warned_at.insert(why, now);
-                    tracing::warn!(%from, why, "{cause}");
-                }
-                continue;
+                self.note_rejection(from, why);
+                return None;
             }
             TransportEvent::Connected { peer, disk, .. } => {
-                inner.symptoms.refusals().forget(&peer);
-                inner.dry_runs.iter().for_each(|runs| runs.forget(&peer));
+                self.inner.symptoms.refusals().forget(&peer);
+                self.forget_build_of(&peer);
                 NodeInput::PeerConnected { peer, disk }
             }
             TransportEvent::Lost { peer, refused } => {
-                inner.dry_runs.iter().for_each(|runs| runs.forget(&peer));
+                self.forget_build_of(&peer);
                 NodeInput::PeerLost { peer, refused }
             }
             TransportEvent::Refused { peer, address, refusal: Refusal::Itself } => {
                 let text =
                     format!("the last known address of {peer}, {address}, leads to this node");
                 tracing::info!("{text}");
-                inner.symptoms.refusals().note("refused", Some(&peer), text, BootClock.now());
-                continue;
+                self.inner.symptoms.refusals().note("refused", Some(&peer), text, BootClock.now());
+                return None;
             }
             TransportEvent::Refused { peer, refusal, .. } => {
-                tracing::warn!(%peer, %refusal, "a peer refused this node");
-                let text = format!("{peer} refused this node: {refusal}");
-                inner.symptoms.refusals().note("refused", Some(&peer), text, BootClock.now());
-                if matches!(refusal, Refusal::DuplicateId { .. }) {
-                    // The other process came first, or has replaced this one. An error means that
-                    // the node stops already.
-                    let _ = failed.try_send(StopReason::DuplicateId(refusal.to_string()));
-                }
-                continue;
+                self.note_refusal_by(&peer, &refusal);
+                return None;
             }
-            _ => continue,
+            _ => return None,
         };
-        if inputs.send(WithPermit::new(input, held)).await.is_err() {
-            return;
+        Some(WithPermit::new(input, MemoryPermit::default()))
+    }
+
+    /// Decodes the message of a peer. Returns `None` if it is invalid, or if it belongs to a dry run.
+    fn peer_message(&self, from: &NodeId, bytes: &[u8]) -> Option<PeerMessage> {
+        let message = match quorate_wire::decode(bytes) {
+            Ok(message) => message,
+            Err(error) => {
+                self.inner.network.count_undecodable();
+                tracing::debug!(%error, %from, "could not decode a message");
+                return None;
+            }
+        };
+        if let Some(runs) = &self.inner.dry_runs
+            && runs.handle(self.inner.network.transport(), from, &message)
+        {
+            return None;
+        }
+        Some(message)
+    }
+
+    /// A peer whose connection has changed may run another build now.
+    fn forget_build_of(&self, peer: &NodeId) {
+        if let Some(runs) = &self.inner.dry_runs {
+            runs.forget(peer);
+        }
+    }
+
+    /// Records that this node has rejected a connection or a packet.
+    fn note_rejection(&mut self, from: SocketAddr, why: &'static str) {
+        tracing::debug!(%from, why, "refused");
+        let symptoms = &self.inner.symptoms;
+        if why == "client_overloaded" {
+            let text = "clients are refused because too many are connected: share one `Client` in each \
+                        process, or check the open-file limit";
+            symptoms.incident("clients", text, WARN_EVERY);
+        }
+        let now = BootClock.now();
+        let Some(cause) = wrong_setting(why) else { return };
+        symptoms.refusals().note(why, None, format!("{cause} (seen from {from})"), now);
+        if self.warned_at.get(why).is_none_or(|at| now.since(*at) >= WARN_EVERY) {
+            self.warned_at.insert(why, now);
+            tracing::warn!(%from, why, "{cause}");
+        }
+    }
+
+    /// Records that `peer` has refused this node, and stops the node if its ID is taken.
+    fn note_refusal_by(&self, peer: &NodeId, refusal: &Refusal) {
+        tracing::warn!(%peer, %refusal, "a peer refused this node");
+        let text = format!("{peer} refused this node: {refusal}");
+        self.inner.symptoms.refusals().note("refused", Some(peer), text, BootClock.now());
+        if matches!(refusal, Refusal::DuplicateId { .. }) {
+            // The other process came first, or has replaced this one. An error means that the node is
+            // already stopping.
+            let _ = self.failed.try_send(StopReason::DuplicateId(refusal.to_string()));
         }
     }
 }
@@ -163,7 +187,9 @@ fn wrong_setting(why: &str) -> Option<&'static str> {
 
 /// Decodes a gossip packet; counts it and returns `None` if it is invalid.
 fn packet(inner: &Inner, from: SocketAddr, over: Channel, bytes: &[u8]) -> Option<NodeInput> {
-    if let Some(version) = bytes.first().copied().filter(|version| *version != Packet::VERSION) {
+    if let Some(&version) = bytes.first()
+        && version != Packet::VERSION
+    {
         return Some(NodeInput::Gossip(quorate_membership::Input::Unreadable { from, version }));
     }
     match decode_packet::<Packet>(bytes) {

@@ -11,6 +11,8 @@ use super::node::Node;
 use crate::runtime::error::{TransferError, WriteError};
 
 /// The cluster as this node sees it.
+///
+/// The async methods are cancel safe unless they say otherwise.
 #[derive(Debug, Clone)]
 pub struct Cluster {
     pub(crate) node: Node,
@@ -31,7 +33,7 @@ pub struct ClusterInfo {
     /// A leader is known, this node reaches every voter and replica, and no voter is degraded or
     /// lagging. [`Cluster::verdict`] also covers the primary, disks and certificates, and has the next steps.
     pub is_healthy: bool,
-    /// Writes are confirmed by a single copy, because a witness stands in for the other data voter.
+    /// Writes are acknowledged with a single copy, because a witness stands in for the other data voter.
     /// The loss of that disk would stop the cluster and lose data.
     pub is_single_copy: bool,
     /// The number of voters.
@@ -112,7 +114,7 @@ impl Cluster {
 
     /// Changes the membership: adds, promotes, removes or replaces members, or changes their
     /// priority or kind. Returns the new configuration when the change is complete and committed. A
-    /// `wait` of 30 s is reasonable, because a new node may need time to answer.
+    /// `wait` of 30 s is reasonable, because a new node may need time to respond.
     ///
     /// # Errors
     ///

@@ -123,7 +123,7 @@ async fn report_health(inner: Arc<Inner>, failover: Failover, is_outside: bool) 
         }
         let is_well = has_data && !inner.health.is_unhealthy();
         if is_healthy != is_well {
-            is_healthy = !is_healthy;
+            is_healthy = is_well;
             failover.set_healthy(is_healthy).await;
         }
         tokio::select! {
@@ -136,10 +136,12 @@ async fn report_health(inner: Arc<Inner>, failover: Failover, is_outside: bool) 
 
 /// Whether another node is the primary, or could replace this one as the primary.
 async fn has_alternative(failover: &Failover) -> bool {
-    failover.last_status().await.is_ok_and(|status| match status.is_primary {
-        true => !status.secondary_nodes.is_empty(),
-        false => status.primary_node.is_some(),
-    })
+    let Ok(status) = failover.last_status().await else { return false };
+    if status.is_primary {
+        !status.secondary_nodes.is_empty()
+    } else {
+        status.primary_node.is_some()
+    }
 }
 
 /// Publishes each change of the primary as an event, and problems in the health summary, until the node stops.
@@ -151,10 +153,11 @@ async fn report_moves(inner: Arc<Inner>, failover: Failover, is_outside: bool) {
             && known.replace(last.epoch) != Some(last.epoch)
         {
             tracing::info!(primary = %last.to, reason = last.reason, "the primary has changed");
-            let from = last.from;
-            let to = last.to;
-            let reason = last.reason;
-            inner.published.tell(NodeEvent::PrimaryChanged { from, to, reason });
+            inner.published.tell(NodeEvent::PrimaryChanged {
+                from: last.from,
+                to: last.to,
+                reason: last.reason,
+            });
         }
         tokio::select! {
             biased;
@@ -166,7 +169,7 @@ async fn report_moves(inner: Arc<Inner>, failover: Failover, is_outside: bool) {
 
 fn report_problem(inner: &Inner, problem: Option<Unanswered>, is_outside: bool) {
     // The health summary already explains why the cluster itself does not respond.
-    let problem = problem.filter(|it| is_outside || matches!(it, Unanswered::Refused(_)));
+    let problem = problem.filter(|why| is_outside || matches!(why, Unanswered::Refused(_)));
     let text = problem.as_ref().map(|why| format!("failover is not working: {why}"));
     if inner.symptoms.set_outside_problem("failover", text) {
         match problem {

@@ -34,7 +34,9 @@ pub(crate) fn start_configured(node: &Node) {
         return;
     }
     let health = node.health();
-    checks.into_iter().for_each(|check| health.add(check));
+    for check in checks {
+        health.add(check);
+    }
 }
 
 fn start(inner: &Arc<Inner>) -> Health {
@@ -44,11 +46,12 @@ fn start(inner: &Arc<Inner>) -> Health {
         Health::start_with_nodes(move || node.upgrade().map_or_else(BTreeMap::new, others));
     let node = Arc::downgrade(inner);
     // The cluster counts, too: a node without a leader serves no caller.
-    let health = health.with_readiness(move || match node.upgrade().map(|it| it.readiness()) {
-        Some(Ok(())) => (true, "ready".to_owned()),
-        Some(Err(why)) => (false, why.to_string()),
-        None => (false, NotReady::Stopping.to_string()),
-    });
+    let health =
+        health.with_readiness(move || match node.upgrade().map(|inner| inner.readiness()) {
+            Some(Ok(())) => (true, "ready".to_owned()),
+            Some(Err(why)) => (false, why.to_string()),
+            None => (false, NotReady::Stopping.to_string()),
+        });
     tokio::spawn(publish(Arc::downgrade(inner), health.changes()));
     health
 }
@@ -84,7 +87,7 @@ async fn publish(node: Weak<Inner>, mut changes: watch::Receiver<()>) {
 /// The status for the other nodes. A component without a result does not count: otherwise a leader
 /// would transfer its leadership when a check is added.
 fn digest(components: &BTreeMap<String, ComponentHealth>) -> HealthDigest {
-    let known = components.values().filter(|it| it.status != HealthStatus::Unknown);
+    let known = components.values().filter(|component| component.status != HealthStatus::Unknown);
     match overall_status(known) {
         HealthStatus::Unknown => HealthDigest::Unknown,
         HealthStatus::Healthy => HealthDigest::Healthy,

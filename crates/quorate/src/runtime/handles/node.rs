@@ -21,10 +21,11 @@ use super::replication::Replication;
 use crate::runtime::inner::{Inner, Keyring, Leadership, LockStats, OperationStats};
 use crate::runtime::link::{Local, Runner, State, StateMachineHandle};
 
-/// A running node; clones are handles to the same node. It runs on when all handles are dropped;
-/// [`shutdown`](Self::shutdown) stops it.
+/// A running node; clones are handles to the same node. Dropping the last handle doesn't stop the
+/// node; call [`shutdown`](Self::shutdown) for that.
 ///
-/// `S` is the [state machine](Self::machine) of the program, if it has one.
+/// `S` is the [state machine](Self::machine) of the program, if it has one. The async methods are cancel safe unless they
+/// say otherwise.
 pub struct Node<S = ()> {
     pub(crate) inner: Arc<Inner>,
     /// Off unless `failover.enabled` is set.
@@ -176,7 +177,7 @@ impl<S> Node<S> {
         self.inner.symptoms.gossip().lacks_datagrams(BootClock.now())
     }
 
-    /// The reads and writes of the shared state that this node was asked for, since its start.
+    /// The reads and writes of the shared state that this node has received since its start.
     #[must_use]
     pub fn operation_stats(&self) -> OperationStats {
         self.inner.calls.stats()

@@ -12,7 +12,7 @@ use crate::runtime::inner::{Inner, StoreCheck};
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum NotReady {
-    /// It stops, or has stopped.
+    /// It is stopping, or has stopped.
     #[error("draining")]
     Stopping,
     /// Its disk was lost or damaged.
@@ -49,18 +49,18 @@ impl<S> Node<S> {
     }
 
     /// Whether this node can serve its callers. `/readyz` and the health checks of the node give the same
-    /// answer. The node is ready if it has the data, has caught up, knows a leader and does not stop, and
-    /// if the critical components of the service are well. With multi-master data, a node stays ready while it has no
+    /// answer. The node is ready if it has the data, has caught up, knows a leader and is not stopping, and
+    /// if the critical components of the service are healthy. With multi-master data, a node stays ready while it has no
     /// leader.
     ///
     /// # Errors
     ///
-    /// The first reason against it.
+    /// The first reason why the node is not ready.
     pub fn readiness(&self) -> Result<(), NotReady> {
         self.inner.readiness()
     }
 
-    /// Whether this process can go on without a restart. `/livez` and the watchdog of systemd ask this.
+    /// Whether this process can continue without a restart. `/livez` and the systemd watchdog use this.
     ///
     /// # Errors
     ///

@@ -13,7 +13,7 @@ use super::rolled_back_writes::RolledBackWrites;
 use crate::runtime::error::{ReadError, WriteError};
 use crate::runtime::inner::Inner;
 
-/// A handle to the replication; cheap to clone.
+/// A handle to the replication; cheap to clone. All its methods are cancel safe.
 #[derive(Debug, Clone)]
 pub struct Replication {
     inner: Arc<Inner>,
@@ -24,7 +24,7 @@ pub struct Replication {
 pub struct ReplicationStatus {
     /// The replication mode.
     pub mode: ReplicationMode,
-    /// The asked node's default level for writes.
+    /// The queried node's default level for writes.
     pub consistency: ConsistencyLevel,
     /// The leader.
     pub master_node: NodeId,
@@ -57,11 +57,7 @@ impl Replication {
     ///
     /// # Errors
     ///
-    /// [`ReadError`], if no leader answered within `wait`.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
+    /// [`ReadError`], if no leader responded within `wait`.
     pub async fn status(&self, wait: Duration) -> Result<ReplicationStatus, ReadError> {
         let answer = self.inner.calls.request(Request::Replicas, wait).await;
         let (master_node, replicas) = answer.result(|answer| match answer {
@@ -85,12 +81,8 @@ impl Replication {
     ///
     /// # Errors
     ///
-    /// [`Indeterminate`](crate::UnknownOutcome::Indeterminate) if the level is not reached in time: wait
-    /// on. `Failed` is about this call only, not about the write.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
+    /// [`Indeterminate`](crate::UnknownOutcome::Indeterminate) if the level is not reached in time: keep
+    /// waiting. `Failed` is about this call only, not about the write.
     pub async fn await_level(
         &self,
         log_id: LogId,
@@ -110,11 +102,7 @@ impl Replication {
     ///
     /// # Errors
     ///
-    /// [`ReadError`], if no leader answered within `wait`.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
+    /// [`ReadError`], if no leader responded within `wait`.
     pub async fn write_status(
         &self,
         log_id: LogId,

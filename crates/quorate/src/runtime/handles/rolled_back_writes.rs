@@ -18,6 +18,9 @@ use crate::runtime::inner::Inner;
 ///
 /// Among them are writes that only a lost leader had on disk, including acknowledged
 /// [`Eventual`](ConsistencyLevel::Eventual) ones, and writes with an unknown outcome.
+///
+/// Every method fails with [`Stopping`](Failure::Stopping) if the node is stopping. The methods are cancel safe unless they
+/// say otherwise.
 #[derive(Debug, Clone)]
 pub struct RolledBackWrites {
     inner: Arc<Inner>,
@@ -60,27 +63,11 @@ impl RolledBackWrites {
     }
 
     /// All batches, the oldest first. Writes that were committed after all are not included.
-    ///
-    /// # Errors
-    ///
-    /// [`Stopping`](Failure::Stopping) if the node stops.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
     pub async fn list(&self) -> Result<Vec<RolledBackBatch>, Failure> {
         self.ask(None).await
     }
 
     /// One batch; `None` if it does not exist, or no longer.
-    ///
-    /// # Errors
-    ///
-    /// As [`list`](Self::list).
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
     pub async fn read(&self, id: LogId) -> Result<Option<RolledBackBatch>, Failure> {
         Ok(self.list().await?.into_iter().find(|batch| batch.id == id))
     }
@@ -93,11 +80,11 @@ impl RolledBackWrites {
     ///
     /// # Errors
     ///
-    /// The error that interrupted it: call again to go on.
+    /// The error that interrupted it: call again to continue.
     ///
     /// # Cancel safety
     ///
-    /// Safe: call again to go on.
+    /// Safe: call again to continue.
     pub async fn resubmit(
         &self,
         id: LogId,
@@ -132,10 +119,6 @@ impl RolledBackWrites {
     /// Forgets a batch; `false` if it does not exist. A crash right afterwards may bring the batch
     /// back.
     ///
-    /// # Errors
-    ///
-    /// As [`list`](Self::list).
-    ///
     /// # Cancel safety
     ///
     /// The batch may be forgotten even if the future is dropped.
@@ -163,5 +146,5 @@ fn write(entry: &Entry) -> Option<RolledBackWrite> {
     Some(RolledBackWrite { log_id: entry.id, command: command(entry)? })
 }
 
-/// The node answers in its next turn, so this is ample.
+/// The node responds in its next turn, so this is ample.
 const WAIT: Duration = Duration::from_secs(5);

@@ -32,10 +32,6 @@ impl StopDelay {
 
 impl<S> Node<S> {
     /// Waits until the node stops for any reason.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
     pub async fn stopped(&self) -> StopReason {
         self.inner.stop.ended().wait().await
     }
@@ -61,7 +57,7 @@ impl<S> Node<S> {
     ///
     /// # Cancel safety
     ///
-    /// The node runs on. These signals no longer end the process by themselves.
+    /// The node keeps running. These signals no longer end the process by themselves.
     ///
     /// # Panics
     ///
@@ -164,7 +160,8 @@ pub(crate) async fn on_request(node: Node) {
         tokio::join!(drain(node.clone()), stop.servers_ended());
     };
     let left = async {
-        if let (Some(end), ()) = tokio::join!(leave::begin_leaving(&node.inner), drained) {
+        let (leave_by, ()) = tokio::join!(leave::begin_leaving(&node.inner), drained);
+        if let Some(end) = leave_by {
             leave::leave(&node.inner, end).await;
         }
     };

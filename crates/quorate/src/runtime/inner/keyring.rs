@@ -17,6 +17,8 @@ use crate::platform;
 /// Changes apply to this node only. To rotate the key of a cluster, [`install`](Self::install) the
 /// new key on every node, then [`use_key`](Self::use_key) it on every node, then
 /// [`remove`](Self::remove) the old one from every node. No gossip is lost meanwhile.
+///
+/// A method that returns a [`KeyringError`] has changed nothing.
 #[derive(Debug, Clone)]
 pub struct Keyring {
     ring: quorate_tokio::Keyring,
@@ -45,7 +47,7 @@ pub struct KeyStatus {
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum KeyringError {
-    /// The text is no valid key or key id.
+    /// The text is not a valid key or key id.
     #[error(transparent)]
     Key(#[from] KeyError),
     /// The keyring does not allow the change.
@@ -54,7 +56,7 @@ pub enum KeyringError {
     /// A key in the configuration is invalid.
     #[error(transparent)]
     Config(#[from] ConfigError),
-    /// A line of the file is no valid key.
+    /// A line of the file is not a valid key.
     #[error("{file}, line {line}: {why}")]
     Line {
         /// The file.
@@ -94,11 +96,7 @@ impl Keyring {
         if keys.is_empty() && file.is_none() {
             return Ok(None);
         }
-        let ring = quorate_tokio::Keyring::of(&keys)?.plain(match config.cluster.plain {
-            PlainGossip::Refused => Plain::Refused,
-            PlainGossip::Accepted => Plain::Accepted,
-            PlainGossip::Sent => Plain::Sent,
-        });
+        let ring = quorate_tokio::Keyring::of(&keys)?.plain(plain_mode(config.cluster.plain));
         Ok(Some(Self { ring, stored: Arc::new(StoredKeys { file, keys: Mutex::new(keys) }) }))
     }
 
@@ -131,10 +129,6 @@ impl Keyring {
 
     /// Adds a key that decrypts gossip; returns its id. Writes the file, so it may block on the
     /// disk.
-    ///
-    /// # Errors
-    ///
-    /// [`KeyringError`]; nothing was changed.
     pub fn install(&self, key: &str) -> Result<String, KeyringError> {
         let key: Key = key.parse()?;
         let mut keys = self.stored.keys.lock();
@@ -150,10 +144,6 @@ impl Keyring {
     }
 
     /// Encrypts with this key from now on. Install the key on every node before.
-    ///
-    /// # Errors
-    ///
-    /// As [`install`](Self::install).
     pub fn use_key(&self, id: &str) -> Result<(), KeyringError> {
         let id: KeyId = id.parse()?;
         let mut keys = self.stored.keys.lock();
@@ -163,17 +153,15 @@ impl Keyring {
         self.stored.write(&keys).inspect_err(|_| {
             sort(&mut keys, &before);
             // Undo the change: the key was in use before.
-            let _ = before.first().map(|id| self.ring.use_key(*id));
+            if let Some(id) = before.first() {
+                let _ = self.ring.use_key(*id);
+            }
         })?;
         tracing::info!(key = %id, "changed the gossip key in use");
         Ok(())
     }
 
-    /// Removes a key. No node may encrypt with it any longer.
-    ///
-    /// # Errors
-    ///
-    /// As [`install`](Self::install); the key in use cannot be removed.
+    /// Removes a key. No node may encrypt with it any longer, and the key in use cannot be removed.
     pub fn remove(&self, id: &str) -> Result<(), KeyringError> {
         let id: KeyId = id.parse()?;
         let mut keys = self.stored.keys.lock();
@@ -195,11 +183,15 @@ impl Keyring {
 
     /// Changes how the node handles unencrypted gossip, until the process ends.
     pub fn set_plain(&self, plain: PlainGossip) {
-        self.ring.set_plain(match plain {
-            PlainGossip::Refused => Plain::Refused,
-            PlainGossip::Accepted => Plain::Accepted,
-            PlainGossip::Sent => Plain::Sent,
-        });
+        self.ring.set_plain(plain_mode(plain));
+    }
+}
+
+const fn plain_mode(plain: PlainGossip) -> Plain {
+    match plain {
+        PlainGossip::Refused => Plain::Refused,
+        PlainGossip::Accepted => Plain::Accepted,
+        PlainGossip::Sent => Plain::Sent,
     }
 }
 

@@ -65,7 +65,7 @@ impl MergedData {
         Ok(Self { merged, link, peers, network })
     }
 
-    /// Sends over the transport of `node` from now on.
+    /// Sends over the transport of `network` from now on.
     pub(crate) fn attach(&self, network: &Arc<Network>) {
         // It is set once.
         let _ = self.network.set(Arc::downgrade(network));
@@ -89,7 +89,7 @@ impl MergedData {
         Some(event)
     }
 
-    /// Updates the masters. A node that is no member yet, or that was replaced and will return, keeps its
+    /// Updates the masters. A node that is not a member yet, or that was replaced and will return, keeps its
     /// last list.
     pub(crate) fn members(&self, me: &NodeId, configuration: &Configuration) {
         let is_removed = configuration.removed.contains(me);
@@ -114,15 +114,14 @@ async fn follow(mut changes: watch::Receiver<Peers>, link: Arc<Link>) {
     let mut known = Peers::default();
     while changes.changed().await.is_ok() {
         let peers = changes.borrow_and_update().clone();
-        match &peers.masters {
-            Some(masters) if peers.masters != known.masters => {
-                if masters.is_empty() {
-                    link.removed().await;
-                } else {
-                    link.masters(masters.clone()).await;
-                }
+        if let Some(masters) = &peers.masters
+            && peers.masters != known.masters
+        {
+            if masters.is_empty() {
+                link.removed().await;
+            } else {
+                link.masters(masters.clone()).await;
             }
-            _ => {}
         }
         for peer in known.connected.difference(&peers.connected) {
             link.lost(peer.clone()).await;

@@ -1,4 +1,4 @@
-//! [`Stop`]: how far the shutdown of a node has come.
+//! [`Stop`]: the progress of a node's shutdown.
 
 use std::future::Future;
 use std::sync::Arc;

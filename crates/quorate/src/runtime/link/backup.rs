@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use quorate_dist_state::running::CopyState;
+use quorate_machine::NodeMachine;
 use quorate_offline::Backup;
 
 use super::Local;
@@ -30,8 +31,9 @@ impl CopyState for Local {
     type Backup = Result<Backup, BackupError>;
 
     async fn backup(&self, wait: Duration) -> Result<Backup, BackupError> {
-        let copied = self.in_newest_state(wait, |machine| Some(machine.copy_state())).await?;
-        let (Some(image), newest) = copied else { return Err(BackupError::Incomplete) };
+        let copy = |machine: &NodeMachine| Some(machine.copy_state());
+        let (image, newest) = self.in_newest_state(wait, copy).await?;
+        let image = image.ok_or(BackupError::Incomplete)?;
         let cluster = self.inner.published.status().cluster.ok_or(BackupError::Incomplete)?;
         let encoding = quorate_tokio::blocking(move || image.try_encode());
         let snapshot = encoding.await.map_err(|_| BackupError::Incomplete)?.map_err(|error| {

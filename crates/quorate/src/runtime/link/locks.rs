@@ -26,13 +26,12 @@ impl LockQueue for Local {
                 sleep_until(&BootClock, began + wait)
             };
             let name = Bytes::from(place.name.clone());
-            inner.waits.locks().turn(&name, place.ticket, until).await.map_or(
-                Turn::NotYet,
-                |turn| Turn::Holds {
-                    since: turn.since,
-                    ttl: Some(Duration::from_millis(turn.ttl_ms)),
-                },
-            )
+            match inner.waits.locks().turn(&name, place.ticket, until).await {
+                Some(turn) => {
+                    Turn::Holds { since: turn.since, ttl: Some(Duration::from_millis(turn.ttl_ms)) }
+                }
+                None => Turn::NotYet,
+            }
         };
         inner.waits.locks().add_waited(BootClock.now().since(began));
         Ok(turn)

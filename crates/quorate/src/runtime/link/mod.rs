@@ -43,7 +43,7 @@ pub type Collection<T> = running::Collection<T, Local>;
 /// Runs the servers and tasks of a service with its node: see [`Node::runner`](crate::Node::runner).
 pub type Runner = running::Runner<Local>;
 
-/// The way from a [`State`] to the node in this process.
+/// Connects a [`State`] to the node in this process.
 #[derive(Clone)]
 pub struct Local {
     inner: Arc<Inner>,

@@ -10,7 +10,7 @@ use quorate_core::{BootClock, Clock as _, Unanswered};
 use crate::runtime::inner::Inner;
 
 impl Inner {
-    /// Waits until a key or the holder of a lock below `prefix` has changed since the answer `seen`.
+    /// Waits until a key or the holder of a lock below `prefix` has changed since the call that returned `seen`.
     pub(crate) async fn changed(
         &self,
         prefix: &str,

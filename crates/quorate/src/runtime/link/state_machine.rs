@@ -56,7 +56,7 @@ const SESSION_TTL: Duration = Duration::from_secs(10 * 60);
 
 /// A handle to the [`StateMachine`] of the program; cheap to clone.
 ///
-/// Any node accepts any call. Every call ends by its deadline.
+/// Any node accepts any call. Every call ends by its deadline. The methods are cancel safe unless they say otherwise.
 pub struct StateMachineHandle<S> {
     state: State,
     of: PhantomData<fn() -> S>,
@@ -123,10 +123,6 @@ impl<S: StateMachine> StateMachineHandle<S> {
     /// Applies `command` on all nodes, and returns the reply. The command is on the disks of a majority then.
     /// It takes effect once, also if the leader fails meanwhile and the node sends it again.
     ///
-    /// # Errors
-    ///
-    /// [`ApplyError`].
-    ///
     /// # Cancel safety
     ///
     /// Dropping the future does not cancel the command.
@@ -154,9 +150,9 @@ impl<S: StateMachine> StateMachineHandle<S> {
     pub async fn finalize_upgrade(&self) -> Result<u32, ApplyError> {
         let inner = &*self.state.link().inner;
         let end = BootClock.now() + self.state.timeout();
-        let Some(runs) = inner.dry_runs.as_ref().filter(|runs| S::VERSION > runs.active().max(1))
-        else {
-            return Ok(S::VERSION.max(1));
+        let runs = match &inner.dry_runs {
+            Some(runs) if S::VERSION > runs.active().max(1) => runs,
+            _ => return Ok(S::VERSION.max(1)),
         };
         upgrades::check_all_support(inner, S::VERSION, end).await.map_err(ApplyError::Failed)?;
         let reply = self.propose(finalization(S::VERSION), end).await?;
@@ -201,10 +197,6 @@ impl<S: StateMachine> StateMachineHandle<S> {
     /// # Panics
     ///
     /// If `read` panics.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
     pub async fn read<T: Send + 'static>(
         &self,
         read: impl FnOnce(&S) -> T + Send + 'static,

@@ -42,8 +42,8 @@ impl Watch {
         self.reading.seen(self.seen)
     }
 
-    /// The next change; `None` once the node has stopped, and on a witness, which has no data. Each node keeps the last 4,096 changes, of 16 MiB
-    /// at most, for its readers. A reader that is slower gets a [`Watched::Gap`].
+    /// The next change; `None` once the node has stopped, and on a witness, which has no data. Each node keeps the
+    /// last 4,096 changes, up to 16 MiB, for its readers. A reader that falls further behind gets a [`Watched::Gap`].
     ///
     /// # Cancel safety
     ///
@@ -71,9 +71,7 @@ impl Watch {
             }
         }
     }
-}
 
-impl Watch {
     /// Returns a gap if the position is above the newest revision of the cluster. The watch would be silent
     /// until that is reached.
     async fn check_position(&mut self) -> Option<Watched> {
@@ -86,10 +84,11 @@ impl Watch {
         let state = Local::state(&self.inner);
         let (_, to) = state.read_at(Query::Revision, ReadLevel::Linearizable).await.ok()?;
         self.is_reached = true;
-        (to < from).then(|| {
-            self.seen = to.into();
-            Watched::Gap { from, to }
-        })
+        if to >= from {
+            return None;
+        }
+        self.seen = to.into();
+        Some(Watched::Gap { from, to })
     }
 
     /// The next changes that are known already, or the next one within `wait`. `None` once the node has
@@ -112,7 +111,7 @@ impl Watch {
     }
 }
 
-/// The most changes in one answer to a remote client.
+/// The most changes in one response to a remote client.
 const BATCH_MAX: usize = 256;
 
 /// A batch ends with the change that exceeds this size, in bytes.

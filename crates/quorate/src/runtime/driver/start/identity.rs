@@ -31,12 +31,11 @@ pub(super) fn identify(config: &Config, recovered: &Recovered) -> Result<Identit
         let theirs = known.node.clone();
         return Err(quorate_machine::NodeError::OtherNode { ours: node, theirs }.into());
     }
-    let (cluster, boot) = known
-        .as_ref()
-        .map_or((ClusterId::NONE, BootEpoch::ZERO), |known| (known.cluster, known.boot));
+    let cluster = known.as_ref().map_or(ClusterId::NONE, |known| known.cluster);
+    let last_boot = known.as_ref().map_or(BootEpoch::ZERO, |known| known.boot);
     // Also use the clock: an emptied data directory does not know its earlier boot numbers, and
     // peers that remember one reject lower numbers.
-    let boot = boot.next().max(boot_by_clock());
+    let boot = last_boot.next().max(boot_by_clock());
     let disk = known.map_or_else(new_disk, |known| known.disk);
     let lease = config.replication_config().lease_terms();
     Ok(Identity { node, cluster, boot, disk, lease })
@@ -89,7 +88,10 @@ pub(super) fn handle_power_loss(
 /// over. This node may have confirmed one, and as a voter it could let a new leader commit too
 /// early.
 pub(super) async fn wait_for_old_lease(before: Option<LeaseTiming>, now: LeaseTiming) {
-    if let Some(before) = before.filter(|before| *before != now && *before != LeaseTiming::NONE) {
+    if let Some(before) = before
+        && before != now
+        && before != LeaseTiming::NONE
+    {
         let wait = before.expires_after();
         tracing::info!(%before, %now, ?wait, "the lease timing changed: waiting for old leases to expire");
         tokio::time::sleep(wait).await;

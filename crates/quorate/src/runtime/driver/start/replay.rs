@@ -1,6 +1,5 @@
 //! Rebuilds the [`NodeMachine`] from the snapshot and the log on the disk.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use quorate_config::Config;

@@ -60,10 +60,6 @@ impl<S> Node<S> {
     }
 
     /// Like [`recover_live`](Self::recover_live), but relies on the node's last periodic survey, which is a few seconds old.
-    ///
-    /// # Errors
-    ///
-    /// As for `recover_live`.
     #[doc(hidden)]
     pub fn recover(&self) -> Result<(), RecoverError> {
         if !self.config().ephemeral.enabled {
@@ -82,7 +78,10 @@ async fn survey_all(inner: Arc<Inner>) -> Result<Survey, String> {
 }
 
 fn begin(inner: &Inner, survey: &Survey) -> Result<(), RecoverError> {
-    match survey.remedy().filter(|_| !inner.stop.has_begun()) {
+    if inner.stop.has_begun() {
+        return Err(RecoverError::TooEarly);
+    }
+    match survey.remedy() {
         Some(Remedy::Recover(node)) if node != inner.me => Err(RecoverError::OtherNode(node)),
         Some(Remedy::Recover(_)) if is_still_due(inner) => {
             inner.stop.request_recovery();

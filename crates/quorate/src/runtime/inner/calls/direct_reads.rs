@@ -75,7 +75,9 @@ impl Calls {
                 () = self.sleep(wait) => None,
             };
             // A node that was deposed meanwhile may take long to reach the revision of the new leader.
-            if let Some(seen) = seen.filter(|_| self.direct.leads.load(Ordering::Relaxed)) {
+            if let Some(seen) = seen
+                && self.direct.leads.load(Ordering::Relaxed)
+            {
                 level = ReadLevel::Session { seen };
             }
             if let Some(found) = self.direct.read(&query, level) {

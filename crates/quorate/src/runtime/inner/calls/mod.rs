@@ -145,7 +145,9 @@ impl Calls {
     /// Records the revision that a caller has seen.
     pub(crate) fn note_revision(&self, answer: &Answer) {
         // Most reads find the same revision, and need not write to memory that all threads share.
-        if let Some(revision) = answer.revision().filter(|revision| *revision > self.seen()) {
+        if let Some(revision) = answer.revision()
+            && revision > self.seen()
+        {
             self.seen.fetch_max(revision.0, Ordering::Relaxed);
         }
     }

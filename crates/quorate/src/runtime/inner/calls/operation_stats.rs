@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_core::Instant;
 use quorate_dist_state::{Answer, Request};
 
-/// The reads and writes of the shared state that a node was asked for.
+/// The reads and writes of the shared state that a node has received.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize)]
 #[non_exhaustive]
 pub struct OperationStats {
@@ -14,7 +14,7 @@ pub struct OperationStats {
     pub reads: OperationKindStats,
     /// Writes.
     pub writes: OperationKindStats,
-    /// The time of all successful writes together, from the call to the answer.
+    /// The time of all successful writes together, from the call to the response.
     pub write_time: Duration,
 }
 
@@ -92,8 +92,10 @@ impl OperationCounts {
 
 impl KindCounts {
     fn stats(&self) -> OperationKindStats {
-        let [ok, failed, unknown] =
-            [&self.ok, &self.failed, &self.unknown].map(|count| count.load(Ordering::Relaxed));
-        OperationKindStats { ok, failed, unknown }
+        OperationKindStats {
+            ok: self.ok.load(Ordering::Relaxed),
+            failed: self.failed.load(Ordering::Relaxed),
+            unknown: self.unknown.load(Ordering::Relaxed),
+        }
     }
 }

@@ -73,7 +73,7 @@ impl Responses {
         }
     }
 
-    /// Reserves memory for a request of so many `bytes`; `false` if there is none.
+    /// Reserves memory for a request of size `bytes`; `false` if there is none.
     pub(crate) fn reserve(&self, bytes: usize) -> bool {
         if self.open.load(Ordering::Relaxed) >= OPEN_MAX || !self.memory.take(bytes) {
             return false;

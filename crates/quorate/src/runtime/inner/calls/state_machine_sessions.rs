@@ -80,7 +80,7 @@ pub(crate) struct Number<'a> {
 impl Drop for Number<'_> {
     fn drop(&mut self) {
         let mut sessions = self.calls.sessions.lock();
-        if let Some(session) = sessions.iter_mut().find(|it| it.id == self.tag.session) {
+        if let Some(session) = sessions.iter_mut().find(|session| session.id == self.tag.session) {
             session.open.remove(&self.tag.seq);
         }
     }

@@ -26,19 +26,26 @@ pub(crate) enum StoreCheck {
     Failed,
 }
 
-/// What the status does not show.
+#[derive(Clone, Copy)]
+struct LoopTurns {
+    /// The last turn of the node's loop.
+    last: Instant,
+    /// When the loop last resumed after a stall.
+    resumed: Instant,
+}
+
+/// The signs of trouble that the status does not show.
 pub(crate) struct Symptoms {
     disk: DiskProgress,
     gossip: GossipHeard,
     refusals: Refusals,
-    /// The seeds that have not answered, while this node is in no cluster.
+    /// The seeds that have not responded, while this node is in no cluster.
     silent_seeds: Mutex<Vec<String>>,
     /// The problems of the parts that the program has plugged in, by part.
     outside: Mutex<BTreeMap<&'static str, String>>,
     /// The newest incident of each kind, and until when the health summary shows it.
     incidents: Mutex<BTreeMap<&'static str, (String, Instant)>>,
-    /// The last turn of the node's loop, and when the loop last resumed after a stall.
-    turns: Mutex<(Instant, Instant)>,
+    turns: Mutex<LoopTurns>,
     limits: Mutex<Option<[LimitUsage; 3]>>,
     /// Whether the crate `quorate-api` serves this node.
     has_api: AtomicBool,
@@ -58,7 +65,7 @@ impl Symptoms {
             silent_seeds: Mutex::default(),
             outside: Mutex::default(),
             incidents: Mutex::default(),
-            turns: Mutex::new((now, now)),
+            turns: Mutex::new(LoopTurns { last: now, resumed: now }),
             limits: Mutex::default(),
             has_api: AtomicBool::new(false),
             is_primary_optional: AtomicBool::new(false),
@@ -131,10 +138,11 @@ impl Symptoms {
     pub(crate) fn turned(&self, now: Instant, machine: &NodeMachine) {
         *self.limits.lock() = Some(LimitUsage::of(machine.store()));
         self.apply_needs_restart.store(machine.apply_needs_restart(), Ordering::Relaxed);
-        let (last, resumed) = &mut *self.turns.lock();
-        if now.since(std::mem::replace(last, now)) >= TURN_EVERY {
-            *resumed = now;
+        let mut turns = self.turns.lock();
+        if now.since(turns.last) >= TURN_EVERY {
+            turns.resumed = now;
         }
+        turns.last = now;
     }
 
     pub(crate) fn apply_needs_restart(&self) -> bool {
@@ -144,7 +152,7 @@ impl Symptoms {
     /// Whether the node's loop has run without a stall during the last `span`.
     pub(crate) fn has_loop_run_for(&self, span: Duration) -> bool {
         let now = BootClock.now();
-        let (last, resumed) = *self.turns.lock();
+        let LoopTurns { last, resumed } = *self.turns.lock();
         span >= TURN_EVERY && now.since(last) < TURN_EVERY && now.since(resumed) > span
     }
 

@@ -1,4 +1,4 @@
-//! Remembers why this node and others refuse each other, because an operator sees only that a node does not answer.
+//! Remembers why this node and others refuse each other, because an operator sees only that a node does not respond.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,10 +7,10 @@ use parking_lot::Mutex;
 use quorate_core::{Instant, NodeId};
 
 /// Why this node and another one refused each other, such as another cluster name, another keyring or a bad
-/// certificate. Any host can cause such a text, so it explains a problem, and is none by itself.
+/// certificate. Any host can cause such a text, so it only explains another problem.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct RecentRefusal {
-    /// The other node, if it has told its name.
+    /// The other node, if it has sent its name.
     pub(crate) node: Option<NodeId>,
     /// The reason, in one sentence.
     pub(crate) text: String,

@@ -25,7 +25,7 @@ pub struct LockStats {
 
 /// The turn of a ticket that has waited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Turn {
+pub(crate) struct GrantedTurn {
     /// The TTL that the calls of the ticket have asked for, in milliseconds.
     pub(crate) ttl_ms: u64,
     /// The lock lasts for [`CLAIM`] from then on, at least. `None` if only the leader can tell, and another node leads.
@@ -34,26 +34,26 @@ pub(crate) struct Turn {
 
 /// The locks in one state of this node.
 #[derive(Debug, Default)]
-struct Known {
+struct KnownLocks {
     image: LockImage,
     /// See [`own_times`](quorate_replication::Replicator::own_times).
     own_times: Option<(Instant, ClusterTime)>,
 }
 
-impl Known {
-    fn turn(&self, place: &Place) -> Turn {
+impl KnownLocks {
+    fn turn(&self, place: &Place) -> GrantedTurn {
         let turn_at = place.until.0.saturating_sub(CLAIM.as_micros() as u64);
         // Another leader may have given the turn a long time ago.
         let own = self.own_times.filter(|(_, from)| turn_at > from.0);
         let since = own.map(|(since, from)| since + Duration::from_micros(turn_at - from.0));
-        Turn { ttl_ms: place.ttl_ms, since }
+        GrantedTurn { ttl_ms: place.ttl_ms, since }
     }
 }
 
 /// The locks in the state of this node.
 #[derive(Debug, Default)]
 pub(crate) struct LockTurns {
-    known: RwLock<Known>,
+    known: RwLock<KnownLocks>,
     /// Wakes the callers of tickets that are not applied yet. Unlike a watch channel, it does so in a fixed order,
     /// which keeps simulations deterministic.
     published: Notify,
@@ -88,7 +88,7 @@ impl LockTurns {
         let digest = store.lock_digest();
         if self.digest.swap(digest, Ordering::Relaxed) != digest {
             let image = store.lock_image();
-            let known = Known { image: image.clone(), own_times };
+            let known = KnownLocks { image: image.clone(), own_times };
             let before = std::mem::replace(&mut *self.known.write(), known);
             self.published.notify_waiters();
             match changed {
@@ -120,14 +120,14 @@ impl LockTurns {
         LockStats { held, waiters: image.len() - held, waited }
     }
 
-    /// Waits until `ticket` holds its lock here, or is gone. Returns its turn if it holds the lock. `until` ends the wait; its argument is whether the state contains the
-    /// command that created the ticket.
+    /// Waits until `ticket` holds its lock here, or is gone. Returns its turn if it holds the lock. `until` ends the
+    /// wait; its argument is whether the state contains the command that created the ticket.
     pub(crate) async fn turn<F: Future<Output = ()>>(
         &self,
         name: &Bytes,
         ticket: FencingToken,
         until: impl Fn(bool) -> F,
-    ) -> Option<Turn> {
+    ) -> Option<GrantedTurn> {
         let own = LockImage::ticket_key(name, ticket);
         let changes = self.changes.read(own);
         loop {
@@ -197,12 +197,15 @@ mod tests {
         let second = Duration::from_secs(1);
         let began = Instant::ZERO + 7 * second;
         let image = LockImage::default();
-        let leading = Known { image, own_times: Some((began, ClusterTime(3_000_000))) };
+        let leading = KnownLocks { image, own_times: Some((began, ClusterTime(3_000_000))) };
         assert_eq!(leading.turn(&place(4_000_000)).since, Some(began + second));
         // The entry of an earlier leader may have waited for a quorum since then.
         assert_eq!(leading.turn(&place(3_000_000)).since, None);
         assert_eq!(leading.turn(&place(2_000_000)).since, None);
-        assert_eq!(Known::default().turn(&place(4_000_000)), Turn { ttl_ms: 5, since: None });
+        assert_eq!(
+            KnownLocks::default().turn(&place(4_000_000)),
+            GrantedTurn { ttl_ms: 5, since: None }
+        );
     }
 
     #[test]

@@ -118,7 +118,7 @@ impl Recent {
         while self.changes.len() > CHANGES_MAX || self.bytes > BYTES_MAX {
             let Some(revision) = self.changes.front().map(|change| change.revision) else { return };
             self.from = revision;
-            while self.changes.front().is_some_and(|it| it.revision == revision)
+            while self.changes.front().is_some_and(|oldest| oldest.revision == revision)
                 && let Some(change) = self.changes.pop_front()
             {
                 self.bytes -= change_size(&change);
@@ -224,8 +224,8 @@ impl Readers {
         let mut end = Bound::Included(key);
         std::iter::from_fn(move || {
             loop {
-                let (prefix, readers) =
-                    self.0.range::<[u8], _>((Bound::Unbounded, end)).next_back()?;
+                let mut candidates = self.0.range::<[u8], _>((Bound::Unbounded, end));
+                let (prefix, readers) = candidates.next_back()?;
                 if key.starts_with(prefix) {
                     end = Bound::Excluded(&**prefix);
                     return Some(readers);
