@@ -10,7 +10,7 @@ pub(crate) enum State {
     Follower,
     PreCandidate { pre_votes: PreVotes, ask_at: Instant },
     Candidate { ask_at: Instant },
-    Leader(crate::leader_state::LeaderState),
+    Leader(crate::check_quorum::LeaderState),
 }
 
 /// The pre-votes for this node. They bind no voter, so they never elect a leader.

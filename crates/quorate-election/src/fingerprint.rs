@@ -5,9 +5,9 @@ use std::hash::{Hash, Hasher};
 use quorate_core::Instant;
 
 use crate::campaign::{PreVotes, State, Votes};
+use crate::check_quorum::LeaderState;
 use crate::config::Config;
 use crate::election_timeout::Timer;
-use crate::leader_state::LeaderState;
 use crate::voter::Voter;
 
 impl Voter {

@@ -94,23 +94,23 @@
 
 mod bootstrap;
 mod campaign;
+mod check_quorum;
 mod config;
 mod deprecated;
 mod election_timeout;
 mod fingerprint;
-mod io;
-mod leader_state;
+mod leadership_transfer;
 mod message;
+mod message_handlers;
 mod peer_memory;
-mod receive;
 mod rollback_check;
 #[cfg(feature = "tokio")]
 mod running;
 mod standalone;
-mod transfer;
 mod transfer_policy;
 mod vote_rule;
 mod voter;
+mod voter_io;
 
 pub use bootstrap::{
     Bootstrap, BootstrapConfig, BootstrapInput, BootstrapMessage, BootstrapOutput, BootstrapStatus,
@@ -119,7 +119,6 @@ pub use bootstrap::{
 pub use config::{Config, ConfigError};
 #[doc(hidden)]
 pub use deprecated::*;
-pub use io::{Event, Input, Output, Role};
 pub use message::Message;
 pub use peer_memory::PeerMemory;
 pub use rollback_check::{
@@ -130,3 +129,4 @@ pub use running::{Election, End, Leader, Options, StartError};
 pub use standalone::{EmptyLog, StandaloneElection};
 pub use transfer_policy::{LeaderHealth, TransferPolicy};
 pub use voter::Voter;
+pub use voter_io::{Event, Input, Output, Role};

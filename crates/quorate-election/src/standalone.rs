@@ -5,8 +5,8 @@ use quorate_core::{
 };
 
 use crate::config::Config;
-use crate::io::{Input, Output};
 use crate::voter::Voter;
+use crate::voter_io::{Input, Output};
 
 /// A log without entries, with a configuration that never changes.
 #[derive(Debug, Clone, PartialEq, Eq)]

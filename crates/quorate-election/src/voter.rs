@@ -1,4 +1,4 @@
-//! The Raft voter: terms, roles, election timeout and check-quorum. `receive.rs` handles the
+//! The Raft voter: terms, roles, election timeout and check-quorum. `message_handlers.rs` handles the
 //! messages of other voters.
 
 use std::mem;
@@ -9,13 +9,13 @@ use quorate_core::{
 };
 
 use crate::campaign::{PreVotes, State, Votes};
+use crate::check_quorum::LeaderState;
 use crate::config::Config;
 use crate::election_timeout::{Eagerness, Timer, draw, eagerness};
-use crate::io::{Event, Input, Output, Role};
-use crate::leader_state::LeaderState;
+use crate::leadership_transfer::Transfer;
 use crate::message::Message;
-use crate::transfer::Transfer;
 use crate::vote_rule::SeenTerm;
+use crate::voter_io::{Event, Input, Output, Role};
 
 /// One voter of an election: votes, campaigns, leads and steps down.
 ///

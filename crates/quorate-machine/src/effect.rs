@@ -10,7 +10,7 @@ use quorate_replication::SnapshotHead;
 use crate::applier::{DecodedState, EncodedState, ReplacedState, StateImage};
 use crate::event::NodeEvent;
 use crate::message::PeerMessage;
-use crate::request::RequestId;
+use crate::request_id::RequestId;
 
 /// An input of a node.
 #[derive(Debug, Clone, PartialEq, Eq)]

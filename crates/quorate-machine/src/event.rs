@@ -6,7 +6,7 @@ use quorate_core::{ClusterId, DiskId, LogId, LogIndex, NodeId, Term};
 use quorate_membership::Event as MemberEvent;
 use tracing::Level;
 
-use crate::leadership_transfer::TransferReason;
+use crate::cluster::leadership_transfer::TransferReason;
 
 /// Events of a node, for logs and listeners.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -58,59 +58,35 @@
 //! rest of the node.
 
 mod applier;
-mod apply_lag;
-mod autopilot;
-mod beginning;
-mod bootstrapping;
-mod compatibility;
-mod copies;
+mod cluster;
 mod deprecated;
-mod disk_trust;
 mod effect;
 mod ephemeral;
 mod event;
-mod expiry;
-mod follower_reads;
-mod forwards;
-mod leadership_transfer;
-mod levels;
-mod members;
+mod limit_usage;
 mod message;
 mod node;
-mod own_tags;
-mod peers;
-mod pending;
-mod raft;
-mod read_view;
-mod recent_tickets;
-mod request;
+mod replica;
+mod request_id;
 mod requests;
-mod rolled_back;
 #[cfg(feature = "tokio")]
 mod running;
-mod second_copy;
 mod setup;
-mod state;
 mod state_machine;
 mod status;
-mod turn;
-mod uptime;
-mod usage;
-mod vote_transfer;
-mod witness;
 
 pub use applier::{DecodedState, EncodedState, ReplacedState, StateImage};
+pub use cluster::leadership_transfer::TransferReason;
 pub use effect::{Effect, NodeInput};
 pub use ephemeral::{Remedy, is_ephemeral, make_ephemeral};
 pub use event::{EventDescription, NodeEvent};
-pub use leadership_transfer::TransferReason;
+pub use limit_usage::LimitUsage;
 pub use message::PeerMessage;
 pub use node::NodeMachine;
-pub use request::RequestId;
+pub use request_id::RequestId;
 pub use setup::{AutopilotConfig, NodeError, NodeSetup};
 pub use state_machine::NamedStateMachine;
 pub use status::{GossipStatus, MemberChanges, NodeState, NodeStatus, PeerStatus};
-pub use usage::LimitUsage;
 
 /// Internals used by the runtime and the offline tools of `quorate`. Not covered by semantic versioning.
 #[doc(hidden)]
@@ -118,12 +94,13 @@ pub mod internal {
     pub use quorate_raft::internal::*;
 
     pub use crate::applier::Applier;
-    pub use crate::apply_lag::{APPLY_BEHIND, APPLY_STUCK};
-    pub use crate::ephemeral::{Creator, FirstState, LEADERLESS_MIN, Report, Response, Survey};
-    pub use crate::peers::{BOOTSTRAP_TAG, MAY_CREATE};
-    pub use crate::read_view::ReadView;
-    pub use crate::rolled_back::command;
+    pub use crate::applier::first_state::{Creator, FirstState};
+    pub use crate::cluster::peers::{BOOTSTRAP_TAG, MAY_CREATE};
+    pub use crate::ephemeral::{LEADERLESS_MIN, Report, Response, Survey};
+    pub use crate::replica::apply_lag::{APPLY_BEHIND, APPLY_STUCK};
+    pub use crate::replica::witness::is_of_witness;
+    pub use crate::requests::read_view::ReadView;
+    pub use crate::requests::rolled_back_writes::command;
     pub use crate::state_machine::Unreadable;
     pub use crate::status::CUT_OFF;
-    pub use crate::witness::is_of_witness;
 }

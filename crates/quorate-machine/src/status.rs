@@ -13,8 +13,8 @@ use quorate_election::{BootstrapStatus, Role};
 use quorate_membership::{Counters, HealthDigest, Incarnation, State, Tags};
 use serde::Serialize;
 
-use crate::peers::Peers;
-use crate::raft::RaftReplica;
+use crate::cluster::peers::Peers;
+use crate::replica::raft::RaftReplica;
 
 /// The status of a node at one moment.
 ///

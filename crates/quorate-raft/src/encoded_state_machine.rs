@@ -10,7 +10,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use quorate_core::{Applied, RestoreError};
 
-use crate::fields::lost_field;
+use crate::dropped_fields::lost_field;
 use crate::state_machine::{StateMachine, decode, encode};
 use crate::supervision::Supervision;
 

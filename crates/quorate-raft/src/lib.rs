@@ -61,15 +61,15 @@
 //! trait, and [`Consensus`](quorate_replication::Consensus) connects the two. A full node and the simulator use the
 //! same combination.
 
-mod elected;
+mod dropped_fields;
+mod election_adapter;
 mod encoded_state_machine;
-mod fields;
 #[cfg(feature = "tokio")]
 mod running;
 mod state_machine;
 mod supervision;
 
-pub use elected::Elected;
+pub use election_adapter::Elected;
 pub use encoded_state_machine::{EncodedStateMachine, finalization, split_version};
 pub use quorate_core::{Applied, Change, DiskId, Member, MemberKind, NodeId};
 pub use quorate_election::Config as ElectionConfig;
@@ -84,7 +84,7 @@ pub use quorate_replication::{End, ProposeError, ReadError, StartError};
 /// Internals used by `quorate-machine`. Not covered by semantic versioning.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::fields::{is_same_data, lost_field};
+    pub use crate::dropped_fields::{is_same_data, lost_field};
     pub use crate::state_machine::encode_command;
     pub use crate::supervision::{CHECKED, CallTimer, StateMachinePanic, Supervision};
 }

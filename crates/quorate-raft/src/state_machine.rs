@@ -99,7 +99,7 @@ pub fn encode_command<S: StateMachine>(
     let encoded = encode(command)?;
     let decoded = decode::<S::Command>(&encoded)
         .map_err(|error| RestoreError(format!("it could not be decoded again: {}", error.0)))?;
-    match crate::fields::lost_field(&encoded, &encode(&decoded)?, drop_fields) {
+    match crate::dropped_fields::lost_field(&encoded, &encode(&decoded)?, drop_fields) {
         Some(field) => Err(RestoreError(format!(
             "it loses the field `{field}` when it is decoded again: check its serde attributes"
         ))),

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use quorate_core::{Instant, LogIndex, RestoreError, panic_message};
 
-use crate::fields::lost_field;
+use crate::dropped_fields::lost_field;
 
 /// A call that takes this long is reported, because all later writes wait for it.
 const SLOW: Duration = Duration::from_millis(500);

@@ -5,10 +5,10 @@ use quorate_core::{
 };
 
 use crate::config::Config;
-use crate::io::{Event, Input, Output, Role};
 use crate::message::Message;
 use crate::standalone::StandaloneElection;
 use crate::transfer_policy::{LeaderHealth, TransferPolicy};
+use crate::voter_io::{Event, Input, Output, Role};
 
 /// One voter of a fixed set of voters.
 pub(super) struct Elector {

@@ -14,8 +14,8 @@ use quorate_tokio::{
 use tokio::sync::{broadcast, mpsc, watch};
 use tokio::time::timeout;
 
-use crate::io::{Event, Input};
 use crate::message::Message;
+use crate::voter_io::{Event, Input};
 
 mod ballot_file;
 mod elector;

@@ -1,8 +1,9 @@
 //! Applies committed entries to the shared state, each once, in order.
 
 mod batch;
-mod encoding;
-mod lazy_encoding;
+pub(crate) mod first_state;
+mod lazy_snapshot;
+mod snapshot_format;
 
 use bytes::Bytes;
 use quorate_core::{
@@ -16,8 +17,8 @@ use quorate_replication::SnapshotHead;
 
 use self::batch::Mode;
 pub(crate) use self::batch::{Batch, FinishedBatch};
-pub use self::encoding::StateImage;
-use self::encoding::{Decoded, decode};
+pub use self::snapshot_format::StateImage;
+use self::snapshot_format::{Decoded, decode};
 use crate::state_machine::{NamedStateMachine, Unreadable, named};
 
 /// Slow work that yields a newer state: a snapshot from the leader, or commands for the program's state machine.
@@ -80,7 +81,7 @@ pub(crate) enum Done {
     /// The result of [`StateImage::encode_lazily`].
     Lazy(Box<(SnapshotSource, SnapshotHead)>),
     /// The state of a cluster that the node is to create.
-    First(Box<crate::ephemeral::FirstState>),
+    First(Box<first_state::FirstState>),
 }
 
 impl PartialEq for DecodedState {

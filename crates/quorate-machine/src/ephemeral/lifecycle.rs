@@ -6,10 +6,10 @@ use quorate_core::{Change, ChangeRefused, ClusterId, Instant, Lane, Outbox, Rng,
 use quorate_dist_state::{Answer, Failure, Request};
 
 use super::{CREATE, DRAINED, LEAVING};
+use crate::cluster::peers::Peers;
 use crate::effect::Effect;
 use crate::message::PeerMessage;
-use crate::peers::Peers;
-use crate::raft::RaftReplica;
+use crate::replica::raft::RaftReplica;
 
 const ASK_EVERY: Duration = Duration::from_millis(200);
 

@@ -4,7 +4,6 @@
 //! [`Lifecycle`] takes the node itself from its start to its removal. A [`Survey`] decides whether it may create a
 //! cluster, or recover one.
 
-mod first_state;
 mod lifecycle;
 mod remedy;
 mod survey;
@@ -15,7 +14,6 @@ use std::time::Duration;
 use quorate_core::millis;
 use quorate_membership::Tags;
 
-pub use self::first_state::{Creator, FirstState};
 pub(crate) use self::lifecycle::Lifecycle;
 pub use self::remedy::Remedy;
 pub use self::survey::{LEADERLESS_MIN, Report, Response, Survey};

@@ -13,25 +13,26 @@ use quorate_membership::{self as membership, HealthDigest, Membership, Tags};
 use quorate_raft::Elected;
 use quorate_replication::{self as replication, ConsensusEffect, Leadership as _};
 
+use crate::applier::first_state::{Creator, FirstState};
 use crate::applier::{DecodedState, Done};
-use crate::apply_lag::APPLY_BEHIND;
-use crate::autopilot::Autopilot;
-use crate::beginning::publish;
-use crate::bootstrapping::Bootstrapping;
-use crate::compatibility::publish_active_version;
+use crate::cluster::autopilot::Autopilot;
+use crate::cluster::bootstrapping::Bootstrapping;
+use crate::cluster::leadership_transfer::LeadershipTransfer;
+use crate::cluster::members::Members;
+use crate::cluster::peers::Peers;
+use crate::cluster::state_machine_activation::publish;
+use crate::cluster::state_machine_compatibility::publish_active_version;
 use crate::effect::{Effect, NodeInput};
-use crate::ephemeral::{Creator, FirstState, Lifecycle, is_ephemeral};
+use crate::ephemeral::{Lifecycle, is_ephemeral};
 use crate::event::NodeEvent;
-use crate::expiry::Expiry;
-use crate::leadership_transfer::LeadershipTransfer;
-use crate::members::Members;
 use crate::message::PeerMessage;
-use crate::peers::Peers;
-use crate::raft::RaftReplica;
+use crate::replica::apply_lag::APPLY_BEHIND;
+use crate::replica::raft::RaftReplica;
+use crate::replica::session_and_lock_expiry::Expiry;
 use crate::requests::Requests;
+use crate::requests::context::Turn;
 use crate::setup::{NodeError, NodeSetup};
 use crate::state_machine::NamedStateMachine;
-use crate::turn::Turn;
 
 /// A node without I/O of its own: all protocols as one [`Machine`]. Drivers and the simulator run
 /// this very type.

@@ -9,12 +9,12 @@ use quorate_membership::Membership;
 use quorate_replication::{self as replication, Replicator};
 
 use super::NodeMachine;
-use crate::apply_lag::APPLY_BEHIND;
-use crate::leadership_transfer::DRAIN_MAX;
-use crate::members::Members;
+use crate::cluster::leadership_transfer::DRAIN_MAX;
+use crate::cluster::members::Members;
+use crate::cluster::vote_transfer::VOTE_MOVES_MAX;
+use crate::replica::apply_lag::APPLY_BEHIND;
 use crate::state_machine::NamedStateMachine;
 use crate::status::{NodeStatus, status_of};
-use crate::vote_transfer::VOTE_MOVES_MAX;
 
 impl NodeMachine {
     /// The status of the node now.

@@ -16,7 +16,7 @@ mod options;
 
 pub use options::Options;
 
-use crate::elected::Elected;
+use crate::election_adapter::Elected;
 use crate::encoded_state_machine::EncodedStateMachine;
 use crate::state_machine::{StateMachine, decode, encode_command};
 use crate::supervision::{CHECKED, Supervision};

@@ -11,11 +11,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_core::Instant;
 use quorate_dist_state::{Answer, Failure, Query, ReadLevel, Request, Revision};
 
-use crate::forwards::Waiting;
-use crate::raft::RaftReplica;
-use crate::read_view::{Freshness, minus};
-use crate::request::RequestId;
-use crate::turn::Turn;
+use crate::replica::raft::RaftReplica;
+use crate::request_id::RequestId;
+use crate::requests::context::Turn;
+use crate::requests::forwarding::Waiting;
+use crate::requests::read_view::{Freshness, minus};
 
 /// How many reads may wait for the state to catch up.
 const WAITING_MAX: usize = 4_096;

@@ -5,7 +5,7 @@ use quorate_core::{DiskId, LogId, LogIndex, NodeId, mutant};
 use quorate_dist_state::{Answer, Reply};
 use quorate_replication::{ConsistencyLevel, Holder, WriteStatus};
 
-use crate::raft::RaftReplica;
+use crate::replica::raft::RaftReplica;
 
 /// The nodes known to hold the entry at `index`.
 pub(crate) fn known_holders(raft: &RaftReplica, index: LogIndex) -> Vec<NodeId> {

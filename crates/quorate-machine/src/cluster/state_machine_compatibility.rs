@@ -3,8 +3,8 @@
 use quorate_core::{Instant, MemberKind, mutant};
 use quorate_membership::MemberView;
 
-use crate::peers::{Peers, name_of, version_of};
-use crate::raft::RaftReplica;
+use crate::cluster::peers::{Peers, name_of, version_of};
+use crate::replica::raft::RaftReplica;
 use crate::state_machine::NamedStateMachine;
 
 /// The tag with the active version of the state machine in a node's cluster. It is missing for version 1.

@@ -10,11 +10,11 @@ use std::collections::VecDeque;
 use quorate_core::{LogIndex, MemberKind, NodeId};
 use quorate_replication::Progress;
 
-use crate::copies::confirmed;
-use crate::leadership_transfer::LeadershipTransfer;
-use crate::pending::{Pending, Stage};
-use crate::raft::RaftReplica;
-use crate::turn::Turn;
+use crate::cluster::leadership_transfer::LeadershipTransfer;
+use crate::replica::raft::RaftReplica;
+use crate::requests::context::Turn;
+use crate::requests::copies::confirmed;
+use crate::requests::pending::{Pending, Stage};
 
 /// Committed writes that wait for a second copy, with the number of each request. Indexes rise.
 #[derive(Debug, Default)]

@@ -7,7 +7,7 @@ use std::time::Duration;
 use quorate_core::{Instant, NodeId, Term, buggify, mutant};
 use quorate_dist_state::Request;
 
-use crate::request::RequestId;
+use crate::request_id::RequestId;
 
 /// The limit of queued requests, and that of forwarded ones.
 const WAITING_MAX: usize = 4_096;

@@ -3,14 +3,14 @@
 use quorate_core::{Instant, Lane, Outbox};
 use quorate_dist_state::{Answer, Found};
 
+use crate::cluster::leadership_transfer::LeadershipTransfer;
+use crate::cluster::members::Members;
+use crate::cluster::peers::Peers;
 use crate::effect::Effect;
-use crate::leadership_transfer::LeadershipTransfer;
-use crate::members::Members;
 use crate::message::{FORWARD_LANE, PeerMessage};
-use crate::peers::Peers;
-use crate::pending::Origin;
-use crate::raft::RaftReplica;
-use crate::request::RequestId;
+use crate::replica::raft::RaftReplica;
+use crate::request_id::RequestId;
+use crate::requests::pending::Origin;
 
 /// The other parts of the node, and the effects of this turn.
 #[derive(Debug)]

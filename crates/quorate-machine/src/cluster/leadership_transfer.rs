@@ -9,11 +9,12 @@ use quorate_election::{self as election, LeaderHealth, Role, TransferPolicy};
 use quorate_membership::HealthDigest;
 use quorate_replication::{self as replication, PeerState, Progress};
 
-use crate::apply_lag::{STUCK, Standings};
-use crate::members::Members;
-use crate::peers::Peers;
-use crate::raft::RaftReplica;
-use crate::vote_transfer::Votes;
+use crate::cluster::apply_standings::Standings;
+use crate::cluster::members::Members;
+use crate::cluster::peers::Peers;
+use crate::cluster::vote_transfer::Votes;
+use crate::replica::apply_lag::STUCK;
+use crate::replica::raft::RaftReplica;
 
 /// Why a leader transfers its leadership.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

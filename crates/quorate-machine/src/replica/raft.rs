@@ -18,14 +18,14 @@ use quorate_replication::{
 };
 
 use crate::applier::{Applier, DecodedState, Done};
-use crate::disk_trust::DiskTrust;
 use crate::effect::Effect;
 use crate::event::NodeEvent;
 use crate::message::PeerMessage;
+use crate::replica::applied_state::State;
+use crate::replica::disk_trust::DiskTrust;
+use crate::replica::witness::check_kind;
 use crate::setup::{NodeError, NodeSetup};
-use crate::state::State;
 use crate::state_machine::NamedStateMachine;
-use crate::witness::check_kind;
 
 /// The election, the log and the shared state, on one disk.
 #[derive(Debug)]

@@ -13,7 +13,7 @@ use quorate_dist_state::Image;
 use quorate_replication::SnapshotHead;
 use quorate_wire::Limit;
 
-use super::encoding::too_large;
+use super::snapshot_format::too_large;
 use super::{DecodedState, Done, StateImage};
 
 impl StateImage {

@@ -11,12 +11,12 @@ use quorate_election::{
     Bootstrap, BootstrapInput, BootstrapMessage, BootstrapOutput, BootstrapStatus, Discovery,
 };
 
+use crate::applier::first_state::FirstState;
+use crate::cluster::peers::{BOOTSTRAP_TAG, Peers};
 use crate::effect::Effect;
-use crate::ephemeral::FirstState;
 use crate::event::NodeEvent;
 use crate::message::PeerMessage;
-use crate::peers::{BOOTSTRAP_TAG, Peers};
-use crate::raft::RaftReplica;
+use crate::replica::raft::RaftReplica;
 use crate::setup::NodeSetup;
 
 /// The bootstrap protocol, and its records on their way to the disk.

@@ -12,9 +12,9 @@ use std::hash::{Hash, Hasher};
 use quorate_core::{Instant, LogId, LogView, NodeId, Outbox, Term};
 
 use crate::election_timeout::{Eagerness, Timer};
-use crate::io::{Event, Output, Role};
 use crate::message::Message;
 use crate::voter::Voter;
+use crate::voter_io::{Event, Output, Role};
 
 /// A leadership transfer, from its begin until the next leader is known.
 #[derive(Debug, Clone, PartialEq, Eq)]

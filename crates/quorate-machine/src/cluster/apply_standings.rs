@@ -9,8 +9,8 @@ use std::time::Duration;
 use quorate_core::{Instant, LogIndex, NodeId, mutant};
 use quorate_replication::Progress;
 
-use super::BEHIND;
-use crate::raft::RaftReplica;
+use crate::replica::apply_lag::BEHIND;
+use crate::replica::raft::RaftReplica;
 
 /// Longer than the leader waits between two probes of a follower, plus [`BEHIND`].
 const KEPT_FOR: Duration = Duration::from_secs(5);

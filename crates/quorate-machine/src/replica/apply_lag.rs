@@ -3,19 +3,11 @@
 //! Commands run in batches on another thread, so a slow or blocked `apply` doesn't slow down the node's loop, and
 //! entries keep being committed. This module provides the missing backpressure.
 
-mod command_window;
-mod queued_commands;
-mod standings;
-
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use quorate_core::{Entry, Instant, LogIndex, LogView as _, mutant};
 use quorate_replication::Log;
-
-pub(crate) use self::command_window::CommandWindow;
-pub(crate) use self::queued_commands::propose_queued;
-pub(crate) use self::standings::Standings;
 
 /// The gossip tag of a node whose state machine is behind. Its value is [`APPLY_STUCK`] or `slow`.
 pub const APPLY_BEHIND: &str = "apply_behind";
@@ -24,7 +16,7 @@ pub const APPLY_STUCK: &str = "stuck";
 const APPLY_SLOW: &str = "slow";
 
 /// From this age of its oldest unapplied entry on, a node is behind.
-const BEHIND: Duration = Duration::from_secs(1);
+pub(crate) const BEHIND: Duration = Duration::from_secs(1);
 
 /// The default deadline of a call. Nobody waits for an entry that is older.
 pub(crate) const STUCK: Duration = Duration::from_secs(5);

@@ -10,10 +10,10 @@ use quorate_core::{
 };
 use quorate_membership::{Info, MemberView, Membership, State};
 
-use crate::compatibility::Requirement;
+use crate::cluster::peers::{Peers, name_of, version_of};
+use crate::cluster::state_machine_compatibility::Requirement;
 use crate::ephemeral;
-use crate::peers::{Peers, name_of, version_of};
-use crate::raft::RaftReplica;
+use crate::replica::raft::RaftReplica;
 use crate::state_machine::NamedStateMachine;
 
 /// A view of the log's configuration, of gossip, and of the connections.

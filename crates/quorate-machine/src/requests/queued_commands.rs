@@ -1,11 +1,11 @@
-//! The commands that wait at a leader for room in its [`CommandWindow`](super::CommandWindow).
+//! The commands that wait at a leader for room in its [`CommandWindow`](crate::replica::command_window::CommandWindow).
 
 use quorate_dist_state::{Answer, Failure};
 use quorate_replication::ProposalId;
 
-use super::BEHIND;
-use crate::pending::{Open, Origin, Pending, Stage};
-use crate::turn::Turn;
+use crate::replica::apply_lag::BEHIND;
+use crate::requests::context::Turn;
+use crate::requests::pending::{Open, Origin, Pending, Stage};
 
 /// Proposes the queued commands for which the window has room. Returns whether any has left the queue.
 pub(crate) fn propose_queued(pending: &mut Pending, turn: &mut Turn<'_>) -> bool {

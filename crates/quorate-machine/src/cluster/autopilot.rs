@@ -8,8 +8,8 @@ use std::time::Duration;
 use quorate_core::{Change, Configuration, DiskId, Instant, Member, MemberKind, NodeId, mutant};
 use quorate_membership::{Info, State};
 
+use crate::cluster::members::Members;
 use crate::ephemeral::voter_set::{self, Seat, Standing};
-use crate::members::Members;
 use crate::setup::AutopilotConfig;
 
 /// The leader's observations of the members.

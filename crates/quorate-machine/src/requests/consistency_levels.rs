@@ -8,10 +8,10 @@ use quorate_core::{Configuration, DiskId, Instant, LogId, LogIndex, LogView as _
 use quorate_dist_state::{Answer, Failure, Reply, UnknownOutcome};
 use quorate_replication::{ConsistencyLevel, Holder, WriteState, WriteStatus};
 
-use crate::copies;
-use crate::pending::{Origin, Pending, Stage};
-use crate::raft::RaftReplica;
-use crate::turn::Turn;
+use crate::replica::raft::RaftReplica;
+use crate::requests::context::Turn;
+use crate::requests::copies;
+use crate::requests::pending::{Origin, Pending, Stage};
 
 /// How many requests may await a level at a leader.
 const AWAITED_MAX: usize = 1_024;

@@ -9,12 +9,12 @@ use quorate_dist_state::{Command, Failure, Op, OtherStateMachine, Rejection, Sta
 use quorate_membership::{MemberView, Tags};
 use quorate_replication as replication;
 
-use crate::compatibility::{Mismatch, Requirement};
+use crate::cluster::members::Members;
+use crate::cluster::peers::{Peers, STATE_MACHINE_TAG, VERSION_TAG, name_of};
+use crate::cluster::state_machine_compatibility::{Mismatch, Requirement};
 use crate::effect::Effect;
 use crate::event::NodeEvent;
-use crate::members::Members;
-use crate::peers::{Peers, STATE_MACHINE_TAG, VERSION_TAG, name_of};
-use crate::raft::RaftReplica;
+use crate::replica::raft::RaftReplica;
 use crate::state_machine::NamedStateMachine;
 
 /// How long a leader waits for the entry that begins the state machine before it proposes another one.

@@ -1,5 +1,16 @@
 //! [`Requests`]: the client requests at a node. Each ends as ok, failed or unknown, by its deadline.
 
+mod consistency_levels;
+pub(crate) mod context;
+mod copies;
+mod follower_reads;
+mod forwarding;
+mod pending;
+mod queued_commands;
+pub(crate) mod read_view;
+pub(crate) mod rolled_back_writes;
+mod second_copy;
+
 use std::time::Duration;
 
 use quorate_core::{
@@ -14,23 +25,24 @@ use quorate_replication::{
     self as replication, ConsistencyLevel, ProposalId, ProposeRefused, ReadId,
 };
 
-use crate::apply_lag::propose_queued;
-use crate::beginning::{Beginning, Step, begin_next_format, can_be_read, why_held};
-use crate::copies;
+use crate::cluster::state_machine_activation::{
+    Beginning, Step, begin_next_format, can_be_read, why_held,
+};
+use crate::cluster::vote_transfer::VOTE_MOVES_MAX;
 use crate::effect::Effect;
-use crate::follower_reads::{FollowerReads, leader_request};
-use crate::forwards::{Forwards, Sent, Waiting};
-use crate::levels::Levels;
 use crate::message::{FORWARD_LANE, PeerMessage};
-use crate::pending::{Open, Origin, Pending, Stage};
-use crate::raft::RaftReplica;
-use crate::read_view::ReadView;
-use crate::request::RequestId;
-use crate::rolled_back::RolledBackWrites;
-use crate::second_copy::{SecondCopies, awaits_second_copy};
-use crate::turn::Turn;
-use crate::vote_transfer::VOTE_MOVES_MAX;
-use crate::witness::for_witness;
+use crate::replica::raft::RaftReplica;
+use crate::replica::witness::for_witness;
+use crate::request_id::RequestId;
+use crate::requests::consistency_levels::Levels;
+use crate::requests::context::Turn;
+use crate::requests::follower_reads::{FollowerReads, leader_request};
+use crate::requests::forwarding::{Forwards, Sent, Waiting};
+use crate::requests::pending::{Open, Origin, Pending, Stage};
+use crate::requests::queued_commands::propose_queued;
+use crate::requests::read_view::ReadView;
+use crate::requests::rolled_back_writes::RolledBackWrites;
+use crate::requests::second_copy::{SecondCopies, awaits_second_copy};
 
 /// How many requests a leader keeps open.
 const OPEN_MAX: usize = 65_536;

@@ -9,10 +9,11 @@ use quorate_dist_state::{Answer, Failure, KeyChange, Query, Reply};
 use quorate_replication::Log;
 
 use crate::applier::{Applier, Batch, DecodedState, Done, EncodedState, ReplacedState};
-use crate::apply_lag::{ApplyLag, CommandWindow};
 use crate::effect::Effect;
 use crate::event::NodeEvent;
-use crate::recent_tickets::RecentTickets;
+use crate::replica::apply_lag::ApplyLag;
+use crate::replica::command_window::CommandWindow;
+use crate::replica::recent_lock_tickets::RecentTickets;
 use crate::state_machine::Unreadable;
 
 /// How many unapplied entries a read may include. It blocks all other requests.

@@ -16,8 +16,8 @@ use std::time::Duration;
 
 use quorate_core::{Member, MemberKind, NodeId};
 
-use crate::peers::Peers;
-use crate::raft::RaftReplica;
+use crate::cluster::peers::Peers;
+use crate::replica::raft::RaftReplica;
 
 /// The votes of the cluster, as a node sees them that may have to give its vote away.
 #[derive(Debug, Clone, Copy)]

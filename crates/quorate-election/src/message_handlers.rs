@@ -8,10 +8,10 @@ use quorate_core::{
 
 use crate::campaign::State;
 use crate::election_timeout::Timer;
-use crate::io::{Output, Role};
 use crate::message::Message;
 use crate::vote_rule::{Request, SeenTerm, decide, is_fresh};
 use crate::voter::Voter;
+use crate::voter_io::{Output, Role};
 
 impl Voter {
     pub(crate) fn received(

@@ -8,7 +8,7 @@ use quorate_dist_state::{Command, CommandOutcome};
 
 use crate::effect::Effect;
 use crate::event::NodeEvent;
-use crate::raft::RaftReplica;
+use crate::replica::raft::RaftReplica;
 
 /// Limits of the batches of rolled-back writes, in number and bytes, without the newest batch. They
 /// are held in memory too, and must not fill the disk.

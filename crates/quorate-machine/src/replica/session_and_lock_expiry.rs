@@ -5,8 +5,8 @@ use std::time::Duration;
 use quorate_core::{ClusterTime, Entry, Instant, mutant};
 use quorate_dist_state::{Command, LockOp, Op};
 
-use crate::raft::RaftReplica;
-use crate::uptime::Uptime;
+use crate::replica::leader_uptime::Uptime;
+use crate::replica::raft::RaftReplica;
 
 /// How often a leader looks for expired sessions.
 const SESSIONS_EVERY: Duration = Duration::from_secs(1);

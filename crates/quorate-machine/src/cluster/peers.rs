@@ -10,11 +10,11 @@ use quorate_core::{
 use quorate_election::{Candidate, Discovery};
 use quorate_membership::{self as membership, HealthDigest, MemberView, Membership, State, Tags};
 
+use crate::cluster::gossip_tags::OwnTags;
 use crate::effect::Effect;
 use crate::ephemeral::is_ephemeral;
 use crate::event::NodeEvent;
-use crate::own_tags::OwnTags;
-use crate::raft::RaftReplica;
+use crate::replica::raft::RaftReplica;
 use crate::status::{GossipStatus, MemberChanges, PeerStatus};
 
 /// The tag in gossip with the name of a node's state machine.

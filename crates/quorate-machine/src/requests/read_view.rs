@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_core::{Instant, LogView as _, mutant};
 use quorate_dist_state::{Found, KeysView, Limits, Query, ReadLevel, Revision};
 
-use crate::raft::RaftReplica;
+use crate::replica::raft::RaftReplica;
 
 /// The applied state between two turns of a node, which other threads can read. It is valid only until the next input or
 /// wake-up: that may end the lease, or acknowledge a newer write.

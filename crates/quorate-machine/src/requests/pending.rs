@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_core::{Instant, LogId, LogIndex, NodeId};
 use quorate_replication::ConsistencyLevel;
 
-use crate::request::RequestId;
+use crate::request_id::RequestId;
 
 /// The sender of a request, to which the answer goes.
 #[derive(Debug, Clone, PartialEq, Eq)]

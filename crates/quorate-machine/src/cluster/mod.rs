@@ -1,0 +1,15 @@
+//! The node's part in its cluster: gossip and connections, the bootstrap, membership changes, leadership transfer, and
+//! the activation of features that every member must support.
+//!
+//! These parts read the [replica](crate::replica) and propose entries to it. They know nothing of client requests.
+
+mod apply_standings;
+pub(crate) mod autopilot;
+pub(crate) mod bootstrapping;
+mod gossip_tags;
+pub(crate) mod leadership_transfer;
+pub(crate) mod members;
+pub(crate) mod peers;
+pub(crate) mod state_machine_activation;
+pub(crate) mod state_machine_compatibility;
+pub(crate) mod vote_transfer;
