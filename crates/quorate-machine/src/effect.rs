@@ -7,7 +7,9 @@ use quorate_dist_state::{Answer, KeyChange, Request};
 use quorate_membership::{Channel, HealthDigest, Packet};
 use quorate_replication::SnapshotHead;
 
-use crate::applier::{DecodedState, EncodedState, ReplacedState, StateImage};
+use crate::applier::StateImage;
+use crate::applier::background_work::{DecodedState, Done, EncodedState, ReplacedState};
+use crate::applier::first_state::FirstState;
 use crate::event::NodeEvent;
 use crate::message::PeerMessage;
 use crate::request_id::RequestId;
@@ -85,6 +87,13 @@ pub enum NodeInput {
     },
     /// Stop: transfer leadership and answer all open requests.
     Stop,
+}
+
+impl From<FirstState> for NodeInput {
+    fn from(state: FirstState) -> Self {
+        // `NodeInput` is exhaustive, so it cannot get a variant for this.
+        Self::Decoded(DecodedState(Done::First(Box::new(state))))
+    }
 }
 
 /// Work that a node hands to its driver, to be carried out in this order.

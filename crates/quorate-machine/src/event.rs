@@ -6,8 +6,6 @@ use quorate_core::{ClusterId, DiskId, LogId, LogIndex, NodeId, Term};
 use quorate_membership::Event as MemberEvent;
 use tracing::Level;
 
-use crate::cluster::leadership_transfer::TransferReason;
-
 /// Events of a node, for logs and listeners.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
@@ -154,6 +152,21 @@ pub enum NodeEvent {
         /// The last entry of the snapshot.
         index: LogIndex,
     },
+}
+
+/// Why a leader transfers its leadership.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TransferReason {
+    /// A client or operator asked for it.
+    Asked,
+    /// The node stops.
+    Stopping,
+    /// The target has a higher priority.
+    Preferred,
+    /// The leader's vote moved to the target.
+    Moved,
+    /// The leader's disk hangs, its state machine trails that of a follower, or it reports itself as degraded.
+    Unwell,
 }
 
 /// The text of an event in the log, the API, `quoratectl events` and the dashboard.

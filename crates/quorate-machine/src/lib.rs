@@ -73,13 +73,14 @@ mod requests;
 mod running;
 mod setup;
 mod state_machine;
+mod state_size_limit;
 mod status;
 
-pub use applier::{DecodedState, EncodedState, ReplacedState, StateImage};
-pub use cluster::leadership_transfer::TransferReason;
+pub use applier::StateImage;
+pub use applier::background_work::{DecodedState, EncodedState, ReplacedState};
 pub use effect::{Effect, NodeInput};
 pub use ephemeral::{Remedy, is_ephemeral, make_ephemeral};
-pub use event::{EventDescription, NodeEvent};
+pub use event::{EventDescription, NodeEvent, TransferReason};
 pub use limit_usage::LimitUsage;
 pub use message::PeerMessage;
 pub use node::NodeMachine;

@@ -92,10 +92,6 @@ impl NamedStateMachine {
     }
 
     /// Checks the name and the first state.
-    ///
-    /// # Errors
-    ///
-    /// The text of the error.
     #[doc(hidden)]
     pub fn check_start(&self) -> Result<(), String> {
         if self.name.is_empty() || self.name.len() > Self::NAME_MAX {

@@ -5,16 +5,11 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_core::{
-    ClusterId, Configuration, DiskId, Instant, LogId, LogIndex, LogView as _, NodeId, Term,
-};
+use quorate_core::{ClusterId, Configuration, DiskId, Instant, LogId, LogIndex, NodeId, Term};
 use quorate_dist_state::Revision;
 use quorate_election::{BootstrapStatus, Role};
 use quorate_membership::{Counters, HealthDigest, Incarnation, State, Tags};
 use serde::Serialize;
-
-use crate::cluster::peers::Peers;
-use crate::replica::raft::RaftReplica;
 
 /// The status of a node at one moment.
 ///
@@ -331,60 +326,6 @@ fn state(
         _ if leads => NodeState::Leader,
         _ => NodeState::Active,
     })
-}
-
-/// The status of a node. `open` counts the requests at it as leader.
-pub(crate) fn status_of(
-    raft: &RaftReplica,
-    peers: &Peers,
-    bootstrap: BootstrapStatus,
-    format_3_waits_for: Vec<NodeId>,
-    open: usize,
-) -> NodeStatus {
-    let log = raft.log();
-    let voter = raft.voter();
-    let replicator = raft.replicator();
-    let another_disk = raft.on_another_disk();
-    let has_none = log.configuration().is_empty() || another_disk.contains_key(raft.me());
-    NodeStatus {
-        node: raft.me().clone(),
-        cluster: raft.cluster(),
-        role: voter.role(),
-        term: voter.term(),
-        leader: raft.leader().cloned(),
-        voted_for: voter.ballot().vote.clone(),
-        tip: log.tip(),
-        commit: log.commit(),
-        applied: raft.applied_or_committed(),
-        revision: raft.applier().store().revision(),
-        // Without the digest by the program: the driver asks for the status in each turn.
-        digest: raft.applier().store().digest(),
-        configuration: log.configuration().clone(),
-        before_change: log.before_change(),
-        has_single_copy: replicator.has_single_copy(),
-        is_behind: replicator.is_behind(),
-        connected: raft.connected().keys().cloned().collect(),
-        another_disk,
-        is_repairing: raft.cluster().is_some() && (has_none || replicator.has_diverged()),
-        states_differ: raft.states_differ(),
-        open,
-        lag: lag(raft),
-        neighbours: peers.view().clone(),
-        gossip: peers.gossip(),
-        bootstrap,
-        format: log.format(),
-        format_3_waits_for,
-    }
-}
-
-/// How many entries each peer is behind, as the leader knows. Members without a vote receive
-/// committed entries only.
-fn lag(raft: &RaftReplica) -> BTreeMap<NodeId, u64> {
-    let log = raft.log();
-    let end =
-        |id: &NodeId| if log.configuration().votes(id) { log.tip().index } else { log.commit() };
-    let progress = raft.replicator().progress();
-    progress.map(|p| (p.id.clone(), end(&p.id).0.saturating_sub(p.durable.0))).collect()
 }
 
 #[cfg(test)]

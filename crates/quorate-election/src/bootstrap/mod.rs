@@ -7,11 +7,15 @@
 //! that it names has promised, and it is chosen only when all of them have accepted it.
 
 mod acceptor;
+mod config;
 mod discovery;
 mod machine;
 mod message;
 mod proposer;
+mod status;
 
+pub use config::BootstrapConfig;
 pub use discovery::{Candidate, Discovery};
-pub use machine::{Bootstrap, BootstrapConfig, BootstrapInput, BootstrapOutput, BootstrapStatus};
+pub use machine::{Bootstrap, BootstrapInput, BootstrapOutput};
 pub use message::BootstrapMessage;
+pub use status::BootstrapStatus;

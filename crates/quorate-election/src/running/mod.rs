@@ -195,10 +195,6 @@ impl Election {
     /// # Errors
     ///
     /// [`End`] once this node has ended.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe: nothing is lost.
     pub async fn changed(&self, known: Option<&Leader>) -> Result<Option<Leader>, End> {
         let mut leader = self.shared.leader.subscribe();
         tokio::select! {
@@ -252,10 +248,6 @@ impl Election {
     }
 
     /// Waits until this node has ended, and returns the reason.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe: nothing is lost.
     pub async fn ended(&self) -> End {
         self.shared.ended.wait().await
     }

@@ -5,12 +5,12 @@ use std::time::Duration;
 use quorate_core::{ClusterId, Configuration, DiskId, LogId, Member, Snapshot, mutant};
 use quorate_dist_state::{Limits, Revision};
 
-use crate::applier::{Applier, DecodedState, Done};
-use crate::effect::NodeInput;
+use super::Applier;
 use crate::state_machine::NamedStateMachine;
 use crate::status::NodeStatus;
 
-/// A new cluster with one member. As a [`NodeInput`], it makes that node create the cluster, unless it has one already.
+/// A new cluster with one member. As a [`NodeInput`](crate::NodeInput), it makes that node create the cluster, unless
+/// it already has one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FirstState {
     pub(crate) cluster: ClusterId,
@@ -77,12 +77,5 @@ impl FirstState {
         state.begin_anew(LogId::new(0, index), Revision(revision), members);
         let snapshot = state.image().encode().ok_or("the state is too large")?;
         Ok(Self { cluster, snapshot })
-    }
-}
-
-impl From<FirstState> for NodeInput {
-    fn from(state: FirstState) -> Self {
-        // `NodeInput` is exhaustive, so it cannot get a variant for this.
-        Self::Decoded(DecodedState(Done::First(Box::new(state))))
     }
 }

@@ -13,8 +13,8 @@ use quorate_dist_state::Image;
 use quorate_replication::SnapshotHead;
 use quorate_wire::Limit;
 
-use super::snapshot_format::too_large;
-use super::{DecodedState, Done, StateImage};
+use super::background_work::{DecodedState, Done};
+use super::snapshot_format::{StateImage, too_large};
 
 impl StateImage {
     /// Whether the state is so large that [`encode_lazily`](Self::encode_lazily) is worth its extra work.

@@ -1,122 +1,27 @@
-//! Applies committed entries to the shared state, each once, in order.
+//! [`Applier`]: applies committed entries to the shared state, each exactly once and in order.
+//!
+//! The other modules answer queries from that state, encode and decode its snapshots, and package the work that is too
+//! slow for the node's loop.
 
+pub(crate) mod background_work;
 mod batch;
 pub(crate) mod first_state;
 mod lazy_snapshot;
+mod queries;
 mod snapshot_format;
 
 use bytes::Bytes;
 use quorate_core::{
     Applied, ClusterTime, Configuration, Entry, LogId, LogIndex, Payload, RestoreError, Snapshot,
-    SnapshotSource, should_diverge,
+    should_diverge,
 };
-use quorate_dist_state::{
-    Command, Found, KeyChange, Limits, LockInfo, Query, Reply, StateMachineOp, Store,
-};
-use quorate_replication::SnapshotHead;
+use quorate_dist_state::{Command, KeyChange, Limits, Reply, StateMachineOp, Store};
 
+pub(crate) use self::batch::Batch;
 use self::batch::Mode;
-pub(crate) use self::batch::{Batch, FinishedBatch};
 pub use self::snapshot_format::StateImage;
 use self::snapshot_format::{Decoded, decode};
 use crate::state_machine::{NamedStateMachine, Unreadable, named};
-
-/// Slow work that yields a newer state: a snapshot from the leader, or commands for the program's state machine.
-#[derive(Debug, Clone)]
-pub struct EncodedState(Work);
-
-#[derive(Debug, Clone)]
-enum Work {
-    /// With the state machine of this program.
-    Snapshot(Snapshot, Option<NamedStateMachine>),
-    Batch(Box<Batch>),
-}
-
-impl EncodedState {
-    pub(crate) const fn new(snapshot: Snapshot, own: Option<NamedStateMachine>) -> Self {
-        Self(Work::Snapshot(snapshot, own))
-    }
-
-    pub(crate) fn of_batch(batch: Batch) -> Self {
-        Self(Work::Batch(Box::new(batch)))
-    }
-
-    /// Does the work. O(state).
-    #[must_use]
-    pub fn decode(self) -> DecodedState {
-        DecodedState(match self.0 {
-            Work::Snapshot(snapshot, own) => {
-                let mut applier = Applier::new(Limits::default()).with(own);
-                Done::Snapshot(
-                    snapshot.last,
-                    applier.install(&snapshot).map(|()| Box::new(applier)),
-                )
-            }
-            Work::Batch(batch) => Done::Batch(Box::new(batch.run())),
-        })
-    }
-}
-
-impl PartialEq for EncodedState {
-    fn eq(&self, other: &Self) -> bool {
-        match (&self.0, &other.0) {
-            (Work::Snapshot(one, _), Work::Snapshot(other, _)) => one == other,
-            (Work::Batch(one), Work::Batch(other)) => one.after() == other.after(),
-            _ => false,
-        }
-    }
-}
-
-impl Eq for EncodedState {}
-
-/// The result of [`EncodedState::decode`].
-#[derive(Debug, Clone)]
-pub struct DecodedState(pub(crate) Done);
-
-#[derive(Debug, Clone)]
-pub(crate) enum Done {
-    /// With the last entry that the state includes.
-    Snapshot(LogId, Result<Box<Applier>, Unreadable>),
-    Batch(Box<FinishedBatch>),
-    /// The result of [`StateImage::encode_lazily`].
-    Lazy(Box<(SnapshotSource, SnapshotHead)>),
-    /// The state of a cluster that the node is to create.
-    First(Box<first_state::FirstState>),
-}
-
-impl PartialEq for DecodedState {
-    fn eq(&self, other: &Self) -> bool {
-        match (&self.0, &other.0) {
-            (Done::Snapshot(last, one), Done::Snapshot(at, other)) => {
-                (last, one.is_ok()) == (at, other.is_ok())
-            }
-            (Done::Batch(one), Done::Batch(other)) => one.after == other.after,
-            (Done::Lazy(one), Done::Lazy(other)) => one.1 == other.1,
-            (Done::First(one), Done::First(other)) => one == other,
-            _ => false,
-        }
-    }
-}
-
-impl Eq for DecodedState {}
-
-/// A state that a newer one has replaced.
-#[derive(Debug, Clone)]
-pub struct ReplacedState(Box<Applier>);
-
-impl ReplacedState {
-    pub(crate) fn new(applier: Applier) -> Self {
-        Self(Box::new(applier))
-    }
-}
-
-impl PartialEq for ReplacedState {
-    fn eq(&self, other: &Self) -> bool {
-        self.0.applied == other.0.applied
-    }
-}
-
-impl Eq for ReplacedState {}
 
 /// The shared state, and the last entry applied to it.
 ///
@@ -363,60 +268,8 @@ impl Applier {
         ahead
     }
 
-    pub(crate) fn query(&self, query: &Query) -> Found {
-        match query {
-            Query::Get { key } => Found::Item(self.store.get(key)),
-            Query::Range { prefix, after, limit } => {
-                let page = self.store.range(prefix, after.as_deref(), *limit as usize);
-                Found::Page { items: page.items, more: page.more }
-            }
-            Query::Revision => Found::Revision,
-            Query::Ticket { name, ticket } => {
-                Found::Ticket(self.store.lock_image().state_of(name, *ticket))
-            }
-            Query::Locks { prefix, after } => self.locks(prefix, after.as_ref()),
-        }
-    }
-
-    fn locks(&self, prefix: &Bytes, after: Option<&Bytes>) -> Found {
-        let mut locks: Vec<LockInfo> = Vec::new();
-        let mut bytes = 0;
-        for (name, ticket, place) in
-            self.store.locks_from(after.map_or(prefix, |after| after.max(prefix)))
-        {
-            if !name.starts_with(prefix) {
-                break;
-            }
-            if Some(name) == after {
-                continue;
-            }
-            if let Some(lock) = locks.last_mut().filter(|lock| lock.name == name) {
-                lock.waiters += 1;
-                continue;
-            }
-            bytes += name.len() + place.owner.len();
-            if locks.len() == LOCKS_MAX || (bytes > LOCK_BYTES_MAX && !locks.is_empty()) {
-                return Found::Locks { locks, more: true };
-            }
-            locks.push(LockInfo {
-                name: name.clone(),
-                owner: place.owner.clone(),
-                ticket,
-                expires_in_ms: place.until.0.saturating_sub(self.time.0).div_ceil(1_000),
-                waiters: 0,
-            });
-        }
-        Found::Locks { locks, more: false }
-    }
-
     /// Whether the state includes everything up to `index`.
     pub(crate) fn reaches(&self, index: LogIndex) -> bool {
         self.applied.index >= index
     }
 }
-
-/// The highest number of locks in one answer.
-const LOCKS_MAX: usize = 1_000;
-
-/// The size of the names and owners in one answer, in bytes.
-const LOCK_BYTES_MAX: usize = 1 << 20;

@@ -13,23 +13,9 @@ use crate::cluster::apply_standings::Standings;
 use crate::cluster::members::Members;
 use crate::cluster::peers::Peers;
 use crate::cluster::vote_transfer::Votes;
+use crate::event::TransferReason;
 use crate::replica::apply_lag::STUCK;
 use crate::replica::raft::RaftReplica;
-
-/// Why a leader transfers its leadership.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum TransferReason {
-    /// A client or operator asked for it.
-    Asked,
-    /// The node stops.
-    Stopping,
-    /// The target has a higher priority.
-    Preferred,
-    /// The leader's vote moved to the target.
-    Moved,
-    /// The leader's disk hangs, its state machine trails that of a follower, or it reports itself as degraded.
-    Unwell,
-}
 
 /// The state of a leader between its regular checks.
 #[derive(Debug)]

@@ -6,6 +6,7 @@
 mod apply_standings;
 pub(crate) mod autopilot;
 pub(crate) mod bootstrapping;
+pub(crate) mod format_activation;
 mod gossip_tags;
 pub(crate) mod leadership_transfer;
 pub(crate) mod members;

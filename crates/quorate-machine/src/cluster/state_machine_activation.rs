@@ -1,13 +1,12 @@
-//! [`Beginning`]: each format, and the state machine of the program, begin once all members can read them.
-//! Nodes with another state machine do not join.
+//! [`StateMachineActivation`]: a leader activates the program's state machine once all data members run it. Nodes with
+//! another state machine cannot join.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_core::{Instant, NodeId, Outbox, mutant, newest_format};
+use quorate_core::{Instant, NodeId, Outbox};
 use quorate_dist_state::{Command, Failure, Op, OtherStateMachine, Rejection, StateMachineOp};
 use quorate_membership::{MemberView, Tags};
-use quorate_replication as replication;
 
 use crate::cluster::members::Members;
 use crate::cluster::peers::{Peers, STATE_MACHINE_TAG, VERSION_TAG, name_of};
@@ -17,32 +16,32 @@ use crate::event::NodeEvent;
 use crate::replica::raft::RaftReplica;
 use crate::state_machine::NamedStateMachine;
 
-/// How long a leader waits for the entry that begins the state machine before it proposes another one.
-const BEGIN_EVERY: Duration = Duration::from_millis(500);
+/// How long a leader waits for the entry that activates the state machine before it proposes another one.
+const PROPOSE_EVERY: Duration = Duration::from_millis(500);
 
-/// The begin of the state machine, as far as this node has seen it.
+/// The progress of the activation, as far as this node has seen it.
 #[derive(Debug, Default)]
-pub(crate) struct Beginning {
-    /// Whether the state machine has begun, and the commands that waited for that are served.
-    is_over: bool,
+pub(crate) struct StateMachineActivation {
+    /// Whether the state machine is active, and the commands that waited for it have been served.
+    is_activated: bool,
     /// When this leader last proposed the entry.
     proposed_at: Option<Instant>,
     /// The nodes that cannot be in one cluster with this node.
     others: BTreeMap<NodeId, Conflict>,
 }
 
-/// A step towards the begin of the state machine.
+/// What [`StateMachineActivation::step`] did.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Step {
     None,
-    /// This leader proposed the entry that begins it.
+    /// This leader proposed the entry that activates the state machine.
     Proposed,
-    /// It has begun: serve the commands that waited for it.
-    Begun,
+    /// The state machine is active now, so serve the commands that waited for it.
+    Activated,
 }
 
 /// Publishes the name and version of `own` by gossip.
-pub(crate) fn publish(own: Option<&NamedStateMachine>, tags: &mut Tags) {
+pub(crate) fn publish_state_machine(own: Option<&NamedStateMachine>, tags: &mut Tags) {
     if let Some(own) = own {
         tags.extra.insert(STATE_MACHINE_TAG.to_owned(), own.name().to_owned());
         if own.supported_version() > 1 {
@@ -51,56 +50,17 @@ pub(crate) fn publish(own: Option<&NamedStateMachine>, tags: &mut Tags) {
     }
 }
 
-/// Starts the next format when this leader sees that all members read it: see `docs/operations/deploy.md`. Returns whether
-/// it did.
-pub(crate) fn begin_next_format(now: Instant, raft: &mut RaftReplica, peers: &Peers) -> bool {
-    let before = raft.log().format();
-    // An old leader that leaves the cluster is not in the configuration itself.
-    let is_due = raft.is_leading() && before < newest_format();
-    let may_begin = || {
-        Members::new(raft, peers).lacking_next_format().next().is_none()
-            || mutant!("format-for-some")
-    };
-    if is_due && may_begin() {
-        raft.replicate(now, replication::Input::BeginFormat(before + 1));
-    }
-    raft.log().format() > before
-}
-
-/// Whether every member can read `op`. The state machine of the program begins a moment after the start of a new
-/// cluster.
-pub(crate) fn can_be_read(op: &Op, raft: &RaftReplica) -> bool {
-    let has_begun = raft.applier().store().state_machine().is_some();
-    let waits_for_begin = op.state_machine_op().is_some() && !has_begun;
-    let is_readable = op.format() <= raft.log().format();
-    (is_readable || mutant!("locks-in-format-2")) && !waits_for_begin
-}
-
-/// Why a write was not proposed until its deadline.
-pub(crate) fn why_held(op: &Op, raft: &RaftReplica, peers: &Peers) -> Failure {
-    if can_be_read(op, raft) {
-        let is_queued = matches!(op, Op::StateMachine(_)) && !raft.state().commands().has_room();
-        return if is_queued { Failure::Overloaded } else { Failure::NoLeader };
-    }
-    if !matches!(op, Op::StateMachine(_)) && op.format() > raft.log().format() {
-        return Failure::OlderRelease;
-    }
-    let members: Vec<NodeId> = Members::new(raft, peers).lacking_state_machine().cloned().collect();
-    // If all members run it, no majority has confirmed its first entry.
-    if members.is_empty() { Failure::NoLeader } else { Failure::StateMachineMissing { members } }
-}
-
-impl Beginning {
-    /// Begins the state machine of this program when this leader sees that all members with data run it.
+impl StateMachineActivation {
+    /// Activates the program's state machine when this leader sees that all data members run it.
     pub(crate) fn step(&mut self, now: Instant, raft: &mut RaftReplica, peers: &Peers) -> Step {
-        if self.is_over || raft.applier().own().is_none() {
+        if self.is_activated || raft.applier().own().is_none() {
             return Step::None;
         }
         if raft.applier().store().state_machine().is_some() {
-            self.is_over = true;
-            return Step::Begun;
+            self.is_activated = true;
+            return Step::Activated;
         }
-        let was_proposed = self.proposed_at.is_some_and(|at| now.since(at) < BEGIN_EVERY);
+        let was_proposed = self.proposed_at.is_some_and(|at| now.since(at) < PROPOSE_EVERY);
         let is_due = raft.is_leading() && raft.log().format() >= 3 && !was_proposed;
         if !is_due || Members::new(raft, peers).lacking_state_machine().next().is_some() {
             return Step::None;
@@ -129,7 +89,7 @@ impl Beginning {
         peers: &Peers,
     ) -> Result<(), Failure> {
         let StateMachineOp::Apply { name, .. } = op else {
-            // Only a leader begins a state machine.
+            // Only a leader activates a state machine.
             return Err(Failure::Rejected(Rejection::NoStateMachine));
         };
         let begun = raft.applier().store().state_machine();

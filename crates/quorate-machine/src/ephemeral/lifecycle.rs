@@ -6,7 +6,6 @@ use quorate_core::{Change, ChangeRefused, ClusterId, Instant, Lane, Outbox, Rng,
 use quorate_dist_state::{Answer, Failure, Request};
 
 use super::{CREATE, DRAINED, LEAVING};
-use crate::cluster::peers::Peers;
 use crate::effect::Effect;
 use crate::message::PeerMessage;
 use crate::replica::raft::RaftReplica;
@@ -44,22 +43,21 @@ impl Lifecycle {
         name == LEAVING || name == CREATE
     }
 
-    /// Handles such an input. Returns the ID of the cluster and the Unix time, if it is the order to create one.
-    pub(crate) fn ordered(
-        &mut self,
-        now: Instant,
-        name: String,
-        value: String,
-        peers: &mut Peers,
-    ) -> Option<(ClusterId, Duration)> {
-        if name == CREATE {
-            return Some((self.new_cluster, Duration::from_micros(value.parse().ok()?)));
-        }
-        if value == DRAINED && self.removal == Removal::NotWanted {
+    /// Whether this input tells the node to create a cluster. The other one announces that it is leaving.
+    pub(crate) fn is_order_to_create(name: &str) -> bool {
+        name == CREATE
+    }
+
+    /// The ID of a cluster that this node creates.
+    pub(crate) const fn new_cluster(&self) -> ClusterId {
+        self.new_cluster
+    }
+
+    /// The node is shutting down, and has reached `phase`. Once it has drained, it asks for its removal.
+    pub(crate) fn leaving(&mut self, now: Instant, phase: &str) {
+        if phase == DRAINED && self.removal == Removal::NotWanted {
             self.removal = Removal::Wanted(now);
         }
-        peers.set_tag(now, &name, Some(&value));
-        None
     }
 
     /// Whether the cluster no longer needs this node.

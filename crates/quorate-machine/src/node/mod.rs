@@ -1,7 +1,10 @@
 //! [`NodeMachine`]: composes the parts of a node. In one step it turns the output of one part into the
 //! input of another, and emits one ordered stream of effects.
 
+mod collect_status;
 mod view;
+
+use std::time::Duration;
 
 use quorate_core::{
     ClusterId, DiskId, Instant, LogView as _, Machine, NodeId, Outbox, Recovered, Rng, Token,
@@ -13,14 +16,14 @@ use quorate_membership::{self as membership, HealthDigest, Membership, Tags};
 use quorate_raft::Elected;
 use quorate_replication::{self as replication, ConsensusEffect, Leadership as _};
 
+use crate::applier::background_work::{DecodedState, Done};
 use crate::applier::first_state::{Creator, FirstState};
-use crate::applier::{DecodedState, Done};
 use crate::cluster::autopilot::Autopilot;
 use crate::cluster::bootstrapping::Bootstrapping;
 use crate::cluster::leadership_transfer::LeadershipTransfer;
 use crate::cluster::members::Members;
 use crate::cluster::peers::Peers;
-use crate::cluster::state_machine_activation::publish;
+use crate::cluster::state_machine_activation::publish_state_machine;
 use crate::cluster::state_machine_compatibility::publish_active_version;
 use crate::effect::{Effect, NodeInput};
 use crate::ephemeral::{Lifecycle, is_ephemeral};
@@ -30,7 +33,7 @@ use crate::replica::apply_lag::APPLY_BEHIND;
 use crate::replica::raft::RaftReplica;
 use crate::replica::session_and_lock_expiry::Expiry;
 use crate::requests::Requests;
-use crate::requests::context::Turn;
+use crate::requests::context::RequestContext;
 use crate::setup::{NodeError, NodeSetup};
 use crate::state_machine::NamedStateMachine;
 
@@ -93,7 +96,7 @@ impl NodeMachine {
         out: &mut Outbox<Effect>,
     ) -> Result<Self, NodeError> {
         let mut tags = setup.tags.clone();
-        publish(own.as_ref(), &mut tags);
+        publish_state_machine(own.as_ref(), &mut tags);
         let raft = RaftReplica::recover(&setup, own, recovered, seed, now)?;
         let tags = Tags { cluster: raft.cluster().unwrap_or(ClusterId::NONE), ..tags };
         let (bootstrapping, proposal) =
@@ -152,9 +155,9 @@ impl NodeMachine {
         &'a mut self,
         now: Instant,
         out: &'a mut Outbox<Effect>,
-    ) -> (&'a mut Requests, Turn<'a>) {
+    ) -> (&'a mut Requests, RequestContext<'a>) {
         let Self { raft, peers, leadership, requests, .. } = self;
-        (requests, Turn { now, raft, peers, leadership, out })
+        (requests, RequestContext { now, raft, peers, leadership, out })
     }
 
     fn receive(
@@ -198,16 +201,16 @@ impl NodeMachine {
                 }
             }
             PeerMessage::Forward { id, wait_ms, request } => {
-                let (requests, mut turn) = self.requests(now, out);
-                requests.forwarded(from, id, wait_ms, request, &mut turn);
+                let (requests, mut ctx) = self.requests(now, out);
+                requests.forwarded(from, id, wait_ms, request, &mut ctx);
             }
             PeerMessage::Answer { id, answer } => {
                 if self.lifecycle.as_mut().is_some_and(|lifecycle| lifecycle.answered(id, &answer))
                 {
                     return;
                 }
-                let (requests, mut turn) = self.requests(now, out);
-                requests.answered(&from, id, answer, &mut turn);
+                let (requests, mut ctx) = self.requests(now, out);
+                requests.answered(&from, id, answer, &mut ctx);
             }
             PeerMessage::Bootstrap(message) => {
                 let is_member = self.raft.cluster().is_none() && self.peers.has_configuration();
@@ -252,13 +255,13 @@ impl NodeMachine {
             ConsensusEffect::Led => {
                 self.expiry.led(Some(now));
                 self.autopilot.led(Some(now));
-                let (requests, mut turn) = self.requests(now, out);
-                requests.led(&mut turn);
+                let (requests, mut ctx) = self.requests(now, out);
+                requests.led(&mut ctx);
             }
             ConsensusEffect::News(event) => self.election_event(now, event, out),
             ConsensusEffect::RolledBack(entries) => {
-                let (requests, mut turn) = self.requests(now, out);
-                requests.rolled_back(entries, &mut turn);
+                let (requests, mut ctx) = self.requests(now, out);
+                requests.rolled_back(entries, &mut ctx);
             }
             ConsensusEffect::Log(output) => self.log_output(now, output, out),
             effect => self.raft.carry_out(effect, out),
@@ -275,8 +278,8 @@ impl NodeMachine {
             election::Event::BecameFollower { leader, term } => {
                 self.expiry.led(None);
                 self.autopilot.led(None);
-                let (requests, mut turn) = self.requests(now, out);
-                requests.forward_queued(&mut turn);
+                let (requests, mut ctx) = self.requests(now, out);
+                requests.forward_queued(&mut ctx);
                 NodeEvent::BecameFollower { term, leader }
             }
             election::Event::QuorumLost => NodeEvent::QuorumLost,
@@ -313,27 +316,27 @@ impl NodeMachine {
         let is_last = self.leadership.target(&self.raft).is_none();
         if is_last {
             self.leadership.transfer_ended(now, failed, self.raft.config());
-            let (requests, mut turn) = self.requests(now, out);
-            requests.transfer_ended(answer, &mut turn);
+            let (requests, mut ctx) = self.requests(now, out);
+            requests.transfer_ended(answer, &mut ctx);
         }
         out.push(Effect::Event(event));
         if is_last && failed && self.raft.is_leading() {
-            let (requests, mut turn) = self.requests(now, out);
-            requests.serve_held(&mut turn);
+            let (requests, mut ctx) = self.requests(now, out);
+            requests.serve_held(&mut ctx);
         }
         self.leadership.resign_if_stopping(now, &mut self.raft);
     }
 
     fn log_output(&mut self, now: Instant, output: replication::Output, out: &mut Outbox<Effect>) {
         use replication::Output;
-        let (requests, mut turn) = self.requests(now, out);
+        let (requests, mut ctx) = self.requests(now, out);
         match output {
-            Output::Proposed { id, at } => requests.placed(id.0, at, &turn),
-            Output::Refused { id, why } => requests.refused(id.0, &why, &mut turn),
-            Output::ChangeRefused { id, why } => requests.change_refused(id.0, why, &mut turn),
-            Output::ReadAt { id, index } => requests.readable(id.0, index, &mut turn),
-            Output::ReadRefused { id } => requests.read_refused(id.0, &mut turn),
-            Output::Deposed => requests.deposed(&mut turn),
+            Output::Proposed { id, at } => requests.placed(id.0, at, &ctx),
+            Output::Refused { id, why } => requests.refused(id.0, &why, &mut ctx),
+            Output::ChangeRefused { id, why } => requests.change_refused(id.0, why, &mut ctx),
+            Output::ReadAt { id, index } => requests.readable(id.0, index, &mut ctx),
+            Output::ReadRefused { id } => requests.read_refused(id.0, &mut ctx),
+            Output::Deposed => requests.deposed(&mut ctx),
             Output::Committed(_) => self.apply(now, out),
             Output::Install(snapshot) => {
                 self.raft.install(snapshot, out);
@@ -364,15 +367,15 @@ impl NodeMachine {
             return;
         }
         let Self { raft, peers, leadership, requests, expiry, .. } = self;
-        let mut turn = Turn { now, raft, peers, leadership, out };
-        while let Some((entry, reply)) = turn.raft.apply_next(now) {
+        let mut ctx = RequestContext { now, raft, peers, leadership, out };
+        while let Some((entry, reply)) = ctx.raft.apply_next(now) {
             expiry.applied(&entry);
-            requests.committed(&entry, reply, &mut turn);
-            turn.raft.take_snapshot(now, turn.out);
+            requests.committed(&entry, reply, &mut ctx);
+            ctx.raft.take_snapshot(now, ctx.out);
         }
-        turn.raft.send_batch(turn.out);
-        turn.raft.measure_apply_lag(now);
-        requests.state_changed(&mut turn);
+        ctx.raft.send_batch(ctx.out);
+        ctx.raft.measure_apply_lag(now);
+        requests.state_changed(&mut ctx);
     }
 
     /// After gossip or the configuration may have changed: informs the bootstrap and the driver.
@@ -381,8 +384,8 @@ impl NodeMachine {
         if !self.peers.update(now, &self.raft) {
             return;
         }
-        let (requests, mut turn) = self.requests(now, out);
-        requests.report_other_state_machines(&mut turn);
+        let (requests, mut ctx) = self.requests(now, out);
+        requests.report_other_state_machines(&mut ctx);
         let discovery = self.peers.discovery(&self.raft);
         if self.raft.cluster().is_none()
             && let Some(cluster) = self.peers.cluster_of_the_log(self.raft.me())
@@ -428,18 +431,23 @@ impl NodeMachine {
     }
 
     /// Handles an input that only ephemeral nodes take.
-    fn ordered(
+    fn ephemeral_input(
         &mut self,
         now: Instant,
         name: String,
         value: Option<String>,
         out: &mut Outbox<Effect>,
     ) {
-        let Some((lifecycle, value)) = self.lifecycle.as_mut().zip(value) else { return };
-        let Some((cluster, since_1970)) = lifecycle.ordered(now, name, value, &mut self.peers)
-        else {
+        let Some(lifecycle) = &mut self.lifecycle else { return };
+        let Some(value) = value else { return };
+        if !Lifecycle::is_order_to_create(&name) {
+            lifecycle.leaving(now, &value);
+            self.peers.set_tag(now, &name, Some(&value));
             return;
-        };
+        }
+        let cluster = lifecycle.new_cluster();
+        let Ok(micros) = value.parse() else { return };
+        let since_1970 = Duration::from_micros(micros);
         let status = self.status();
         let creator = Creator { status: &status, disk: self.raft.disk(), since_1970 };
         if status.nodes_with_data(now).next().is_none()
@@ -462,8 +470,8 @@ impl NodeMachine {
         {
             self.requests.ask_for(leader, change, out);
         }
-        let (requests, mut turn) = self.requests(now, out);
-        requests.stop(&mut turn);
+        let (requests, mut ctx) = self.requests(now, out);
+        requests.stop(&mut ctx);
     }
 
     /// The leader disconnects a node that is neither a member nor in the gossip. A node that was removed therefore stays
@@ -477,19 +485,19 @@ impl NodeMachine {
 
     /// Steps that a change anywhere in the node can make possible.
     fn finish(&mut self, now: Instant, out: &mut Outbox<Effect>) {
-        let (requests, mut turn) = self.requests(now, out);
-        if requests.begin_state_machine(&mut turn) {
+        let (requests, mut ctx) = self.requests(now, out);
+        if requests.activate_state_machine(&mut ctx) {
             self.settle(now, out);
         }
         if self.raft.resigns_after_divergence(now) {
             self.settle(now, out);
         }
         self.raft.rejoin_if_diverged(out);
-        let (requests, mut turn) = self.requests(now, out);
-        requests.answer_levels(&mut turn);
+        let (requests, mut ctx) = self.requests(now, out);
+        requests.answer_levels(&mut ctx);
         self.check_leadership(now, out);
-        let (requests, mut turn) = self.requests(now, out);
-        if requests.propose_queued(&mut turn) {
+        let (requests, mut ctx) = self.requests(now, out);
+        if requests.propose_queued(&mut ctx) {
             self.settle(now, out);
         }
         if let Some(lifecycle) = &mut self.lifecycle {
@@ -540,19 +548,19 @@ impl Machine for NodeMachine {
             NodeInput::PeerConnected { peer, disk } => {
                 self.peers.connected(now, &peer);
                 self.raft.peer_connected(now, peer, disk, out);
-                let (requests, mut turn) = self.requests(now, out);
-                requests.forward_queued(&mut turn);
+                let (requests, mut ctx) = self.requests(now, out);
+                requests.forward_queued(&mut ctx);
             }
             NodeInput::PeerLost { peer, refused } => {
                 self.peers.lost(now, &peer);
                 self.raft.peer_lost(now, &peer, refused, out);
-                let (requests, mut turn) = self.requests(now, out);
-                requests.peer_lost(&peer, &mut turn);
+                let (requests, mut ctx) = self.requests(now, out);
+                requests.peer_lost(&peer, &mut ctx);
             }
             NodeInput::Persisted(token) => self.persisted(now, token, out),
             NodeInput::Request { id, deadline, request } => {
-                let (requests, mut turn) = self.requests(now, out);
-                requests.requested(id, deadline, request, &mut turn);
+                let (requests, mut ctx) = self.requests(now, out);
+                requests.requested(id, deadline, request, &mut ctx);
             }
             NodeInput::Health(health) => {
                 let is_diverged = self.raft.is_diverged();
@@ -560,7 +568,7 @@ impl Machine for NodeMachine {
                 self.peers.set_health(now, health);
             }
             NodeInput::Tag { name, value } if Lifecycle::takes(&name) => {
-                self.ordered(now, name, value, out);
+                self.ephemeral_input(now, name, value, out);
             }
             NodeInput::Tag { name, value } => self.peers.set_optional_tag(now, name, value),
             NodeInput::Stop => self.stop(now, out),
@@ -574,8 +582,8 @@ impl Machine for NodeMachine {
         if !self.raft.disk_trust().is_there() {
             self.raft.wake_rollback_check(now, out);
         }
-        let (requests, mut turn) = self.requests(now, out);
-        requests.begin_formats(&mut turn);
+        let (requests, mut ctx) = self.requests(now, out);
+        requests.activate_formats(&mut ctx);
         self.finish(now, out);
     }
 
@@ -595,9 +603,9 @@ impl Machine for NodeMachine {
             self.update_peers(now, out);
             self.settle(now, out);
         }
-        let (requests, mut turn) = self.requests(now, out);
-        requests.serve_reads(&mut turn);
-        requests.expire(&mut turn);
+        let (requests, mut ctx) = self.requests(now, out);
+        requests.serve_reads(&mut ctx);
+        requests.expire(&mut ctx);
         self.expiry.wake(now, &mut self.raft);
         self.run_autopilot(now);
         let disk_trust = self.raft.disk_trust();

@@ -9,12 +9,16 @@ use quorate_membership::Membership;
 use quorate_replication::{self as replication, Replicator};
 
 use super::NodeMachine;
+use super::collect_status::status_of;
+use crate::applier::StateImage;
 use crate::cluster::leadership_transfer::DRAIN_MAX;
 use crate::cluster::members::Members;
 use crate::cluster::vote_transfer::VOTE_MOVES_MAX;
+use crate::event::NodeEvent;
 use crate::replica::apply_lag::APPLY_BEHIND;
+use crate::requests::read_view::ReadView;
 use crate::state_machine::NamedStateMachine;
-use crate::status::{NodeStatus, status_of};
+use crate::status::NodeStatus;
 
 impl NodeMachine {
     /// The status of the node now.
@@ -38,7 +42,7 @@ impl NodeMachine {
     /// For reads on other threads; `None` if this node must not serve any from its state.
     #[doc(hidden)]
     #[must_use]
-    pub fn read_view(&self) -> Option<crate::internal::ReadView> {
+    pub fn read_view(&self) -> Option<ReadView> {
         self.requests.read_view(&self.raft).filter(|_| !self.leadership.is_stopping())
     }
 
@@ -103,13 +107,13 @@ impl NodeMachine {
     /// Why a live node cannot be in one cluster with this one, if the reason is its state machine.
     #[doc(hidden)]
     #[must_use]
-    pub fn state_machine_conflict(&self) -> Option<crate::event::NodeEvent> {
-        self.requests.beginning().conflict()
+    pub fn state_machine_conflict(&self) -> Option<NodeEvent> {
+        self.requests.activation().conflict()
     }
 
     /// A copy of the state, which shares its memory; `None` if this node has no complete state.
     #[doc(hidden)]
-    pub fn copy_state(&self) -> Option<crate::applier::StateImage> {
+    pub fn copy_state(&self) -> Option<StateImage> {
         (self.raft.has_state() && self.is_state_whole()).then(|| self.raft.applier().image())
     }
 

@@ -8,7 +8,8 @@ use quorate_core::{
 use quorate_dist_state::{Answer, Failure, KeyChange, Query, Reply};
 use quorate_replication::Log;
 
-use crate::applier::{Applier, Batch, DecodedState, Done, EncodedState, ReplacedState};
+use crate::applier::background_work::{DecodedState, Done, EncodedState, ReplacedState};
+use crate::applier::{Applier, Batch};
 use crate::effect::Effect;
 use crate::event::NodeEvent;
 use crate::replica::apply_lag::ApplyLag;

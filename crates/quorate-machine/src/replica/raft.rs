@@ -17,7 +17,8 @@ use quorate_replication::{
     self as replication, Consensus, ConsensusEffect, ConsensusTurn, ProposalId, Replicator,
 };
 
-use crate::applier::{Applier, DecodedState, Done};
+use crate::applier::Applier;
+use crate::applier::background_work::{DecodedState, Done};
 use crate::effect::Effect;
 use crate::event::NodeEvent;
 use crate::message::PeerMessage;

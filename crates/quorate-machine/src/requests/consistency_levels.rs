@@ -9,7 +9,7 @@ use quorate_dist_state::{Answer, Failure, Reply, UnknownOutcome};
 use quorate_replication::{ConsistencyLevel, Holder, WriteState, WriteStatus};
 
 use crate::replica::raft::RaftReplica;
-use crate::requests::context::Turn;
+use crate::requests::context::RequestContext;
 use crate::requests::copies;
 use crate::requests::pending::{Origin, Pending, Stage};
 
@@ -164,21 +164,21 @@ impl Levels {
         deadline: Instant,
         (at, level): (LogId, ConsistencyLevel),
         pending: &mut Pending,
-        turn: &mut Turn<'_>,
+        ctx: &mut RequestContext<'_>,
     ) {
-        let status = copies::write_status(turn.raft, at);
+        let status = copies::write_status(ctx.raft, at);
         if status.settles(level) {
-            return turn.reply(origin, Answer::Status(status));
+            return ctx.reply(origin, Answer::Status(status));
         }
         if self.waits.len() >= AWAITED_MAX {
             self.waits.retain(|number| pending.stage(*number).is_some());
         }
         if self.waits.len() >= AWAITED_MAX || self.strong.len() >= STRONG_MAX {
-            return turn.reply(origin, Answer::Failed(Failure::Overloaded));
+            return ctx.reply(origin, Answer::Failed(Failure::Overloaded));
         }
         let number = pending.add(origin, deadline, Stage::Awaiting { at, level });
         self.waits.insert(number);
-        self.wait_on(number, &status, level, turn.raft);
+        self.wait_on(number, &status, level, ctx.raft);
     }
 
     /// The stream to `peer` broke, so answers to the requests that it forwarded would be lost:
@@ -206,8 +206,8 @@ impl Levels {
     }
 
     /// Answers `eventual` writes that the leader's disk holds.
-    pub(crate) fn answer_eventual(&mut self, pending: &mut Pending, turn: &mut Turn<'_>) {
-        let durable = turn.raft.log().durable().index;
+    pub(crate) fn answer_eventual(&mut self, pending: &mut Pending, ctx: &mut RequestContext<'_>) {
+        let durable = ctx.raft.log().durable().index;
         let is_there = |at: &LogId| at.index <= durable || mutant!("eventual-before-durable");
         while self.eventual.front().is_some_and(|(at, _)| is_there(at))
             && let Some((at, number)) = self.eventual.pop_front()
@@ -216,27 +216,27 @@ impl Levels {
             let Some(open) = pending.remove(number) else { continue };
             let reply = Reply::Pending;
             let reached = ConsistencyLevel::Eventual;
-            let acked = copies::known_holders(turn.raft, at.index);
-            turn.reply(open.origin, Answer::Written { reply, at, reached, acked });
+            let acked = copies::known_holders(ctx.raft, at.index);
+            ctx.reply(open.origin, Answer::Written { reply, at, reached, acked });
         }
     }
 
     /// Answers `strong` writes that have all copies, and requests that await a write with a decided outcome.
-    pub(crate) fn answer_strong(&mut self, pending: &mut Pending, turn: &mut Turn<'_>) {
-        self.check_undecided(pending, turn);
+    pub(crate) fn answer_strong(&mut self, pending: &mut Pending, ctx: &mut RequestContext<'_>) {
+        self.check_undecided(pending, ctx);
         let mut from = (LogIndex::ZERO, 0);
         while let Some((&(index, number), holders)) = self.strong.range(from..).next() {
             let is_over = match pending.stage(number) {
                 Some(Stage::Applied { .. }) => true,
-                Some(Stage::Awaiting { .. }) => turn.raft.log().commit() >= index,
+                Some(Stage::Awaiting { .. }) => ctx.raft.log().commit() >= index,
                 Some(_) => false,
                 None => {
                     self.strong.remove(&(index, number));
                     continue;
                 }
             };
-            let lacks_some = || !copies::missing(turn.raft, holders, index).is_empty();
-            if !is_over || turn.raft.replicator().has_one_copy(index) {
+            let lacks_some = || !copies::missing(ctx.raft, holders, index).is_empty();
+            if !is_over || ctx.raft.replicator().has_one_copy(index) {
                 return;
             }
             if lacks_some() {
@@ -252,7 +252,7 @@ impl Levels {
             self.strong.remove(&(index, number));
             let Some(open) = pending.remove(number) else { continue };
             let reached = ConsistencyLevel::Strong;
-            let acked = copies::known_holders(turn.raft, index);
+            let acked = copies::known_holders(ctx.raft, index);
             let answer = match open.stage {
                 Stage::Applied { at, reply } => Answer::Written { reply, at, reached, acked },
                 Stage::Awaiting { at: log_id, .. } => Answer::Status(WriteStatus {
@@ -264,13 +264,13 @@ impl Levels {
                 }),
                 _ => continue,
             };
-            turn.reply(open.origin, answer);
+            ctx.reply(open.origin, answer);
         }
     }
 
     /// Checks the undecided requests after the commit index has moved.
-    fn check_undecided(&mut self, pending: &mut Pending, turn: &mut Turn<'_>) {
-        let log = turn.raft.log();
+    fn check_undecided(&mut self, pending: &mut Pending, ctx: &mut RequestContext<'_>) {
+        let log = ctx.raft.log();
         let index = log.commit();
         if self.undecided.is_empty() || index == self.checked_at.index {
             return;
@@ -284,11 +284,11 @@ impl Levels {
         let later = if all { BTreeSet::new() } else { self.undecided.split_off(&beyond) };
         for (_, number) in std::mem::replace(&mut self.undecided, later) {
             let Some(&Stage::Awaiting { at, level }) = pending.stage(number) else { continue };
-            let status = copies::write_status(turn.raft, at);
+            let status = copies::write_status(ctx.raft, at);
             if !status.settles(level) {
-                self.wait_on(number, &status, level, turn.raft);
+                self.wait_on(number, &status, level, ctx.raft);
             } else if let Some(open) = pending.remove(number) {
-                turn.reply(open.origin, Answer::Status(status));
+                ctx.reply(open.origin, Answer::Status(status));
             }
         }
     }

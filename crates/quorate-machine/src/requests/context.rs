@@ -1,4 +1,4 @@
-//! [`Turn`]: the other parts of the node, for its requests.
+//! [`RequestContext`]: what requests need from the rest of the node, and how they send their responses.
 
 use quorate_core::{Instant, Lane, Outbox};
 use quorate_dist_state::{Answer, Found};
@@ -12,9 +12,9 @@ use crate::replica::raft::RaftReplica;
 use crate::request_id::RequestId;
 use crate::requests::pending::Origin;
 
-/// The other parts of the node, and the effects of this turn.
+/// Borrows the other parts of the node, and its outbox, for one step of the node's loop.
 #[derive(Debug)]
-pub(crate) struct Turn<'a> {
+pub(crate) struct RequestContext<'a> {
     pub(crate) now: Instant,
     pub(crate) raft: &'a mut RaftReplica,
     pub(crate) peers: &'a Peers,
@@ -22,7 +22,7 @@ pub(crate) struct Turn<'a> {
     pub(crate) out: &'a mut Outbox<Effect>,
 }
 
-impl Turn<'_> {
+impl RequestContext<'_> {
     pub(crate) const fn members(&self) -> Members<'_> {
         Members::new(self.raft, self.peers)
     }

@@ -13,7 +13,7 @@ use quorate_dist_state::{Answer, Failure, Query, ReadLevel, Request, Revision};
 
 use crate::replica::raft::RaftReplica;
 use crate::request_id::RequestId;
-use crate::requests::context::Turn;
+use crate::requests::context::RequestContext;
 use crate::requests::forwarding::Waiting;
 use crate::requests::read_view::{Freshness, minus};
 
@@ -75,14 +75,14 @@ impl FollowerReads {
         (client, deadline): (RequestId, Instant),
         query: Query,
         wanted: Revision,
-        turn: &mut Turn<'_>,
+        ctx: &mut RequestContext<'_>,
     ) {
-        let here = turn.raft.applier().store().revision();
-        if wanted <= here && !turn.raft.replicator().has_diverged() {
-            return turn.answer(client, turn.raft.state().find(&query));
+        let here = ctx.raft.applier().store().revision();
+        if wanted <= here && !ctx.raft.replicator().has_diverged() {
+            return ctx.answer(client, ctx.raft.state().find(&query));
         }
         if self.waiting.len() >= WAITING_MAX {
-            return turn.answer(client, Answer::Failed(Failure::Overloaded));
+            return ctx.answer(client, Answer::Failed(Failure::Overloaded));
         }
         self.last += 1;
         self.waiting.insert((wanted, self.last), (client, deadline, query));
@@ -96,7 +96,7 @@ impl FollowerReads {
         asked_at: Instant,
         revision: Revision,
         waiting: Waiting,
-        turn: &mut Turn<'_>,
+        ctx: &mut RequestContext<'_>,
     ) {
         // Answers may arrive out of order: keep that of the latest question.
         if self.confirmed.is_none_or(|(at, _)| at < asked_at) {
@@ -108,32 +108,32 @@ impl FollowerReads {
                 _ => 0,
             };
             let wanted = minus(revision, missing);
-            self.read_at((waiting.client, waiting.deadline), query, wanted, turn);
+            self.read_at((waiting.client, waiting.deadline), query, wanted, ctx);
         }
     }
 
     /// Answers the reads that waited for the current revision.
-    pub(crate) fn serve(&mut self, turn: &mut Turn<'_>) {
-        if turn.raft.replicator().has_diverged() {
+    pub(crate) fn serve(&mut self, ctx: &mut RequestContext<'_>) {
+        if ctx.raft.replicator().has_diverged() {
             return;
         }
-        let revision = turn.raft.applier().store().revision();
+        let revision = ctx.raft.applier().store().revision();
         while let Some((client, query)) = self.take_ready(revision) {
-            turn.answer(client, turn.raft.state().find(&query));
+            ctx.answer(client, ctx.raft.state().find(&query));
         }
     }
 
     /// Fails the reads that reached their deadline before the state caught up.
-    pub(crate) fn expire(&mut self, turn: &mut Turn<'_>) {
-        while let Some(client) = self.take_expired(turn.now) {
-            turn.answer(client, Answer::Failed(Failure::Behind));
+    pub(crate) fn expire(&mut self, ctx: &mut RequestContext<'_>) {
+        while let Some(client) = self.take_expired(ctx.now) {
+            ctx.answer(client, Answer::Failed(Failure::Behind));
         }
     }
 
     /// Fails all waiting reads, because the node stops.
-    pub(crate) fn stop(&mut self, turn: &mut Turn<'_>) {
+    pub(crate) fn stop(&mut self, ctx: &mut RequestContext<'_>) {
         for (client, ..) in std::mem::take(self).waiting.into_values() {
-            turn.answer(client, Answer::Failed(Failure::Stopping));
+            ctx.answer(client, Answer::Failed(Failure::Stopping));
         }
     }
 }

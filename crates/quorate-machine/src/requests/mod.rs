@@ -1,5 +1,9 @@
-//! [`Requests`]: the client requests at a node. Each ends as ok, failed or unknown, by its deadline.
+//! [`Requests`]: the client requests at a node. Each one ends as ok, failed or unknown by its deadline.
+//!
+//! A follower serves the reads that it can, and forwards everything else. A leader keeps a request pending until its
+//! entry is applied and has reached its consistency level, or until its read is safe to serve.
 
+mod admission;
 mod consistency_levels;
 pub(crate) mod context;
 mod copies;
@@ -18,24 +22,24 @@ use quorate_core::{
     RolledBackEntries, mutant,
 };
 use quorate_dist_state::{
-    Answer, Command, Failure, Found, Limits, LockOp, Op, Query, ReadLevel, Rejection, Reply,
-    Request, UnknownOutcome,
+    Answer, Command, Failure, Found, Limits, Op, ReadLevel, Rejection, Reply, Request,
+    UnknownOutcome,
 };
 use quorate_replication::{
     self as replication, ConsistencyLevel, ProposalId, ProposeRefused, ReadId,
 };
 
-use crate::cluster::state_machine_activation::{
-    Beginning, Step, begin_next_format, can_be_read, why_held,
-};
+use crate::cluster::format_activation::{activate_next_format, can_be_read, why_held};
+use crate::cluster::state_machine_activation::{StateMachineActivation, Step};
 use crate::cluster::vote_transfer::VOTE_MOVES_MAX;
 use crate::effect::Effect;
 use crate::message::{FORWARD_LANE, PeerMessage};
 use crate::replica::raft::RaftReplica;
 use crate::replica::witness::for_witness;
 use crate::request_id::RequestId;
+use crate::requests::admission::{is_upkeep, level_of, may_read, may_write};
 use crate::requests::consistency_levels::Levels;
-use crate::requests::context::Turn;
+use crate::requests::context::RequestContext;
 use crate::requests::follower_reads::{FollowerReads, leader_request};
 use crate::requests::forwarding::{Forwards, Sent, Waiting};
 use crate::requests::pending::{Open, Origin, Pending, Stage};
@@ -43,6 +47,7 @@ use crate::requests::queued_commands::propose_queued;
 use crate::requests::read_view::ReadView;
 use crate::requests::rolled_back_writes::RolledBackWrites;
 use crate::requests::second_copy::{SecondCopies, awaits_second_copy};
+use crate::state_size_limit::STATE_BYTES_MAX;
 
 /// How many requests a leader keeps open.
 const OPEN_MAX: usize = 65_536;
@@ -66,7 +71,7 @@ pub(crate) struct Requests {
     /// The requests that wait for the end of a leadership transfer, by number.
     transfers: Vec<u64>,
     rolled_back: RolledBackWrites,
-    beginning: Beginning,
+    activation: StateMachineActivation,
 }
 
 impl Requests {
@@ -87,7 +92,7 @@ impl Requests {
             follower_reads: FollowerReads::default(),
             transfers: Vec::new(),
             rolled_back: RolledBackWrites::recovered(rejected),
-            beginning: Beginning::default(),
+            activation: StateMachineActivation::default(),
         }
     }
 
@@ -120,14 +125,14 @@ impl Requests {
     }
 
     /// This node leads from now on.
-    pub(crate) fn led(&mut self, turn: &mut Turn<'_>) {
-        self.levels.led(turn.now);
-        self.forward_queued(turn);
+    pub(crate) fn led(&mut self, ctx: &mut RequestContext<'_>) {
+        self.levels.led(ctx.now);
+        self.forward_queued(ctx);
     }
 
     /// Before the log drops `entries`: stores the writes among them.
-    pub(crate) fn rolled_back(&mut self, entries: RolledBackEntries, turn: &mut Turn<'_>) {
-        self.rolled_back.keep(entries, turn.raft, turn.out);
+    pub(crate) fn rolled_back(&mut self, entries: RolledBackEntries, ctx: &mut RequestContext<'_>) {
+        self.rolled_back.keep(entries, ctx.raft, ctx.out);
     }
 
     /// A request of a client of this node.
@@ -136,47 +141,46 @@ impl Requests {
         client: RequestId,
         deadline: Instant,
         request: Request,
-        turn: &mut Turn<'_>,
+        ctx: &mut RequestContext<'_>,
     ) {
-        if turn.leadership.is_stopping() {
-            return turn.answer(client, Answer::Failed(Failure::Stopping));
+        if ctx.leadership.is_stopping() {
+            return ctx.answer(client, Answer::Failed(Failure::Stopping));
         }
-        let request = if turn.raft.has_state() { request } else { for_witness(request) };
+        let request = if ctx.raft.has_state() { request } else { for_witness(request) };
         if let Request::Read { query, .. } = &request
-            && let Err(failure) = self.may_read(query)
+            && let Err(failure) = may_read(query, &self.limits)
         {
-            return turn.answer(client, Answer::Failed(failure));
+            return ctx.answer(client, Answer::Failed(failure));
         }
         if let Request::Read { query, level } = &request
-            && let Some(found) =
-                self.follower_reads.read_locally(turn.now, query, *level, turn.raft)
+            && let Some(found) = self.follower_reads.read_locally(ctx.now, query, *level, ctx.raft)
         {
-            return turn.answer(client, found);
+            return ctx.answer(client, found);
         }
         if let Request::Rejected { settled } = &request {
-            let batches = self.rolled_back.list(*settled, turn.raft, turn.out);
-            return turn.answer(client, Answer::Rejected(batches));
+            let batches = self.rolled_back.list(*settled, ctx.raft, ctx.out);
+            return ctx.answer(client, Answer::Rejected(batches));
         }
         // Every leader would refuse this command, so save the round trip.
         if let Request::Write { command, .. } = &request
-            && let Err(failure) = self.may_write(command, turn)
+            && let Err(failure) = may_write(command, &self.limits, &self.activation, ctx)
         {
-            return turn.answer(client, Answer::Failed(failure));
+            return ctx.answer(client, Answer::Failed(failure));
         }
         // This also holds for a leader: if it was deposed unnoticed, its state may lag behind
         // `seen`.
         if let Request::Read { query, level: ReadLevel::Session { seen } } = request {
-            return self.follower_reads.read_at((client, deadline), query, seen, turn);
+            return self.follower_reads.read_at((client, deadline), query, seen, ctx);
         }
-        if turn.raft.is_leading() {
-            return self.serve(Origin::Client(client), deadline, request, turn);
+        if ctx.raft.is_leading() {
+            return self.serve(Origin::Client(client), deadline, request, ctx);
         }
         let waiting = Waiting { client, deadline, request };
         if self.forwards.is_full_for(&waiting.request) {
-            return turn.answer(client, Answer::Failed(Failure::Overloaded));
+            return ctx.answer(client, Answer::Failed(Failure::Overloaded));
         }
-        match turn.raft.leader().cloned() {
-            Some(leader) => self.forward(leader, waiting, turn),
+        match ctx.raft.leader().cloned() {
+            Some(leader) => self.forward(leader, waiting, ctx),
             None => self.forwards.enqueue(waiting),
         }
     }
@@ -188,14 +192,14 @@ impl Requests {
         id: u64,
         wait_ms: u32,
         request: Request,
-        turn: &mut Turn<'_>,
+        ctx: &mut RequestContext<'_>,
     ) {
         let origin = Origin::Peer { node, id };
-        if turn.raft.is_leading() && !turn.leadership.is_stopping() {
-            let deadline = turn.now + Duration::from_millis(wait_ms.into());
-            self.serve(origin, deadline, request, turn);
+        if ctx.raft.is_leading() && !ctx.leadership.is_stopping() {
+            let deadline = ctx.now + Duration::from_millis(wait_ms.into());
+            self.serve(origin, deadline, request, ctx);
         } else {
-            turn.reply(origin, Answer::Failed(Failure::NotLeading));
+            ctx.reply(origin, Answer::Failed(Failure::NotLeading));
         }
     }
 
@@ -205,39 +209,39 @@ impl Requests {
         origin: Origin,
         deadline: Instant,
         request: Request,
-        turn: &mut Turn<'_>,
+        ctx: &mut RequestContext<'_>,
     ) {
         if self.pending.len() >= OPEN_MAX {
-            return turn.reply(origin, Answer::Failed(Failure::Overloaded));
+            return ctx.reply(origin, Answer::Failed(Failure::Overloaded));
         }
         // A diverged node leads only until another voter can, and must not answer from its state.
         let needs_no_state = matches!(request, Request::HandOver { .. } | Request::Change(_));
-        if turn.raft.is_diverged() && !needs_no_state {
+        if ctx.raft.is_diverged() && !needs_no_state {
             return match origin {
                 Origin::Client(client) if !self.forwards.is_full_for(&request) => {
                     self.forwards.enqueue(Waiting { client, deadline, request });
                 }
-                Origin::Client(_) => turn.reply(origin, Answer::Failed(Failure::Overloaded)),
-                Origin::Peer { .. } => turn.reply(origin, Answer::Failed(Failure::NotLeading)),
+                Origin::Client(_) => ctx.reply(origin, Answer::Failed(Failure::Overloaded)),
+                Origin::Peer { .. } => ctx.reply(origin, Answer::Failed(Failure::NotLeading)),
             };
         }
         match request {
-            Request::Write { command, level } => self.write(origin, deadline, command, level, turn),
+            Request::Write { command, level } => self.write(origin, deadline, command, level, ctx),
             Request::Change(change) => {
-                let members = turn.members();
+                let members = ctx.members();
                 let named = members.naming_disk(change);
                 let checked =
                     named.and_then(|change| members.keeps_quorum(&change).map(|()| change));
                 let change = match checked {
                     Ok(change) => change,
-                    Err(why) => return turn.reply(origin, Answer::Failed(Failure::Change(why))),
+                    Err(why) => return ctx.reply(origin, Answer::Failed(Failure::Change(why))),
                 };
                 let id = ProposalId(self.pending.add(origin, deadline, Stage::Changing));
-                turn.raft.replicate(turn.now, replication::Input::Change { id, change });
+                ctx.raft.replicate(ctx.now, replication::Input::Change { id, change });
             }
             Request::HandOver { to } => {
-                match turn.leadership.requested(turn.now, to, turn.raft, turn.peers) {
-                    Some(answer) => turn.reply(origin, answer),
+                match ctx.leadership.requested(ctx.now, to, ctx.raft, ctx.peers) {
+                    Some(answer) => ctx.reply(origin, answer),
                     None => {
                         let number = self.pending.add(origin, deadline, Stage::Transferring);
                         self.transfers.push(number);
@@ -246,37 +250,37 @@ impl Requests {
             }
             Request::AwaitLevel { log_id, level } => {
                 let awaited = (log_id, level);
-                self.levels.await_level(origin, deadline, awaited, &mut self.pending, turn);
+                self.levels.await_level(origin, deadline, awaited, &mut self.pending, ctx);
             }
             Request::WriteStatus { log_id } => {
-                let status = copies::write_status(turn.raft, log_id);
-                turn.reply(origin, Answer::Status(status));
+                let status = copies::write_status(ctx.raft, log_id);
+                ctx.reply(origin, Answer::Status(status));
             }
             Request::Replicas => {
-                let leader = turn.raft.me().clone();
-                let replicas = turn.raft.replicas(turn.now);
-                turn.reply(origin, Answer::Replicas { leader, replicas });
+                let leader = ctx.raft.me().clone();
+                let replicas = ctx.raft.replicas(ctx.now);
+                ctx.reply(origin, Answer::Replicas { leader, replicas });
             }
             Request::Rejected { settled } => {
-                let batches = self.rolled_back.list(settled, turn.raft, turn.out);
-                turn.reply(origin, Answer::Rejected(batches));
+                let batches = self.rolled_back.list(settled, ctx.raft, ctx.out);
+                ctx.reply(origin, Answer::Rejected(batches));
             }
             Request::Read { query, level: ReadLevel::Local } => {
-                turn.reply(origin, turn.raft.state().find(&query));
+                ctx.reply(origin, ctx.raft.state().find(&query));
             }
             Request::Read { query, level: ReadLevel::Dirty } => {
-                turn.reply(origin, turn.raft.state().find_ahead(&query, turn.raft.log()));
+                ctx.reply(origin, ctx.raft.state().find_ahead(&query, ctx.raft.log()));
             }
             // A lease read is the cheapest proof that the state is fresh enough.
             Request::Read { query, level: ReadLevel::Lease | ReadLevel::Bounded { .. } } => {
                 let id = ReadId(self.pending.add(origin, deadline, Stage::Reading(query)));
-                turn.raft.replicate(turn.now, replication::Input::LeaseRead { id });
+                ctx.raft.replicate(ctx.now, replication::Input::LeaseRead { id });
             }
             // Session reads are answered by the node that the client asked; a forwarded one is
             // served as linearizable.
             Request::Read { query, level: ReadLevel::Linearizable | ReadLevel::Session { .. } } => {
                 let id = ReadId(self.pending.add(origin, deadline, Stage::Reading(query)));
-                turn.raft.replicate(turn.now, replication::Input::Read { id });
+                ctx.raft.replicate(ctx.now, replication::Input::Read { id });
             }
         }
     }
@@ -287,34 +291,35 @@ impl Requests {
         deadline: Instant,
         command: Command,
         level: ConsistencyLevel,
-        turn: &mut Turn<'_>,
+        ctx: &mut RequestContext<'_>,
     ) {
         let level = level_of(&command, level);
         // A retry of a command that took effect must not fail with "nothing was written".
-        let store = turn.raft.applier().store();
+        let store = ctx.raft.applier().store();
         let is_retry = command.tag.is_some_and(|tag| store.is_answered(&tag));
-        let can = || if is_retry { Ok(()) } else { self.can_hold(&command.op, level, turn) };
-        if let Err(failure) = self.may_write(&command, turn).and_then(|()| can()) {
-            return turn.reply(origin, Answer::Failed(failure));
+        let can = || if is_retry { Ok(()) } else { self.can_hold(&command.op, level, ctx) };
+        if let Err(failure) =
+            may_write(&command, &self.limits, &self.activation, ctx).and_then(|()| can())
+        {
+            return ctx.reply(origin, Answer::Failed(failure));
         }
         let is_command = command.op.state_machine_op().is_some();
-        let state = turn.raft.state();
+        let state = ctx.raft.state();
         let is_queue_full = state.commands().time_with(self.pending.queued()) >= QUEUED_WORK_MAX;
         let has_room = state.lag().admits(is_retry || is_upkeep(&command.op))
             && (is_retry || !is_command || !is_queue_full);
         if !has_room {
-            return turn.reply(origin, Answer::Failed(Failure::Overloaded));
+            return ctx.reply(origin, Answer::Failed(Failure::Overloaded));
         }
         let Ok(bytes) = quorate_wire::encode(&command) else {
-            return turn.reply(origin, Answer::Failed(Failure::Overloaded));
+            return ctx.reply(origin, Answer::Failed(Failure::Overloaded));
         };
-        let is_transferring =
-            turn.raft.is_transferring() && !mutant!("proposes-while-handing-over");
-        let may_propose = !is_transferring && can_be_read(&command.op, turn.raft);
+        let is_transferring = ctx.raft.is_transferring() && !mutant!("proposes-while-handing-over");
+        let may_propose = !is_transferring && can_be_read(&command.op, ctx.raft);
         let must_queue = is_command && !is_retry && !state.commands().has_room();
         if may_propose && !must_queue {
             let id = ProposalId(self.pending.add(origin, deadline, Stage::Offered(level)));
-            turn.raft.propose(turn.now, id, bytes.into(), is_command);
+            ctx.raft.propose(ctx.now, id, bytes.into(), is_command);
         } else if self.pending.has_room_for(bytes.len()) {
             let held = Stage::Held { command, level, bytes: bytes.len() };
             let number = self.pending.add(origin, deadline, held);
@@ -322,75 +327,39 @@ impl Requests {
                 self.pending.enqueue(number);
             }
         } else {
-            turn.reply(origin, Answer::Failed(Failure::Overloaded));
+            ctx.reply(origin, Answer::Failed(Failure::Overloaded));
         }
     }
 
     /// See [`propose_queued`].
-    pub(crate) fn propose_queued(&mut self, turn: &mut Turn<'_>) -> bool {
-        propose_queued(&mut self.pending, turn)
-    }
-
-    /// Checks the limits of keys and values.
-    fn may_write(&self, command: &Command, turn: &Turn<'_>) -> Result<(), Failure> {
-        self.limits.check(&command.op).map_err(Failure::Rejected)?;
-        // An older release could not read the request, and would close the connection.
-        let needed = command.op.format();
-        if needed > turn.raft.log().format()
-            && let Some(leader) = turn.raft.leader().filter(|leader| *leader != turn.raft.me())
-            && turn.members().cannot_read(leader, needed)
-        {
-            return Err(Failure::OlderRelease);
-        }
-        // The caller can use a lock command of format 3 instead, so do not hold this one until its deadline.
-        if matches!(command.op, Op::Lock(LockOp::AcquireCall { .. }))
-            && turn.raft.log().format() == 3
-            && turn.members().blocks_next_format()
-        {
-            return Err(Failure::OlderRelease);
-        }
-        match command.op.state_machine_op() {
-            Some(op) => self.beginning.may_run(op, turn.raft, turn.peers),
-            // The first command opens a session, and should fail for the same reason as later ones.
-            None if matches!(command.op, Op::OpenSession { .. }) => {
-                self.beginning.can_join(turn.raft)
-            }
-            None => Ok(()),
-        }
+    pub(crate) fn propose_queued(&mut self, ctx: &mut RequestContext<'_>) -> bool {
+        propose_queued(&mut self.pending, ctx)
     }
 
     /// Serves the writes that waited for the end of a leadership transfer, or for a format.
-    pub(crate) fn serve_held(&mut self, turn: &mut Turn<'_>) {
+    pub(crate) fn serve_held(&mut self, ctx: &mut RequestContext<'_>) {
         for Open { origin, deadline, stage } in self.pending.take_held() {
             if let Stage::Held { command, level, .. } = stage {
-                self.serve(origin, deadline, Request::Write { command, level }, turn);
+                self.serve(origin, deadline, Request::Write { command, level }, ctx);
             }
         }
     }
 
     /// Checks that the state has room for `op`, and that the nodes which `level` needs can be
     /// reached.
-    fn can_hold(&self, op: &Op, level: ConsistencyLevel, turn: &Turn<'_>) -> Result<(), Failure> {
-        let has_room = turn.raft.applier().store().has_room_for(op, STATE_BYTES_MAX);
+    fn can_hold(
+        &self,
+        op: &Op,
+        level: ConsistencyLevel,
+        ctx: &RequestContext<'_>,
+    ) -> Result<(), Failure> {
+        let has_room = ctx.raft.applier().store().has_room_for(op, STATE_BYTES_MAX);
         has_room.map_err(Failure::Rejected)?;
-        self.levels.reaches_all(turn.now, level, turn.raft)
+        self.levels.reaches_all(ctx.now, level, ctx.raft)
     }
 
-    /// Checks the keys of `query` against the limits.
-    fn may_read(&self, query: &Query) -> Result<(), Failure> {
-        let found = match query {
-            Query::Get { key } | Query::Ticket { name: key, .. } => self.limits.check_key(key),
-            Query::Range { prefix, after, .. } | Query::Locks { prefix, after } => {
-                let after = after.as_ref().map_or(Ok(()), |after| self.limits.check_key(after));
-                self.limits.check_key(prefix).and(after)
-            }
-            Query::Revision => Ok(()),
-        };
-        found.map_err(Failure::Rejected)
-    }
-
-    fn forward(&mut self, to: NodeId, waiting: Waiting, turn: &mut Turn<'_>) {
-        let wait = waiting.deadline.since(turn.now);
+    fn forward(&mut self, to: NodeId, waiting: Waiting, ctx: &mut RequestContext<'_>) {
+        let wait = waiting.deadline.since(ctx.now);
         // The leader answers slightly before the deadline, so that the client learns which copies
         // are missing, or that a member has an older release.
         let may_be_held =
@@ -402,9 +371,9 @@ impl Requests {
         };
         let wait_ms = u32::try_from((wait - back).as_millis()).unwrap_or(u32::MAX);
         let request = leader_request(&waiting.request);
-        let id = self.forwards.sent(turn.now, turn.raft.voter().term(), to.clone(), waiting);
+        let id = self.forwards.sent(ctx.now, ctx.raft.voter().term(), to.clone(), waiting);
         let message = PeerMessage::Forward { id, wait_ms, request };
-        turn.out.push(Effect::Send { to, lane: FORWARD_LANE, message });
+        ctx.out.push(Effect::Send { to, lane: FORWARD_LANE, message });
     }
 
     /// Asks the leader for a membership change. The log shows the result, so no request waits for the
@@ -423,74 +392,85 @@ impl Requests {
     }
 
     /// The leader answered a forwarded request.
-    pub(crate) fn answered(&mut self, from: &NodeId, id: u64, answer: Answer, turn: &mut Turn<'_>) {
+    pub(crate) fn answered(
+        &mut self,
+        from: &NodeId,
+        id: u64,
+        answer: Answer,
+        ctx: &mut RequestContext<'_>,
+    ) {
         let Some(sent) = self.forwards.answered(from, id) else { return };
         let Sent { at: asked_at, term, waiting, .. } = sent;
         if answer == Answer::Failed(Failure::NotLeading) {
             // The request had no effect: forward it to the current leader. If `from` still seems to
             // lead, wait for news instead of asking again at once, unless the news arrived before
             // this answer.
-            let is_news = turn.raft.voter().term() > term;
-            let leader = turn.raft.leader().filter(|leader| *leader != from || is_news);
+            let is_news = ctx.raft.voter().term() > term;
+            let leader = ctx.raft.leader().filter(|leader| *leader != from || is_news);
             match leader.cloned() {
-                Some(leader) if leader != *turn.raft.me() => self.forward(leader, waiting, turn),
+                Some(leader) if leader != *ctx.raft.me() => self.forward(leader, waiting, ctx),
                 // This node leads now, so it would wait for news in vain.
                 Some(_) => {
                     let Waiting { client, deadline, request } = waiting;
-                    self.serve(Origin::Client(client), deadline, request, turn);
+                    self.serve(Origin::Client(client), deadline, request, ctx);
                 }
                 None => self.forwards.enqueue(waiting),
             }
         } else if let Answer::Found { found: Found::Revision, revision } = answer
             && waiting.request != leader_request(&waiting.request)
         {
-            self.follower_reads.leader_revision(asked_at, revision, waiting, turn);
+            self.follower_reads.leader_revision(asked_at, revision, waiting, ctx);
         } else {
-            turn.answer(waiting.client, answer);
+            ctx.answer(waiting.client, answer);
         }
     }
 
     /// If a leader is known, forwards the queued requests.
-    pub(crate) fn forward_queued(&mut self, turn: &mut Turn<'_>) {
-        let Some(leader) = turn.raft.leader().cloned() else { return };
-        self.forwards.take_back(turn.now, &leader);
+    pub(crate) fn forward_queued(&mut self, ctx: &mut RequestContext<'_>) {
+        let Some(leader) = ctx.raft.leader().cloned() else { return };
+        self.forwards.take_back(ctx.now, &leader);
         for waiting in self.forwards.take_queued() {
-            if leader == *turn.raft.me() {
+            if leader == *ctx.raft.me() {
                 let Waiting { client, deadline, request } = waiting;
-                self.serve(Origin::Client(client), deadline, request, turn);
+                self.serve(Origin::Client(client), deadline, request, ctx);
             } else {
-                self.forward(leader.clone(), waiting, turn);
+                self.forward(leader.clone(), waiting, ctx);
             }
         }
     }
 
     /// The stream to `peer` broke. The requests forwarded to it may or may not have taken effect.
-    pub(crate) fn peer_lost(&mut self, peer: &NodeId, turn: &mut Turn<'_>) {
+    pub(crate) fn peer_lost(&mut self, peer: &NodeId, ctx: &mut RequestContext<'_>) {
         self.levels.drop_waits_of(peer, &mut self.pending);
         for waiting in self.forwards.lost(peer) {
             if waiting.request.mutates() && !mutant!("forward-retried-blindly") {
                 let answer = Answer::Unknown(UnknownOutcome::ForwardLost);
-                turn.answer(waiting.client, answer);
+                ctx.answer(waiting.client, answer);
             } else {
                 self.forwards.enqueue(waiting);
             }
         }
-        self.forward_queued(turn);
+        self.forward_queued(ctx);
     }
 
     /// The proposal or change `number` was appended at `at`.
-    pub(crate) fn placed(&mut self, number: u64, at: LogId, turn: &Turn<'_>) {
-        self.levels.placed(number, at, &mut self.pending, turn.raft);
+    pub(crate) fn placed(&mut self, number: u64, at: LogId, ctx: &RequestContext<'_>) {
+        self.levels.placed(number, at, &mut self.pending, ctx.raft);
     }
 
     /// The log refused the proposal: it has no effect, now or later.
-    pub(crate) fn refused(&mut self, number: u64, why: &ProposeRefused, turn: &mut Turn<'_>) {
+    pub(crate) fn refused(
+        &mut self,
+        number: u64,
+        why: &ProposeRefused,
+        ctx: &mut RequestContext<'_>,
+    ) {
         let Some(open) = self.pending.remove(number) else { return };
         let failure = match why {
             ProposeRefused::NotLeading | ProposeRefused::LeadershipTransfer => Failure::NotLeading,
             _ => Failure::Overloaded,
         };
-        self.fail_or_retry(open, failure, turn);
+        self.fail_or_retry(open, failure, ctx);
     }
 
     /// The log refused the change; `why` is `None` if this node does not lead.
@@ -498,25 +478,25 @@ impl Requests {
         &mut self,
         number: u64,
         why: Option<ChangeRefused>,
-        turn: &mut Turn<'_>,
+        ctx: &mut RequestContext<'_>,
     ) {
         let Some(open) = self.pending.remove(number) else { return };
         let failure = why.map_or(Failure::NotLeading, Failure::Change);
-        self.fail_or_retry(open, failure, turn);
+        self.fail_or_retry(open, failure, ctx);
     }
 
-    pub(crate) fn read_refused(&mut self, number: u64, turn: &mut Turn<'_>) {
+    pub(crate) fn read_refused(&mut self, number: u64, ctx: &mut RequestContext<'_>) {
         if let Some(open) = self.pending.remove(number) {
             // A leader refuses reads only when too many wait.
-            let leads = turn.raft.is_leading();
+            let leads = ctx.raft.is_leading();
             let failure = if leads { Failure::Overloaded } else { Failure::NotLeading };
-            self.fail_or_retry(open, failure, turn);
+            self.fail_or_retry(open, failure, ctx);
         }
     }
 
     /// Queues a read that this node could no longer serve as leader for the next leader, and fails
     /// any other request.
-    fn fail_or_retry(&mut self, open: Open, failure: Failure, turn: &mut Turn<'_>) {
+    fn fail_or_retry(&mut self, open: Open, failure: Failure, ctx: &mut RequestContext<'_>) {
         match open {
             Open { origin: Origin::Client(client), deadline, stage: Stage::Reading(query) }
                 if failure == Failure::NotLeading && !self.forwards.is_full() =>
@@ -524,14 +504,19 @@ impl Requests {
                 let request = Request::Read { query, level: ReadLevel::Linearizable };
                 self.forwards.enqueue(Waiting { client, deadline, request });
             }
-            Open { origin, .. } => turn.reply(origin, Answer::Failed(failure)),
+            Open { origin, .. } => ctx.reply(origin, Answer::Failed(failure)),
         }
     }
 
     /// An entry was applied: answers the request that proposed it.
-    pub(crate) fn committed(&mut self, entry: &Entry, applied: Option<Reply>, turn: &mut Turn<'_>) {
-        if let Some(changes) = turn.raft.take_changes() {
-            turn.out.push(Effect::Changed(changes));
+    pub(crate) fn committed(
+        &mut self,
+        entry: &Entry,
+        applied: Option<Reply>,
+        ctx: &mut RequestContext<'_>,
+    ) {
+        if let Some(changes) = ctx.raft.take_changes() {
+            ctx.out.push(Effect::Changed(changes));
         }
         let id = entry.id;
         if let Payload::Configuration(configuration) = &entry.payload {
@@ -552,14 +537,14 @@ impl Requests {
                         Stage::Applied { at: id, reply }
                     }
                     Stage::Proposed { wants: Some(ConsistencyLevel::Quorum), .. }
-                        if awaits_second_copy(id.index, turn.raft, turn.leadership) =>
+                        if awaits_second_copy(id.index, ctx.raft, ctx.leadership) =>
                     {
                         self.second_copies.wait(id.index, number);
                         Stage::Confirmed { at: id, reply }
                     }
                     _ => {
-                        let answer = copies::confirmed(turn.raft, id, reply);
-                        return turn.reply(open.origin, answer);
+                        let answer = copies::confirmed(ctx.raft, id, reply);
+                        return ctx.reply(open.origin, answer);
                     }
                 };
                 return self.pending.put_back(number, Open { stage, ..open });
@@ -577,52 +562,52 @@ impl Requests {
                 | Payload::Format4 => Answer::Failed(Failure::Overloaded),
             },
         };
-        turn.reply(open.origin, answer);
+        ctx.reply(open.origin, answer);
     }
 
     /// The read `number` may be served once `index` is applied.
-    pub(crate) fn readable(&mut self, number: u64, index: LogIndex, turn: &mut Turn<'_>) {
+    pub(crate) fn readable(&mut self, number: u64, index: LogIndex, ctx: &mut RequestContext<'_>) {
         self.pending.readable(number, index);
-        self.serve_reads(turn);
+        self.serve_reads(ctx);
     }
 
     /// The state has changed.
-    pub(crate) fn state_changed(&mut self, turn: &mut Turn<'_>) {
-        self.rolled_back.check(turn.raft, turn.out);
-        self.serve_reads(turn);
-        self.follower_reads.serve(turn);
+    pub(crate) fn state_changed(&mut self, ctx: &mut RequestContext<'_>) {
+        self.rolled_back.check(ctx.raft, ctx.out);
+        self.serve_reads(ctx);
+        self.follower_reads.serve(ctx);
     }
 
     /// Answers the reads that waited for an applied index.
-    pub(crate) fn serve_reads(&mut self, turn: &mut Turn<'_>) {
-        if turn.raft.replicator().has_diverged() {
+    pub(crate) fn serve_reads(&mut self, ctx: &mut RequestContext<'_>) {
+        if ctx.raft.replicator().has_diverged() {
             return;
         }
-        let applied = turn.raft.applier().applied().index;
-        while let Some(open) = self.pending.take_readable(turn.now, applied) {
+        let applied = ctx.raft.applier().applied().index;
+        while let Some(open) = self.pending.take_readable(ctx.now, applied) {
             if let Stage::Reading(query) = &open.stage {
-                let answer = turn.raft.state().find(query);
-                self.pending.found(turn.now, answer.bytes());
-                turn.reply(open.origin, answer);
+                let answer = ctx.raft.state().find(query);
+                self.pending.found(ctx.now, answer.bytes());
+                ctx.reply(open.origin, answer);
             }
         }
     }
 
     /// This node lost its leadership. Its uncommitted entries may still be committed by the next
     /// leader.
-    pub(crate) fn deposed(&mut self, turn: &mut Turn<'_>) {
+    pub(crate) fn deposed(&mut self, ctx: &mut RequestContext<'_>) {
         self.levels.clear();
         self.second_copies.clear();
         for open in self.pending.take_all() {
             let answer = match open.stage {
                 Stage::Held { command, level, .. } => {
                     let request = Request::Write { command, level };
-                    self.requeue(open.origin, open.deadline, request, turn);
+                    self.requeue(open.origin, open.deadline, request, ctx);
                     continue;
                 }
                 Stage::Awaiting { at: log_id, level } => {
                     let request = Request::AwaitLevel { log_id, level };
-                    self.requeue(open.origin, open.deadline, request, turn);
+                    self.requeue(open.origin, open.deadline, request, ctx);
                     continue;
                 }
                 Stage::Proposed { .. } if mutant!("deposed-called-failed") => {
@@ -633,15 +618,15 @@ impl Requests {
                 Stage::Proposed { at, .. } | Stage::Applied { at, .. } => {
                     Answer::Unknown(UnknownOutcome::Deposed { at: Some(at) })
                 }
-                Stage::Confirmed { at, reply } => copies::confirmed(turn.raft, at, reply),
+                Stage::Confirmed { at, reply } => copies::confirmed(ctx.raft, at, reply),
                 Stage::Offered(_) | Stage::Reading(_) | Stage::Transferring => {
                     Answer::Failed(Failure::NotLeading)
                 }
             };
-            turn.reply(open.origin, answer);
+            ctx.reply(open.origin, answer);
         }
         // If the next leader is known already, no later event would forward the queue.
-        self.forward_queued(turn);
+        self.forward_queued(ctx);
     }
 
     /// Queues a request on which no leader has acted for the next leader.
@@ -650,139 +635,115 @@ impl Requests {
         origin: Origin,
         deadline: Instant,
         request: Request,
-        turn: &mut Turn<'_>,
+        ctx: &mut RequestContext<'_>,
     ) {
         let failure = match origin {
-            Origin::Client(_) if turn.leadership.is_stopping() => Failure::Stopping,
+            Origin::Client(_) if ctx.leadership.is_stopping() => Failure::Stopping,
             Origin::Client(_) if self.forwards.is_full() => Failure::Overloaded,
             Origin::Client(client) => {
                 return self.forwards.enqueue(Waiting { client, deadline, request });
             }
             Origin::Peer { .. } => Failure::NotLeading,
         };
-        turn.reply(origin, Answer::Failed(failure));
+        ctx.reply(origin, Answer::Failed(failure));
     }
 
     /// Answers all requests that have reached their deadline.
-    pub(crate) fn expire(&mut self, turn: &mut Turn<'_>) {
-        while let Some((number, open)) = self.pending.take_expired(turn.now) {
+    pub(crate) fn expire(&mut self, ctx: &mut RequestContext<'_>) {
+        while let Some((number, open)) = self.pending.take_expired(ctx.now) {
             let answer = match open.stage {
                 Stage::Reading(_) => Answer::Failed(Failure::NoQuorum),
                 Stage::Offered(_) | Stage::Proposed { .. } if mutant!("deadline-called-failed") => {
                     Answer::Failed(Failure::NoQuorum)
                 }
                 Stage::Proposed { at, wants: Some(wants) } => {
-                    self.levels.indeterminate(number, at, wants, false, turn.raft)
+                    self.levels.indeterminate(number, at, wants, false, ctx.raft)
                 }
                 Stage::Applied { at, .. } => {
-                    self.levels.indeterminate(number, at, ConsistencyLevel::Strong, true, turn.raft)
+                    self.levels.indeterminate(number, at, ConsistencyLevel::Strong, true, ctx.raft)
                 }
-                Stage::Confirmed { at, reply } => copies::confirmed(turn.raft, at, reply),
+                Stage::Confirmed { at, reply } => copies::confirmed(ctx.raft, at, reply),
                 Stage::Awaiting { at, level } => {
-                    self.levels.indeterminate(number, at, level, false, turn.raft)
+                    self.levels.indeterminate(number, at, level, false, ctx.raft)
                 }
                 Stage::Offered(_)
                 | Stage::Changing
                 | Stage::Proposed { wants: None, .. }
                 | Stage::Transferring => Answer::Unknown(UnknownOutcome::Deadline),
                 Stage::Held { command, .. } => {
-                    Answer::Failed(why_held(&command.op, turn.raft, turn.peers))
+                    Answer::Failed(why_held(&command.op, ctx.raft, ctx.peers))
                 }
             };
-            turn.reply(open.origin, answer);
+            ctx.reply(open.origin, answer);
         }
-        for (waiting, sent) in self.forwards.expired(turn.now) {
+        for (waiting, sent) in self.forwards.expired(ctx.now) {
             let answer = match sent && waiting.request.mutates() && !mutant!("sent-called-failed") {
                 // The former leader did not answer. It may have committed the write, so this node must not
                 // send it again: a refusal of the second try would hide the effect of the first one.
-                true if waiting.deadline > turn.now => {
+                true if waiting.deadline > ctx.now => {
                     Answer::Unknown(UnknownOutcome::Deposed { at: None })
                 }
                 true => Answer::Unknown(UnknownOutcome::Deadline),
                 false => Answer::Failed(Failure::NoLeader),
             };
-            turn.answer(waiting.client, answer);
+            ctx.answer(waiting.client, answer);
         }
-        self.follower_reads.expire(turn);
+        self.follower_reads.expire(ctx);
     }
 
     /// The node stops: refuses the requests without an effect.
-    pub(crate) fn stop(&mut self, turn: &mut Turn<'_>) {
-        self.follower_reads.stop(turn);
+    pub(crate) fn stop(&mut self, ctx: &mut RequestContext<'_>) {
+        self.follower_reads.stop(ctx);
         for waiting in self.forwards.take_without_effect() {
-            turn.answer(waiting.client, Answer::Failed(Failure::Stopping));
+            ctx.answer(waiting.client, Answer::Failed(Failure::Stopping));
         }
     }
 
     /// Answers the requests that have reached their level.
-    pub(crate) fn answer_levels(&mut self, turn: &mut Turn<'_>) {
-        self.levels.answer_eventual(&mut self.pending, turn);
-        self.second_copies.answer(&mut self.pending, turn);
-        self.levels.answer_strong(&mut self.pending, turn);
+    pub(crate) fn answer_levels(&mut self, ctx: &mut RequestContext<'_>) {
+        self.levels.answer_eventual(&mut self.pending, ctx);
+        self.second_copies.answer(&mut self.pending, ctx);
+        self.levels.answer_strong(&mut self.pending, ctx);
     }
 
     /// A transfer of leadership ended.
-    pub(crate) fn transfer_ended(&mut self, answer: &Answer, turn: &mut Turn<'_>) {
+    pub(crate) fn transfer_ended(&mut self, answer: &Answer, ctx: &mut RequestContext<'_>) {
         for number in std::mem::take(&mut self.transfers) {
             if let Some(open) = self.pending.remove(number) {
-                turn.reply(open.origin, answer.clone());
+                ctx.reply(open.origin, answer.clone());
             }
         }
     }
 
-    /// Begins each format that every member can read, and then serves the writes that waited for one.
-    pub(crate) fn begin_formats(&mut self, turn: &mut Turn<'_>) {
-        let mut has_begun = false;
-        while begin_next_format(turn.now, turn.raft, turn.peers) {
-            has_begun = true;
+    /// Activates each format that every member can read, and then serves the writes that waited for one.
+    pub(crate) fn activate_formats(&mut self, ctx: &mut RequestContext<'_>) {
+        let mut has_activated = false;
+        while activate_next_format(ctx.now, ctx.raft, ctx.peers) {
+            has_activated = true;
         }
-        if has_begun {
-            self.serve_held(turn);
+        if has_activated {
+            self.serve_held(ctx);
         }
     }
 
-    /// Begins the state machine of the program when every member runs it, and serves the commands that
+    /// Activates the program's state machine when every member runs it, and serves the commands that
     /// waited for it. Returns whether it acted.
-    pub(crate) fn begin_state_machine(&mut self, turn: &mut Turn<'_>) -> bool {
-        let step = self.beginning.step(turn.now, turn.raft, turn.peers);
-        if step == Step::Begun {
-            self.serve_held(turn);
+    pub(crate) fn activate_state_machine(&mut self, ctx: &mut RequestContext<'_>) -> bool {
+        let step = self.activation.step(ctx.now, ctx.raft, ctx.peers);
+        if step == Step::Activated {
+            self.serve_held(ctx);
         }
         step != Step::None
     }
 
-    pub(crate) const fn beginning(&self) -> &Beginning {
-        &self.beginning
+    pub(crate) const fn activation(&self) -> &StateMachineActivation {
+        &self.activation
     }
 
     /// Reports the nodes with another state machine.
-    pub(crate) fn report_other_state_machines(&mut self, turn: &mut Turn<'_>) {
-        self.beginning.report_others(turn.raft, turn.peers, turn.out);
+    pub(crate) fn report_other_state_machines(&mut self, ctx: &mut RequestContext<'_>) {
+        self.activation.report_others(ctx.raft, ctx.peers, ctx.out);
     }
-}
-
-/// Limit of the state, without entries under way: half of the limit of a snapshot, which is held in
-/// memory and written in one piece.
-pub(crate) const STATE_BYTES_MAX: u64 = 512 << 20;
-
-/// The level at which `command` is written if a client asks for `wanted`.
-fn level_of(command: &Command, wanted: ConsistencyLevel) -> ConsistencyLevel {
-    // With `strong`, sessions and locks would expire while a voter is down, just when clients need them.
-    if is_upkeep(&command.op) {
-        return ConsistencyLevel::Quorum;
-    }
-    // An `eventual` write is acknowledged before it is applied. So its answer cannot contain a
-    // result, nor say that the session is gone or the number was used.
-    let is_plain = matches!(command, Command { tag: None, op: Op::Set { .. } });
-    match wanted {
-        ConsistencyLevel::Eventual if !is_plain => ConsistencyLevel::Quorum,
-        wanted => wanted,
-    }
-}
-
-/// Whether `op` maintains a session, a lock, or a record of failover or jobs. Those records have reserved keys.
-fn is_upkeep(op: &Op) -> bool {
-    op.is_session_op() || matches!(op, Op::Lock(_)) || op.check_reserved().is_err()
 }
 
 /// The answer to a refusal by the state machine. If the session is gone, nothing proves whether an

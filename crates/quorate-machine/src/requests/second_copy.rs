@@ -12,7 +12,7 @@ use quorate_replication::Progress;
 
 use crate::cluster::leadership_transfer::LeadershipTransfer;
 use crate::replica::raft::RaftReplica;
-use crate::requests::context::Turn;
+use crate::requests::context::RequestContext;
 use crate::requests::copies::confirmed;
 use crate::requests::pending::{Pending, Stage};
 
@@ -32,17 +32,17 @@ impl SecondCopies {
     }
 
     /// Answers committed writes that have a second copy, or will not get one soon.
-    pub(crate) fn answer(&mut self, pending: &mut Pending, turn: &mut Turn<'_>) {
+    pub(crate) fn answer(&mut self, pending: &mut Pending, ctx: &mut RequestContext<'_>) {
         while let Some((index, number)) = self.0.front().copied() {
             // This also applies if the replica became a voter meanwhile.
-            if has_one_copy_yet(index, turn.raft, turn.leadership) {
+            if has_one_copy_yet(index, ctx.raft, ctx.leadership) {
                 return;
             }
             self.0.pop_front();
             // The write may have been answered at its deadline.
             let Some(open) = pending.remove(number) else { continue };
             if let Stage::Confirmed { at, reply } = open.stage {
-                turn.reply(open.origin, confirmed(turn.raft, at, reply));
+                ctx.reply(open.origin, confirmed(ctx.raft, at, reply));
             }
         }
     }

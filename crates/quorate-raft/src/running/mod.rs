@@ -122,10 +122,6 @@ impl<S: StateMachine> Raft<S> {
     }
 
     /// Waits until this node knows a leader; `None` if this node ends first.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
     pub async fn wait_for_leader(&self) -> Option<NodeId> {
         self.running.watch(|node, _| node.leader().cloned()).await
     }
@@ -178,10 +174,6 @@ impl<S: StateMachine> Raft<S> {
     /// Reads the state, with every command that was confirmed before this call. Only the leader can serve
     /// it. `read` runs on the task that applies commands, so it must be short.
     ///
-    /// # Errors
-    ///
-    /// [`ReadError`].
-    ///
     /// # Panics
     ///
     /// If `read` does.
@@ -229,10 +221,6 @@ impl<S: StateMachine> Raft<S> {
     }
 
     /// Waits until the node has ended, and returns the reason.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
     pub async fn ended(&self) -> End {
         self.running.ended().await
     }

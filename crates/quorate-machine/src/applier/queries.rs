@@ -1,0 +1,60 @@
+//! Answers read queries from the applied state: keys, ranges, and pages of locks.
+
+use bytes::Bytes;
+use quorate_dist_state::{Found, LockInfo, Query};
+
+use super::Applier;
+
+/// The maximum number of locks in one page.
+const LOCKS_MAX: usize = 1_000;
+
+/// The maximum size of the names and owners in one page, in bytes.
+const LOCK_BYTES_MAX: usize = 1 << 20;
+
+impl Applier {
+    pub(crate) fn query(&self, query: &Query) -> Found {
+        match query {
+            Query::Get { key } => Found::Item(self.store.get(key)),
+            Query::Range { prefix, after, limit } => {
+                let page = self.store.range(prefix, after.as_deref(), *limit as usize);
+                Found::Page { items: page.items, more: page.more }
+            }
+            Query::Revision => Found::Revision,
+            Query::Ticket { name, ticket } => {
+                Found::Ticket(self.store.lock_image().state_of(name, *ticket))
+            }
+            Query::Locks { prefix, after } => self.locks(prefix, after.as_ref()),
+        }
+    }
+
+    fn locks(&self, prefix: &Bytes, after: Option<&Bytes>) -> Found {
+        let mut locks: Vec<LockInfo> = Vec::new();
+        let mut bytes = 0;
+        for (name, ticket, place) in
+            self.store.locks_from(after.map_or(prefix, |after| after.max(prefix)))
+        {
+            if !name.starts_with(prefix) {
+                break;
+            }
+            if Some(name) == after {
+                continue;
+            }
+            if let Some(lock) = locks.last_mut().filter(|lock| lock.name == name) {
+                lock.waiters += 1;
+                continue;
+            }
+            bytes += name.len() + place.owner.len();
+            if locks.len() == LOCKS_MAX || (bytes > LOCK_BYTES_MAX && !locks.is_empty()) {
+                return Found::Locks { locks, more: true };
+            }
+            locks.push(LockInfo {
+                name: name.clone(),
+                owner: place.owner.clone(),
+                ticket,
+                expires_in_ms: place.until.0.saturating_sub(self.time.0).div_ceil(1_000),
+                waiters: 0,
+            });
+        }
+        Found::Locks { locks, more: false }
+    }
+}

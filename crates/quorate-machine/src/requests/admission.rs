@@ -1,0 +1,72 @@
+//! Admission: the checks that a request must pass before the node serves or forwards it, and the consistency level that
+//! a write gets.
+
+use quorate_dist_state::{Command, Failure, Limits, LockOp, Op, Query};
+use quorate_replication::ConsistencyLevel;
+
+use crate::cluster::state_machine_activation::StateMachineActivation;
+use crate::requests::context::RequestContext;
+
+/// Checks the keys of `query` against the limits.
+pub(super) fn may_read(query: &Query, limits: &Limits) -> Result<(), Failure> {
+    let checked = match query {
+        Query::Get { key } | Query::Ticket { name: key, .. } => limits.check_key(key),
+        Query::Range { prefix, after, .. } | Query::Locks { prefix, after } => {
+            let after = after.as_ref().map_or(Ok(()), |after| limits.check_key(after));
+            limits.check_key(prefix).and(after)
+        }
+        Query::Revision => Ok(()),
+    };
+    checked.map_err(Failure::Rejected)
+}
+
+/// Checks that `command` is within the limits for keys and values, and that the cluster can read it.
+pub(super) fn may_write(
+    command: &Command,
+    limits: &Limits,
+    activation: &StateMachineActivation,
+    ctx: &RequestContext<'_>,
+) -> Result<(), Failure> {
+    limits.check(&command.op).map_err(Failure::Rejected)?;
+    // An older release could not read the request, and would close the connection.
+    let needed = command.op.format();
+    if needed > ctx.raft.log().format()
+        && let Some(leader) = ctx.raft.leader().filter(|leader| *leader != ctx.raft.me())
+        && ctx.members().cannot_read(leader, needed)
+    {
+        return Err(Failure::OlderRelease);
+    }
+    // The caller can use a lock command of format 3 instead, so do not hold this one until its deadline.
+    if matches!(command.op, Op::Lock(LockOp::AcquireCall { .. }))
+        && ctx.raft.log().format() == 3
+        && ctx.members().blocks_next_format()
+    {
+        return Err(Failure::OlderRelease);
+    }
+    match command.op.state_machine_op() {
+        Some(op) => activation.may_run(op, ctx.raft, ctx.peers),
+        // The first command opens a session, and should fail for the same reason as later ones.
+        None if matches!(command.op, Op::OpenSession { .. }) => activation.can_join(ctx.raft),
+        None => Ok(()),
+    }
+}
+
+/// The level at which `command` is written if a client asks for `wanted`.
+pub(super) fn level_of(command: &Command, wanted: ConsistencyLevel) -> ConsistencyLevel {
+    // With `strong`, sessions and locks would expire while a voter is down, just when clients need them.
+    if is_upkeep(&command.op) {
+        return ConsistencyLevel::Quorum;
+    }
+    // An `eventual` write is acknowledged before it is applied. So its answer cannot contain a
+    // result, nor say that the session is gone or the number was used.
+    let is_plain = matches!(command, Command { tag: None, op: Op::Set { .. } });
+    match wanted {
+        ConsistencyLevel::Eventual if !is_plain => ConsistencyLevel::Quorum,
+        wanted => wanted,
+    }
+}
+
+/// Whether `op` maintains a session, a lock, or a record of failover or jobs. Those records have reserved keys.
+pub(super) fn is_upkeep(op: &Op) -> bool {
+    op.is_session_op() || matches!(op, Op::Lock(_)) || op.check_reserved().is_err()
+}
