@@ -92,7 +92,7 @@ pub enum NodeEvent {
         /// The peer that remembers more.
         witness: NodeId,
         /// Whether the node restarts as one that lost its disk and becomes a learner. If not, the
-        /// others have no quorum without it, so it goes on with its data.
+        /// others have no quorum without it, so it continues with its data.
         leaves: bool,
     },
     /// The state of this node differs from the one that a quorum computed from the same log: its
@@ -209,7 +209,6 @@ impl NodeEvent {
     #[must_use]
     pub fn describe(&self) -> EventDescription {
         const ERROR: Level = Level::ERROR;
-        const WARN: Level = Level::WARN;
         const INFO: Level = Level::INFO;
         let (level, name, text) = match self {
             Self::PrimaryChanged { from: Some(from), to, reason } if from != to => {
@@ -256,68 +255,15 @@ impl NodeEvent {
                 );
                 (ERROR, "two_clusters", text)
             }
-            Self::AnotherDisk { peer, .. } => {
-                let text = format!(
-                    "{peer} lost its disk, and has no vote until it is a member with the new one. \
-                     With `cluster.autopilot` and a quorum of the others the leader arranges that. \
-                     Otherwise remove {peer}, add it again, and promote it when it has the data"
-                );
-                (WARN, "another_disk", text)
-            }
-            Self::SetBack { witness, leaves } => {
-                let next = if *leaves {
-                    "It restarts as a node that lost its disk, and joins again by itself"
-                } else {
-                    "The others have no quorum without this node, so it continues. The other voter \
-                     has the missing entries"
-                };
-                let text = format!(
-                    "the data directory of this node was restored from an old copy: {witness} \
-                     remembers more. {next}"
-                );
-                (ERROR, "set_back", text)
-            }
-            Self::Diverged { at, leaves } => {
-                let next = if *leaves {
-                    "The node sets its data aside, restarts as a node that lost its disk, and joins \
-                     again by itself"
-                } else {
-                    "The node serves no reads, and joins again as soon as the others have a quorum \
-                     without it. See docs/operations/recovery.md"
-                };
-                let text = format!(
-                    "the data of this node differed from that of a majority at log index {at}: \
-                     the memory of its machine may be damaged. {next}"
-                );
-                (ERROR, "diverged", text)
-            }
-            Self::StatesDiffer { peer, at } => {
-                let text = format!(
-                    "the data of {peer} and this node differed at log index {at}. If a majority \
-                     has equal data, the other node joins again by itself. Otherwise see \
-                     docs/operations/recovery.md"
-                );
-                (ERROR, "states_differ", text)
-            }
+            Self::AnotherDisk { peer, .. } => describe_another_disk(peer),
+            Self::SetBack { witness, leaves } => describe_set_back(witness, *leaves),
+            Self::Diverged { at, leaves } => describe_diverged(*at, *leaves),
+            Self::StatesDiffer { peer, at } => describe_states_differ(peer, *at),
             Self::Distrusted { peer, why } => {
                 (ERROR, "distrusted", format!("{peer} violated the protocol: {why}"))
             }
-            Self::Rejected { id, writes } => {
-                let text = format!(
-                    "{writes} writes of this node were rolled back after another node was elected. \
-                     They are lost unless you write them again with \
-                     /v1/replication/rejected/{}-{}/resubmit",
-                    id.term.0, id.index.0
-                );
-                (WARN, "writes_rejected", text)
-            }
-            Self::RejectedForgotten { writes, .. } => {
-                let text = format!(
-                    "{writes} rolled-back writes are lost, because too many were stored. Write the \
-                     others again or discard them with /v1/replication/rejected"
-                );
-                (ERROR, "rejected_forgotten", text)
-            }
+            Self::Rejected { id, writes } => describe_rejected(*id, *writes),
+            Self::RejectedForgotten { writes, .. } => describe_rejected_forgotten(*writes),
             Self::OtherStateMachine { peer, theirs, ours } => {
                 let text = format!(
                     "{peer} has {}, and this node {}, so they cannot be in one cluster: start the \
@@ -341,7 +287,75 @@ impl NodeEvent {
     }
 }
 
-fn describe_member(event: &MemberEvent) -> (Level, &'static str, String) {
+/// The level, name and text of an [`EventDescription`].
+type Parts = (Level, &'static str, String);
+
+fn describe_another_disk(peer: &NodeId) -> Parts {
+    let text = format!(
+        "{peer} lost its disk, and has no vote until it is a member with the new one. \
+         With `cluster.autopilot` and a quorum of the others the leader arranges that. \
+         Otherwise remove {peer}, add it again, and promote it when it has the data"
+    );
+    (Level::WARN, "another_disk", text)
+}
+
+fn describe_set_back(witness: &NodeId, leaves: bool) -> Parts {
+    let next = if leaves {
+        "It restarts as a node that lost its disk, and joins again by itself"
+    } else {
+        "The others have no quorum without this node, so it continues. The other voter \
+         has the missing entries"
+    };
+    let text = format!(
+        "the data directory of this node was restored from an old copy: {witness} \
+         remembers more. {next}"
+    );
+    (Level::ERROR, "set_back", text)
+}
+
+fn describe_diverged(at: LogIndex, leaves: bool) -> Parts {
+    let next = if leaves {
+        "The node sets its data aside, restarts as a node that lost its disk, and joins \
+         again by itself"
+    } else {
+        "The node serves no reads, and joins again as soon as the others have a quorum \
+         without it. See docs/operations/recovery.md"
+    };
+    let text = format!(
+        "the data of this node differed from that of a majority at log index {at}: \
+         the memory of its machine may be damaged. {next}"
+    );
+    (Level::ERROR, "diverged", text)
+}
+
+fn describe_states_differ(peer: &NodeId, at: LogIndex) -> Parts {
+    let text = format!(
+        "the data of {peer} and this node differed at log index {at}. If a majority \
+         has equal data, the other node joins again by itself. Otherwise see \
+         docs/operations/recovery.md"
+    );
+    (Level::ERROR, "states_differ", text)
+}
+
+fn describe_rejected(id: LogId, writes: usize) -> Parts {
+    let text = format!(
+        "{writes} writes of this node were rolled back after another node was elected. \
+         They are lost unless you write them again with \
+         /v1/replication/rejected/{}-{}/resubmit",
+        id.term.0, id.index.0
+    );
+    (Level::WARN, "writes_rejected", text)
+}
+
+fn describe_rejected_forgotten(writes: usize) -> Parts {
+    let text = format!(
+        "{writes} rolled-back writes are lost, because too many were stored. Write the \
+         others again or discard them with /v1/replication/rejected"
+    );
+    (Level::ERROR, "rejected_forgotten", text)
+}
+
+fn describe_member(event: &MemberEvent) -> Parts {
     match event {
         MemberEvent::Joined { id } => (Level::INFO, "member_joined", format!("{id} joined")),
         MemberEvent::Unreachable { id } => {
@@ -370,7 +384,7 @@ fn describe_member(event: &MemberEvent) -> (Level, &'static str, String) {
 }
 
 /// Describes a problem that packets report, also packets from outside of the cluster. The API has no such events.
-fn describe_packet(event: &MemberEvent) -> (Level, &'static str, String) {
+fn describe_packet(event: &MemberEvent) -> Parts {
     match event {
         MemberEvent::ForeignCluster { id, theirs } => {
             let theirs = theirs.map_or_else(String::new, |theirs| format!(", {theirs}"));

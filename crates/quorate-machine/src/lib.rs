@@ -7,38 +7,8 @@
 //! `quorate` drives it with real sockets, a disk and a clock, and the simulator drives the same code with simulated
 //! ones. Depend on this crate only to write a driver of your own. It is also re-exported as `quorate::machine`.
 //!
-//! # Example
-//!
-//! At its core, a driver passes an input to the machine and carries out the effects in order. It must also call `wake`
-//! when the machine's `deadline` is reached.
-//!
-//! ```toml
-//! [dependencies]
-//! quorate-core = { path = "../quorate/crates/quorate-core" }
-//! quorate-machine = { path = "../quorate/crates/quorate-machine" }
-//! ```
-//!
-//! ```
-//! use quorate_core::{Instant, Machine, Outbox};
-//! use quorate_machine::{Effect, NodeInput, NodeMachine};
-//!
-//! fn step(node: &mut NodeMachine, now: Instant, input: NodeInput) {
-//!     let mut effects = Outbox::new();
-//!     node.handle(now, input, &mut effects);
-//!     for effect in effects.drain() {
-//!         match effect {
-//!             Effect::Persist { token, .. } => println!("sync the record, then report {token:?} as persisted"),
-//!             Effect::Send { to, .. } => println!("send the message to {to}"),
-//!             other => println!("{other:?}"),
-//!         }
-//!     }
-//! }
-//!
-//! fn main() {
-//!     // `NodeMachine::new` creates the node from a `NodeSetup` and the contents of its disk.
-//!     let _ = step;
-//! }
-//! ```
+//! A driver creates the node from a [`NodeSetup`] and the contents of its disk. It then passes each input to `handle`,
+//! calls `wake` whenever the machine's `deadline` is reached, and carries out the resulting effects in order.
 //!
 //! # Invariants
 //!

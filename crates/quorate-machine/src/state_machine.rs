@@ -31,8 +31,8 @@ impl NamedStateMachine {
     /// The longest name, in bytes.
     pub const NAME_MAX: usize = 64;
 
-    /// The state machine `name`. The state counts only until a cluster has begun the state machine: then
-    /// the state in the cluster does.
+    /// The state machine `name`. `state` is only the initial state: once a cluster has activated the state
+    /// machine, the cluster's state takes its place.
     pub fn new(name: impl AsRef<str>, state: impl StateMachine) -> Self {
         let state: Arc<dyn Erased> = Arc::new(EncodedStateMachine::new(state));
         let name = name.as_ref().into();

@@ -47,7 +47,7 @@ pub struct NodeStatus {
     /// Whether committed writes may be on a single disk, because a witness stands in for a data
     /// voter.
     pub has_single_copy: bool,
-    /// Whether the leader has committed entries that this node lacks, or has not said yet.
+    /// Whether the leader has committed entries that this node lacks, or hasn't reported its commit index yet.
     pub is_behind: bool,
     /// The peers that this node has a stream to.
     pub connected: BTreeSet<NodeId>,
@@ -74,7 +74,7 @@ pub struct NodeStatus {
     pub bootstrap: BootstrapStatus,
     /// The format in force: see `docs/operations/deploy.md`.
     pub format: u32,
-    /// The members that must be reachable with a current release before the next format begins, 3 or 4; empty
+    /// The members that must be reachable with a current release before the next format (3 or 4) is activated; empty
     /// in the newest format.
     pub format_3_waits_for: Vec<NodeId>,
 }
@@ -120,11 +120,12 @@ pub struct PeerStatus {
 impl PeerStatus {
     /// Whether the peer does not answer this node. Other nodes may reach it.
     const fn is_silent(&self) -> bool {
-        (self.failed_at.is_some() || self.loss > LOSS_MAX && self.missed_last_ping) && !self.is_back
+        let loses_pings = self.loss > LOSS_MAX && self.missed_last_ping;
+        (self.failed_at.is_some() || loses_pings) && !self.is_back
     }
 }
 
-/// The share of unanswered pings, in millionths, at which a link counts as cut.
+/// The share of unanswered pings, in millionths, above which a link counts as broken.
 const LOSS_MAX: u32 = 750_000;
 
 /// The state of gossip at one node. At most 1 s old.
@@ -191,7 +192,7 @@ impl fmt::Display for NodeState {
 }
 
 impl NodeStatus {
-    /// The members without a change that is still under way.
+    /// The members without a change that is still in progress.
     #[must_use]
     pub fn committed_configuration(&self) -> &Configuration {
         self.before_change.as_ref().unwrap_or(&self.configuration)
@@ -228,9 +229,8 @@ impl NodeStatus {
             let lost_at = peer.lost_at.map_or(peer.since, |at| at.max(peer.since));
             let has_no_stream = !self.connected.contains(*id) && is_old(lost_at);
             let is_alive = peer.state == State::Alive && **id != self.node;
-            is_alive
-                && (has_no_stream
-                    || peer.is_silent() && is_old(peer.heard_at.unwrap_or(peer.since)))
+            let is_long_silent = peer.is_silent() && is_old(peer.heard_at.unwrap_or(peer.since));
+            is_alive && (has_no_stream || is_long_silent)
         };
         let cut_off = self.neighbours.iter().filter(is_cut_off);
         cut_off.map(|(id, peer)| (id.clone(), peer.address.clone())).collect()
@@ -281,17 +281,18 @@ impl NodeStatus {
             && (self.lag.get(id).is_some_and(behind)
                 || (*id == self.node && self.commit > self.applied.index));
         // A working stream outweighs the suspicion of other nodes. But the streams of a process that hangs stay
-        // open, and so do idle ones when the network is cut: then the node does not answer pings either.
+        // open, and so do idle ones in a network partition. In both cases the node stops answering pings.
         let is_silent = self.neighbours.get(id).is_some_and(PeerStatus::is_silent);
-        // After a cut the first message of a leader arrives before anything else.
+        // When a partition heals, the leader's first message arrives before anything else.
         let leads = self.leader.as_ref() == Some(id);
-        let is_reached = (*id == self.node || self.connected.contains(id) && (leads || !is_silent))
-            && !self.another_disk.contains_key(id);
+        let has_working_stream = self.connected.contains(id) && (leads || !is_silent);
+        let is_reached =
+            (*id == self.node || has_working_stream) && !self.another_disk.contains_key(id);
         let health = self.neighbours.get(id).map(|peer| peer.tags.health);
-        let is_ill = health >= Some(HealthDigest::Degraded);
+        let is_degraded = health >= Some(HealthDigest::Degraded);
         match state(gossip, is_member, is_reached, leads) {
             Some(NodeState::Active) if is_behind => Some(NodeState::Joining),
-            Some(NodeState::Active | NodeState::Leader) if is_ill => Some(NodeState::Degraded),
+            Some(NodeState::Active | NodeState::Leader) if is_degraded => Some(NodeState::Degraded),
             state => state,
         }
     }

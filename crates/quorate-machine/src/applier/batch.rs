@@ -13,7 +13,7 @@ use quorate_dist_state::Command;
 use super::Applier;
 use crate::state_machine::{NamedStateMachine, Unreadable};
 
-/// A batch starts no further command after this long, because no reply leaves before its end.
+/// A batch starts no further command after this long, because no reply is sent until the batch has finished.
 const BATCH_TIME_MAX: Duration = Duration::from_millis(10);
 
 /// How an [`Applier`] handles commands of the state machine.
@@ -29,6 +29,23 @@ pub(super) enum Mode {
     Waiting,
     /// The state machine has run the entries up to this one already, with these answers.
     Replaying(LogId, VecDeque<Bytes>),
+}
+
+impl Mode {
+    /// The answer to a command. `run` executes it on the state machine, and is called only if this mode requires that.
+    pub(super) fn answer(&mut self, run: impl FnOnce() -> Bytes) -> Bytes {
+        match self {
+            Self::Direct => run(),
+            Self::Preview => Bytes::new(),
+            Self::Recording(answers) => {
+                let answer = run();
+                answers.push_back(answer.clone());
+                answer
+            }
+            Self::Replaying(_, answers) => answers.pop_front().expect("the batch ran this command"),
+            Self::Waiting => unreachable!("no entry is applied during a batch"),
+        }
+    }
 }
 
 /// Committed entries, with the state to apply them to.
@@ -56,12 +73,12 @@ impl Batch {
 
     pub(super) fn run(mut self) -> FinishedBatch {
         let after = self.after();
-        let ran = self.apply_for_a_while();
+        let elapsed = self.apply_for_a_while();
         let Applier { own, mode, applied, .. } = self.applier;
         let Mode::Recording(answers) = mode else { unreachable!("a batch records") };
         let commands = u32::try_from(answers.len()).unwrap_or(u32::MAX).max(1);
-        let took = ran.as_ref().copied().unwrap_or_default();
-        let result = ran.map(|_| (own, Mode::Replaying(applied, answers)));
+        let took = elapsed.as_ref().copied().unwrap_or_default();
+        let result = elapsed.map(|_| (own, Mode::Replaying(applied, answers)));
         FinishedBatch { after, commands, took, result }
     }
 
@@ -72,8 +89,11 @@ impl Batch {
         let mut took = Duration::ZERO;
         for entry in &self.entries {
             self.applier.apply(entry)?;
-            if let Some((began, now)) = began.zip(now(&self.applier)) {
-                took = now.since(began);
+            let ended = now(&self.applier);
+            if let Some(began) = began
+                && let Some(ended) = ended
+            {
+                took = ended.since(began);
             }
             if took >= BATCH_TIME_MAX {
                 break;
@@ -99,7 +119,7 @@ impl Applier {
         self.is_whole()
             && self.store.state_machine().is_some()
             && quorate_wire::decode::<Command>(bytes)
-                .is_ok_and(|it| it.op.state_machine_op().is_some())
+                .is_ok_and(|command| command.op.state_machine_op().is_some())
     }
 
     /// Hands the state machine to a batch of the next `entries`.
@@ -115,7 +135,9 @@ impl Applier {
     /// Takes the state machine back, unless a snapshot has replaced the state meanwhile.
     pub(crate) fn finish_batch(&mut self, batch: FinishedBatch) -> Result<(), Unreadable> {
         if self.waits_for_batch() && self.applied == batch.after {
-            (self.own, self.mode) = batch.result?;
+            let (own, mode) = batch.result?;
+            self.own = own;
+            self.mode = mode;
         }
         Ok(())
     }

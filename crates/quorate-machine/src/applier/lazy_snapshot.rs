@@ -35,8 +35,9 @@ impl StateImage {
     ) -> Result<DecodedState, RestoreError> {
         let (before, mut after) = {
             let (before, after) = self.image.around_items();
-            let encoded = (Limit::Record.encode(&before), Limit::Record.encode(&after));
-            (encoded.0.map_err(|_| too_large())?, encoded.1.map_err(|_| too_large())?)
+            let before = Limit::Record.encode(&before).map_err(|_| too_large())?;
+            let after = Limit::Record.encode(&after).map_err(|_| too_large())?;
+            (before, after)
         };
         self.append_parts(&mut after)?;
         let (marks, items_end) = marks(&self.image, before.len())?;
@@ -73,7 +74,7 @@ struct Mark {
     key: Box<[u8]>,
 }
 
-/// The distance between two marks, in bytes. A read encodes up to this much in vain.
+/// The distance between two marks, in bytes. A read may encode up to this much that it then discards.
 const MARK_EVERY: usize = 16 << 10;
 
 /// The marks of the items, which begin at `offset`, and the offset of their end.
@@ -101,14 +102,14 @@ impl LazyState for LazyEncoding {
         // The offset of `out` in the encoding.
         let mut start = range.start;
         if range.start < self.items_end {
-            let mark = self.marks.partition_point(|mark| mark.offset <= range.start);
-            let first: &[u8];
-            (start, first) = match self.marks[..mark].last() {
-                Some(mark) => (mark.offset, &*mark.key),
-                None => {
-                    out.extend_from_slice(&self.before);
-                    (0, &[][..])
-                }
+            let passed = self.marks.partition_point(|mark| mark.offset <= range.start);
+            let first: &[u8] = if let Some(mark) = self.marks[..passed].last() {
+                start = mark.offset;
+                &mark.key
+            } else {
+                start = 0;
+                out.extend_from_slice(&self.before);
+                &[]
             };
             let items = self.image.iter().flat_map(|image| image.items_from(first));
             for pair in items {
@@ -162,10 +163,14 @@ mod tests {
             for payload in [Payload::Format3, Payload::Format4].into_iter().take(format as usize - 2) {
                 append(&mut applier, payload);
             }
-            items.iter().for_each(|(key, length)| put(&mut applier, key, *length));
+            for (key, length) in &items {
+                put(&mut applier, key, *length);
+            }
             let whole = applier.image().try_encode().unwrap();
             let Done::Lazy(lazy) = applier.image().encode_lazily(drop).unwrap().0 else { unreachable!() };
-            items.iter().for_each(|(key, length)| put(&mut applier, key, length / 2));
+            for (key, length) in &items {
+                put(&mut applier, key, length / 2);
+            }
 
             let (source, head) = *lazy;
             prop_assert_eq!(head, SnapshotHead::of(&whole));

@@ -32,12 +32,12 @@ pub struct Applier {
     /// The state machine of this program.
     own: Option<NamedStateMachine>,
     mode: Mode,
-    /// Invariant: the last entry that `store` includes; never falls.
+    /// Invariant: the last entry that `store` includes; it never decreases.
     applied: LogId,
     time: ClusterTime,
     /// The configuration in force at `applied`.
     configuration: Configuration,
-    /// The changes of keys by the entry at `applied`, if it raised the revision.
+    /// The key changes that the entry at `applied` made, if it raised the revision.
     changes: Option<Vec<KeyChange>>,
 }
 
@@ -65,13 +65,18 @@ impl Applier {
         self.own.as_ref()
     }
 
-    /// The digest of the whole state.
-    pub(crate) fn digest(&self) -> u64 {
-        let own = self.own.as_ref().filter(|_| self.store.state_machine().is_some());
-        self.store.digest() ^ own.map_or(0, |own| own.digest(self.applied))
+    /// The state machine of this program, once it is activated.
+    fn active_own(&self) -> Option<&NamedStateMachine> {
+        self.store.state_machine()?;
+        self.own.as_ref()
     }
 
-    /// Takes the changes of keys by the entry that was applied last; `None` if it did not raise the revision.
+    /// The digest of the whole state.
+    pub(crate) fn digest(&self) -> u64 {
+        self.store.digest() ^ self.active_own().map_or(0, |own| own.digest(self.applied))
+    }
+
+    /// Takes the key changes that the last applied entry made; `None` if it did not raise the revision.
     pub(crate) const fn take_changes(&mut self) -> Option<Vec<KeyChange>> {
         self.changes.take()
     }
@@ -119,60 +124,7 @@ impl Applier {
                 self.store.begin_format(4);
                 None
             }
-            Payload::Command(bytes) => {
-                if should_diverge() {
-                    self.store.advance_revision_to(self.store.revision().next());
-                }
-                match quorate_wire::decode::<Command>(bytes) {
-                    Ok(command) => {
-                        let at = Applied { id: entry.id, time: entry.time };
-                        if let Some(op) = command.op.state_machine_op() {
-                            self.check_own(op)?;
-                        }
-                        let op = command.op.clone();
-                        let before = self.store.revision();
-                        let ending = self.store.keys_of_ending(&op);
-                        let own = &mut self.own;
-                        let mode = &mut self.mode;
-                        let reply = self.store.apply_with(at, command, &mut |at, op| {
-                            let mut run =
-                                || own.as_mut().map_or_else(Bytes::new, |own| own.run(at, op));
-                            match mode {
-                                Mode::Direct => run(),
-                                Mode::Preview => Bytes::new(),
-                                Mode::Recording(answers) => {
-                                    let answer = run();
-                                    answers.push_back(answer.clone());
-                                    answer
-                                }
-                                Mode::Replaying(_, answers) => {
-                                    answers.pop_front().expect("the batch ran this command")
-                                }
-                                Mode::Waiting => unreachable!("no entry is applied during a batch"),
-                            }
-                        });
-                        let revision = self.store.revision();
-                        if revision != before {
-                            let ended =
-                                ending.into_iter().filter(|key| self.store.get(key).is_none());
-                            let deletion = |key| KeyChange { revision, key, value: None };
-                            let mut changes = KeyChange::of(&op, &reply, revision);
-                            changes.extend(ended.map(deletion));
-                            self.changes = Some(changes);
-                        }
-                        Some(reply)
-                    }
-                    Err(error) if self.store.format() >= 3 => {
-                        let text = format!(
-                            "the command at {} is from a newer release: upgrade this node ({error})",
-                            entry.id
-                        );
-                        return Err(RestoreError(text).into());
-                    }
-                    // In format 2 every node ignores it alike.
-                    Err(_) => None,
-                }
-            }
+            Payload::Command(bytes) => self.apply_command(entry, bytes)?,
         };
         self.applied = entry.id;
         self.time = entry.time;
@@ -182,12 +134,56 @@ impl Applier {
         Ok(reply)
     }
 
+    /// Applies the command `bytes` of `entry`, and records the keys that it changed.
+    fn apply_command(&mut self, entry: &Entry, bytes: &[u8]) -> Result<Option<Reply>, Unreadable> {
+        if should_diverge() {
+            self.store.advance_revision_to(self.store.revision().next());
+        }
+        let command = match quorate_wire::decode::<Command>(bytes) {
+            Ok(command) => command,
+            Err(error) if self.store.format() >= 3 => {
+                let text = format!(
+                    "the command at {} is from a newer release: upgrade this node ({error})",
+                    entry.id
+                );
+                return Err(RestoreError(text).into());
+            }
+            // In format 2, every node ignores an unreadable command.
+            Err(_) => return Ok(None),
+        };
+        if let Some(op) = command.op.state_machine_op() {
+            self.check_own(op)?;
+        }
+
+        let at = Applied { id: entry.id, time: entry.time };
+        let op = command.op.clone();
+        let before = self.store.revision();
+        let session_keys = self.store.keys_of_ending(&op);
+        let own = &mut self.own;
+        let mode = &mut self.mode;
+        let reply = self.store.apply_with(at, command, &mut |at, op| {
+            mode.answer(|| own.as_mut().map_or_else(Bytes::new, |own| own.run(at, op)))
+        });
+
+        let revision = self.store.revision();
+        if revision != before {
+            let mut changes = KeyChange::of(&op, &reply, revision);
+            let deleted = session_keys.into_iter().filter(|key| self.store.get(key).is_none());
+            changes.extend(deleted.map(|key| KeyChange { revision, key, value: None }));
+            self.changes = Some(changes);
+        }
+        Ok(Some(reply))
+    }
+
     /// Checks that this program could apply the state machine's commands in `entries`.
     pub(crate) fn check_ahead<'a>(
         &self,
         entries: impl Iterator<Item = &'a Entry>,
     ) -> Result<(), Unreadable> {
-        for entry in entries.filter(|_| self.store.state_machine().is_some()) {
+        if self.store.state_machine().is_none() {
+            return Ok(());
+        }
+        for entry in entries {
             if let Payload::Command(bytes) = &entry.payload
                 && let Ok(command) = quorate_wire::decode::<Command>(bytes)
                 && let Some(op) = command.op.state_machine_op()
@@ -198,9 +194,9 @@ impl Applier {
         Ok(())
     }
 
-    /// The active version of the state machine; `None` until it has begun.
+    /// The active version of the state machine; `None` until it is activated.
     pub(crate) fn active_version(&self) -> Option<u32> {
-        self.store.state_machine().and(self.own.as_ref()).map(NamedStateMachine::active_version)
+        self.active_own().map(NamedStateMachine::active_version)
     }
 
     /// Checks that this program can apply `op`.
@@ -260,11 +256,15 @@ impl Applier {
         Ok(())
     }
 
-    /// A copy of the state with the entries of `tail`, which follow, applied.
-    pub(crate) fn ahead<'a>(&self, mut tail: impl Iterator<Item = &'a Entry>) -> Self {
+    /// A preview of the state after `tail`, which must be the next entries.
+    pub(crate) fn ahead<'a>(&self, tail: impl Iterator<Item = &'a Entry>) -> Self {
         let mut ahead = Self { mode: Mode::Preview, ..self.clone() };
-        // An unreadable command ends the preview.
-        let _ = tail.try_for_each(|entry| ahead.apply(entry).map(drop));
+        for entry in tail {
+            // An unreadable command ends the preview.
+            if ahead.apply(entry).is_err() {
+                break;
+            }
+        }
         ahead
     }
 

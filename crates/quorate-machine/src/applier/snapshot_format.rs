@@ -1,4 +1,4 @@
-//! The encoding of the shared state in a snapshot.
+//! The snapshot format: how the shared state is encoded and decoded.
 
 use bytes::Bytes;
 use quorate_core::{
@@ -11,23 +11,23 @@ use quorate_wire::{DecodeError, Limit};
 
 use crate::state_machine::NamedStateMachine;
 
-/// Further parts of a state from format 3 on, behind the image of the store, by name.
+/// The named parts that follow the image of the store, from format 3 on.
 ///
 /// A node refuses a snapshot with a part that it does not know, because later commands may depend on
 /// it.
 type Parts = Vec<(String, Bytes)>;
 
-/// The part with the locks. It is missing until a lock was acquired.
+/// The part with the locks. It is missing until a lock has been acquired.
 const LOCKS: &str = "locks";
 
 /// The part with the calls that hold the tickets of locks. Only in format 4.
 const CALLS: &str = "calls";
 
-/// The part with the keys that end with their session. Only in format 4.
+/// The part with the keys that are deleted with their session. Only in format 4.
 const SESSION_KEYS: &str = "session_keys";
 
 /// The part with the state machine of the program: its record in the store, and its encoded state. It is
-/// missing until the state machine has begun.
+/// missing until the state machine is activated.
 const STATE_MACHINE: &str = "state_machine";
 
 /// The shared state at one moment, not encoded yet. Encoding takes time in proportion to the size
@@ -66,8 +66,10 @@ impl StateImage {
 
     /// Appends what follows the image of the store.
     pub(super) fn append_parts(&self, state: &mut Vec<u8>) -> Result<(), RestoreError> {
-        let own = self.own.as_ref().filter(|_| self.parts.state_machine.is_some());
-        let own = own.map(NamedStateMachine::encode_checked).transpose()?;
+        let own = match &self.own {
+            Some(own) if self.parts.state_machine.is_some() => Some(own.encode_checked()?),
+            _ => None,
+        };
         self.append_parts_with(own, state).ok_or_else(too_large)
     }
 
@@ -114,14 +116,14 @@ impl Eq for StateImage {}
 pub(super) struct Decoded {
     pub(super) image: Image,
     pub(super) parts: ImageParts,
-    /// The state of the program's state machine, encoded; empty until it has begun.
+    /// The state of the program's state machine, encoded; empty until it is activated.
     pub(super) state: Bytes,
 }
 
 /// The parts of `snapshot`, if this release knows all of them.
 pub(super) fn decode(snapshot: &Snapshot) -> Result<Decoded, RestoreError> {
     let unreadable = |error: DecodeError| RestoreError(error.to_string());
-    // Releases that read only earlier formats take the last bytes for a part of the state.
+    // A release that only reads earlier formats treats the trailing format marker as part of the state.
     let format = snapshot.format();
     let (image, encoded): (Image, Parts) = if format >= 3 && format <= newest_format() {
         let end = snapshot.state.len() - Snapshot::FORMAT_3.len();

@@ -19,7 +19,7 @@ pub(crate) struct Autopilot {
     /// When to check again; `None` while another node leads.
     check_at: Option<Instant>,
     /// Since when each learner has been healthy.
-    well: BTreeMap<NodeId, Instant>,
+    healthy: BTreeMap<NodeId, Instant>,
     /// Since when each member has been unreachable.
     gone: BTreeMap<NodeId, Instant>,
     /// Members heard from another disk than the configuration names, since this node was elected.
@@ -38,18 +38,21 @@ impl Autopilot {
         Self {
             config,
             check_at: None,
-            well: BTreeMap::new(),
+            healthy: BTreeMap::new(),
             gone: BTreeMap::new(),
             other_disks: BTreeMap::new(),
             shrinks_since: None,
         }
     }
 
-    /// This node was elected (`now`) or lost its leadership (`None`). Observations start anew,
-    /// because the last leader's are not known here.
+    /// This node was elected (`now`) or lost its leadership (`None`). Observations start over,
+    /// because those of the previous leader are not known here.
     pub(crate) fn led(&mut self, now: Option<Instant>) {
-        self.check_at = now.filter(|_| self.config.is_some()).map(|now| now + CHECK_EVERY);
-        self.well.clear();
+        self.check_at = match now {
+            Some(now) if self.config.is_some() => Some(now + CHECK_EVERY),
+            _ => None,
+        };
+        self.healthy.clear();
         self.gone.clear();
         self.other_disks.clear();
         self.shrinks_since = None;
@@ -61,102 +64,157 @@ impl Autopilot {
             self.other_disks.insert(id, disk);
         }
     }
-}
 
-impl Autopilot {
     /// When [`check`](Self::check) is due next.
     pub(crate) const fn deadline(&self) -> Option<Instant> {
         self.check_at
     }
 
     /// Checks the members; due at [`deadline`](Self::deadline). Returns the next change to make, one at a
-    /// time: while another one is under way, the log refuses it.
+    /// time: the log refuses a change while another one is in progress.
     pub(crate) fn check(&mut self, now: Instant, members: Members<'_>) -> Option<Change> {
         self.check_at = Some(now + CHECK_EVERY);
         self.observe(now, members);
-        let config = self.config.as_ref()?;
-        let due = |since: &BTreeMap<NodeId, Instant>, id: &NodeId, patience: Duration| {
-            since.get(id).is_some_and(|since| now >= *since + patience)
-        };
+        let config = self.config.clone()?;
         let configuration = members.configuration();
-        let stable = |id: &NodeId| due(&self.well, id, config.stabilisation);
-        let lost = |id: &NodeId| {
-            due(&self.gone, id, members.ephemeral_patience(id).unwrap_or(config.replace_after))
-        };
-        let is_allowed = |change: &Change| members.keeps_quorum(change).is_ok();
         // A witness cannot change its kind, so the usual rules replace it first.
         if !configuration.has_witness()
             && configuration.voters().any(|id| members.ephemeral_patience(id).is_some())
         {
-            let is_data_node = |change: &Change| !matches!(change, Change::Add { member, .. } if member.kind == MemberKind::Witness);
-            let seats = self.seats(members, stable, lost);
-            self.shrinks_since =
-                voter_set::would_leave_one(&seats).then(|| self.shrinks_since.unwrap_or(now));
-            let waits = self.shrinks_since.is_some_and(|since| now.since(since) < SHRINK_AFTER)
-                && !mutant!("pause-leaves-one-voter");
-            let voters = if waits { None } else { voter_set::change(seats, config.max_voters) };
-            let mut changes = self
-                .repairs(members)
-                .chain(voters)
-                .chain(removals(configuration, lost))
-                .chain(newcomers(members).filter(is_data_node));
-            return changes.find(is_allowed);
+            self.next_ephemeral_change(now, members, &config)
+        } else {
+            self.next_change(now, members, &config)
         }
-        // More voters need a larger majority, so the ones that are away must return or be replaced first.
-        let may_grow = configuration.voters().all(|id| members.responds(id));
+    }
+
+    /// The next change of a cluster with ephemeral voters, whose voter set is computed as a whole.
+    fn next_ephemeral_change(
+        &mut self,
+        now: Instant,
+        members: Members<'_>,
+        config: &AutopilotConfig,
+    ) -> Option<Change> {
+        let seats = self.seats(now, members, config);
+        if voter_set::would_leave_one(&seats) {
+            self.shrinks_since.get_or_insert(now);
+        } else {
+            self.shrinks_since = None;
+        }
+        let waits = self.shrinks_since.is_some_and(|since| now.since(since) < SHRINK_AFTER)
+            && !mutant!("pause-leaves-one-voter");
+        let voters = if waits { None } else { voter_set::change(seats, config.max_voters) };
+
+        let lost = |id: &NodeId| self.is_lost(now, id, members, config);
+        let adds_witness = |change: &Change| match change {
+            Change::Add { member, .. } => member.kind == MemberKind::Witness,
+            _ => false,
+        };
+        self.repairs(members)
+            .chain(voters)
+            .chain(removals(members.configuration(), lost))
+            .chain(newcomers(members).filter(|change| !adds_witness(change)))
+            .find(|change| members.keeps_quorum(change).is_ok())
+    }
+
+    /// The next change of any other cluster.
+    fn next_change(
+        &self,
+        now: Instant,
+        members: Members<'_>,
+        config: &AutopilotConfig,
+    ) -> Option<Change> {
+        let configuration = members.configuration();
+        let stable = |id: &NodeId| self.is_stable(now, id, config);
+        let lost = |id: &NodeId| self.is_lost(now, id, members, config);
+
         // A single copy soon needs a second one, and a stable learner already has the data.
         let patience = if configuration.is_single_copy() {
             config.stabilisation.min(config.replace_after)
         } else {
             config.replace_after
         };
-        let replaceable = |id: &NodeId| due(&self.gone, id, patience);
-        let awaits_witness = config.max_voters > 2 && awaits_witness(members);
-        let coming = (awaits_witness && may_grow).then_some(1);
+        let replaceable = |id: &NodeId| has_lasted(&self.gone, id, patience, now);
+
+        let may_have_witness = config.max_voters > 2;
+        let awaits_witness = may_have_witness && awaits_witness(members);
+        // More voters need a larger majority, so the ones that are away must return or be replaced first.
+        let may_grow = configuration.voters().all(|id| members.responds(id));
+        let growth =
+            if may_grow { promotion(configuration, stable, config.max_voters, 0) } else { None };
+        // The second voter is promoted only because a waiting witness makes them three.
+        let growth_with_witness = if may_grow && awaits_witness {
+            promotion(configuration, stable, config.max_voters, 1)
+        } else {
+            None
+        };
+        let witness_room =
+            if may_have_witness { room_for_witness(members, lost, stable) } else { None };
+        // While a witness is awaited, this would take back the vote that the second node just received.
+        let second_node = if awaits_witness {
+            None
+        } else {
+            pair(configuration, members.me(), stable, config.lone_voter)
+        };
+
         // Try all candidates, because the log may refuse some. New members come last: there may be
         // more than can join.
-        let mut changes = self
-            .repairs(members)
+        self.repairs(members)
             .chain(replacement(configuration, stable, replaceable))
-            .chain(promotion(configuration, stable, config.max_voters, 0).filter(|_| may_grow))
-            // The second voter is promoted only because a waiting witness makes them three.
-            .chain(coming.and_then(|it| promotion(configuration, stable, config.max_voters, it)))
+            .chain(growth)
+            .chain(growth_with_witness)
             .chain(witness_replacement(configuration, stable, |id| members.reaches(id)))
-            .chain(room_for_witness(members, lost, stable).filter(|_| config.max_voters > 2))
+            .chain(witness_room)
             .chain(removals(configuration, lost))
-            // While a witness is awaited, this would take back the vote that the second node just
-            // received.
-            .chain(
-                pair(configuration, members.me(), stable, config.lone_voter)
-                    .filter(|_| !awaits_witness),
-            )
-            .chain(newcomers(members));
-        changes.find(is_allowed)
+            .chain(second_node)
+            .chain(newcomers(members))
+            .find(|change| members.keeps_quorum(change).is_ok())
+    }
+
+    /// Whether `id` has been healthy for long enough to get a vote.
+    fn is_stable(&self, now: Instant, id: &NodeId, config: &AutopilotConfig) -> bool {
+        has_lasted(&self.healthy, id, config.stabilisation, now)
+    }
+
+    /// Whether `id` has been unreachable for long enough to be replaced or removed.
+    fn is_lost(
+        &self,
+        now: Instant,
+        id: &NodeId,
+        members: Members<'_>,
+        config: &AutopilotConfig,
+    ) -> bool {
+        let patience = members.ephemeral_patience(id).unwrap_or(config.replace_after);
+        has_lasted(&self.gone, id, patience, now)
     }
 
     /// The voters and learners: this leader first, and then by priority.
     fn seats<'a>(
         &self,
+        now: Instant,
         members: Members<'a>,
-        stable: impl Fn(&NodeId) -> bool,
-        lost: impl Fn(&NodeId) -> bool,
+        config: &AutopilotConfig,
     ) -> Vec<Seat<'a>> {
         let mut all: Vec<_> = members
             .configuration()
             .members
             .iter()
-            .filter(|(_, it)| it.kind.leads() || it.kind.learns())
+            .filter(|(_, member)| member.kind.leads() || member.kind.learns())
             .collect();
         all.sort_by_key(|(id, member)| (*id != members.me(), Reverse(member.priority)));
         let seat = |(id, member): (&'a NodeId, &Member)| {
             let votes = member.kind.votes();
-            let standing = match () {
-                () if members.is_leaving(id) => Standing::Leaving,
-                () if lost(id) => Standing::Lost,
-                () if !members.responds(id) => Standing::Away,
-                () if votes || stable(id) => Standing::Stable,
-                () if self.well.contains_key(id) => Standing::CaughtUp,
-                () => Standing::Away,
+            let standing = if members.is_leaving(id) {
+                Standing::Leaving
+            } else if self.is_lost(now, id, members, config) {
+                Standing::Lost
+            } else if !members.responds(id) {
+                Standing::Away
+            } else if votes || self.is_stable(now, id, config) {
+                Standing::Stable
+            } else if self.healthy.contains_key(id) {
+                Standing::CaughtUp
+            } else {
+                Standing::Away
             };
             Seat { id, votes, standing }
         };
@@ -165,7 +223,7 @@ impl Autopilot {
 
     /// Updates since when members have been healthy or unreachable.
     fn observe(&mut self, now: Instant, members: Members<'_>) {
-        let mut well = BTreeMap::new();
+        let mut healthy = BTreeMap::new();
         let mut gone = BTreeMap::new();
         for id in members.configuration().ids().filter(|id| *id != members.me()) {
             let state = members.gossiped(id).map(|member| member.state);
@@ -178,17 +236,17 @@ impl Autopilot {
                 && members.cannot_join(id).is_none()
                 && members.has_caught_up(id)
             {
-                let since = self.well.get(id).copied().unwrap_or(now);
-                well.insert(id.clone(), since);
+                let since = self.healthy.get(id).copied().unwrap_or(now);
+                healthy.insert(id.clone(), since);
             }
         }
         for (id, info, _) in members.nonmembers() {
             if info.tags.kind == MemberKind::Witness {
-                let since = self.well.get(id).copied().unwrap_or(now);
-                well.insert(id.clone(), since);
+                let since = self.healthy.get(id).copied().unwrap_or(now);
+                healthy.insert(id.clone(), since);
             }
         }
-        self.well = well;
+        self.healthy = healthy;
         self.gone = gone;
     }
 
@@ -200,12 +258,12 @@ impl Autopilot {
     /// caught up. A member that changed between witness and data node is removed, and joins again
     /// as its new kind.
     fn returned(&self, members: Members<'_>) -> impl Iterator<Item = Change> {
-        let there = members.connected().iter().filter(move |(id, disk)| {
+        let returned = members.connected().iter().filter(move |(id, disk)| {
             let is_heard = self.other_disks.get(*id) == Some(*disk);
             let configuration = members.configuration();
             is_heard && **disk != DiskId::NONE && !configuration.accepts_disk(id, **disk)
         });
-        there.map(move |(id, disk)| {
+        returned.map(move |(id, disk)| {
             if members.runs_as_another(id) {
                 Change::Remove { id: id.clone(), may_return: true }
             } else {
@@ -213,6 +271,16 @@ impl Autopilot {
             }
         })
     }
+}
+
+/// Whether `since` has had an entry for `id` for at least `duration`.
+fn has_lasted(
+    since: &BTreeMap<NodeId, Instant>,
+    id: &NodeId,
+    duration: Duration,
+    now: Instant,
+) -> bool {
+    since.get(id).is_some_and(|since| now >= *since + duration)
 }
 
 /// Members that run as a witness but are data nodes in the configuration, or the reverse: their
@@ -271,7 +339,7 @@ fn newcomers(members: Members<'_>) -> impl Iterator<Item = Change> {
 }
 
 fn learners(configuration: &Configuration) -> impl Iterator<Item = &NodeId> {
-    let learners = configuration.members.iter().filter(|(_, it)| it.kind.learns());
+    let learners = configuration.members.iter().filter(|(_, member)| member.kind.learns());
     learners.map(|(id, _)| id)
 }
 
@@ -297,17 +365,20 @@ fn wants_witness(configuration: &Configuration) -> bool {
 fn witness_replacement(
     configuration: &Configuration,
     stable: impl Fn(&NodeId) -> bool,
-    is_there: impl Fn(&NodeId) -> bool,
+    is_reachable: impl Fn(&NodeId) -> bool,
 ) -> Option<Change> {
     let mut with_data = configuration.members.iter().filter(|(_, member)| member.kind.leads());
-    if !with_data.all(|(id, _)| is_there(id)) {
+    if !with_data.all(|(id, _)| is_reachable(id)) {
         return None;
     }
     let mut witnesses =
-        configuration.members.iter().filter(|(_, it)| it.kind == MemberKind::Witness);
+        configuration.members.iter().filter(|(_, member)| member.kind == MemberKind::Witness);
     let old = witnesses.next().map(|(id, _)| id.clone())?;
-    let data = configuration.members.values().filter(|member| member.kind.leads()).count();
-    let new = learners(configuration).find(|id| stable(id)).filter(|_| data > 1)?.clone();
+    let data_voters = configuration.members.values().filter(|member| member.kind.leads()).count();
+    if data_voters <= 1 {
+        return None;
+    }
+    let new = learners(configuration).find(|id| stable(id))?.clone();
     Some(Change::Replace { old, new, may_return: true })
 }
 
@@ -321,11 +392,15 @@ fn promotion(
 ) -> Option<Change> {
     let voters = configuration.voters().count() + coming;
     let room = max_voters.saturating_sub(voters);
-    let ready: Vec<&NodeId> = learners(configuration).filter(|id| stable(id)).take(room).collect();
-    let odd =
-        ready.len() - usize::from((voters + ready.len()).is_multiple_of(2) && !ready.is_empty());
-    let ids = ready.into_iter().take(odd).cloned().collect();
-    (odd > 0).then_some(Change::Promote { ids })
+    let mut ready: Vec<&NodeId> =
+        learners(configuration).filter(|id| stable(id)).take(room).collect();
+    if (voters + ready.len()).is_multiple_of(2) {
+        ready.pop();
+    }
+    if ready.is_empty() {
+        return None;
+    }
+    Some(Change::Promote { ids: ready.into_iter().cloned().collect() })
 }
 
 /// The kind of the second node in a cluster of two. With `lone_voter` it becomes a replica; without
@@ -339,7 +414,10 @@ fn pair(
     let members =
         configuration.members.iter().filter(|(_, member)| member.kind != MemberKind::Observer);
     let mut others = members.filter(|(id, _)| *id != me);
-    let ((id, other), None) = (others.next()?, others.next()) else { return None };
+    let (id, other) = others.next()?;
+    if others.next().is_some() {
+        return None;
+    }
     let kind = match other.kind {
         MemberKind::Voter | MemberKind::Learner if lone_voter => MemberKind::Replica,
         MemberKind::Replica if !lone_voter => MemberKind::Voter,

@@ -24,7 +24,7 @@ use crate::setup::NodeSetup;
 pub(crate) struct Bootstrapping {
     protocol: Bootstrap,
     outputs: Outbox<BootstrapOutput>,
-    /// Holds back messages until the pledges that they rest on are durable.
+    /// Holds back messages until the Paxos promises that they depend on are durable.
     barrier: PersistBarrier<Effect>,
     pledges: VecDeque<(Token, BootstrapPromise)>,
     /// The identity record with the cluster, until it is durable.
@@ -34,7 +34,7 @@ pub(crate) struct Bootstrapping {
 }
 
 impl Bootstrapping {
-    /// Continues from the pledge on the disk. Also returns the cluster that this node must create, if its
+    /// Resumes from the promise on the disk. Also returns the cluster that this node must create, if its
     /// first members are known.
     pub(crate) fn recover(
         setup: &NodeSetup,
@@ -50,12 +50,13 @@ impl Bootstrapping {
         // entry.
         let pledged = recovered.pledge.accepted.as_ref().map(|(_, proposal)| proposal.clone());
         let interrupted = pledged.filter(|proposal| Some(proposal.cluster) == cluster);
-        let proposal = interrupted.or_else(|| setup.founders.clone()).filter(|_| !has_log);
+        let proposal = if has_log { None } else { interrupted.or_else(|| setup.founders.clone()) };
+        let formed = if has_log || proposal.is_some() { cluster } else { None };
         let mut protocol = Bootstrap::new(
             setup.me.clone(),
             setup.bootstrap.clone(),
             recovered.pledge.clone(),
-            cluster.filter(|_| has_log || proposal.is_some()),
+            formed,
             Rng::stream(seed, "bootstrap"),
             now,
         );
@@ -109,9 +110,9 @@ impl Bootstrapping {
     ) {
         // A node with a configuration accepts no new bootstrap, even before it knows the name of its
         // cluster.
-        let asks =
+        let is_request =
             matches!(message, BootstrapMessage::Prepare { .. } | BootstrapMessage::Accept { .. });
-        if !(is_member && asks) {
+        if !(is_member && is_request) {
             self.step(now, BootstrapInput::Received { from, message });
         }
     }
@@ -200,7 +201,7 @@ impl Bootstrapping {
         (3..=newest_format()).take_while(all_read).last().unwrap_or(2)
     }
 
-    /// Makes this node a node of `cluster`.
+    /// Records that this node belongs to `cluster`.
     pub(crate) fn join(
         &mut self,
         now: Instant,

@@ -32,7 +32,7 @@ pub(crate) struct LeadershipTransfer {
     return_vote_at: Instant,
     /// Whether a client waits for the transfer.
     is_requested: bool,
-    /// Since when records have been in flight without any answer from the disk.
+    /// Since when records have been in flight without the disk confirming any.
     disk_waits_since: Option<Instant>,
     follower_latency: FollowerLatency,
     standings: Standings,
@@ -62,6 +62,14 @@ struct FollowerLatency {
     since: Instant,
 }
 
+/// The leader's disk has not confirmed a write for at least an election timeout.
+#[derive(Debug, Clone, Copy)]
+struct DiskHang {
+    duration: Duration,
+    /// How long the disk may hang before another voter should lead.
+    patience: Duration,
+}
+
 impl LeadershipTransfer {
     pub(crate) fn new(now: Instant, is_managed: bool) -> Self {
         Self {
@@ -81,13 +89,13 @@ impl LeadershipTransfer {
         }
     }
 
-    /// Until when this node starts no transfer by itself, because the last one failed or leadership
-    /// came back.
+    /// The time before which this node starts no transfer by itself, because the last one failed or
+    /// leadership came back.
     pub(crate) const fn keeps_until(&self) -> Instant {
         self.transfer_policy.rests_until()
     }
 
-    /// The disk has answered.
+    /// The disk has confirmed a record.
     pub(crate) const fn disk_answered(&mut self) {
         self.disk_waits_since = None;
     }
@@ -115,7 +123,7 @@ impl LeadershipTransfer {
         self.check_at = now + config.election_min / 2;
     }
 
-    /// Notes whether the disk has answered all records.
+    /// Notes whether the disk has confirmed all records.
     pub(crate) fn watch_disk(&mut self, now: Instant, raft: &RaftReplica) {
         if raft.records_in_flight() == 0 {
             self.disk_waits_since = None;
@@ -124,19 +132,18 @@ impl LeadershipTransfer {
         }
     }
 
-    /// For how long the leader's disk has hung, and for how long it may before another voter should lead.
-    fn hangs_for(&self, now: Instant, raft: &RaftReplica) -> Option<(Duration, Duration)> {
-        let hangs_for = self.disk_waits_since.map_or(Duration::ZERO, |at| now.since(at));
-        let hangs = hangs_for >= raft.config().election_max && !mutant!("disk-not-watched");
-        hangs.then(|| (hangs_for, self.disk_patience(now, raft)))
+    /// `None` unless the leader's disk hangs.
+    fn disk_hang(&self, now: Instant, raft: &RaftReplica) -> Option<DiskHang> {
+        let duration = self.disk_waits_since.map_or(Duration::ZERO, |at| now.since(at));
+        let hangs = duration >= raft.config().election_max && !mutant!("disk-not-watched");
+        hangs.then(|| DiskHang { duration, patience: self.disk_patience(now, raft) })
     }
 
     /// Resigns if the disk has hung for too long and another voter could be elected. Returns whether it
     /// did. A leader without a possible successor keeps leading.
     pub(crate) fn resigns(&self, now: Instant, raft: &mut RaftReplica) -> bool {
-        let hangs_for_too_long =
-            |(hangs, patience): (Duration, Duration)| hangs >= patience.saturating_mul(3) / 2;
-        let resigns = self.hangs_for(now, raft).is_some_and(hangs_for_too_long)
+        let is_too_long = |hang: DiskHang| hang.duration >= hang.patience.saturating_mul(3) / 2;
+        let resigns = self.disk_hang(now, raft).is_some_and(is_too_long)
             && transfer_candidates(raft).any(|(id, _)| raft.replicator().could_lead(id));
         if resigns {
             raft.vote(now, election::Input::Resign);
@@ -156,13 +163,13 @@ impl LeadershipTransfer {
         }
         self.standings.record(now, transfer_candidates(raft).map(|(id, _)| id), raft);
         let trails = self.standings.leader_trails(now, raft);
-        let hangs = self.hangs_for(now, raft);
+        let hang = self.disk_hang(now, raft);
         let health = peers.health_of(raft.me());
-        let unfit = hangs.is_some_and(|(hangs, patience)| hangs >= patience)
+        let unfit = hang.is_some_and(|hang| hang.duration >= hang.patience)
             || health >= HealthDigest::Degraded
             || trails;
         self.check_at = now + raft.config().election_min / 2;
-        self.measure_followers(now, hangs.is_some(), raft);
+        self.measure_followers(now, hang.is_some(), raft);
         let mut targets = self.transfer_targets(raft);
         targets.retain(|(id, _)| !self.standings.follower_trails(id, raft));
         if trails {
@@ -190,7 +197,7 @@ impl LeadershipTransfer {
     fn measure_followers(&mut self, now: Instant, hangs: bool, raft: &RaftReplica) {
         let wait = raft.replicator().quorum_lag(now);
         let latency = &mut self.follower_latency;
-        // Keep the delays while the own disk hangs: it may be as slow as theirs.
+        // Keep the delays while this node's disk hangs: it may be as slow as theirs.
         if !hangs && now >= latency.since + raft.config().election_max * 2 {
             latency.longest = [Duration::ZERO, latency.longest[0]];
             latency.since = now;
@@ -224,7 +231,7 @@ impl LeadershipTransfer {
         fit.map(|(id, priority)| (id.clone(), priority)).collect()
     }
 
-    /// Whether `id` answers and holds the commit index of the last check.
+    /// Whether `id` responds and holds the commit index of the last check.
     fn keeps_up(&self, id: &NodeId, raft: &RaftReplica) -> bool {
         let holds = |peer: Progress| {
             peer.id == *id
@@ -234,7 +241,7 @@ impl LeadershipTransfer {
         raft.voter().hears(id) && raft.replicator().progress().any(holds)
     }
 
-    /// Whether `id` will probably hold the newest entries soon: it answers, and holds the commit
+    /// Whether `id` will probably hold the newest entries soon: it responds, and holds the commit
     /// index of the check before the last. Entries committed since may still be on their way.
     pub(crate) fn follows_closely(&self, id: &NodeId, raft: &RaftReplica) -> bool {
         let earlier = self.commit_earlier;
@@ -266,9 +273,10 @@ impl LeadershipTransfer {
             || now >= drain.until
             || raft.state().lag().is_stuck()
             || self.standings.leader_trails(now, raft);
-        let Some(Drain { to, .. }) = self.drain.take_if(|_| is_drained || is_pointless) else {
+        if !is_drained && !is_pointless {
             return false;
-        };
+        }
+        let Some(Drain { to, .. }) = self.drain.take() else { return false };
         raft.vote(now, election::Input::HandOver { to });
         true
     }
@@ -348,10 +356,13 @@ impl LeadershipTransfer {
             return false;
         }
         // A target that does not keep up would block writes for longer than an election takes.
-        let target = self.best_transfer_target(raft, peers).filter(|_| !votes.are_needed());
-        let Some(target) = target else { return self.transfer_after_vote(now, raft, peers) };
-        self.transfer(now, target, TransferReason::Stopping, raft);
-        true
+        if let Some(target) = self.best_transfer_target(raft, peers)
+            && !votes.are_needed()
+        {
+            self.transfer(now, target, TransferReason::Stopping, raft);
+            return true;
+        }
+        self.transfer_after_vote(now, raft, peers)
     }
 
     /// After [`stop`](Self::stop): resigns, unless the transfer is under way or no other node could lead.
@@ -359,8 +370,8 @@ impl LeadershipTransfer {
         // The only voter commits its last writes.
         let is_alone = raft.configuration().has_quorum(|id| id == raft.me());
         let leads = raft.voter().role() == Role::Leader;
-        let goes_on = is_alone || (leads && self.is_transferring(raft, peers));
-        if !goes_on {
+        let keeps_leading = is_alone || (leads && self.is_transferring(raft, peers));
+        if !keeps_leading {
             raft.vote(now, election::Input::Resign);
         }
     }
@@ -379,7 +390,7 @@ impl LeadershipTransfer {
         Votes { raft, peers, is_managed: self.is_managed, is_stopping: self.is_stopping }
     }
 
-    /// Begins to leave the only vote to `to`, or to the best replica; leadership follows. `false`
+    /// Starts moving the only vote to `to`, or to the best replica; leadership follows it. Returns `false`
     /// if no node can take it now.
     fn transfer_vote(
         &self,
@@ -399,11 +410,11 @@ impl LeadershipTransfer {
         let Some((target, _)) = fit.max_by_key(|(_, member)| member.priority) else { return false };
         let own = (raft.me().clone(), MemberKind::Replica);
         let change = Change::Recast { kinds: [own, (target.clone(), MemberKind::Voter)].into() };
-        let may = Members::new(raft, peers).keeps_quorum(&change).is_ok();
-        if may {
+        let keeps_quorum = Members::new(raft, peers).keeps_quorum(&change).is_ok();
+        if keeps_quorum {
             raft.change_unasked(now, change);
         }
-        may
+        keeps_quorum
     }
 
     /// Transfers leadership to the node that has the vote. A stopping node also starts the vote
@@ -445,19 +456,23 @@ impl LeadershipTransfer {
         if !self.is_stopping || !self.votes(raft, peers).has_one_to_return() {
             return None;
         }
-        let leader = raft.leader().filter(|_| now >= self.return_vote_at)?;
+        if now < self.return_vote_at {
+            return None;
+        }
+        let leader = raft.leader()?;
         self.return_vote_at = now + raft.config().election_min;
         let kinds = [(raft.me().clone(), MemberKind::Replica)].into();
         Some((leader.clone(), Change::Recast { kinds }))
     }
 }
 
-/// The priority from the configuration, as for other members. With its own setting two nodes
-/// could each prefer the other.
+/// This node's priority in the configuration, which is also what other members see. If each node used
+/// its local setting, two nodes could each prefer the other.
 fn own_priority(raft: &RaftReplica) -> u8 {
-    let ruled = raft.configuration().member(raft.me());
-    let ruled = ruled.filter(|_| !mutant!("priority-of-the-start"));
-    ruled.map_or_else(|| raft.config().priority, |member| member.priority)
+    match raft.configuration().member(raft.me()) {
+        Some(member) if !mutant!("priority-of-the-start") => member.priority,
+        _ => raft.config().priority,
+    }
 }
 
 /// Voters that the configuration lets lead and that this node reaches, with their priority.

@@ -1,5 +1,5 @@
-//! [`Members`]: the knowledge of a node about the members and the nodes that may join. Decides which changes
-//! are possible.
+//! [`Members`]: what a node knows about the members and the nodes that may join, and which membership
+//! changes are possible.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -52,7 +52,7 @@ impl<'a> Members<'a> {
         self.membership.member(id)
     }
 
-    /// Whether `id` is reachable, and has answered this leader lately.
+    /// Whether `id` is reachable, and has responded to this leader recently.
     pub(crate) fn responds(self, id: &NodeId) -> bool {
         let has_left = self.gossiped(id).is_some_and(|member| member.state == State::Left);
         id == self.me() || (self.reaches(id) && self.raft.voter().hears(id) && !has_left)
@@ -66,7 +66,8 @@ impl<'a> Members<'a> {
     /// How long `id` may be unreachable, if it is ephemeral. A member that died before this node heard of it is taken to be
     /// like this node.
     pub(crate) fn ephemeral_patience(self, id: &NodeId) -> Option<Duration> {
-        ephemeral::replace_after(&self.gossiped(id).or_else(|| self.gossiped(self.me()))?.info.tags)
+        let member = self.gossiped(id).or_else(|| self.gossiped(self.me()))?;
+        ephemeral::replace_after(&member.info.tags)
     }
 
     /// Whether `id` is this node, or is connected from the disk that the configuration names.
@@ -78,10 +79,12 @@ impl<'a> Members<'a> {
     /// the one in force. Empty if this node knows no later format.
     pub(crate) fn lacking_next_format(self) -> impl Iterator<Item = &'a NodeId> {
         let next = self.raft.log().format() + 1;
-        let members = self.configuration().ids().filter(move |_| next <= newest_format());
-        members.filter(move |id| {
+        self.configuration().ids().filter(move |id| {
+            if next > newest_format() {
+                return false;
+            }
             let member = self.gossiped(id).filter(|member| member.state.is_live());
-            let reads = member.is_some_and(|it| it.info.protocol.reads_format(next));
+            let reads = member.is_some_and(|member| member.info.protocol.reads_format(next));
             !reads || !self.reaches(id)
         })
     }
@@ -111,7 +114,7 @@ impl<'a> Members<'a> {
         self.gossiped(id).is_some_and(|member| !member.info.protocol.reads_format(format))
     }
 
-    /// Whether a member certainly keeps the next format from beginning. Only the leader can tell that of a member
+    /// Whether a member definitely blocks the activation of the next format. Only the leader can tell that of a member
     /// that is away, because a follower may merely be behind.
     pub(crate) fn blocks_next_format(self) -> bool {
         let next = self.raft.log().format() + 1;
@@ -120,7 +123,7 @@ impl<'a> Members<'a> {
 
     /// Why `id` cannot join this cluster or get a vote in it: it could not apply the log.
     pub(crate) fn cannot_join(self, id: &NodeId) -> Option<ChangeRefused> {
-        // Such a node could never go beyond the entry that began the format.
+        // Such a node could never go beyond the entry that activated the format.
         if self.cannot_read(id, self.raft.log().format()) {
             return Some(ChangeRefused::OlderRelease { id: id.clone() });
         }
@@ -135,7 +138,8 @@ impl<'a> Members<'a> {
     /// Whether `id` runs as a witness but is a data node in the configuration, or the reverse.
     pub(crate) fn runs_as_another(self, id: &NodeId) -> bool {
         let peer = self.gossiped(id);
-        let runs_as = peer.filter(|it| it.state == State::Alive).map(|it| it.info.tags.kind);
+        let runs_as =
+            peer.filter(|peer| peer.state == State::Alive).map(|peer| peer.info.tags.kind);
         let is_witness = self.configuration().kind(id) == Some(MemberKind::Witness);
         runs_as.is_some_and(|kind| (kind == MemberKind::Witness) != is_witness)
     }
@@ -181,14 +185,15 @@ impl<'a> Members<'a> {
         if let Some(why) = self.cannot_join(id) {
             return Err(why);
         }
-        let runs_as = self.gossiped(id).map(|it| it.info.tags.kind);
+        let runs_as = self.gossiped(id).map(|peer| peer.info.tags.kind);
         // The autopilot would promote an observer that joined as another kind, and a witness has no
         // data.
         let is_other = |asked: MemberKind, runs_as: MemberKind| {
             (asked == MemberKind::Witness) != (runs_as == MemberKind::Witness)
                 || (runs_as == MemberKind::Observer && asked != MemberKind::Observer)
         };
-        if let (Change::Add { member, .. }, Some(kind)) = (&change, runs_as)
+        if let Change::Add { member, .. } = &change
+            && let Some(kind) = runs_as
             && is_other(member.kind, kind)
         {
             return Err(ChangeRefused::OtherKind { id: id.clone(), kind });

@@ -39,7 +39,7 @@ pub(crate) fn name_of<'a>(member: &MemberView<'a>) -> Option<&'a str> {
     member.info.tags.extra.get(STATE_MACHINE_TAG).map(String::as_str)
 }
 
-/// The gossip, and the last news of it that the driver received.
+/// The SWIM membership, and what the driver was last told about it.
 #[derive(Debug)]
 pub(crate) struct Peers {
     membership: Membership,
@@ -47,8 +47,8 @@ pub(crate) struct Peers {
     tags: OwnTags,
     /// The peers that the driver keeps a stream to, with their addresses.
     streams: BTreeMap<NodeId, String>,
-    /// Whether there is a stream to a peer, and since when.
-    stream_since: BTreeMap<NodeId, (bool, Instant)>,
+    /// When the stream to each peer last opened or broke.
+    stream_since: BTreeMap<NodeId, StreamSince>,
     /// Peers that became reachable since the connections were last updated.
     revived: BTreeSet<NodeId>,
     /// The configuration last announced to gossip, and the number of that change in the log.
@@ -62,6 +62,12 @@ pub(crate) struct Peers {
     view: Arc<BTreeMap<NodeId, PeerStatus>>,
     gossip: GossipStatus,
     changes: MemberChanges,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum StreamSince {
+    Connected(Instant),
+    Lost(Instant),
 }
 
 impl Peers {
@@ -163,12 +169,12 @@ impl Peers {
     }
 
     pub(crate) fn connected(&mut self, now: Instant, peer: &NodeId) {
-        self.stream_since.insert(peer.clone(), (true, now));
+        self.stream_since.insert(peer.clone(), StreamSince::Connected(now));
         self.publish_at = now;
     }
 
     pub(crate) fn lost(&mut self, now: Instant, peer: &NodeId) {
-        self.stream_since.insert(peer.clone(), (false, now));
+        self.stream_since.insert(peer.clone(), StreamSince::Lost(now));
         // With the old time the peer would look as if it had never been connected.
         self.publish_at = now;
     }
@@ -204,10 +210,11 @@ impl Peers {
             return;
         }
         self.set_tags(now, |tags| {
-            match value {
-                Some(value) => tags.extra.insert(name.to_owned(), value.to_owned()),
-                None => tags.extra.remove(name),
-            };
+            if let Some(value) = value {
+                tags.extra.insert(name.to_owned(), value.to_owned());
+            } else {
+                tags.extra.remove(name);
+            }
         });
     }
 
@@ -246,7 +253,7 @@ impl Peers {
         if now >= self.publish_at {
             self.publish(now);
         }
-        // Before there is a cluster, answers of seeds matter as well, and they raise no event.
+        // Before there is a cluster, responses from seeds matter as well, and they raise no event.
         raft.cluster().is_none() || self.changed
     }
 
@@ -342,10 +349,13 @@ impl Peers {
         let here = self.membership.coordinate();
         let status = |(id, member): (&NodeId, MemberView<'_>)| {
             let info = member.info.clone();
-            let stream = self.stream_since.get(id);
-            let since = |wanted| stream.filter(|(is_up, _)| *is_up == wanted).map(|(_, at)| *at);
+            let (connected_at, lost_at) = match self.stream_since.get(id) {
+                Some(StreamSince::Connected(at)) => (Some(*at), None),
+                Some(StreamSince::Lost(at)) => (None, Some(*at)),
+                None => (None, None),
+            };
             let failed_at = member.failed_at;
-            let is_back = since(true)
+            let is_back = connected_at
                 .is_some_and(|at| Some(at) > failed_at && now.since(at) < ANSWERS_WITHIN);
             let status = PeerStatus {
                 state: member.state,
@@ -360,8 +370,8 @@ impl Peers {
                 missed_last_ping: member.missed_last_ping,
                 failed_at,
                 is_back,
-                connected_at: since(true),
-                lost_at: since(false),
+                connected_at,
+                lost_at,
                 suspected: member.suspected,
                 by_stream: member.by_stream,
             };
@@ -399,5 +409,5 @@ impl Peers {
 /// Pings succeed again within this time after a connection to a member was made.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(10);
 
-/// The maximal age of the published times.
+/// The maximum age of the published times.
 const PUBLISH_EVERY: Duration = Duration::from_secs(1);

@@ -66,14 +66,7 @@ impl StateMachineActivation {
             return Step::None;
         }
         self.proposed_at = Some(now);
-        // The driver has checked that the first state can be encoded.
-        let own = raft.applier().own().and_then(|own| {
-            let version =
-                Members::new(raft, peers).versions().fold(own.supported_version(), u32::min);
-            Some((own.name(), own.initial_state(version).ok()?))
-        });
-        let Some((name, state)) = own else { return Step::None };
-        let op = Op::StateMachine(StateMachineOp::Begin { name: name.to_owned(), state });
+        let Some(op) = activation_op(raft, peers) else { return Step::None };
         if raft.propose_unasked(now, &Command { tag: None, op }) {
             Step::Proposed
         } else {
@@ -92,14 +85,15 @@ impl StateMachineActivation {
             // Only a leader activates a state machine.
             return Err(Failure::Rejected(Rejection::NoStateMachine));
         };
-        let begun = raft.applier().store().state_machine();
-        if let Some(begun) = begun.filter(|begun| begun.name() != name) {
-            return Err(other_state_machine(begun.name(), name));
+        let active = raft.applier().store().state_machine();
+        if let Some(active) = active.filter(|active| active.name() != name) {
+            return Err(other_state_machine(active.name(), name));
         }
         self.can_join(raft)?;
-        // An older release cannot read the request, so it would never answer.
-        let leader = raft.leader().filter(|leader| *leader != raft.me() && begun.is_none());
-        if let Some(leader) = leader
+        // An older release cannot read the request, so it would never respond.
+        if active.is_none()
+            && let Some(leader) = raft.leader()
+            && leader != raft.me()
             && let Some(member) = peers.membership().member(leader)
             && name_of(&member).is_none()
         {
@@ -107,7 +101,11 @@ impl StateMachineActivation {
         }
         // The program here may be older than that of the caller.
         let own = raft.applier().own().filter(|own| own.name() == name);
-        if own.map_or_else(|| raft.is_witness(), |own| own.check(op).is_ok()) {
+        let can_run = match own {
+            Some(own) => own.check(op).is_ok(),
+            None => raft.is_witness(),
+        };
+        if can_run {
             Ok(())
         } else {
             Err(Failure::StateMachineMissing { members: vec![raft.me().clone()] })
@@ -148,6 +146,15 @@ impl StateMachineActivation {
     pub(crate) fn conflict(&self) -> Option<NodeEvent> {
         self.others.first_key_value().map(|(peer, conflict)| conflict.event(peer))
     }
+}
+
+/// The operation that activates the state machine, at the highest version that all data members support.
+fn activation_op(raft: &RaftReplica, peers: &Peers) -> Option<Op> {
+    let own = raft.applier().own()?;
+    let version = Members::new(raft, peers).versions().fold(own.supported_version(), u32::min);
+    // The driver has checked that the initial state can be encoded.
+    let state = own.initial_state(version).ok()?;
+    Some(Op::StateMachine(StateMachineOp::Begin { name: own.name().to_owned(), state }))
 }
 
 /// An empty `ours` stands for no state machine.

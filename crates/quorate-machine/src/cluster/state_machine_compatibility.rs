@@ -15,7 +15,7 @@ const ACTIVE_TAG: &str = "state_machine_active";
 pub(crate) struct Requirement<'a> {
     name: &'a str,
     version: u32,
-    /// Until the state machine begins, nodes without one may still be upgraded.
+    /// Until the state machine is activated, nodes without one may still be upgraded.
     allows_none: bool,
 }
 
@@ -30,11 +30,11 @@ impl<'a> Requirement<'a> {
     /// What this node requires of others; `None` if it has no state machine.
     pub(crate) fn of_this_node(raft: &'a RaftReplica) -> Option<Self> {
         let applier = raft.applier();
-        let begun = applier.store().state_machine().map(|begun| begun.name());
+        let record = applier.store().state_machine().map(|record| record.name());
         Some(Self {
-            name: begun.or_else(|| applier.own().map(NamedStateMachine::name))?,
+            name: record.or_else(|| applier.own().map(NamedStateMachine::name))?,
             version: applier.active_version().unwrap_or(1),
-            allows_none: begun.is_none(),
+            allows_none: record.is_none(),
         })
     }
 

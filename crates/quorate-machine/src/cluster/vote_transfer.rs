@@ -1,4 +1,4 @@
-//! Vote transfer in clusters that cannot go on without a node. With a single voter no other node
+//! Vote transfer in clusters that cannot afford to lose a node. With a single voter no other node
 //! could take over, and with two voters neither has a quorum alone. So a node that stops or
 //! transfers its leadership first gives up its vote and stays as a replica. That lets two nodes be
 //! restarted one after the other.
@@ -49,7 +49,7 @@ impl<'a> Votes<'a> {
             || self.are_needed_for_change()
     }
 
-    /// Whether a change of the voters is under way that needs this node.
+    /// Whether a change of the voters is in progress that needs this node.
     fn are_needed_for_change(self) -> bool {
         let configuration = self.raft.configuration();
         let me = self.raft.me();

@@ -17,7 +17,7 @@ const ASK_EVERY: Duration = Duration::from_millis(200);
 pub(crate) struct Lifecycle {
     /// The ID of a cluster that this node creates.
     new_cluster: ClusterId,
-    /// The number of its requests for removal.
+    /// The ID that all its requests for removal carry.
     request: u64,
     removal: Removal,
 }
@@ -77,7 +77,7 @@ impl Lifecycle {
         }
     }
 
-    /// Handles `answer` if it is one to a request for removal, and returns whether it is.
+    /// Handles `answer` if it is the response to a request for removal, and returns whether it is.
     pub(crate) fn answered(&mut self, id: u64, answer: &Answer) -> bool {
         let is_removed = matches!(
             answer,

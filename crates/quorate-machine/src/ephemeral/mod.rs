@@ -58,7 +58,7 @@ impl NodeInput {
         Self::Tag { name: CREATE.to_owned(), value: Some(since_1970.as_micros().to_string()) }
     }
 
-    /// The node begins to shut down. It gives up its vote, and goes on serving requests.
+    /// The node begins to shut down. It gives up its vote, and keeps serving requests.
     #[must_use]
     pub fn draining() -> Self {
         Self::Tag { name: LEAVING.to_owned(), value: Some(DRAINING.to_owned()) }

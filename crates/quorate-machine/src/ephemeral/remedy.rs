@@ -69,8 +69,9 @@ impl NodeStatus {
         }
         let mut newest = None;
         for (id, peer) in self.nodes_with_data(now) {
-            newest =
-                newest.max(Some((!is_leaving(&peer.tags), last_log(&peer.tags)?, Reverse(id))));
+            let stays = !is_leaving(&peer.tags);
+            let last_log = last_log(&peer.tags)?;
+            newest = newest.max(Some((stays, last_log, Reverse(id))));
         }
         match newest {
             Some((stays, _, Reverse(id))) => stays.then(|| Remedy::Recover(id.clone())),

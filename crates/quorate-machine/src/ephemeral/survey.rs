@@ -82,9 +82,9 @@ impl Response {
 /// The responses of all nodes at the addresses that one node knows. A silent node counts as missing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Survey {
-    /// The cluster of the node that has asked.
+    /// The cluster of the node that runs the survey.
     cluster: Option<ClusterId>,
-    /// Beginning with that of the node itself.
+    /// The node's own response comes first.
     responses: Vec<Response>,
     /// A silent node with data that has just announced a restart. It may be recovering the cluster.
     restarting: Option<NodeId>,
@@ -100,13 +100,10 @@ impl Survey {
         received: Vec<Response>,
         now: Instant,
     ) -> Self {
+        let me = status.neighbours.get(&status.node);
         let mut responses = vec![Response {
             node: status.node.clone(),
-            address: status
-                .neighbours
-                .get(&status.node)
-                .map(|me| me.address.clone())
-                .unwrap_or_default(),
+            address: me.map(|me| me.address.clone()).unwrap_or_default(),
             cluster: status.cluster,
             report: Some(Report::new(status, leaderless_for)),
         }];
@@ -130,8 +127,9 @@ impl Survey {
         let is_empty_voter = |response: &&Response| {
             let peer = status.neighbours.get(&response.node).filter(|peer| peer.state.is_live());
             response.cluster.is_none()
-                && peer
-                    .is_some_and(|it| it.tags.kind == MemberKind::Voter && is_ephemeral(&it.tags))
+                && peer.is_some_and(|peer| {
+                    peer.tags.kind == MemberKind::Voter && is_ephemeral(&peer.tags)
+                })
         };
         let empty_voters = responses.iter().filter(is_empty_voter).count();
         Self { cluster: status.cluster, responses, restarting, empty_voters }
@@ -150,7 +148,7 @@ impl Survey {
             return None;
         }
         if self.successor_of(cluster).is_some() && !mutant!("recovery-beside-another-cluster") {
-            return self.cluster.map(|_| Remedy::Replace);
+            return self.cluster.is_some().then_some(Remedy::Replace);
         }
         if self.restarting.is_some() {
             return None;
@@ -175,7 +173,8 @@ impl Survey {
         if mutant!("inits-ignore-each-other") {
             return None;
         }
-        let is_creator = |response: &&Response| response.report.is_some_and(|it| it.is_creator);
+        let is_creator =
+            |response: &&Response| response.report.is_some_and(|report| report.is_creator);
         self.responses.iter().filter(is_creator).map(|response| &response.node).min()
     }
 
@@ -193,7 +192,7 @@ impl Survey {
             .find(|response| response.may_have_leader() || response.last_index() > last_index)
     }
 
-    /// How many empty ephemeral nodes see each other and could vote, including the one that has asked.
+    /// How many empty ephemeral nodes see each other and could vote, including the one that runs the survey.
     #[must_use]
     pub const fn empty_voters(&self) -> usize {
         self.empty_voters

@@ -1,5 +1,7 @@
 //! Computes all voters at once, so that one joint configuration handles any number of nodes that come and go.
 
+use std::collections::BTreeMap;
+
 use quorate_core::{Change, MemberKind, NodeId, mutant};
 
 /// A data member, as the leader sees it.
@@ -43,12 +45,14 @@ pub(crate) fn change(mut seats: Vec<Seat<'_>>, max_voters: usize) -> Option<Chan
     let stable = count(|seat| seat.standing == Standing::Stable);
     let candidates = count(|seat| seat.standing <= Standing::CaughtUp);
     // A successor takes a seat at once, but a new seat needs a stable node. Two voters tolerate no failure, so they don't wait.
-    let seats_max = stable.max(if voters == 2 { 3 } else { voters }).min(max_voters);
+    let existing_seats = if voters == 2 { 3 } else { voters };
+    let seats_max = stable.max(existing_seats).min(max_voters);
     let size = match candidates.min(seats_max) {
         0 => return None,
         // A second voter would make the cluster depend on a new node, which is the more likely one to fail.
         2 if voters > 1 || mutant!("single-voter-grows-to-two") => 2,
-        size => size - usize::from(size.is_multiple_of(2)),
+        even if even.is_multiple_of(2) => even - 1,
+        odd => odd,
     };
     seats.sort_by_key(|seat| (seat.standing > Standing::CaughtUp, !seat.votes, seat.standing));
     let mut chosen: Vec<&NodeId> = seats[..size].iter().map(|seat| seat.id).collect();
@@ -64,8 +68,7 @@ pub(crate) fn change(mut seats: Vec<Seat<'_>>, max_voters: usize) -> Option<Chan
     }
     let changed = seats.iter().filter(|seat| seat.votes != chosen.contains(&seat.id));
     let kind = |seat: &Seat<'_>| if seat.votes { MemberKind::Learner } else { MemberKind::Voter };
-    let kinds: std::collections::BTreeMap<_, _> =
-        changed.map(|seat| (seat.id.clone(), kind(seat))).collect();
+    let kinds: BTreeMap<_, _> = changed.map(|seat| (seat.id.clone(), kind(seat))).collect();
     (!kinds.is_empty()).then_some(Change::Recast { kinds })
 }
 

@@ -21,7 +21,7 @@ pub(super) fn status_of(
     let voter = raft.voter();
     let replicator = raft.replicator();
     let another_disk = raft.on_another_disk();
-    let has_none = log.configuration().is_empty() || another_disk.contains_key(raft.me());
+    let lacks_data = log.configuration().is_empty() || another_disk.contains_key(raft.me());
     NodeStatus {
         node: raft.me().clone(),
         cluster: raft.cluster(),
@@ -33,7 +33,7 @@ pub(super) fn status_of(
         commit: log.commit(),
         applied: raft.applied_or_committed(),
         revision: raft.applier().store().revision(),
-        // Without the digest by the program: the driver asks for the status in each turn.
+        // This leaves out the digest of the program's state machine, because the driver reads the status in every turn.
         digest: raft.applier().store().digest(),
         configuration: log.configuration().clone(),
         before_change: log.before_change(),
@@ -41,7 +41,7 @@ pub(super) fn status_of(
         is_behind: replicator.is_behind(),
         connected: raft.connected().keys().cloned().collect(),
         another_disk,
-        is_repairing: raft.cluster().is_some() && (has_none || replicator.has_diverged()),
+        is_repairing: raft.cluster().is_some() && (lacks_data || replicator.has_diverged()),
         states_differ: raft.states_differ(),
         open,
         lag: lag(raft),
@@ -60,5 +60,10 @@ fn lag(raft: &RaftReplica) -> BTreeMap<NodeId, u64> {
     let end =
         |id: &NodeId| if log.configuration().votes(id) { log.tip().index } else { log.commit() };
     let progress = raft.replicator().progress();
-    progress.map(|p| (p.id.clone(), end(&p.id).0.saturating_sub(p.durable.0))).collect()
+    progress
+        .map(|peer| {
+            let lag = end(&peer.id).0.saturating_sub(peer.durable.0);
+            (peer.id, lag)
+        })
+        .collect()
 }

@@ -37,8 +37,8 @@ use crate::requests::context::RequestContext;
 use crate::setup::{NodeError, NodeSetup};
 use crate::state_machine::NamedStateMachine;
 
-/// A node without I/O of its own: all protocols as one [`Machine`]. Drivers and the simulator run
-/// this very type.
+/// A node without I/O of its own: all protocols as one [`Machine`]. Real drivers and the simulator
+/// run the same type.
 #[derive(Debug)]
 pub struct NodeMachine {
     raft: RaftReplica,
@@ -68,11 +68,11 @@ impl NodeMachine {
         Self::with_state_machine(setup, None, recovered, seed, now, out)
     }
 
-    /// As [`new`](Self::new), with the state machine of the program. It must be the same on all nodes.
+    /// Like [`new`](Self::new), with the program's state machine. It must be the same on all nodes.
     ///
     /// # Errors
     ///
-    /// As `new`. Also [`NodeError`] if the directory has the data of another state machine.
+    /// Fails as `new` does, and also if the directory has the data of another state machine.
     pub fn with_state_machine(
         setup: NodeSetup,
         own: Option<NamedStateMachine>,
@@ -115,14 +115,12 @@ impl NodeMachine {
             Requests::new(setup.limits, held_bytes_max, &recovered.rejected, first_forward);
         let lifecycle =
             is_ephemeral(&tags).then(|| Lifecycle::new(seed, requests.reserve_number()));
+        let is_managed = setup.autopilot.is_some() && lifecycle.is_none();
         let mut node = Self {
             raft,
             peers: Peers::new(membership, tags),
             bootstrapping,
-            leadership: LeadershipTransfer::new(
-                now,
-                setup.autopilot.is_some() && lifecycle.is_none(),
-            ),
+            leadership: LeadershipTransfer::new(now, is_managed),
             autopilot: Autopilot::new(setup.autopilot),
             requests,
             expiry: Expiry::new(),
@@ -131,26 +129,32 @@ impl NodeMachine {
         if let Some(proposal) = proposal {
             node.bootstrapping.create(now, proposal, &mut node.raft, &mut node.peers, out);
         }
-        node.raft.state().release_encoded_snapshot(out);
-        node.apply(now, out);
-        while node.raft.goes_on_applying(Instant::FAR) {
-            node.apply(now, out);
-        }
-        if let Some(error) = node.raft.state().failure() {
-            return Err(error.clone().into());
-        }
-        node.raft.check_tail()?;
-        // New nodes are strict, so they must get the state without that field.
-        if node.raft.applier().own().is_some_and(NamedStateMachine::has_dropped_field) {
-            node.raft.snapshot_wanted(now, node.log().tip().index.next(), out);
-        }
+        node.replay_log(now, out)?;
         node.update_peers(now, out);
         node.settle(now, out);
         node.raft.wake_rollback_check(now, out);
         Ok(node)
     }
 
-    /// The requests, with all that they use besides themselves.
+    /// Applies the committed entries that were on the disk, and checks that this program can read the uncommitted ones.
+    fn replay_log(&mut self, now: Instant, out: &mut Outbox<Effect>) -> Result<(), NodeError> {
+        self.raft.state().release_encoded_snapshot(out);
+        self.apply(now, out);
+        while self.raft.resume_applying(Instant::FAR) {
+            self.apply(now, out);
+        }
+        if let Some(error) = self.raft.state().failure() {
+            return Err(error.clone().into());
+        }
+        self.raft.check_tail()?;
+        // New nodes refuse data with an unknown field, so they need a snapshot without it.
+        if self.raft.applier().own().is_some_and(NamedStateMachine::has_dropped_field) {
+            self.raft.snapshot_wanted(now, self.log().tip().index.next(), out);
+        }
+        Ok(())
+    }
+
+    /// Splits the node into its requests and the context that they need.
     const fn requests<'a>(
         &'a mut self,
         now: Instant,
@@ -205,7 +209,8 @@ impl NodeMachine {
                 requests.forwarded(from, id, wait_ms, request, &mut ctx);
             }
             PeerMessage::Answer { id, answer } => {
-                if self.lifecycle.as_mut().is_some_and(|lifecycle| lifecycle.answered(id, &answer))
+                if let Some(lifecycle) = &mut self.lifecycle
+                    && lifecycle.answered(id, &answer)
                 {
                     return;
                 }
@@ -457,7 +462,7 @@ impl NodeMachine {
         }
     }
 
-    /// Leaves the gossip, transfers leadership, and refuses the requests without an effect.
+    /// Leaves the gossip, transfers leadership, and fails the requests that have had no effect.
     fn stop(&mut self, now: Instant, out: &mut Outbox<Effect>) {
         self.raft.stop_applying();
         self.leave_gossip(now);
@@ -483,7 +488,7 @@ impl NodeMachine {
         }
     }
 
-    /// Steps that a change anywhere in the node can make possible.
+    /// Runs after every input and wake-up: takes the steps that a change anywhere in the node may have made possible.
     fn finish(&mut self, now: Instant, out: &mut Outbox<Effect>) {
         let (requests, mut ctx) = self.requests(now, out);
         if requests.activate_state_machine(&mut ctx) {
@@ -579,7 +584,7 @@ impl Machine for NodeMachine {
             self.update_peers(now, out);
             self.settle(now, out);
         }
-        if !self.raft.disk_trust().is_there() {
+        if !self.raft.disk_trust().is_trusted() {
             self.raft.wake_rollback_check(now, out);
         }
         let (requests, mut ctx) = self.requests(now, out);
@@ -589,7 +594,7 @@ impl Machine for NodeMachine {
 
     fn wake(&mut self, now: Instant, out: &mut Outbox<Effect>) {
         let is_due = |deadline: Option<Instant>| deadline.is_some_and(|due| due <= now);
-        if self.raft.goes_on_applying(now) {
+        if self.raft.resume_applying(now) {
             self.apply(now, out);
         }
         self.raft.measure_apply_lag(now);
@@ -609,7 +614,7 @@ impl Machine for NodeMachine {
         self.expiry.wake(now, &mut self.raft);
         self.run_autopilot(now);
         let disk_trust = self.raft.disk_trust();
-        if !disk_trust.is_there() || is_due(disk_trust.deadline()) {
+        if !disk_trust.is_trusted() || is_due(disk_trust.deadline()) {
             self.raft.wake_rollback_check(now, out);
         }
         self.raft.wake_log(now);

@@ -43,7 +43,10 @@ impl NodeMachine {
     #[doc(hidden)]
     #[must_use]
     pub fn read_view(&self) -> Option<ReadView> {
-        self.requests.read_view(&self.raft).filter(|_| !self.leadership.is_stopping())
+        if self.leadership.is_stopping() {
+            return None;
+        }
+        self.requests.read_view(&self.raft)
     }
 
     /// The last entry that the shared state contains.
@@ -52,13 +55,16 @@ impl NodeMachine {
         self.raft.applier().applied()
     }
 
-    /// The state of the program's state machine. `None` until it has begun, on a witness, and while this
+    /// The state of the program's state machine. `None` until it is activated, on a witness, and while this
     /// node repairs its state.
     #[must_use]
     pub fn own_state(&self) -> Option<&dyn Any> {
         let applier = self.raft.applier();
         let is_complete = self.raft.has_state() && applier.store().state_machine().is_some();
-        applier.own().filter(|_| is_complete && applier.is_whole()).map(NamedStateMachine::state)
+        if !is_complete || !applier.is_whole() {
+            return None;
+        }
+        applier.own().map(NamedStateMachine::state)
     }
 
     /// From now on, commands of the program's state machine run in [`Effect::Decode`], outside of the node's loop.
@@ -98,7 +104,7 @@ impl NodeMachine {
         self.raft.applier().is_whole()
     }
 
-    /// The active version of the program's state machine; `None` until it has begun here.
+    /// The active version of the program's state machine; `None` until it is activated here.
     #[must_use]
     pub fn state_machine_version(&self) -> Option<u32> {
         self.raft.applier().active_version()
@@ -164,7 +170,7 @@ impl NodeMachine {
         self.raft.is_witness()
     }
 
-    /// The error that keeps the node from going on; the driver must stop it.
+    /// The error that prevents the node from continuing; the driver must stop it.
     #[must_use]
     pub fn failure(&self) -> Option<&quorate_core::RestoreError> {
         self.raft.state().failure().map(|why| &why.error)
@@ -176,7 +182,7 @@ impl NodeMachine {
         self.raft.records_in_flight()
     }
 
-    /// The format in force, from 2 to 4. The next one begins once every member has shown that it reads it. Until
+    /// The format in force, from 2 to 4. The next one is activated once every member has shown that it reads it. Until
     /// then, refuse commands that need it, and name [`Self::lacking_next_format`] in the error.
     #[must_use]
     pub const fn format(&self) -> u32 {
@@ -190,7 +196,7 @@ impl NodeMachine {
     }
 
     /// The members that do not run the state machine of this program, as far as this node knows, or that
-    /// it does not reach. The state machine begins when there are none. Witnesses do not need it.
+    /// it does not reach. The state machine is activated once there are none. Witnesses do not need it.
     pub fn lacking_state_machine(&self) -> impl Iterator<Item = &NodeId> {
         self.members().lacking_state_machine()
     }
@@ -199,7 +205,7 @@ impl NodeMachine {
     /// this node's promises. Until then the node does not vote and acknowledges nothing.
     #[must_use]
     pub const fn is_disk_trusted(&self) -> bool {
-        self.raft.disk_trust().is_there()
+        self.raft.disk_trust().is_trusted()
     }
 
     /// Whether the disk has a new id, durably, because it was restored from an old copy or its
@@ -231,7 +237,7 @@ impl NodeMachine {
         self.leadership.disk_patience(now, &self.raft)
     }
 
-    /// Until when this leader looks for no better leader, because a transfer failed before.
+    /// The time before which this leader doesn't look for a better one, because an earlier transfer failed.
     #[must_use]
     pub const fn keeps_leadership_until(&self) -> Instant {
         self.leadership.keeps_until()
@@ -255,7 +261,10 @@ impl NodeMachine {
             patience += DRAIN_MAX;
         }
         let is_needed = self.leadership.votes(&self.raft, &self.peers).are_needed();
-        if is_needed { patience + VOTE_MOVES_MAX } else { patience }
+        if is_needed {
+            patience += VOTE_MOVES_MAX;
+        }
+        patience
     }
 
     /// Whether this ephemeral node [has drained](crate::NodeInput::drained), and its removal is committed.

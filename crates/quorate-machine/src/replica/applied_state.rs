@@ -1,4 +1,5 @@
-//! [`State`]: the shared state of a node, and the snapshots of it.
+//! [`State`]: applies committed entries at a pace that keeps the node's loop responsive, and takes and installs
+//! snapshots.
 
 use std::time::Duration;
 
@@ -22,12 +23,12 @@ const DIRTY_MAX: u64 = 4_096;
 
 /// States above this size are encoded, decoded and discarded outside of the node's loop. Up to it this takes 1
 /// to 2 ms, which does not delay writes noticeably.
-const CODED_AT_ONCE_MAX: u64 = 1 << 20;
+const INLINE_STATE_BYTES_MAX: u64 = 1 << 20;
 
 /// Entries of this size in total, in bytes, are applied in one turn of the node's loop, which takes up to 20 ms.
 const APPLIED_AT_ONCE_MAX: usize = 1 << 20;
 
-/// The applied entries.
+/// The applied state, and the progress of applying entries to it.
 #[derive(Debug)]
 pub(crate) struct State {
     applier: Applier,
@@ -38,7 +39,7 @@ pub(crate) struct State {
     /// When entries were applied last, and how many bytes of them at that moment.
     applied: (Instant, usize),
     /// When the rest of the committed entries is applied.
-    rest_at: Option<Instant>,
+    resume_at: Option<Instant>,
     tickets: RecentTickets,
     /// Whether the driver runs the commands of the state machine, in batches.
     uses_batches: bool,
@@ -63,7 +64,7 @@ impl State {
             snapshot_at: None,
             failure: None,
             applied: (Instant::ZERO, 0),
-            rest_at: None,
+            resume_at: None,
             uses_batches: false,
             batch: None,
             replayed_at: None,
@@ -121,7 +122,7 @@ impl State {
     pub(crate) fn measure_lag(&mut self, now: Instant, log: &Log) {
         if self.runs_batches() {
             let applied = self.applier.applied().index;
-            self.lag.look(now, applied, self.applier.waits_for_batch(), log);
+            self.lag.measure(now, applied, self.applier.waits_for_batch(), log);
             self.commands.applied(applied);
         }
     }
@@ -133,7 +134,9 @@ impl State {
 
     /// Passes a new batch to the driver.
     pub(crate) fn send_batch(&mut self, out: &mut Outbox<Effect>) {
-        out.extend(self.batch.take().map(|batch| Effect::Decode(EncodedState::of_batch(batch))));
+        if let Some(batch) = self.batch.take() {
+            out.push(Effect::Decode(EncodedState::of_batch(batch)));
+        }
     }
 
     pub(crate) const fn recent_tickets(&self) -> &RecentTickets {
@@ -144,23 +147,23 @@ impl State {
         &self.applier
     }
 
-    /// The error after which this node must not go on.
+    /// The error after which this node must not continue.
     pub(crate) const fn failure(&self) -> Option<&Unreadable> {
         self.failure.as_ref()
     }
 
     /// When to apply more entries, or to measure the lag.
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        self.rest_at.into_iter().chain(self.lag.deadline()).min()
+        [self.resume_at, self.lag.deadline()].into_iter().flatten().min()
     }
 
     /// Whether more entries can be applied now, after [`apply_next`](Self::apply_next) had stopped early.
-    pub(crate) fn goes_on(&mut self, now: Instant) -> bool {
-        let goes_on = self.rest_at.take_if(|at| *at <= now).is_some();
-        if goes_on {
+    pub(crate) fn resume_applying(&mut self, now: Instant) -> bool {
+        let is_due = self.resume_at.take_if(|at| *at <= now).is_some();
+        if is_due {
             self.applied = (now, 0);
         }
-        goes_on
+        is_due
     }
 
     /// Applies the next committed entry of `log`. Returns it with the answer of the state. Stops after
@@ -179,8 +182,9 @@ impl State {
             return None;
         }
         // Readers see the state machine at the end of a turn, so it stays that long between two batches.
-        if bytes >= APPLIED_AT_ONCE_MAX || starts_batch && self.replayed_at == Some(now) {
-            self.rest_at = Some(now + Duration::from_nanos(1));
+        let batch_must_wait = starts_batch && self.replayed_at == Some(now);
+        if bytes >= APPLIED_AT_ONCE_MAX || batch_must_wait {
+            self.resume_at = Some(now + Duration::from_nanos(1));
             return None;
         }
         if starts_batch {
@@ -211,7 +215,7 @@ impl State {
         }
     }
 
-    /// Takes the changes of keys by the last applied entry.
+    /// Takes the key changes that the last applied entry made.
     pub(crate) const fn take_changes(&mut self) -> Option<Vec<KeyChange>> {
         self.applier.take_changes()
     }
@@ -240,7 +244,7 @@ impl State {
     /// the log begins after the snapshot.
     pub(crate) fn install(&mut self, snapshot: Snapshot, out: &mut Outbox<Effect>) {
         self.snapshot_at = None;
-        let is_large = snapshot.state.len() as u64 > CODED_AT_ONCE_MAX;
+        let is_large = snapshot.state.len() as u64 > INLINE_STATE_BYTES_MAX;
         let encoded = EncodedState::new(snapshot, self.applier.own().cloned());
         if is_large || buggify("a state is decoded apart") {
             out.push(Effect::Decode(encoded));
@@ -269,7 +273,7 @@ impl State {
             {
                 self.tickets = RecentTickets::new(newer.applied().index);
                 let replaced = std::mem::replace(&mut self.applier, newer);
-                if replaced.store().bytes() > CODED_AT_ONCE_MAX {
+                if replaced.store().bytes() > INLINE_STATE_BYTES_MAX {
                     out.push(Effect::Discard(ReplacedState::new(replaced)));
                 }
                 out.push(Effect::Event(NodeEvent::Installed { last: self.applier.applied() }));
@@ -277,7 +281,7 @@ impl State {
             }
             // A later snapshot was decoded earlier.
             Ok(_) => {}
-            // The snapshot is intact by its checksums, but this release cannot read it. Going on would
+            // The snapshot is intact by its checksums, but this release cannot read it. Continuing would
             // apply later entries to an older state.
             Err(error) => self.failure = Some(error),
         }
@@ -297,23 +301,25 @@ impl State {
         self.snapshot_at = Some(at);
     }
 
-    /// The wanted snapshot, as soon as the state has reached its index. The driver encodes that of a large
-    /// state.
+    /// The wanted snapshot, as soon as the state has reached its index. The driver encodes the snapshot
+    /// of a large state.
     pub(crate) fn take_snapshot(&mut self, out: &mut Outbox<Effect>) -> Option<Snapshot> {
         if !self.applier.is_whole() {
             return None;
         }
         // After an upgrade, no restart should replay the commands of the earlier version.
         let version = self.applier.active_version();
-        let is_upgraded = std::mem::replace(&mut self.version, version)
+        let previous = std::mem::replace(&mut self.version, version);
+        let is_upgraded = previous
             .is_some_and(|before| Some(before) < version && !mutant!("upgrade-without-snapshot"));
-        if self.snapshot_at.take_if(|at| self.applier.reaches(*at)).is_none() && !is_upgraded {
+        let is_wanted = self.snapshot_at.take_if(|at| self.applier.reaches(*at)).is_some();
+        if !is_wanted && !is_upgraded {
             return None;
         }
         let image = self.applier.image();
         // The size of the program's own state is unknown.
         let store = self.applier.store();
-        let is_large = store.bytes() > CODED_AT_ONCE_MAX || store.state_machine().is_some();
+        let is_large = store.bytes() > INLINE_STATE_BYTES_MAX || store.state_machine().is_some();
         if is_large || buggify("a state is encoded apart") {
             // Encoding on the loop would silence this node for so long that a follower would campaign.
             out.push(Effect::Encode(image));

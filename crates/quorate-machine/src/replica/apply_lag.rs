@@ -30,10 +30,10 @@ const UNAPPLIED_BYTES_MAX: usize = 64 << 20;
 /// Under overload the lag swings around [`BEHIND`]. Keeping the tag for a while stops it from flapping.
 const REPORTED_FOR: Duration = Duration::from_secs(3);
 
-/// How often the node looks at a running batch.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+/// How often the node measures the lag while a batch runs.
+const MEASURE_EVERY: Duration = Duration::from_millis(100);
 
-/// A longer gap between two looks means that the whole process was paused, which is not the state machine's fault.
+/// A longer gap between two measurements means that the whole process was paused, which is not the state machine's fault.
 const GAP_MAX: Duration = Duration::from_millis(250);
 
 /// The committed entries that are not applied yet.
@@ -45,8 +45,8 @@ pub(crate) struct ApplyLag {
     bytes: usize,
     /// The total time spent waiting for batches. All ages are measured on this clock.
     waited: Duration,
-    /// The time of the last look, if a batch was running then.
-    looked_at: Option<Instant>,
+    /// The time of the last measurement, if a batch was running then.
+    measured_at: Option<Instant>,
     applied: LogIndex,
     /// The value of `waited` when `applied` last rose.
     progressed_at: Duration,
@@ -65,11 +65,11 @@ struct Commit {
 
 impl ApplyLag {
     /// Records that the entries of `log` are applied up to `applied`, and whether a batch is running.
-    pub(crate) fn look(&mut self, now: Instant, applied: LogIndex, is_running: bool, log: &Log) {
-        if let Some(before) = self.looked_at {
+    pub(crate) fn measure(&mut self, now: Instant, applied: LogIndex, is_running: bool, log: &Log) {
+        if let Some(before) = self.measured_at {
             self.waited += now.since(before).min(GAP_MAX);
         }
-        self.looked_at = is_running.then_some(now);
+        self.measured_at = is_running.then_some(now);
         if applied > self.applied {
             self.applied = applied;
             self.progressed_at = self.waited;
@@ -105,9 +105,9 @@ impl ApplyLag {
         }
     }
 
-    /// When the next look is due.
+    /// When the next measurement is due.
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        self.looked_at.map(|at| at + LOOK_EVERY)
+        self.measured_at.map(|at| at + MEASURE_EVERY)
     }
 
     /// The age of the oldest committed entry that is not applied.

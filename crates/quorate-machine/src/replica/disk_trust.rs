@@ -1,7 +1,7 @@
 //! [`DiskTrust`]: whether this node's disk holds everything that the node promised from it.
 //!
-//! After a start the peers report the promises of this node that they remember. So the node notices
-//! that its disk was restored from an old copy before it votes.
+//! When a node starts, its peers report which of its promises they remember. If its disk was restored from an old
+//! copy, the node therefore notices that before it votes.
 
 use quorate_core::{DiskId, Instant, NodeId, Outbox, Rng, Token, mutant};
 use quorate_election::{PeerMemory, RollbackCheck, RollbackCheckInput, RollbackCheckOutput};
@@ -19,7 +19,7 @@ pub(crate) struct DiskTrust {
     renamed_with: Option<Token>,
     /// Whether the new id is durable.
     is_renamed: bool,
-    /// Whether the disk is abandoned: no message may rest on it any more.
+    /// Whether the disk is abandoned: no message may depend on it any more.
     is_abandoned: bool,
     is_stranded: bool,
 }
@@ -37,7 +37,7 @@ impl DiskTrust {
     }
 
     /// Whether the disk can be trusted.
-    pub(crate) const fn is_there(&self) -> bool {
+    pub(crate) const fn is_trusted(&self) -> bool {
         self.rollback_check.is_over()
     }
 

@@ -1,4 +1,4 @@
-//! [`RaftReplica`]: the election, the log and the shared state of a node, on the disk that they rest on.
+//! [`RaftReplica`]: the election, the log and the shared state of a node, and the disk that backs them.
 
 use std::collections::BTreeMap;
 
@@ -50,11 +50,8 @@ pub(crate) struct RaftReplica {
 }
 
 impl RaftReplica {
-    /// Continues from the state that the disk holds.
-    ///
-    /// # Errors
-    ///
-    /// [`NodeError`] if the data directory belongs to another node, or its snapshot is unreadable.
+    /// Resumes from the state on the disk. Fails if the data directory belongs to another node, or its snapshot is
+    /// unreadable.
     pub(crate) fn recover(
         setup: &NodeSetup,
         own: Option<NamedStateMachine>,
@@ -71,7 +68,7 @@ impl RaftReplica {
         let is_witness = setup.tags.kind == MemberKind::Witness;
         check_kind(is_witness, recovered)?;
         let mut applier = Applier::new(setup.limits.clone()).with(own);
-        if let Some(snapshot) = recovered.snapshot.as_ref().filter(|_| !is_witness) {
+        if !is_witness && let Some(snapshot) = &recovered.snapshot {
             applier.install(snapshot)?;
         }
         let config = setup.election.clone();
@@ -85,10 +82,13 @@ impl RaftReplica {
             setup.was_used.then(|| PeerMemory::of_disk(&recovered.ballot, replicator.log()));
         let rollback_check = RollbackCheck::new(me.clone(), setup.boot, found, &config, now);
         let disk_trust = DiskTrust::new(rollback_check, seed);
-        voter.doubt_disk(!disk_trust.is_there());
+        voter.doubt_disk(!disk_trust.is_trusted());
         let identity = Identity {
             node: me,
-            cluster: recovered.identity.as_ref().map_or(ClusterId::NONE, |it| it.cluster),
+            cluster: recovered
+                .identity
+                .as_ref()
+                .map_or(ClusterId::NONE, |identity| identity.cluster),
             boot: setup.boot,
             disk: setup.disk,
             lease: setup.replication.lease_terms(),
@@ -112,7 +112,8 @@ impl RaftReplica {
 
     /// The cluster of this node; `None` until it has one.
     pub(crate) fn cluster(&self) -> Option<ClusterId> {
-        Some(self.identity.cluster).filter(|cluster| *cluster != ClusterId::NONE)
+        let cluster = self.identity.cluster;
+        (cluster != ClusterId::NONE).then_some(cluster)
     }
 
     pub(crate) const fn disk(&self) -> DiskId {
@@ -152,7 +153,7 @@ impl RaftReplica {
         self.state.applier()
     }
 
-    /// Takes the changes of keys by the last applied entry.
+    /// Takes the key changes that the last applied entry made.
     pub(crate) const fn take_changes(&mut self) -> Option<Vec<KeyChange>> {
         self.state.take_changes()
     }
@@ -209,22 +210,24 @@ impl RaftReplica {
     pub(crate) fn on_another_disk(&self) -> BTreeMap<NodeId, DiskId> {
         let configuration = self.configuration();
         let own = std::iter::once((&self.identity.node, &self.identity.disk));
-        let there = own.chain(&self.connected);
-        let others = there.filter(|(id, disk)| !configuration.accepts_disk(id, **disk));
+        let disks = own.chain(&self.connected);
+        let others = disks.filter(|(id, disk)| !configuration.accepts_disk(id, **disk));
         others.map(|(id, disk)| (id.clone(), *disk)).collect()
     }
 
     /// The last applied entry; on a witness, which applies none, the last committed one.
     pub(crate) fn applied_or_committed(&self) -> LogId {
         let index = self.log().commit();
-        match self.log().term_at(index).filter(|_| self.is_witness()) {
-            Some(term) => LogId { term, index },
-            None => self.applier().applied(),
+        if self.is_witness()
+            && let Some(term) = self.log().term_at(index)
+        {
+            return LogId { term, index };
         }
+        self.applier().applied()
     }
 }
 
-/// The protocols.
+/// Election and replication.
 impl RaftReplica {
     pub(crate) fn vote(&mut self, now: Instant, input: election::Input) {
         self.consensus.step_leadership(now, input);
@@ -308,7 +311,7 @@ impl RaftReplica {
         Some(self.consensus.last_token())
     }
 
-    /// Writes a record on which later messages of the log rest.
+    /// Writes a record that later replication messages depend on.
     pub(crate) fn persist_before_log(&mut self, record: Record, out: &mut Outbox<Effect>) {
         if let Some(effect) = self.consensus.persist_before_log(record, &self.disk_trust) {
             self.carry_out(effect, out);
@@ -336,10 +339,12 @@ impl RaftReplica {
     pub(crate) fn replicas(&self, now: Instant) -> Vec<replication::Replica> {
         let mut replicas = self.replicator().replicas_at(now, self.applied_or_committed().index);
         for replica in &mut replicas {
-            // Without writes the log is silent, but heartbeats go on.
-            let heard = self.voter().heard_at(&replica.id).map(|at| now.since(at));
-            let silent = replica.silent_for.map(|silent| heard.map_or(silent, |it| it.min(silent)));
-            replica.silent_for = silent;
+            // Without writes the log is silent, but heartbeats continue.
+            if let Some(silent_for) = &mut replica.silent_for
+                && let Some(heard_at) = self.voter().heard_at(&replica.id)
+            {
+                *silent_for = now.since(heard_at).min(*silent_for);
+            }
         }
         replicas
     }
@@ -429,8 +434,8 @@ impl RaftReplica {
     }
 
     /// Whether more entries can be applied now.
-    pub(crate) fn goes_on_applying(&mut self, now: Instant) -> bool {
-        self.state.goes_on(now)
+    pub(crate) fn resume_applying(&mut self, now: Instant) -> bool {
+        self.state.resume_applying(now)
     }
 
     /// Applies the next committed entry. Returns it with the answer of the state.
@@ -498,7 +503,8 @@ impl RaftReplica {
     pub(crate) fn decoded(&mut self, state: DecodedState, out: &mut Outbox<Effect>) {
         match state.0 {
             Done::Lazy(lazy) => {
-                self.compact(out, |raft| raft.consensus.compact_lazily(lazy.0, lazy.1));
+                let (source, head) = *lazy;
+                self.compact(out, |raft| raft.consensus.compact_lazily(source, head));
             }
             Done::Snapshot(..) | Done::Batch(_) | Done::First(_) => self.state.decoded(state, out),
         }
@@ -510,14 +516,14 @@ impl RaftReplica {
     }
 }
 
-/// The trust in the disk.
+/// Disk trust: the rollback check, and recovery from a diverged state.
 impl RaftReplica {
     /// Remembers the promises that a peer made from its disk.
     pub(crate) fn remember(&mut self, from: &NodeId, disk: DiskId, message: &PeerMessage) {
         self.disk_trust.remember(from, disk, message);
     }
 
-    /// Passes news of the peers to the rollback check.
+    /// Passes an input about a peer to the rollback check.
     pub(crate) fn check_rollback(
         &mut self,
         now: Instant,
@@ -547,8 +553,8 @@ impl RaftReplica {
                     out.push(Effect::Send { to, lane: Lane::Urgent, message });
                 }
                 RollbackCheckOutput::Over => self.doubt_disk(self.disk_trust.is_abandoned()),
-                // Messages to and from this peer before the check were not answered, so start its
-                // stream anew.
+                // Messages to and from this peer before the check were not answered, so restart its
+                // replication.
                 RollbackCheckOutput::Ready(peer) => {
                     self.replicate(now, replication::Input::PeerConnected(peer));
                 }
@@ -597,7 +603,10 @@ impl RaftReplica {
     /// then rejoins without data, since its snapshots may be wrong as well. Until then its vote and its
     /// log are still valid and may be needed.
     pub(crate) fn rejoin_if_diverged(&mut self, out: &mut Outbox<Effect>) {
-        let Some(at) = self.diverged_at.filter(|_| !self.disk_trust.is_abandoned()) else { return };
+        let Some(at) = self.diverged_at else { return };
+        if self.disk_trust.is_abandoned() {
+            return;
+        }
         match self.disk_loss_risk() {
             None => {
                 self.replace_disk(Record::Anew, out);
@@ -664,5 +673,5 @@ fn to_effect(effect: ConsensusEffect<Elected>, applied: LogIndex) -> Option<Effe
     })
 }
 
-/// The number of proposals for which no client waits. Requests begin with 1.
+/// The ID of every proposal for which no client waits. The IDs of requests start at 1.
 const UNASKED: ProposalId = ProposalId(0);

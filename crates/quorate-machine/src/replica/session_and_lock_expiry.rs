@@ -1,4 +1,4 @@
-//! [`Expiry`]: the leader lets sessions and lock tickets expire on time.
+//! [`Expiry`]: the leader proposes the entries that expire sessions and lock tickets on time.
 
 use std::time::Duration;
 
@@ -11,10 +11,10 @@ use crate::replica::raft::RaftReplica;
 /// How often a leader looks for expired sessions.
 const SESSIONS_EVERY: Duration = Duration::from_secs(1);
 
-/// The time for such an entry to be applied.
+/// How soon it looks again if more sessions are due. This leaves time to apply the previous entry.
 const SESSIONS_AGAIN: Duration = Duration::from_millis(50);
 
-/// A leader that looks so much later than planned was paused.
+/// If a check runs this much later than planned, the leader was paused.
 const PAUSE: Duration = Duration::from_millis(500);
 
 /// How long a leader waits for the entry that lets tickets expire before it proposes another one.
@@ -64,11 +64,12 @@ impl Expiry {
     }
 
     fn expire_sessions(&mut self, now: Instant, raft: &mut RaftReplica) {
-        if self.sessions_at.is_none_or(|due| due > now) {
+        let Some(due) = self.sessions_at else { return };
+        if due > now {
             return;
         }
         let at = raft.replicator().cluster_time(now);
-        if self.sessions_at.is_some_and(|due| now.since(due) > PAUSE) {
+        if now.since(due) > PAUSE {
             // No client could renew its session while this leader was paused.
             self.resumed_at = at;
         }
@@ -100,7 +101,7 @@ impl Expiry {
         expires.then(|| due.max(self.locks_expired_at + LOCKS_EVERY))
     }
 
-    /// Lets tickets expire while no client writes: every entry lets time pass in the state.
+    /// Expires tickets while no client writes. Any entry does that, because it advances the state's clock.
     fn expire_locks(&mut self, now: Instant, raft: &mut RaftReplica) {
         if self.locks_at(raft).is_some_and(|due| due <= now) {
             self.locks_expired_at = now;
@@ -110,8 +111,8 @@ impl Expiry {
     }
 }
 
-/// Whether this leader must write an entry although no session ends. The next leader counts the time after the last
-/// entry as an outage, so in an idle cluster whose leaders keep failing, an overdue session would never end.
+/// Whether this leader must write an entry although no session expires. The next leader counts the time after the last
+/// entry as an outage, so in an idle cluster whose leaders keep failing, an overdue session would never expire.
 fn must_show_uptime(at: ClusterTime, raft: &RaftReplica) -> bool {
     let store = raft.applier().store();
     let overdue = store.sessions_due(at).next().and_then(|id| store.session(id));

@@ -14,17 +14,14 @@ pub fn is_of_witness(recovered: &Recovered) -> bool {
 }
 
 /// Checks that a witness does not start on a data node's directory, nor a data node on a witness's.
-/// A data node would take the witness's empty state for data, and a witness must not keep data.
-///
-/// # Errors
-///
-/// [`NodeError`] if a node of the other kind used the directory.
+/// A data node would mistake the witness's empty state for data, and a witness must not keep data.
 pub(crate) fn check_kind(is_witness: bool, recovered: &Recovered) -> Result<(), NodeError> {
     if !is_witness {
         return if is_of_witness(recovered) { Err(NodeError::OfWitness) } else { Ok(()) };
     }
     let holds = |entry: &Entry| matches!(entry.payload, Payload::Command(_));
-    let has_state = recovered.snapshot.as_ref().is_some_and(|it| !it.is_without_state());
+    let has_state =
+        recovered.snapshot.as_ref().is_some_and(|snapshot| !snapshot.is_without_state());
     if has_state || recovered.entries.iter().any(holds) || !recovered.rejected.is_empty() {
         return Err(NodeError::HoldsData);
     }

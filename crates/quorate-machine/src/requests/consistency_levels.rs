@@ -99,12 +99,10 @@ impl Levels {
         let log = raft.log();
         let changes = log.configuration_changes();
         let is_newest = log.configured_at() <= index;
-        let known = self.newest.as_ref().filter(|(known, _)| is_newest && *known == changes);
-        let holders = match known {
-            Some((_, holders)) => holders.clone(),
-            None => {
-                // Without known holders no level can be confirmed: the request runs into its
-                // deadline.
+        let holders = match &self.newest {
+            Some((cached_at, holders)) if is_newest && *cached_at == changes => holders.clone(),
+            _ => {
+                // Without known holders no level can be confirmed, so the request times out.
                 let Some(holders) = raft.replicator().strong_holders(index) else { return };
                 let holders: Arc<[Holder]> = holders.into();
                 if is_newest {
@@ -117,11 +115,7 @@ impl Levels {
     }
 
     /// Checks that every node that must hold a write of `level` can be reached, if the level needs
-    /// all.
-    ///
-    /// # Errors
-    ///
-    /// [`Failure::Unavailable`]; nothing was written.
+    /// all of them. After a failure, nothing has been written.
     pub(crate) fn reaches_all(
         &self,
         now: Instant,
@@ -136,9 +130,9 @@ impl Levels {
         let is_new = now < self.elected_at + raft.config().election_min;
         let is_reached = |holder: &Holder| {
             let disk = raft.connected().get(&holder.id);
-            let is_there = |disk: &DiskId| holder.disk == DiskId::NONE || *disk == holder.disk;
+            let is_right_disk = |disk: &DiskId| holder.disk == DiskId::NONE || *disk == holder.disk;
             holder.id == *raft.me()
-                || (disk.is_some_and(is_there) && (is_new || raft.voter().hears(&holder.id)))
+                || (disk.is_some_and(is_right_disk) && (is_new || raft.voter().hears(&holder.id)))
         };
         let tip = raft.log().tip().index;
         let holders = raft.replicator().strong_holders(tip);
@@ -189,7 +183,7 @@ impl Levels {
         }
     }
 
-    /// Lets a request wait on, for copies or for the commit.
+    /// Keeps a request waiting, either for copies or for the commit.
     fn wait_on(
         &mut self,
         number: u64,
@@ -208,8 +202,8 @@ impl Levels {
     /// Answers `eventual` writes that the leader's disk holds.
     pub(crate) fn answer_eventual(&mut self, pending: &mut Pending, ctx: &mut RequestContext<'_>) {
         let durable = ctx.raft.log().durable().index;
-        let is_there = |at: &LogId| at.index <= durable || mutant!("eventual-before-durable");
-        while self.eventual.front().is_some_and(|(at, _)| is_there(at))
+        let is_durable = |at: &LogId| at.index <= durable || mutant!("eventual-before-durable");
+        while self.eventual.front().is_some_and(|(at, _)| is_durable(at))
             && let Some((at, number)) = self.eventual.pop_front()
         {
             // The request may have been answered or may have expired.
@@ -235,11 +229,10 @@ impl Levels {
                     continue;
                 }
             };
-            let lacks_some = || !copies::missing(ctx.raft, holders, index).is_empty();
             if !is_over || ctx.raft.replicator().has_one_copy(index) {
                 return;
             }
-            if lacks_some() {
+            if !copies::missing(ctx.raft, holders, index).is_empty() {
                 // With unchanged members, all later entries need the same holders, so none of them
                 // can be answered either.
                 let newest = self.newest.as_ref();
@@ -278,10 +271,10 @@ impl Levels {
         let commit = LogId { term: log.term_at(index).unwrap_or_default(), index };
         // A commit of a later term may also decide entries beyond it: no entry of an earlier term
         // can follow.
-        let all = commit.term != self.checked_at.term;
+        let is_new_term = commit.term != self.checked_at.term;
         self.checked_at = commit;
         let beyond = (index.next(), 0);
-        let later = if all { BTreeSet::new() } else { self.undecided.split_off(&beyond) };
+        let later = if is_new_term { BTreeSet::new() } else { self.undecided.split_off(&beyond) };
         for (_, number) in std::mem::replace(&mut self.undecided, later) {
             let Some(&Stage::Awaiting { at, level }) = pending.stage(number) else { continue };
             let status = copies::write_status(ctx.raft, at);
@@ -308,7 +301,7 @@ impl Levels {
         self.waits.remove(&number);
         let mut status = copies::write_status(raft, at);
         if let Some(holders) = holders {
-            // The log may have been compacted; `holders` still has the members of then.
+            // The log may have been compacted; `holders` still lists the members at that time.
             status.missing = copies::missing(raft, &holders, at.index);
             status.acked = copies::known_holders(raft, at.index);
         }

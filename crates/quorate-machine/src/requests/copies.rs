@@ -12,8 +12,8 @@ pub(crate) fn known_holders(raft: &RaftReplica, index: LogIndex) -> Vec<NodeId> 
     let mut known = raft.replicator().known_holders(index);
     let configuration = raft.configuration();
     known.retain(|id| {
-        let there = raft.connected().get(id);
-        id == raft.me() || there.is_none_or(|disk| configuration.accepts_disk(id, *disk))
+        let disk = raft.connected().get(id);
+        id == raft.me() || disk.is_none_or(|disk| configuration.accepts_disk(id, *disk))
     });
     known
 }
@@ -60,6 +60,6 @@ pub(crate) fn missing(raft: &RaftReplica, holders: &[Holder], index: LogIndex) -
 
 /// Whether `holder` is connected from another disk than the one that must hold the entry.
 fn is_elsewhere(raft: &RaftReplica, holder: &Holder) -> bool {
-    let there = raft.connected().get(&holder.id);
-    holder.disk != DiskId::NONE && there.is_some_and(|disk| *disk != holder.disk)
+    let disk = raft.connected().get(&holder.id);
+    holder.disk != DiskId::NONE && disk.is_some_and(|disk| *disk != holder.disk)
 }

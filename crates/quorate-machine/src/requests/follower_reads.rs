@@ -3,8 +3,8 @@
 //!
 //! Revisions order the states: two nodes at the same revision hold the same data. When a leader
 //! reports its revision in a linearizable read, this revision includes every write acknowledged
-//! before the question. So a follower that has reached the revision is at least as fresh as the
-//! question.
+//! before the read was sent. A follower that has reached this revision is therefore at least as fresh as
+//! the leader was at that time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,41 +20,56 @@ use crate::requests::read_view::{Freshness, minus};
 /// How many reads may wait for the state to catch up.
 const WAITING_MAX: usize = 4_096;
 
-/// Reads that wait for the own state to catch up, and how fresh that state is.
+/// Reads that wait for the local state to catch up, and how fresh that state is.
 #[derive(Debug, Default)]
 pub(crate) struct FollowerReads {
-    /// The time of the newest question to the leader, and a revision that includes all writes
-    /// acknowledged before it.
+    /// When this node last queried the leader, and a revision that includes all writes acknowledged
+    /// before then.
     confirmed: Option<(Instant, Revision)>,
-    /// By the revision that each read needs, and its number.
-    waiting: BTreeMap<(Revision, u64), (RequestId, Instant, Query)>,
-    deadlines: BTreeSet<(Instant, Revision, u64)>,
-    last: u64,
+    waiting: BTreeMap<ReadKey, WaitingRead>,
+    deadlines: BTreeSet<(Instant, ReadKey)>,
+    last_number: u64,
+}
+
+/// Orders the waiting reads by the revision that they need, and then by arrival.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct ReadKey {
+    wanted: Revision,
+    number: u64,
+}
+
+#[derive(Debug)]
+struct WaitingRead {
+    client: RequestId,
+    deadline: Instant,
+    query: Query,
 }
 
 impl FollowerReads {
     /// The earliest deadline of a waiting read.
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        self.deadlines.first().map(|(deadline, ..)| *deadline)
+        self.deadlines.first().map(|(deadline, _)| *deadline)
     }
 
-    /// A read that can be answered at `revision`.
-    fn take_ready(&mut self, revision: Revision) -> Option<(RequestId, Query)> {
-        let first = self.waiting.first_entry().filter(|first| first.key().0 <= revision)?;
-        let ((wanted, number), (client, deadline, query)) = first.remove_entry();
-        self.deadlines.remove(&(deadline, wanted, number));
-        Some((client, query))
+    /// Removes a read that can be answered at `revision`.
+    fn take_ready(&mut self, revision: Revision) -> Option<WaitingRead> {
+        let first = self.waiting.first_entry().filter(|first| first.key().wanted <= revision)?;
+        let (key, read) = first.remove_entry();
+        self.deadlines.remove(&(read.deadline, key));
+        Some(read)
     }
 
-    /// Removes a read that has reached its deadline; returns its client.
+    /// Removes a read that has reached its deadline, and returns its client.
     fn take_expired(&mut self, now: Instant) -> Option<RequestId> {
-        let (_, wanted, number) =
-            self.deadlines.first().filter(|(due, ..)| *due <= now).copied()?;
+        let (deadline, key) = self.deadlines.first().copied()?;
+        if deadline > now {
+            return None;
+        }
         self.deadlines.pop_first();
-        self.waiting.remove(&(wanted, number)).map(|(client, ..)| client)
+        self.waiting.remove(&key).map(|read| read.client)
     }
 
-    /// The answer from the own state, if that is fresh enough for `level`.
+    /// The answer from the local state, if that is fresh enough for `level`.
     pub(crate) fn read_locally(
         &self,
         now: Instant,
@@ -69,10 +84,11 @@ impl FollowerReads {
         Freshness::of(raft, self.confirmed)
     }
 
-    /// Answers a read as soon as the own state has reached `wanted`.
+    /// Answers a read as soon as the local state has reached `wanted`.
     pub(crate) fn read_at(
         &mut self,
-        (client, deadline): (RequestId, Instant),
+        client: RequestId,
+        deadline: Instant,
         query: Query,
         wanted: Revision,
         ctx: &mut RequestContext<'_>,
@@ -84,9 +100,10 @@ impl FollowerReads {
         if self.waiting.len() >= WAITING_MAX {
             return ctx.answer(client, Answer::Failed(Failure::Overloaded));
         }
-        self.last += 1;
-        self.waiting.insert((wanted, self.last), (client, deadline, query));
-        self.deadlines.insert((deadline, wanted, self.last));
+        self.last_number += 1;
+        let key = ReadKey { wanted, number: self.last_number };
+        self.waiting.insert(key, WaitingRead { client, deadline, query });
+        self.deadlines.insert((deadline, key));
     }
 
     /// The leader reported its revision, which this node asked for at `asked_at` for the read
@@ -98,7 +115,7 @@ impl FollowerReads {
         waiting: Waiting,
         ctx: &mut RequestContext<'_>,
     ) {
-        // Answers may arrive out of order: keep that of the latest question.
+        // Responses may arrive out of order, so keep the one to the latest request.
         if self.confirmed.is_none_or(|(at, _)| at < asked_at) {
             self.confirmed = Some((asked_at, revision));
         }
@@ -108,7 +125,7 @@ impl FollowerReads {
                 _ => 0,
             };
             let wanted = minus(revision, missing);
-            self.read_at((waiting.client, waiting.deadline), query, wanted, ctx);
+            self.read_at(waiting.client, waiting.deadline, query, wanted, ctx);
         }
     }
 
@@ -118,7 +135,7 @@ impl FollowerReads {
             return;
         }
         let revision = ctx.raft.applier().store().revision();
-        while let Some((client, query)) = self.take_ready(revision) {
+        while let Some(WaitingRead { client, query, .. }) = self.take_ready(revision) {
             ctx.answer(client, ctx.raft.state().find(&query));
         }
     }
@@ -132,7 +149,7 @@ impl FollowerReads {
 
     /// Fails all waiting reads, because the node stops.
     pub(crate) fn stop(&mut self, ctx: &mut RequestContext<'_>) {
-        for (client, ..) in std::mem::take(self).waiting.into_values() {
+        for WaitingRead { client, .. } in std::mem::take(self).waiting.into_values() {
             ctx.answer(client, Answer::Failed(Failure::Stopping));
         }
     }

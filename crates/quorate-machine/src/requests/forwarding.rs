@@ -9,10 +9,10 @@ use quorate_dist_state::Request;
 
 use crate::request_id::RequestId;
 
-/// The limit of queued requests, and that of forwarded ones.
+/// The maximum number of queued requests, and also of forwarded ones.
 const WAITING_MAX: usize = 4_096;
 
-/// The limit of forwarded requests that wait for copies, which can take as long as the slowest
+/// The maximum number of forwarded requests that wait for copies, which can take as long as the slowest
 /// voter.
 const SLOW_MAX: usize = WAITING_MAX / 4;
 
@@ -40,11 +40,19 @@ pub(crate) struct Sent {
     until: Instant,
 }
 
+/// A request whose time is up.
+#[derive(Debug)]
+pub(crate) struct Expired {
+    pub(crate) waiting: Waiting,
+    /// Whether it had been forwarded, rather than queued.
+    pub(crate) was_sent: bool,
+}
+
 /// Forwarded requests, and requests queued until a leader is known.
 #[derive(Debug)]
 pub(crate) struct Forwards {
     /// Starts at a random number. Otherwise a late answer to a request from before a restart could
-    /// be taken for the answer to a new one (simulator seed 8563).
+    /// be mistaken for the answer to a new one (simulator seed 8563).
     next: u64,
     sent: BTreeMap<u64, Sent>,
     /// How many forwarded requests wait for copies.
@@ -90,7 +98,7 @@ impl Forwards {
         self.queued.push_back(waiting);
     }
 
-    /// Queues reads again that were sent to another node than `leader`, and waits only
+    /// Requeues the reads that were sent to a node other than `leader`, and waits only
     /// [`LATE_ANSWER`] for the answers to writes. If that node's host is gone, it never answers, and its
     /// stream may take minutes to break.
     pub(crate) fn take_back(&mut self, now: Instant, leader: &NodeId) {
@@ -103,12 +111,18 @@ impl Forwards {
                 sent.until = until;
             }
         }
-        let is_one = |sent: &Sent| sent.to != *leader && !sent.waiting.request.mutates();
-        let numbers: Vec<u64> =
-            self.sent.iter().filter(|(_, sent)| is_one(sent)).map(|(id, _)| *id).collect();
-        // Their deadlines are still registered.
-        let back: Vec<_> = numbers.into_iter().filter_map(|id| self.take(id)).collect();
-        self.queued.extend(back.into_iter().map(|sent| sent.waiting));
+        let reads = self.numbers_of(|sent| sent.to != *leader && !sent.waiting.request.mutates());
+        for id in reads {
+            // Its deadline stays registered.
+            if let Some(sent) = self.take(id) {
+                self.queued.push_back(sent.waiting);
+            }
+        }
+    }
+
+    /// The numbers of the forwarded requests that match `wanted`.
+    fn numbers_of(&self, wanted: impl Fn(&Sent) -> bool) -> Vec<u64> {
+        self.sent.iter().filter(|(_, sent)| wanted(sent)).map(|(id, _)| *id).collect()
     }
 
     /// Takes all queued requests.
@@ -144,39 +158,40 @@ impl Forwards {
 
     /// Requests sent to `peer` that will not be answered, because the stream broke.
     pub(crate) fn lost(&mut self, peer: &NodeId) -> Vec<Waiting> {
-        let numbers: Vec<u64> =
-            self.sent.iter().filter(|(_, sent)| sent.to == *peer).map(|(id, _)| *id).collect();
+        let numbers = self.numbers_of(|sent| sent.to == *peer);
         let lost = numbers.into_iter().filter_map(|id| self.answered(peer, id));
         lost.map(|sent| sent.waiting).collect()
     }
 
-    /// Requests whose time is over, each with whether it had been sent.
-    pub(crate) fn expired(&mut self, now: Instant) -> Vec<(Waiting, bool)> {
+    /// Removes the requests whose time is up.
+    pub(crate) fn expired(&mut self, now: Instant) -> Vec<Expired> {
         let mut expired = Vec::new();
         while let Some((deadline, client)) = self.deadlines.first().copied() {
             if deadline > now {
                 break;
             }
             self.deadlines.pop_first();
-            // A linear search is fine: deadlines are seconds, answers milliseconds, so few requests
-            // expire.
-            if let Some(at) = self.queued.iter().position(|w| w.client == client) {
-                expired.extend(self.queued.remove(at).map(|waiting| (waiting, false)));
-            } else if let Some(id) =
-                self.sent.iter().find(|(_, s)| s.waiting.client == client).map(|(id, _)| *id)
+            // A linear search is fine: deadlines are seconds and responses take milliseconds, so few
+            // requests expire.
+            if let Some(position) = self.queued.iter().position(|waiting| waiting.client == client)
             {
-                expired.extend(self.take(id).map(|sent| (sent.waiting, true)));
+                if let Some(waiting) = self.queued.remove(position) {
+                    expired.push(Expired { waiting, was_sent: false });
+                }
+            } else if let Some((&id, _)) =
+                self.sent.iter().find(|(_, sent)| sent.waiting.client == client)
+                && let Some(sent) = self.take(id)
+            {
+                expired.push(Expired { waiting: sent.waiting, was_sent: true });
             }
         }
         expired
     }
 
-    /// Takes the requests without an effect, because the node stops. Forwarded writes stay, so that
-    /// their callers still learn the outcome.
+    /// Takes the requests that have had no effect, because the node is stopping. Forwarded writes stay,
+    /// so that their callers still learn the outcome.
     pub(crate) fn take_without_effect(&mut self) -> Vec<Waiting> {
-        let is_read = |sent: &Sent| !sent.waiting.request.mutates();
-        let reads: Vec<u64> =
-            self.sent.iter().filter(|(_, sent)| is_read(sent)).map(|(id, _)| *id).collect();
+        let reads = self.numbers_of(|sent| !sent.waiting.request.mutates());
         let reads: Vec<_> = reads.into_iter().filter_map(|id| self.take(id)).collect();
         let queued = std::mem::take(&mut self.queued);
         let all: Vec<_> = reads.into_iter().map(|sent| sent.waiting).chain(queued).collect();

@@ -41,8 +41,8 @@ use crate::requests::admission::{is_upkeep, level_of, may_read, may_write};
 use crate::requests::consistency_levels::Levels;
 use crate::requests::context::RequestContext;
 use crate::requests::follower_reads::{FollowerReads, leader_request};
-use crate::requests::forwarding::{Forwards, Sent, Waiting};
-use crate::requests::pending::{Open, Origin, Pending, Stage};
+use crate::requests::forwarding::{Expired, Forwards, Sent, Waiting};
+use crate::requests::pending::{Open, Origin, Pending, Placed, Stage};
 use crate::requests::queued_commands::propose_queued;
 use crate::requests::read_view::ReadView;
 use crate::requests::rolled_back_writes::RolledBackWrites;
@@ -107,10 +107,14 @@ impl Requests {
     }
 
     pub(crate) fn deadline(&self, raft: &RaftReplica) -> Option<Instant> {
-        let applied = raft.applier().applied().index;
+        let reads_at = if raft.replicator().has_diverged() {
+            None
+        } else {
+            self.pending.reads_resume_at(raft.applier().applied().index)
+        };
         [
             self.pending.deadline(),
-            self.pending.reads_go_on_at(applied).filter(|_| !raft.replicator().has_diverged()),
+            reads_at,
             self.forwards.deadline(),
             self.follower_reads.deadline(),
         ]
@@ -120,7 +124,10 @@ impl Requests {
     }
 
     pub(crate) fn read_view(&self, raft: &RaftReplica) -> Option<ReadView> {
-        let freshness = self.follower_reads.freshness(raft).filter(|_| raft.has_state())?;
+        if !raft.has_state() {
+            return None;
+        }
+        let freshness = self.follower_reads.freshness(raft)?;
         Some(ReadView::new(raft, freshness, self.limits.clone()))
     }
 
@@ -170,7 +177,7 @@ impl Requests {
         // This also holds for a leader: if it was deposed unnoticed, its state may lag behind
         // `seen`.
         if let Request::Read { query, level: ReadLevel::Session { seen } } = request {
-            return self.follower_reads.read_at((client, deadline), query, seen, ctx);
+            return self.follower_reads.read_at(client, deadline, query, seen, ctx);
         }
         if ctx.raft.is_leading() {
             return self.serve(Origin::Client(client), deadline, request, ctx);
@@ -297,10 +304,10 @@ impl Requests {
         // A retry of a command that took effect must not fail with "nothing was written".
         let store = ctx.raft.applier().store();
         let is_retry = command.tag.is_some_and(|tag| store.is_answered(&tag));
-        let can = || if is_retry { Ok(()) } else { self.can_hold(&command.op, level, ctx) };
-        if let Err(failure) =
-            may_write(&command, &self.limits, &self.activation, ctx).and_then(|()| can())
-        {
+        if let Err(failure) = may_write(&command, &self.limits, &self.activation, ctx) {
+            return ctx.reply(origin, Answer::Failed(failure));
+        }
+        if !is_retry && let Err(failure) = self.can_hold(&command.op, level, ctx) {
             return ctx.reply(origin, Answer::Failed(failure));
         }
         let is_command = command.op.state_machine_op().is_some();
@@ -364,12 +371,12 @@ impl Requests {
         // are missing, or that a member has an older release.
         let may_be_held =
             matches!(&waiting.request, Request::Write { command, .. } if command.op.format() > 2);
-        let back = if waiting.request.waits_for_copies() || may_be_held {
+        let margin = if waiting.request.waits_for_copies() || may_be_held {
             ANSWER_WITHIN.min(wait / 4)
         } else {
             Duration::ZERO
         };
-        let wait_ms = u32::try_from((wait - back).as_millis()).unwrap_or(u32::MAX);
+        let wait_ms = u32::try_from((wait - margin).as_millis()).unwrap_or(u32::MAX);
         let request = leader_request(&waiting.request);
         let id = self.forwards.sent(ctx.now, ctx.raft.voter().term(), to.clone(), waiting);
         let message = PeerMessage::Forward { id, wait_ms, request };
@@ -409,7 +416,7 @@ impl Requests {
             let leader = ctx.raft.leader().filter(|leader| *leader != from || is_news);
             match leader.cloned() {
                 Some(leader) if leader != *ctx.raft.me() => self.forward(leader, waiting, ctx),
-                // This node leads now, so it would wait for news in vain.
+                // This node leads now, so the news would never come.
                 Some(_) => {
                     let Waiting { client, deadline, request } = waiting;
                     self.serve(Origin::Client(client), deadline, request, ctx);
@@ -522,9 +529,11 @@ impl Requests {
         if let Payload::Configuration(configuration) = &entry.payload {
             self.levels.members_changed(id.index, configuration);
         }
-        let Some((placed, number, open)) = self.pending.take_placed(id.index) else { return };
-        let waits_on = placed == id && !matches!(applied, None | Some(Reply::Rejected(_)));
-        if !waits_on {
+        let Some(Placed { at: placed, number, open }) = self.pending.take_placed(id.index) else {
+            return;
+        };
+        let keeps_waiting = placed == id && !matches!(applied, None | Some(Reply::Rejected(_)));
+        if !keeps_waiting {
             self.levels.stop_waiting(placed.index, number);
         }
         let answer = match applied {
@@ -676,22 +685,24 @@ impl Requests {
             };
             ctx.reply(open.origin, answer);
         }
-        for (waiting, sent) in self.forwards.expired(ctx.now) {
-            let answer = match sent && waiting.request.mutates() && !mutant!("sent-called-failed") {
-                // The former leader did not answer. It may have committed the write, so this node must not
-                // send it again: a refusal of the second try would hide the effect of the first one.
-                true if waiting.deadline > ctx.now => {
-                    Answer::Unknown(UnknownOutcome::Deposed { at: None })
-                }
-                true => Answer::Unknown(UnknownOutcome::Deadline),
-                false => Answer::Failed(Failure::NoLeader),
+        for Expired { waiting, was_sent } in self.forwards.expired(ctx.now) {
+            let may_have_effect =
+                was_sent && waiting.request.mutates() && !mutant!("sent-called-failed");
+            let answer = if !may_have_effect {
+                Answer::Failed(Failure::NoLeader)
+            } else if waiting.deadline > ctx.now {
+                // The former leader did not respond. It may have committed the write, so this node must not
+                // send it again: a refusal of the second attempt would hide the effect of the first one.
+                Answer::Unknown(UnknownOutcome::Deposed { at: None })
+            } else {
+                Answer::Unknown(UnknownOutcome::Deadline)
             };
             ctx.answer(waiting.client, answer);
         }
         self.follower_reads.expire(ctx);
     }
 
-    /// The node stops: refuses the requests without an effect.
+    /// The node is stopping: fails the requests that have had no effect.
     pub(crate) fn stop(&mut self, ctx: &mut RequestContext<'_>) {
         self.follower_reads.stop(ctx);
         for waiting in self.forwards.take_without_effect() {

@@ -50,6 +50,14 @@ pub(crate) struct Open {
     pub(crate) stage: Stage,
 }
 
+/// A request whose entry was appended to the log.
+#[derive(Debug)]
+pub(crate) struct Placed {
+    pub(crate) at: LogId,
+    pub(crate) number: u64,
+    pub(crate) open: Open,
+}
+
 /// The open requests, by number, by deadline and by log index.
 #[derive(Debug)]
 pub(crate) struct Pending {
@@ -60,8 +68,10 @@ pub(crate) struct Pending {
     placed: VecDeque<(LogId, u64)>,
     /// Reads that wait until the index is applied; indexes rise.
     reads: VecDeque<(LogIndex, u64)>,
-    /// When reads were last answered, and how many bytes they returned at that moment.
-    found: (Instant, usize),
+    /// When reads were last answered.
+    found_at: Instant,
+    /// How many bytes reads returned at `found_at`.
+    found_bytes: usize,
     /// Bytes of the held writes, and their limit.
     held_bytes: usize,
     held_bytes_max: usize,
@@ -69,8 +79,8 @@ pub(crate) struct Pending {
     queued: BTreeSet<u64>,
 }
 
-/// Limit of the bytes that reads return in one turn of the node's loop, so that a thousand large
-/// answers do not block it. Further reads wait for the next turn.
+/// How many bytes reads may return in one turn of the node's loop, so that a thousand large
+/// responses do not block it. Further reads wait for the next turn.
 const FOUND_AT_ONCE_MAX: usize = 1 << 20;
 
 impl Pending {
@@ -82,7 +92,8 @@ impl Pending {
             deadlines: BTreeSet::new(),
             placed: VecDeque::new(),
             reads: VecDeque::new(),
-            found: (Instant::ZERO, 0),
+            found_at: Instant::ZERO,
+            found_bytes: 0,
             held_bytes: 0,
             held_bytes_max,
             queued: BTreeSet::new(),
@@ -164,8 +175,8 @@ impl Pending {
         Some(open)
     }
 
-    /// The request that was appended at `index`, with its full log id and its number.
-    pub(crate) fn take_placed(&mut self, index: LogIndex) -> Option<(LogId, u64, Open)> {
+    /// The request that was appended at `index`, with its full log ID.
+    pub(crate) fn take_placed(&mut self, index: LogIndex) -> Option<Placed> {
         while let Some((id, number)) = self.placed.front().copied() {
             if id.index > index {
                 return None;
@@ -174,7 +185,7 @@ impl Pending {
             if id.index == index
                 && let Some(open) = self.remove(number)
             {
-                return Some((id, number, open));
+                return Some(Placed { at: id, number, open });
             }
         }
         None
@@ -183,7 +194,8 @@ impl Pending {
     /// The next read that can be answered once `applied` is reached.
     pub(crate) fn take_readable(&mut self, now: Instant, applied: LogIndex) -> Option<Open> {
         while let Some((index, number)) = self.reads.front().copied() {
-            if index > applied || self.found.0 == now && self.found.1 >= FOUND_AT_ONCE_MAX {
+            let is_turn_full = self.found_at == now && self.found_bytes >= FOUND_AT_ONCE_MAX;
+            if index > applied || is_turn_full {
                 return None;
             }
             self.reads.pop_front();
@@ -196,14 +208,17 @@ impl Pending {
 
     /// A read returned this many bytes.
     pub(crate) fn found(&mut self, now: Instant, bytes: usize) {
-        let before = if self.found.0 == now { self.found.1 } else { 0 };
-        self.found = (now, before + bytes);
+        if self.found_at != now {
+            self.found_at = now;
+            self.found_bytes = 0;
+        }
+        self.found_bytes += bytes;
     }
 
-    /// When the next turn for reads is due that only wait for [`FOUND_AT_ONCE_MAX`].
-    pub(crate) fn reads_go_on_at(&self, applied: LogIndex) -> Option<Instant> {
+    /// When to serve the reads that are held back only by [`FOUND_AT_ONCE_MAX`].
+    pub(crate) fn reads_resume_at(&self, applied: LogIndex) -> Option<Instant> {
         let waits = self.reads.front().is_some_and(|(index, _)| *index <= applied);
-        waits.then(|| self.found.0 + Duration::from_nanos(1))
+        waits.then(|| self.found_at + Duration::from_nanos(1))
     }
 
     /// Takes all requests when the node loses its leadership, except those that wait for the end of
@@ -225,7 +240,7 @@ impl Pending {
         numbers.into_iter().filter_map(|number| self.remove(number)).collect()
     }
 
-    /// Drops the requests that await a level and were forwarded by `peer`; their numbers.
+    /// Drops the requests that await a level and were forwarded by `peer`. Returns their numbers.
     pub(crate) fn drop_waits_of(&mut self, peer: &NodeId) -> Vec<u64> {
         let is_wait = |open: &Open| {
             let of_peer = matches!(&open.origin, Origin::Peer { node, .. } if node == peer);

@@ -20,12 +20,11 @@ impl ReadView {
     pub(crate) fn new(raft: &RaftReplica, freshness: Freshness, limits: Limits) -> Self {
         let applier = raft.applier();
         let log = raft.log();
-        let keys = match mutant!("view-published-before-commit") {
-            true => applier
-                .ahead(log.entries(applier.applied().index.next()..=log.tip().index))
-                .store()
-                .keys_view(),
-            false => applier.store().keys_view(),
+        let keys = if mutant!("view-published-before-commit") {
+            let unapplied = log.entries(applier.applied().index.next()..=log.tip().index);
+            applier.ahead(unapplied).store().keys_view()
+        } else {
+            applier.store().keys_view()
         };
         Self { keys, freshness, limits }
     }
@@ -42,7 +41,8 @@ impl ReadView {
         }
         let found = match query {
             Query::Get { key } => {
-                Found::Item(self.limits.check_key(key).ok().map(|()| self.keys.get(key))?)
+                self.limits.check_key(key).ok()?;
+                Found::Item(self.keys.get(key))
             }
             Query::Revision => Found::Revision,
             Query::Range { .. } | Query::Ticket { .. } | Query::Locks { .. } => return None,
@@ -67,7 +67,7 @@ impl Freshness {
         let applier = raft.applier();
         let replicator = raft.replicator();
         let is_applied = raft.has_state() && applier.applied().index >= raft.log().commit();
-        let leased = replicator.lease_renews_at().filter(|_| is_applied);
+        let leased = if is_applied { replicator.lease_renews_at() } else { None };
         let here = applier.store().revision();
         (!replicator.has_diverged()).then_some(Self { here, confirmed, leased })
     }

@@ -10,7 +10,7 @@ use crate::effect::Effect;
 use crate::event::NodeEvent;
 use crate::replica::raft::RaftReplica;
 
-/// Limits of the batches of rolled-back writes, in number and bytes, without the newest batch. They
+/// The limits on the number and the size of stored batches, not counting the newest one. Batches
 /// are held in memory too, and must not fill the disk.
 const BATCHES_MAX: usize = 256;
 const BYTES_MAX: usize = 64 << 20;
@@ -19,7 +19,7 @@ const BYTES_MAX: usize = 64 << 20;
 #[derive(Debug, Default)]
 pub(crate) struct RolledBackWrites {
     batches: BTreeMap<LogId, Vec<Entry>>,
-    /// Batches whose fate is open: another node may still hold the entries and be elected.
+    /// Batches whose outcome is undecided: another node may still hold the entries and be elected.
     undecided: BTreeSet<LogId>,
 }
 
@@ -74,7 +74,7 @@ impl RolledBackWrites {
         Some(entries)
     }
 
-    /// After entries were applied: reports the batches that are lost for certain now.
+    /// After entries were applied: reports the batches that are now definitely lost.
     pub(crate) fn check(&mut self, raft: &mut RaftReplica, out: &mut Outbox<Effect>) {
         if self.undecided.is_empty() {
             return;
@@ -115,7 +115,7 @@ impl RolledBackWrites {
         Some(writes)
     }
 
-    /// The rolled-back writes that are lost, or may be. Forgets the batch `settled` before.
+    /// The rolled-back writes that are lost, or may be. First forgets the batch `settled`.
     pub(crate) fn list(
         &mut self,
         settled: Option<LogId>,

@@ -1,6 +1,6 @@
-//! [`SecondCopies`]: second copy of writes in a cluster with a single voter. Its vote alone commits a write,
-//! so the loss of its disk could lose confirmed writes. While a replica keeps up, a write is therefore
-//! confirmed only when the replica holds it, too.
+//! [`SecondCopies`]: the second copy of each write in a cluster with a single voter. That voter commits a write on its
+//! own, so losing its disk could lose acknowledged writes. While a replica keeps up, a write is therefore acknowledged
+//! only once the replica holds it too.
 //!
 //! A silent or slow replica delays writes for about one election timeout. After that, answers name
 //! the voter as the only holder.

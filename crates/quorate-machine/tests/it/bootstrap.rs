@@ -236,8 +236,9 @@ fn append(node: &mut TestNode) {
 fn a_node_without_a_cluster_keeps_the_machine_contract() {
     for seed in 0..60 {
         let mut rng = Rng::stream(seed, "laws");
-        let (min_nodes, seeds): (usize, &[&str]) =
-            [(1, &[][..]), (2, &[A, B]), (2, &["name:7946"]), (3, &[B])][rng.index(4)];
+        let setups: [(usize, &[&str]); 4] =
+            [(1, &[]), (2, &[A, B]), (2, &["name:7946"]), (3, &[B])];
+        let (min_nodes, seeds) = setups[rng.index(4)];
         let make = || {
             let setup = TestNode::setup_without_cluster(min_nodes, seeds);
             let mut out = Outbox::new();

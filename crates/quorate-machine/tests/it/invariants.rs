@@ -95,7 +95,9 @@ const OTHER_DISK: DiskId = DiskId(0xe);
 /// Three voters, each with [`DISK`].
 fn three_voters() -> Configuration {
     let mut configuration = Configuration::of_voters(["a", "b", "c"].map(id));
-    configuration.members.values_mut().for_each(|member| member.disk = DISK);
+    for member in configuration.members.values_mut() {
+        member.disk = DISK;
+    }
     configuration
 }
 

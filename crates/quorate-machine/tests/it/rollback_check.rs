@@ -18,7 +18,9 @@ fn restarted() -> TestNode {
 /// The same; the configuration names `disk` for all members.
 fn restarted_with(disk: DiskId) -> TestNode {
     let mut configuration = Configuration::of_voters(["a", "b", "c"].map(id));
-    configuration.members.values_mut().for_each(|member| member.disk = disk);
+    for member in configuration.members.values_mut() {
+        member.disk = disk;
+    }
     let payload = Payload::Configuration(configuration);
     let first = Entry { id: LogId::new(0, 1), time: ClusterTime::ZERO, payload };
     let boot = BootEpoch(1);

@@ -150,7 +150,8 @@ impl Cluster {
             while self.mail.front().is_some_and(|(at, ..)| *at <= self.now)
                 && let Some((_, from, to, message)) = self.mail.pop_front()
             {
-                let (from, disk) = (id(NAMES[from]), disk(from));
+                let disk = disk(from);
+                let from = id(NAMES[from]);
                 self.handle(to, NodeInput::Message { from, disk, message });
             }
             for place in (0..3).filter(|place| !self.is_down[*place]).collect::<Vec<_>>() {

@@ -109,7 +109,8 @@ fn a_witness_knows_the_format_also_after_it_has_compacted_its_log() {
     let PeerMessage::Replication(Log::Append { entries, .. }) = &mut message else {
         unreachable!("it appends entries")
     };
-    (entries[0].payload, entries[1].payload) = (Payload::Format3, Payload::Format4);
+    entries[0].payload = Payload::Format3;
+    entries[1].payload = Payload::Format4;
     node.receive("b", message);
     node.sync();
     let snapshot = node.node.log().snapshot().expect("it is compacted");

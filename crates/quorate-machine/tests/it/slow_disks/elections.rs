@@ -16,13 +16,19 @@ fn next_write_after_a_crash(sync: u32, loss: u32, seed: u64) -> u64 {
     let leader = cluster.leader().expect("one leads");
     cluster.cut(leader, true);
     cluster.seen = Seen::default();
-    let written = (1..10_000).find(|_| {
+    for millisecond in 1..10_000 {
         cluster.run(1, 1);
         // Each message in the queue was sent in this millisecond.
-        cluster.mail.retain(|_| !rng.chance(loss));
-        cluster.seen.written > 0
-    });
-    written.unwrap_or(10_000)
+        for message in std::mem::take(&mut cluster.mail) {
+            if !rng.chance(loss) {
+                cluster.mail.push_back(message);
+            }
+        }
+        if cluster.seen.written > 0 {
+            return millisecond;
+        }
+    }
+    10_000
 }
 
 #[test]
