@@ -4,13 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::{Instant, LogId, LogView, NodeId, VoteCount, VoteResult};
 
+use crate::check_quorum::LeaderState;
+
 /// The role of a voter, with the state of that role.
 #[derive(Debug)]
 pub(crate) enum State {
     Follower,
     PreCandidate { pre_votes: PreVotes, ask_at: Instant },
     Candidate { ask_at: Instant },
-    Leader(crate::check_quorum::LeaderState),
+    Leader(LeaderState),
 }
 
 /// The pre-votes for this node. They bind no voter, so they never elect a leader.
@@ -28,9 +30,8 @@ impl PreVotes {
 
     /// Notes a reply. A refusal does not replace an earlier grant.
     pub(crate) fn answer(&mut self, voter: NodeId, granted: bool, tip: LogId) {
-        let answer = self.answers.entry(voter).or_insert((granted, tip));
-        if granted || !answer.0 {
-            *answer = (granted, tip);
+        if granted || !self.agreed(&voter) {
+            self.answers.insert(voter, (granted, tip));
         }
     }
 

@@ -34,7 +34,7 @@ pub struct Config {
     /// A leader steps down after `election_max` without contact to a quorum, and a voter keeps a
     /// leader that it has heard within `election_min`. Default on.
     ///
-    /// Together they prevent that voters forever keep a leader that can send but not receive.
+    /// Together, these rules stop voters from staying loyal to a leader that can send but not receive.
     pub check_quorum: bool,
     /// How long another voter must be the better leader before leadership is transferred to it: of
     /// higher priority, healthy, and with the whole log. Default 5 s for `lan`.

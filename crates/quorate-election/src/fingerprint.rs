@@ -40,7 +40,8 @@ impl Voter {
         let age = |at: Instant| age(config, now, at);
         (me, current_term.current(), ballot, durable, leader, quorum_lost, doubts_disk)
             .hash(hasher);
-        heard_at.filter(|_| config.check_quorum).map(age).hash(hasher);
+        let leader_age = if config.check_quorum { heard_at.map(age) } else { None };
+        leader_age.hash(hasher);
         // The age of the vote decides the length of the timer once the vote is durable.
         let waits = ballot.vote.is_some() && leader.is_none();
         waits.then(|| now.since(*voted_at).min(config.election_max * 6)).hash(hasher);
@@ -78,7 +79,7 @@ impl Voter {
     }
 }
 
-/// The rest of the election timeout. If its length is not drawn yet, its begin counts as well.
+/// The rest of the election timeout. If its length is not drawn yet, its start counts as well.
 fn patience(config: &Config, timer: &Timer, now: Instant) -> (bool, u128, u128) {
     let Timer { since, drawn } = timer;
     let left = timer.due(config).since(now).as_nanos();

@@ -1,7 +1,7 @@
 //! Leadership transfer: a leader lets another voter take over at once (Ongaro 2014, section 3.10).
 //!
-//! 1. The leader reports [`Event::HandingOver`], and its owner stops appending.
-//! 2. The owner reports [`Input::CaughtUp`](crate::Input::CaughtUp) when the target holds the whole
+//! 1. The leader reports [`Event::HandingOver`], and its driver stops appending.
+//! 2. The driver reports [`Input::CaughtUp`](crate::Input::CaughtUp) when the target holds the whole
 //!    log.
 //! 3. The leader tells the target to campaign without a pre-vote ([`Message::StandNow`]).
 //!
@@ -16,7 +16,7 @@ use crate::message::Message;
 use crate::voter::Voter;
 use crate::voter_io::{Event, Output, Role};
 
-/// A leadership transfer, from its begin until the next leader is known.
+/// A leadership transfer, from its start until the next leader is known.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Transfer {
     pub(crate) to: NodeId,

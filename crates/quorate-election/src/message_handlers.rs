@@ -69,7 +69,10 @@ impl Voter {
         }
         match message {
             Message::PreVoteReply { asked, granted, tip, .. } => {
-                self.receive_pre_vote_reply(now, from, (asked, granted, tip), log, out);
+                // A reply to a request of an earlier term is late.
+                if asked == self.term() {
+                    self.receive_pre_vote_reply(now, from, granted, tip, log, out);
+                }
             }
             Message::VoteReply { granted, tip, .. } => {
                 self.receive_vote_reply(now, from, granted, tip, log, out);
@@ -108,7 +111,7 @@ impl Voter {
         let message = Message::PreVoteReply { term: self.term(), asked: term, granted, tip: mine };
         out.push(Output::Send { to: from.clone(), message, overtakes: false });
         if granted && self.role() == Role::PreCandidate {
-            self.postpone_campaign(now, (&from, tip), log, out);
+            self.postpone_campaign(now, &from, tip, log, out);
         }
     }
 
@@ -136,8 +139,8 @@ impl Voter {
         self.raise_term(now, SeenTerm(term), out);
         let request = Request { candidate: &from, term, tip };
         // If the term already has a leader, no other candidate can win it.
-        let led = self.leader.as_ref().is_some_and(|leader| *leader != from);
-        let grant = if led { None } else { decide(&self.ballot, mine, request) };
+        let has_other_leader = self.leader.as_ref().is_some_and(|leader| *leader != from);
+        let grant = if has_other_leader { None } else { decide(&self.ballot, mine, request) };
         let granted = grant.is_some();
         if let Some(grant) = grant {
             let ballot = grant.into_ballot();
@@ -161,7 +164,8 @@ impl Voter {
     fn postpone_campaign(
         &mut self,
         now: Instant,
-        (other, tip): (&NodeId, LogId),
+        other: &NodeId,
+        tip: LogId,
         log: &dyn LogView,
         out: &mut Outbox<Output>,
     ) {
@@ -202,13 +206,12 @@ impl Voter {
         &mut self,
         now: Instant,
         from: NodeId,
-        (asked, granted, tip): (Term, bool, LogId),
+        granted: bool,
+        tip: LogId,
         log: &dyn LogView,
         out: &mut Outbox<Output>,
     ) {
-        let current = asked == self.term();
         if let State::PreCandidate { pre_votes, .. } = &mut self.state
-            && current
             && log.configuration().votes(&from)
         {
             pre_votes.answer(from, granted, tip);

@@ -92,8 +92,8 @@ impl PeerMemories {
 
     /// Everything that `peer` has revealed from `disk`.
     pub(crate) fn of(&self, peer: &NodeId, disk: DiskId) -> PeerMemory {
-        let disks = self.heard.get(peer).into_iter().flatten();
-        let heard = disks.into_iter().find(|(known, _)| *known == disk);
+        let mut disks = self.heard.get(peer).into_iter().flatten();
+        let heard = disks.find(|(known, _)| *known == disk);
         heard.map_or_else(PeerMemory::default, |(_, promised)| *promised)
     }
 }

@@ -104,7 +104,7 @@ pub struct RollbackCheck {
     /// Peers that have answered. Only they receive election and log messages, so every answer is
     /// about earlier starts.
     answered: BTreeSet<NodeId>,
-    /// Peers that have ended, as their hosts report.
+    /// Peers whose process has exited, as their hosts report.
     dead: BTreeSet<NodeId>,
     ask_at: Instant,
     ask_every: Duration,
@@ -155,7 +155,7 @@ impl RollbackCheck {
             dead: BTreeSet::new(),
             ask_at: now,
             ask_every: config.heartbeat,
-            all_until: found.map(|_| now + wait_max),
+            all_until: found.is_some().then(|| now + wait_max),
             ask_again_at: now + wait_max,
             witness: None,
             silent_until: None,
@@ -194,10 +194,9 @@ impl RollbackCheck {
     /// When to call [`wake`](Self::wake) next.
     #[must_use]
     pub fn deadline(&self) -> Option<Instant> {
-        let ask_at = Some(self.ask_at).filter(|_| !self.unanswered.is_empty());
-        let ask_again_at = Some(self.ask_again_at).filter(|_| self.should_ask_again());
-        let waits = [self.all_until, self.silent_until].into_iter().flatten();
-        waits.chain(ask_at).chain(ask_again_at).min()
+        let ask_at = (!self.unanswered.is_empty()).then_some(self.ask_at);
+        let ask_again_at = self.should_ask_again().then_some(self.ask_again_at);
+        [self.all_until, self.silent_until, ask_at, ask_again_at].into_iter().flatten().min()
     }
 
     /// Applies one input.
@@ -255,11 +254,15 @@ impl RollbackCheck {
     pub fn wake(&mut self, now: Instant, log: &dyn LogView, out: &mut Outbox<RollbackCheckOutput>) {
         if !self.unanswered.is_empty() && now >= self.ask_at {
             self.ask_at = now + self.ask_every;
-            self.unanswered.iter().for_each(|peer| self.ask(peer, out));
+            for peer in &self.unanswered {
+                self.ask(peer, out);
+            }
         }
         if self.should_ask_again() && now >= self.ask_again_at {
             self.ask_again_at = now + self.wait_max;
-            self.answered.iter().for_each(|peer| self.ask(peer, out));
+            for peer in &self.answered {
+                self.ask(peer, out);
+            }
         }
         self.decide(now, log, out);
     }

@@ -44,8 +44,10 @@ impl LogView for EmptyLog {
 ///
 /// let me = NodeId::new("a")?;
 /// let members = Configuration::of_voters([me.clone()]);
-/// let (ballot, rng) = (Ballot::default(), Rng::seeded(1));
-/// let (config, now) = (Config::lan(), Instant::ZERO);
+/// let config = Config::lan();
+/// let ballot = Ballot::default();
+/// let rng = Rng::seeded(1);
+/// let now = Instant::ZERO;
 /// let mut election = StandaloneElection::new(me, config, members, ballot, rng, now);
 /// let mut out = Outbox::new();
 /// election.wake(Instant::from_millis(300), &mut out); // the election timeout has passed

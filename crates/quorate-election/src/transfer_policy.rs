@@ -25,7 +25,7 @@ impl LeaderHealth {
 
 /// Decides when a leader transfers leadership, and to which voter.
 ///
-/// The owner regularly calls [`choose_target`](Self::choose_target) with the voters that could lead
+/// The driver regularly calls [`choose_target`](Self::choose_target) with the voters that could lead
 /// at once: reachable, healthy, and with the whole log. A voter that stays better than the leader
 /// for [`Config::stabilisation`] becomes the target, unless a still better one is available. After
 /// each failed or reverted transfer, the pause before the next one doubles.
@@ -69,8 +69,9 @@ impl TransferPolicy {
     ) -> Option<NodeId> {
         let is_better =
             |priority| own.is_urgent() || priority > own.priority || mutant!("prefers-anybody");
-        let better: Vec<&(NodeId, u8)> = fit.iter().filter(|(_, it)| is_better(*it)).collect();
-        self.better.retain(|id, _| better.iter().any(|(there, _)| there == id));
+        let better: Vec<&(NodeId, u8)> =
+            fit.iter().filter(|(_, priority)| is_better(*priority)).collect();
+        self.better.retain(|id, _| better.iter().any(|(other, _)| other == id));
         for (id, _) in &better {
             self.better.entry(id.clone()).or_insert(now);
         }

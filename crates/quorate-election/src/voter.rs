@@ -226,8 +226,8 @@ impl Voter {
         log: &dyn LogView,
         out: &mut Outbox<Output>,
     ) {
-        let newer = |b: &Ballot| (b.term, b.vote.is_some());
-        if newer(&ballot) >= newer(&self.durable) {
+        let recency = |ballot: &Ballot| (ballot.term, ballot.vote.is_some());
+        if recency(&ballot) >= recency(&self.durable) {
             self.durable = ballot;
         }
         // A candidate's own vote counts only once it is durable. After a crash it could otherwise
@@ -236,12 +236,8 @@ impl Voter {
             let voter = self.me.clone();
             let term = self.term();
             let tip = log.tip();
-            self.count(
-                now,
-                VoteCertificate { candidate: voter.clone(), voter, term, tip },
-                log,
-                out,
-            );
+            let own_vote = VoteCertificate { candidate: voter.clone(), voter, term, tip };
+            self.count(now, own_vote, log, out);
         }
         if self.is_durable() && self.ballot.vote.is_some() && self.leader.is_none() {
             self.await_votes(now);
@@ -331,12 +327,12 @@ impl Voter {
     /// Becomes a follower without a leader, until a leader is heard or `timer` fires.
     pub(crate) fn become_follower(&mut self, timer: Timer, out: &mut Outbox<Output>) {
         // A pre-candidate has already reported that it has no leader.
-        let news = self.leader.is_some() || self.role() >= Role::Candidate;
+        let must_report = self.leader.is_some() || self.role() >= Role::Candidate;
         self.state = State::Follower;
         self.leader = None;
         self.heard_at = None;
         self.timer = timer;
-        if news {
+        if must_report {
             let term = self.term();
             out.push(Output::Event(Event::BecameFollower { leader: None, term }));
         }
@@ -416,10 +412,13 @@ impl Voter {
                 State::PreCandidate { pre_votes, .. } if !pre_votes.agreed(to) => {
                     Message::PreVote { term, tip }
                 }
-                State::Candidate { .. } if !has_answered(to) => match at_once {
-                    true => Message::VoteAtOnce { term, tip },
-                    false => Message::Vote { term, tip },
-                },
+                State::Candidate { .. } if !has_answered(to) => {
+                    if at_once {
+                        Message::VoteAtOnce { term, tip }
+                    } else {
+                        Message::Vote { term, tip }
+                    }
+                }
                 _ => continue,
             };
             out.push(Output::Send { to: to.clone(), message, overtakes: false });

@@ -1,4 +1,5 @@
-//! Compares two encodings of a state or command. The order of entries is ignored, because hash maps have none.
+//! Finds fields that a program would drop, by comparing two encodings of a state or command. The order of entries is
+//! ignored, because hash maps have none.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +15,9 @@ pub fn lost_field(stored: &[u8], recoded: &[u8], exempt: &[String]) -> Option<St
     }
     let mut kept = BTreeSet::new();
     let mut lost = None;
-    visit(&parse(recoded)?, "", &[], &mut |path, _| kept.extend([path.to_owned()]));
+    visit(&parse(recoded)?, "", &[], &mut |path, _| {
+        kept.insert(path.to_owned());
+    });
     visit(&parse(stored)?, "", exempt, &mut |path, value| {
         if lost.is_none() && !is_empty(value) && !kept.contains(path) {
             lost = Some(path.to_owned());

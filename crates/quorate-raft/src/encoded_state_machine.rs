@@ -111,17 +111,17 @@ impl<S: StateMachine> EncodedStateMachine<S> {
         stored: &[u8],
         recode: impl FnOnce() -> Result<Bytes, RestoreError>,
     ) -> Result<(), RestoreError> {
-        self.supervision
-            .as_ref()
-            .map_or(Ok(()), |it| it.check_loss(std::any::type_name::<S>(), stored, &recode()?))
+        let Some(supervision) = &self.supervision else { return Ok(()) };
+        supervision.check_loss(std::any::type_name::<S>(), stored, &recode()?)
     }
 
     fn try_apply(&mut self, at: Applied, command: &[u8]) -> Result<Bytes, RestoreError> {
-        // The caller cannot read an empty answer, and reports that.
         let (Some(to), []) = split_version(command) else {
             let decoded = decode::<S::Command>(command)?;
             self.check_loss(command, || encode(&decoded))?;
-            return Ok(encode(&self.state.apply(at, decoded)).unwrap_or_default());
+            let reply = self.state.apply(at, decoded);
+            // A reply that cannot be encoded becomes an empty one, which the caller reports as unreadable.
+            return Ok(encode(&reply).unwrap_or_default());
         };
         while self.version < Self::supported(to)? {
             self.version += 1;
@@ -145,11 +145,12 @@ impl<S: StateMachine> quorate_core::RawStateMachine for EncodedStateMachine<S> {
     /// If a newer version of the program wrote `command`, because skipping it would let the states
     /// differ.
     fn apply(&mut self, at: Applied, command: &[u8]) -> Bytes {
-        let culprit = self.supervision.is_some().then(|| Culprit(std::any::type_name::<S>(), at));
+        let name = std::any::type_name::<S>();
+        let reporter = self.supervision.is_some().then(|| PanicReporter { name, at });
         let reply = self.try_apply(at, command).unwrap_or_else(|error| {
             panic!("this program cannot read a command of a newer version: upgrade it ({error})")
         });
-        std::mem::forget(culprit);
+        std::mem::forget(reporter);
         reply
     }
 
@@ -184,13 +185,16 @@ impl<S: StateMachine> quorate_core::RawStateMachine for EncodedStateMachine<S> {
     }
 }
 
-/// Names the state machine and the log entry when it is dropped, which only a panic does.
-struct Culprit(&'static str, Applied);
+/// Logs the state machine and the log entry when it is dropped, which only happens during a panic.
+struct PanicReporter {
+    name: &'static str,
+    at: Applied,
+}
 
-impl Drop for Culprit {
+impl Drop for PanicReporter {
     fn drop(&mut self) {
-        let name = self.0;
-        let index = self.1.id.index.0;
+        let name = self.name;
+        let index = self.at.id.index.0;
         tracing::error!(
             "the state machine `{name}` panicked at log index {index}: deploy a build that fixes this"
         );

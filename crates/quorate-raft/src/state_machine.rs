@@ -5,6 +5,8 @@ use quorate_core::{Applied, RestoreError};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::dropped_fields::lost_field;
+
 /// A state machine that all nodes of a cluster replicate: start it with `Raft::start`, or beside a
 /// key-value store with `NodeBuilder::state_machine` of the crate `quorate`.
 ///
@@ -76,11 +78,7 @@ pub trait StateMachine: Clone + Serialize + DeserializeOwned + Send + Sync + 'st
     }
 }
 
-/// Encodes a state, a command or a reply, with the names of its fields.
-///
-/// # Errors
-///
-/// [`RestoreError`] if the type has no encoding.
+/// Encodes a state, a command or a reply, with the names of its fields. Fails if serde cannot encode the value.
 pub fn encode(value: &impl Serialize) -> Result<Bytes, RestoreError> {
     let encoded = rmp_serde::to_vec_named(value);
     encoded.map(Bytes::from).map_err(|error| RestoreError(error.to_string()))
@@ -99,7 +97,7 @@ pub fn encode_command<S: StateMachine>(
     let encoded = encode(command)?;
     let decoded = decode::<S::Command>(&encoded)
         .map_err(|error| RestoreError(format!("it could not be decoded again: {}", error.0)))?;
-    match crate::dropped_fields::lost_field(&encoded, &encode(&decoded)?, drop_fields) {
+    match lost_field(&encoded, &encode(&decoded)?, drop_fields) {
         Some(field) => Err(RestoreError(format!(
             "it loses the field `{field}` when it is decoded again: check its serde attributes"
         ))),
@@ -107,11 +105,7 @@ pub fn encode_command<S: StateMachine>(
     }
 }
 
-/// Decodes what [`encode`] has encoded.
-///
-/// # Errors
-///
-/// [`RestoreError`] if `bytes` is not a `T`.
+/// Decodes what [`encode`] has encoded. Fails if `bytes` is not a `T`.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, RestoreError> {
     rmp_serde::from_slice(bytes).map_err(|error| RestoreError(error.to_string()))
 }

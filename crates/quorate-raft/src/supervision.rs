@@ -61,7 +61,7 @@ impl Supervision {
             let index = at.map(|at| format!(" at log index {}", at.0)).unwrap_or_default();
             format!("`{function}`{index}")
         };
-        let timer = self.timer.as_ref().filter(|_| at.is_some());
+        let timer = if at.is_some() { self.timer.as_ref() } else { None };
         let began = timer.map(|timer| timer.now());
         let result = catch_unwind(AssertUnwindSafe(code)).unwrap_or_else(|panic| {
             resume_unwind(Box::new(StateMachinePanic(format!(
@@ -70,7 +70,8 @@ impl Supervision {
                 panic_message(&*panic)
             ))))
         });
-        if let Some((timer, began)) = timer.zip(began)
+        if let Some(timer) = timer
+            && let Some(began) = began
             && let took = timer.now().since(began)
             && took >= SLOW
         {
@@ -82,11 +83,8 @@ impl Supervision {
         result
     }
 
-    /// Checks that `recoded`, which this program made of `stored`, still has all its fields.
-    ///
-    /// # Errors
-    ///
-    /// The first field that would be lost.
+    /// Checks that `recoded`, which this program made of `stored`, still has all its fields. The error names the
+    /// first field that would be lost.
     pub fn check_loss(
         &self,
         name: &str,

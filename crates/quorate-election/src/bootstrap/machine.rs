@@ -98,7 +98,8 @@ impl Bootstrap {
         now: Instant,
     ) -> Self {
         let seen = pledge.promised.round;
-        let chosen = pledge.accepted.clone().filter(|(_, p)| Some(p.cluster) == formed);
+        let chosen =
+            pledge.accepted.clone().filter(|(_, proposal)| Some(proposal.cluster) == formed);
         Self {
             me,
             config,
@@ -240,8 +241,8 @@ impl Bootstrap {
     /// Notes the round of `ballot`. Returns `false` if the round is too far ahead to come from a
     /// correct node.
     ///
-    /// A peer could otherwise jump to the last possible round. Now that takes 2^32 steps, each with
-    /// a durable promise.
+    /// A peer could otherwise jump to the last possible round. With this limit, getting there takes
+    /// 2^32 steps, each with a durable promise.
     fn observe_round(&mut self, ballot: &BootstrapBallot) -> bool {
         let furthest = self.seen.saturating_add(LEAP_MAX);
         self.seen = self.seen.max(ballot.round.min(furthest));
@@ -257,11 +258,11 @@ impl Bootstrap {
         if !self.observe_round(ballot) {
             return;
         }
-        let news = *ballot != self.pledge.promised;
+        let is_new = *ballot != self.pledge.promised;
         if !acceptor::promise(&mut self.pledge, ballot) {
             return self.refuse(from, ballot, out);
         }
-        if news && !mutant!("bootstrap-pledge-not-durable") {
+        if is_new && !mutant!("bootstrap-pledge-not-durable") {
             self.persist(out);
         }
         let ballot = ballot.clone();
@@ -287,11 +288,11 @@ impl Bootstrap {
             return;
         }
         let before = self.pledge.accepted.as_ref().map(|(ballot, _)| ballot);
-        let news = before != Some(ballot);
+        let is_new = before != Some(ballot);
         if !acceptor::accept(&mut self.pledge, ballot, proposal) {
             return self.refuse(from, ballot, out);
         }
-        if news && !mutant!("bootstrap-pledge-not-durable") {
+        if is_new && !mutant!("bootstrap-pledge-not-durable") {
             self.persist(out);
         }
         let message = Message::Accepted { ballot: ballot.clone() };
@@ -355,14 +356,13 @@ impl Bootstrap {
     /// A configuration of this node alone, if it may create a cluster without asking: it has no
     /// seeds, and has promised nothing to other proposers.
     fn single_node(&self) -> Option<Configuration> {
-        let free = self.discovery.seeds.is_empty()
+        let is_unbound = self.discovery.seeds.is_empty()
             && self.config.min_nodes == 1
             && self.pledge == BootstrapPromise::default();
-        let me = self
-            .discovery
-            .candidates
-            .get(&self.me)
-            .filter(|me| free && me.kind == MemberKind::Voter)?;
+        let me = self.discovery.candidates.get(&self.me)?;
+        if !is_unbound || me.kind != MemberKind::Voter {
+            return None;
+        }
         Some(Configuration::of_members([(self.me.clone(), me.member())].into()))
     }
 
@@ -480,7 +480,8 @@ impl Bootstrap {
         if !self.observe_round(&ballot) {
             return;
         }
-        let known = self.formed.or_else(|| self.chosen.as_ref().map(|(_, p)| p.cluster));
+        let known =
+            self.formed.or_else(|| self.chosen.as_ref().map(|(_, proposal)| proposal.cluster));
         if let Some(ours) = known {
             if ours != proposal.cluster {
                 out.push(BootstrapOutput::Conflict { ours, theirs: proposal.cluster });
@@ -514,7 +515,8 @@ impl Bootstrap {
             return;
         }
         let ballot = round.ballot.clone();
-        let accepted_now = self.pledge.accepted.as_ref().is_some_and(|(b, _)| *b == ballot);
+        let accepted_now =
+            self.pledge.accepted.as_ref().is_some_and(|(accepted_in, _)| *accepted_in == ballot);
         if round.is_accepting() && accepted_now {
             self.accepted(self.me.clone(), out);
         } else if !round.is_accepting() {
@@ -580,7 +582,7 @@ impl Machine for Bootstrap {
     }
 
     fn deadline(&self) -> Option<Instant> {
-        // A node without a cluster acts again and again, except while its promise is being written.
+        // A node without a cluster keeps acting, except while its promise is being written.
         if self.uninformed().next().is_some() {
             return Some(self.act_at);
         }

@@ -11,7 +11,7 @@ use super::discovery::is_most;
 #[derive(Debug, Clone)]
 pub(crate) struct Round {
     pub(crate) ballot: BootstrapBallot,
-    /// The node behind each seed address at the begin of the round. The quorum does not change
+    /// The node behind each seed address at the start of the round. The quorum does not change
     /// during a round.
     seeds: Vec<Option<NodeId>>,
     /// The proposal of this round. An accepted proposal from an earlier round replaces it.
@@ -63,9 +63,10 @@ impl Round {
         if !self.is_agreed(|id| self.promises.contains_key(id)) {
             return false;
         }
-        let found = latest(self.promises.values().flatten());
-        if let Some(found) = found.filter(|_| !mutant!("bootstrap-forgets-accepted")) {
-            self.proposal = found.clone();
+        if let Some(earlier) = latest(self.promises.values().flatten())
+            && !mutant!("bootstrap-forgets-accepted")
+        {
+            self.proposal = earlier.clone();
         } else if !self.proposal.configuration.ids().all(|id| self.promises.contains_key(id)) {
             // Without the promises of all proposed members, the proposal cannot be chosen. Waiting
             // loses nothing.

@@ -89,7 +89,10 @@ impl fmt::Display for BootstrapStatus {
             Self::WaitingFor(node) => write!(f, "waiting for {node} to propose the first members"),
             Self::Asking(missing) => {
                 f.write_str("waiting for the answer of")?;
-                missing.iter().try_for_each(|id| write!(f, " {id}"))
+                for id in missing {
+                    write!(f, " {id}")?;
+                }
+                Ok(())
             }
         }
     }

@@ -127,12 +127,11 @@ impl Elector {
                     let failed = matches!(event, Event::NotHandedOver { .. });
                     let is_over = failed || matches!(event, Event::HandedOver { .. });
                     // If another transfer is in progress, the refused one changes nothing.
-                    if is_over
-                        && self.election.voter().transfer_target().is_none()
-                        && std::mem::take(&mut self.is_automatic)
-                        && failed
-                    {
-                        self.policy.failed(now, &self.config);
+                    if is_over && self.election.voter().transfer_target().is_none() {
+                        let was_automatic = std::mem::take(&mut self.is_automatic);
+                        if was_automatic && failed {
+                            self.policy.failed(now, &self.config);
+                        }
                     }
                     out.push(Effect::Notify(event));
                 }

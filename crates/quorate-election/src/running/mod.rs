@@ -42,6 +42,8 @@ pub struct Leader {
 /// A paused or partitioned leader learns only later that another node leads. Resources that the
 /// leader controls must therefore refuse any [`Leader::term`] below the highest that they have
 /// seen.
+///
+/// All async methods are cancel safe unless they say otherwise.
 #[derive(Clone)]
 pub struct Election {
     shared: Arc<Shared>,
@@ -87,7 +89,7 @@ impl Election {
     ///
     /// # Errors
     ///
-    /// [`StartError`]. Its text names the fix. Nothing runs after an error.
+    /// The error says how to fix the problem. Nothing is left running.
     ///
     /// # Cancel safety
     ///
@@ -182,7 +184,7 @@ impl Election {
         self.shared.leader.borrow().clone()
     }
 
-    /// The term that this node leads, if it believes to be the leader.
+    /// The term that this node leads, if it believes that it is the leader.
     #[must_use]
     pub fn leads(&self) -> Option<Term> {
         let leader = self.shared.leader.borrow();
@@ -215,7 +217,7 @@ impl Election {
     }
 
     /// Transfers leadership from this node to another voter. Returns whether the target was seen to
-    /// lead within the time. Until then this node continues to lead.
+    /// lead before `within` elapsed. Until then this node continues to lead.
     ///
     /// # Cancel safety
     ///
@@ -228,10 +230,10 @@ impl Election {
         let input = ElectorInput::Election(Input::HandOver { to: to.clone() });
         // An error means that the election has ended.
         let _ = self.shared.inputs.send(input.into()).await;
-        let is_there = |leader: &Option<Leader>| leader.as_ref().is_some_and(|it| it.node == *to);
+        let target_leads = |leader: &Option<Leader>| is_leader(leader.as_ref(), to);
         tokio::select! {
             biased;
-            there = timeout(within, leader.wait_for(is_there)) => there.is_ok_and(|it| it.is_ok()),
+            waited = timeout(within, leader.wait_for(target_leads)) => matches!(waited, Ok(Ok(_))),
             _ = self.ended() => false,
         }
     }
@@ -257,6 +259,10 @@ impl fmt::Debug for Election {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Election").field("id", &self.shared.me).finish_non_exhaustive()
     }
+}
+
+fn is_leader(leader: Option<&Leader>, node: &NodeId) -> bool {
+    leader.is_some_and(|leader| leader.node == *node)
 }
 
 /// Turns transport events into inputs.
@@ -311,10 +317,10 @@ async fn run(
         }
         let me = performer.shared.me.clone();
         let mut leader = performer.shared.leader.subscribe();
-        let leads = |leader: &Option<Leader>| leader.as_ref().is_some_and(|it| it.node == me);
+        let has_moved = |leader: &Option<Leader>| !is_leader(leader.as_ref(), &me);
         let transferred = async {
             let wait = if is_transferring { transfer_max } else { Duration::ZERO };
-            let _ = timeout(wait, leader.wait_for(|leader| !leads(leader))).await;
+            let _ = timeout(wait, leader.wait_for(has_moved)).await;
         };
         let inputs = &mut main.inputs;
         let pulse = Pulse::new();
@@ -337,7 +343,9 @@ impl Perform<Elector> for Performer {
 
     fn perform(&mut self, _: Instant, effect: Effect) -> Result<(), Self::Error> {
         match effect {
-            Effect::Persist(token, ballot) => drop(self.ballots.send_replace((token, ballot))),
+            Effect::Persist(token, ballot) => {
+                self.ballots.send_replace((token, ballot));
+            }
             Effect::Send(to, message) => {
                 self.transport.send_message(&to, Lane::Urgent, &message);
             }

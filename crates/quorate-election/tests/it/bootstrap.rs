@@ -27,11 +27,12 @@ fn must_create_cluster(simulation: &mut BootstrapSimulation, context: &str) {
 
 /// Runs for thirty seconds. Returns whether a node reported `status` meanwhile.
 fn reports(simulation: &mut BootstrapSimulation, status: &str) -> bool {
-    let reports = (0..300).filter(|_| {
+    let mut was_reported = false;
+    for _ in 0..300 {
         simulation.run(100);
-        simulation.statuses().contains(status)
-    });
-    reports.count() > 0
+        was_reported |= simulation.statuses().contains(status);
+    }
+    was_reported
 }
 
 /// `count` nodes that are all seeds and all needed, on slow disks.
@@ -250,7 +251,9 @@ fn no_cluster_is_created_without_a_quorum_on_the_proposed_disks() {
         if simulation.created.is_some() {
             continue;
         }
-        (0..count).filter(|it| *it != follower).for_each(|other| simulation.lose_disk(other));
+        for other in (0..count).filter(|node| *node != follower) {
+            simulation.lose_disk(other);
+        }
         simulation.heal();
         let was_asked = reports(&mut simulation, "waiting for the answer of n");
         assert!(simulation.created.is_none() && was_asked, "{count} nodes, seed {seed}");

@@ -138,14 +138,20 @@ impl Cluster {
         self.disk_millis = 5;
         self.fault_millis = 0;
         self.net.cut.clear();
-        (0..self.nodes.len()).for_each(|node| self.start(node));
+        for node in 0..self.nodes.len() {
+            self.start(node);
+        }
     }
 
     /// Breaks the links of `node`: to it unless it `receives`, and from it unless it `sends`.
     pub(crate) fn isolate(&mut self, node: usize, receives: bool, sends: bool) {
         for other in 0..self.nodes.len() {
-            self.net.cut.extend((!receives).then_some((other, node)));
-            self.net.cut.extend((!sends).then_some((node, other)));
+            if !receives {
+                self.net.cut.insert((other, node));
+            }
+            if !sends {
+                self.net.cut.insert((node, other));
+            }
         }
     }
 

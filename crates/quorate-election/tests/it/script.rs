@@ -79,8 +79,9 @@ impl Script {
     }
 
     pub(crate) fn would_grant(&mut self, from: &str, term: u64) -> &mut Self {
-        let (term, asked, tip) = (Term(term), Term(term), LogId::ZERO);
-        self.receive(from, Message::PreVoteReply { term, asked, granted: true, tip })
+        let term = Term(term);
+        let tip = LogId::ZERO;
+        self.receive(from, Message::PreVoteReply { term, asked: term, granted: true, tip })
     }
 
     pub(crate) fn persisted(&mut self) -> &mut Self {

@@ -67,7 +67,9 @@ struct Cluster {
 impl Cluster {
     fn new(seed: u64, syncs: &[u32], priorities: &[u8]) -> Self {
         let mut voters = Configuration::of_voters((0..syncs.len()).map(node_id));
-        voters.members.values_mut().zip(priorities).for_each(|(it, new)| it.priority = *new);
+        for (member, priority) in voters.members.values_mut().zip(priorities) {
+            member.priority = *priority;
+        }
         let mut net = Net::new(Rng::stream(seed, "slow"));
         for node in 0..syncs.len() {
             let id = node_id(node);
@@ -124,7 +126,12 @@ impl Cluster {
 
     /// Runs until there is a leader. Returns the time in milliseconds, at most `most`.
     fn run_until_led(&mut self, most: u32) -> u32 {
-        (1..most).find(|_| self.tick()).unwrap_or(most)
+        for elapsed in 1..most {
+            if self.tick() {
+                return elapsed;
+            }
+        }
+        most
     }
 
     fn set_syncs(&mut self, syncs: &[u32]) {
@@ -258,7 +265,9 @@ fn elections_are_fast_again_as_soon_as_the_disks_are() {
 fn the_highest_priority_leads_first_on_slow_disks_too() {
     for seed in 0..20 {
         let mut cluster = Cluster::new(seed, &[150; 5], &[100, 100, 100, 200, 100]);
-        cluster.disks.iter_mut().for_each(|disk| disk.is_busy = false);
+        for disk in &mut cluster.disks {
+            disk.is_busy = false;
+        }
         cluster.run_until_led(10_000);
         assert_eq!(cluster.leader(), Some(3), "seed {seed}");
     }
@@ -298,7 +307,12 @@ fn a_leader_elected_by_slow_votes_stays() {
         cluster.crash_leader();
         cluster.run_until_led(10_000);
         cluster.run(3_000);
-        let led = (0..2_000).filter(|_| cluster.tick());
-        assert!(led.count() > 1_900, "seed {seed}");
+        let mut ticks_led = 0;
+        for _ in 0..2_000 {
+            if cluster.tick() {
+                ticks_led += 1;
+            }
+        }
+        assert!(ticks_led > 1_900, "seed {seed}");
     }
 }

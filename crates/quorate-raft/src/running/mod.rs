@@ -17,15 +17,17 @@ mod options;
 pub use options::Options;
 
 use crate::election_adapter::Elected;
-use crate::encoded_state_machine::EncodedStateMachine;
+use crate::encoded_state_machine::{EncodedStateMachine, finalization};
 use crate::state_machine::{StateMachine, decode, encode_command};
 use crate::supervision::{CHECKED, Supervision};
 
 /// A state machine on several nodes, which elect a leader. Clones refer to the same node; dropping the last
-/// one ends it.
+/// one stops it.
 ///
-/// The leader takes commands and reads. If it fails, the others elect the next one, which has every
-/// confirmed command.
+/// The leader serves commands and reads. If it fails, the others elect a new leader, which has every
+/// acknowledged command.
+///
+/// All async methods are cancel safe unless they say otherwise.
 pub struct Raft<S: StateMachine> {
     running: Running<EncodedStateMachine<S>, Elected>,
     /// The longest time that a leadership transfer takes.
@@ -41,7 +43,7 @@ pub enum ApplyError {
     /// The command cannot be encoded, or not decoded again, so it had no effect.
     #[error("the command cannot be encoded")]
     Encoding(#[source] RestoreError),
-    /// The command was not confirmed. The error tells whether it may have taken effect.
+    /// The command was not acknowledged. The error tells whether it may have taken effect.
     #[error(transparent)]
     NotConfirmed(#[from] ProposeError),
     /// The command took effect, but this version of the program cannot read the reply.
@@ -68,7 +70,7 @@ impl<S: StateMachine> Raft<S> {
     ///
     /// # Errors
     ///
-    /// [`StartError`]; its text names the fix. Nothing runs then.
+    /// The error says how to fix the problem. Nothing is left running.
     ///
     /// # Cancel safety
     ///
@@ -86,10 +88,9 @@ impl<S: StateMachine> Raft<S> {
             Elected(Voter::new(me.clone(), election, ballot, rng, now))
         };
         let mark = data_dir.join(CHECKED);
-        let is_new = move || !data_dir.read_dir().is_ok_and(|mut files| files.next().is_some());
-        let (is_new, mark) = spawn_blocking(move || (is_new(), mark))
-            .await
-            .map_err(|error| StartError::Disk(error.to_string()))?;
+        let is_empty = move || !data_dir.read_dir().is_ok_and(|mut files| files.next().is_some());
+        let is_new =
+            spawn_blocking(is_empty).await.map_err(|error| StartError::Disk(error.to_string()))?;
         let supervision = Supervision {
             refuses_loss: is_new || mark.exists(),
             drop_fields: drop_fields.clone(),
@@ -103,7 +104,7 @@ impl<S: StateMachine> Raft<S> {
         Ok(Self { running, transfer_max, within: WITHIN, drop_fields: drop_fields.into() })
     }
 
-    /// The same node with another time limit for calls. The default is 5 s.
+    /// The same node with a different timeout for calls. The default is 5 s.
     #[must_use]
     pub fn within(&self, within: Duration) -> Self {
         Self { within, ..self.clone() }
@@ -121,12 +122,12 @@ impl<S: StateMachine> Raft<S> {
         self.running.leader()
     }
 
-    /// Waits until this node knows a leader; `None` if this node ends first.
+    /// Waits until this node knows a leader; `None` if this node stops first.
     pub async fn wait_for_leader(&self) -> Option<NodeId> {
         self.running.watch(|node, _| node.leader().cloned()).await
     }
 
-    /// Applies a command on all nodes, and returns its reply. Only the leader takes it.
+    /// Applies a command on all nodes, and returns its reply. Only the leader accepts commands.
     ///
     /// # Errors
     ///
@@ -164,14 +165,11 @@ impl<S: StateMachine> Raft<S> {
         if S::VERSION <= 1 {
             return Ok(1);
         }
-        let reply = self
-            .running
-            .propose(crate::encoded_state_machine::finalization(S::VERSION), self.within)
-            .await?;
+        let reply = self.running.propose(finalization(S::VERSION), self.within).await?;
         decode(&reply).map_err(ApplyError::UnreadableReply)
     }
 
-    /// Reads the state, with every command that was confirmed before this call. Only the leader can serve
+    /// Reads the state, with every command that was acknowledged before this call. Only the leader can serve
     /// it. `read` runs on the task that applies commands, so it must be short.
     ///
     /// # Panics
@@ -211,7 +209,7 @@ impl<S: StateMachine> Raft<S> {
     ///
     /// # Cancel safety
     ///
-    /// If the future is dropped, the node may go on until its last handle is dropped.
+    /// If the future is dropped, the node may keep running until its last handle is dropped.
     pub async fn stop(self) -> End {
         let next = self.running.watch(|node, _| Some(successor(node)));
         if let Ok(Some(Some(next))) = timeout(self.transfer_max, next).await {
@@ -220,23 +218,28 @@ impl<S: StateMachine> Raft<S> {
         self.running.stop().await
     }
 
-    /// Waits until the node has ended, and returns the reason.
+    /// Waits until the node has stopped, and returns the reason.
     pub async fn ended(&self) -> End {
         self.running.ended().await
     }
 }
 
-/// The node that should lead next, if this one leads: the target of the present transfer, or the best one.
+/// The node that should lead next, if this one leads: the target of the current transfer, or the best one.
 fn successor<S: quorate_core::RawStateMachine>(node: &Replicated<S, Elected>) -> Option<NodeId> {
+    if !node.is_leading() {
+        return None;
+    }
     let voter = &node.leadership().0;
+    if let Some(target) = voter.transfer_target() {
+        return Some(target.clone());
+    }
     let members = node.log().configuration();
     let may_lead = |peer: &Progress| {
         let follows = peer.state == PeerState::Streaming && voter.hears(&peer.id);
         follows && members.is_electable(&peer.id)
     };
     let peers = node.replicator().progress().filter(may_lead);
-    let best = || peers.max_by_key(|peer| peer.durable).map(|peer| peer.id);
-    node.is_leading().then(|| voter.transfer_target().cloned().or_else(best)).flatten()
+    peers.max_by_key(|peer| peer.durable).map(|peer| peer.id)
 }
 
 impl<S: StateMachine> Clone for Raft<S> {
@@ -251,5 +254,5 @@ impl<S: StateMachine> fmt::Debug for Raft<S> {
     }
 }
 
-/// The default time limit of a call.
+/// The default timeout of a call.
 const WITHIN: Duration = Duration::from_secs(5);

@@ -36,8 +36,8 @@ impl Options {
         Self { drop_fields: names.into_iter().map(Into::into).collect(), ..self }
     }
 
-    /// The address to listen on. Messages are neither encrypted nor authenticated: keep strangers
-    /// out of the network, since any host that reaches the port can forge messages.
+    /// The address to listen on. Messages are neither encrypted nor authenticated: use a trusted
+    /// network, because any host that reaches the port can forge messages.
     pub fn bind(self, address: SocketAddr) -> Self {
         Self { log: self.log.bind(address), ..self }
     }
@@ -47,7 +47,7 @@ impl Options {
     /// holds no log.
     ///
     /// A member that lost its data directory must not start under its name with an empty directory
-    /// or an older copy: it would vote and confirm twice. Remove the member first. Then start it with
+    /// or an older copy: it would vote and acknowledge twice. Remove the member first. Then start it with
     /// [`join`](Self::join) and add it again.
     pub fn bootstrap<A: Into<String>>(
         self,
@@ -67,13 +67,13 @@ impl Options {
     ///
     /// A leader sends no heartbeats while it encodes its state for a snapshot. If that takes longer than
     /// [`election_min`](quorate_election::Config::election_min), choose longer timeouts, or a node of the
-    /// crate `quorate`, which encodes the state aside. The leadership does not move to a node of higher
-    /// priority by itself.
+    /// crate `quorate`, which encodes the state on another thread. Leadership does not move to a node of
+    /// higher priority by itself.
     pub fn election(self, election: quorate_election::Config) -> Self {
         Self { election, ..self }
     }
 
-    /// The limits of the log. The nodes compare their states every 10 s, unless `config` has another time.
+    /// The limits of the log. The nodes compare their states every 10 s, unless `config` sets another interval.
     pub fn log(self, mut config: quorate_replication::Config) -> Self {
         if config.compare_every.is_zero() {
             config.compare_every = quorate_replication::Config::COMPARE_EVERY;
