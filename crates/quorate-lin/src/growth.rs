@@ -1,7 +1,7 @@
 //! States that have outgrown the next required one: a text that is only appended to never becomes
 //! another text that does not begin with it.
 
-use crate::bits::Bits;
+use crate::bit_set::Bits;
 use crate::model::Model;
 use crate::partition::Partition;
 

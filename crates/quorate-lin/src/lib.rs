@@ -65,7 +65,7 @@
 //! operations that can still produce a state that a recorded response requires, which extends the rule of Gibbons and
 //! Korach to all models (see `required_states.rs`).
 
-mod bits;
+mod bit_set;
 mod budget;
 mod check;
 mod decision;

@@ -1,6 +1,6 @@
 //! The search for a linearization (Wing and Gong, with Lowe's improvements).
 
-use crate::bits::Bits;
+use crate::bit_set::Bits;
 use crate::growth::Growth;
 use crate::model::Model;
 use crate::partition::{Class, Partition};

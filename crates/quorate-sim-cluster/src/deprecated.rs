@@ -1,7 +1,7 @@
 //! Old names of public items, so that programs written for them still compile.
 
-use crate::operation::Act;
-use crate::profile::Profile;
+use crate::campaign::profile::Profile;
+use crate::clients::operation::Act;
 
 #[allow(non_upper_case_globals, reason = "the names were those of variants")]
 impl Act {

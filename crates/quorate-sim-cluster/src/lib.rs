@@ -22,47 +22,19 @@
 //! }
 //! ```
 
-mod addresses;
-mod atlas;
-mod audit;
+mod campaign;
 mod checks;
 mod clients;
-mod content;
-mod departures;
 mod deprecated;
-mod disk_ids;
-mod disk_promises;
-mod failover;
-mod final_checks;
-mod lock_clients;
-mod marks;
-mod meaning;
-mod minimise;
-mod mutants;
-mod node_action;
-mod observe;
-mod operation;
-mod operator;
-mod outcome;
-mod profile;
-mod program;
-mod releases;
-mod revision_swaps;
-mod runner;
-mod scenario_run;
-mod scenarios;
-mod script;
-mod second_writes;
+mod node;
 mod settings;
-mod side_requests;
-mod summary;
 mod world;
 
-pub use meaning::meaning;
-pub use minimise::minimise;
-pub use mutants::{MUTANTS, Mutant};
-pub use operation::{Act, KvOperation};
-pub use profile::Profile;
-pub use runner::{Failure, Outcome, run_plan, run_seed, trace_plan};
-pub use scenarios::{Scenario, scenarios};
-pub use summary::{Summary, run_parallel, run_seeds};
+pub use campaign::invariant_meanings::meaning;
+pub use campaign::minimise::minimise;
+pub use campaign::profile::Profile;
+pub use campaign::runner::{Failure, Outcome, run_plan, run_seed, trace_plan};
+pub use campaign::scenarios::{Scenario, scenarios};
+pub use campaign::seeded_bugs::{MUTANTS, Mutant};
+pub use campaign::summary::{Summary, run_parallel, run_seeds};
+pub use clients::operation::{Act, KvOperation};

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use quorate_core::Rng;
 
-use crate::fault::{FaultCounts, FaultKind, FaultSet};
+use crate::fault_kind::{FaultCounts, FaultKind, FaultSet};
 use crate::seat::{Seat, SeatSet};
-use crate::trace_event::TraceKind;
+use crate::trace::event::TraceKind;
 
 /// Gives a [`World`](crate::World) access to the run: client requests, timers, random numbers,
 /// counters.

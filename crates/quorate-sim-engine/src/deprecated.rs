@@ -1,10 +1,10 @@
 //! Old names of public items, so that programs written for them still compile.
 
 use crate::exhaust::{Actor, Counterexample, TransitionCache};
-use crate::fault::FaultKind;
+use crate::fault_kind::FaultKind;
 use crate::machine::{Actions, ClientAnswer, LiveNodes, MachineEvent};
 use crate::plan::{Corruption, CrashPoint, Direction, PartitionShape};
-use crate::trace_event::OperationOutcome;
+use crate::trace::event::OperationOutcome;
 
 /// See [`Direction`].
 #[doc(hidden)]

@@ -3,13 +3,13 @@
 use std::fmt;
 
 use crate::context::Tally;
-use crate::fault::FaultKind;
+use crate::fault_kind::FaultKind;
 use crate::minimise::{Minimised, Minimiser};
 use crate::plan::Plan;
 use crate::report::Report;
 use crate::sim::Sim;
 use crate::timeline::Timeline;
-use crate::trace_event::{OperationOutcome, TraceEvent, TraceKind};
+use crate::trace::event::{OperationOutcome, TraceEvent, TraceKind};
 use crate::world::World;
 
 /// The result of [`hunt()`]. Its `Display` text is a summary.

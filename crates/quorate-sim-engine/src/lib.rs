@@ -73,22 +73,19 @@ mod deprecated;
 mod effects;
 mod event_queue;
 pub mod exhaust;
-mod fault;
-mod fault_text;
+mod fault_kind;
 mod hunt;
 pub mod machine;
 mod minimise;
 mod network;
 mod plan;
-mod recorder;
 mod report;
 mod seat;
 mod sim;
 mod slots;
 mod swarm;
 mod timeline;
-mod trace_event;
-mod trace_hash;
+mod trace;
 mod world;
 
 #[allow(deprecated, reason = "programs written for the old names must compile")]
@@ -96,7 +93,7 @@ pub use deprecated::{CutPoint, Ending, Harm, Shape, Way};
 
 pub use context::{Context, Tally};
 pub use effects::{Copies, Effects};
-pub use fault::{FaultCounts, FaultKind, FaultSet};
+pub use fault_kind::{FaultCounts, FaultKind, FaultSet};
 pub use hunt::{Found, Hunt, hunt};
 pub use minimise::{Goal, Minimised, Minimiser};
 pub use plan::{
@@ -108,7 +105,7 @@ pub use seat::{InvalidSeat, Seat, SeatSet};
 pub use sim::Sim;
 pub use swarm::Swarm;
 pub use timeline::Timeline;
-pub use trace_event::{
+pub use trace::event::{
     Carrier, DiskWork, Label, MessageFate, Observation, OperationOutcome, TraceEvent, TraceKind,
     to_ndjson,
 };
@@ -118,7 +115,7 @@ pub use world::{Answer, Boot, BootRefused, Halt, Input, Program, Request, Violat
 #[doc(hidden)]
 pub mod internal {
     pub use crate::clock::LocalClock;
-    pub use crate::recorder::shorten;
-    pub use crate::trace_hash::digest;
+    pub use crate::trace::hash::digest;
+    pub use crate::trace::recorder::shorten;
     pub use crate::world::random_majority;
 }

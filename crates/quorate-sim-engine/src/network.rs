@@ -2,7 +2,7 @@
 
 use quorate_core::Rng;
 
-use crate::fault::FaultKind;
+use crate::fault_kind::FaultKind;
 use crate::plan::{Corruption, Latency};
 use crate::seat::{Seat, SeatSet};
 

@@ -1,7 +1,7 @@
 //! [`Report`]: the result of a run.
 
 use crate::context::Tally;
-use crate::trace_event::TraceEvent;
+use crate::trace::event::TraceEvent;
 use crate::world::Violation;
 
 /// The result of a run.

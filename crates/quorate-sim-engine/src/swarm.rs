@@ -2,7 +2,7 @@
 
 use quorate_core::Rng;
 
-use crate::fault::{FaultKind, FaultSet};
+use crate::fault_kind::{FaultKind, FaultSet};
 use crate::plan::{
     Corruption, CrashPoint, Direction, DiskLoss, Fault, Latency, MemberAct, PartitionShape, Plan,
     PlannedFault, Target,

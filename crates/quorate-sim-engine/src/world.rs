@@ -9,7 +9,7 @@ use crate::context::Context;
 use crate::effects::Effects;
 use crate::plan::Fault;
 use crate::seat::{Seat, SeatSet};
-use crate::trace_event::{Carrier, Label, Observation, TraceEvent};
+use crate::trace::event::{Carrier, Label, Observation, TraceEvent};
 
 /// A process on a simulated node, from its start to its crash.
 pub trait Program {

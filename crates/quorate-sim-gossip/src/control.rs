@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::events::Event;
+use crate::event_queue::Event;
 use crate::gossiper::{Gossiper, NodeStart, address_of};
 use crate::seat::{Seat, Stall};
 use crate::sim::MembershipSim;

@@ -32,11 +32,10 @@
 //! ```
 
 mod beliefs;
-mod bounds;
 mod checks;
 mod control;
 mod deprecated;
-mod events;
+mod event_queue;
 mod gossiper;
 mod links;
 mod member;
@@ -44,6 +43,7 @@ mod scenarios;
 mod seat;
 mod sim;
 mod tally;
+mod time_limits;
 
 pub use beliefs::BeliefChange;
 pub use checks::{CheckedInvariants, InvariantViolation};

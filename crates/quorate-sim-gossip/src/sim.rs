@@ -6,7 +6,7 @@ use quorate_core::{Instant, Rng};
 
 use crate::beliefs::{BeliefChange, Beliefs};
 use crate::checks::{CheckedInvariants, Checks, InvariantViolation};
-use crate::events::{Event, EventQueue, PacketsInFlight};
+use crate::event_queue::{Event, EventQueue, PacketsInFlight};
 use crate::gossiper::{Belief, Gossiper, Incoming, StepOutput, Transport, number_of};
 use crate::links::{LinkRngs, Links};
 use crate::seat::{Seat, Stall};

@@ -1,10 +1,10 @@
 //! Checks history files in NDJSON format.
 
+mod check;
 mod event;
 mod read;
-mod report;
 mod value;
 
+pub use check::{MODEL_NAMES, Report, check_ndjson};
 pub use read::{LineProblem, ReadError};
-pub use report::{MODEL_NAMES, Report, check_ndjson};
 pub use value::Value;

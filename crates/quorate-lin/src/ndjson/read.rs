@@ -1,7 +1,7 @@
 //! Reads a history file and reports invalid lines.
 
+use super::check::models_with;
 use super::event::{Event, Kind, Op};
-use super::report::models_with;
 use crate::history::{History, Operation};
 use std::collections::BTreeMap;
 use std::io::{BufRead, Read};

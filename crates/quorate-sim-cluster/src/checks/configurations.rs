@@ -14,7 +14,7 @@ use quorate_core::{
 use quorate_sim_engine::{Seat, SeatSet, Violation};
 
 use super::{Mark, majority};
-use crate::program::NodeProgram;
+use crate::node::program::NodeProgram;
 
 /// A configuration as sets of seats.
 #[derive(Debug)]

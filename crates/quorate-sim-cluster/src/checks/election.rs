@@ -10,7 +10,7 @@ use quorate_sim_engine::{Seat, SeatSet, Violation};
 
 use super::configurations::ConfigurationView;
 use super::majority;
-use crate::program::NodeProgram;
+use crate::node::program::NodeProgram;
 use crate::settings::Settings;
 
 #[derive(Debug)]

@@ -7,7 +7,7 @@ use quorate_core::{LogId, LogIndex, Recovered, RolledBackEntries, Term};
 use quorate_sim_engine::{Seat, Violation};
 
 use super::Checks;
-use crate::program::NodeProgram;
+use crate::node::program::NodeProgram;
 
 /// Acknowledged eventual writes, and the rolled-back writes of each disk.
 #[derive(Debug, Default)]

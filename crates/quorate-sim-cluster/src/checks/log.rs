@@ -8,7 +8,7 @@ use quorate_sim_engine::internal::digest;
 use quorate_sim_engine::{Seat, Violation};
 
 use super::reference_store::ReferenceStore;
-use crate::program::NodeProgram;
+use crate::node::program::NodeProgram;
 
 /// Stands for the term of an entry that a node has only in a snapshot. No entry has this term.
 const UNKNOWN_TERM: Term = Term(u64::MAX);

@@ -2,18 +2,19 @@
 
 mod bootstrap;
 mod configurations;
+mod consistency_levels;
 mod disks;
+mod divergence;
 mod election;
 mod eventual_writes;
-mod lag;
-mod levels;
+mod fault_atlas;
+mod gossip;
 mod locks;
 mod log;
-mod members;
 mod promotion;
 mod reference_store;
+mod replication_lag;
 mod rollback;
-mod states;
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -23,20 +24,20 @@ use configurations::{ConfigurationView, Configurations};
 use disks::Disks;
 use election::ElectionCheck;
 use eventual_writes::EventualWrites;
+use gossip::MembersCheck;
 use locks::LockBeliefs;
 use log::LogCheck;
-use members::MembersCheck;
 use quorate_core::{Configuration, DiskId, LogId, LogView as _, Member, NodeId, Recovered, Term};
 use quorate_replication::ConsistencyLevel;
 use quorate_sim_engine::{Fault, Seat, SeatSet, Violation};
 
-use super::atlas::Atlas;
-use super::clients::Acknowledged;
-use super::node_action::NodeAction;
-use super::program::NodeProgram;
-use super::settings::Settings;
-pub(crate) use members::membership_errors;
-use states::States;
+use crate::clients::key_value::Acknowledged;
+use crate::node::action::NodeAction;
+use crate::node::program::NodeProgram;
+use crate::settings::Settings;
+use divergence::States;
+use fault_atlas::Atlas;
+pub(crate) use gossip::membership_errors;
 
 /// All checks of all nodes. Each one looks only at the changes of a step.
 #[derive(Debug)]

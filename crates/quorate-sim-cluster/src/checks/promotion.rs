@@ -7,7 +7,7 @@ use quorate_sim_engine::{Seat, Violation};
 
 use super::Checks;
 use super::configurations::ConfigurationView;
-use crate::program::NodeProgram;
+use crate::node::program::NodeProgram;
 
 impl Checks {
     /// X14: when a leader makes a node a voter, that node holds an entry of the current term.

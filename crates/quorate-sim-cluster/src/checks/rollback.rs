@@ -4,7 +4,7 @@ use quorate_core::Recovered;
 use quorate_sim_engine::Seat;
 
 use super::Checks;
-use crate::program::NodeProgram;
+use crate::node::program::NodeProgram;
 
 impl Checks {
     /// A node started. If its disk is an older copy that lacks nothing that counts, the copy is

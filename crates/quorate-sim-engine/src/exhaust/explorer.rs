@@ -1,7 +1,7 @@
 //! The state search of the model checker, breadth first.
 
 use super::report::{Counterexample, Counts, Exploration};
-use super::table::Table;
+use super::visited_set::Table;
 use super::world::SmallWorld;
 use crate::world::Violation;
 

@@ -2,7 +2,7 @@
 
 use std::hash::{Hash, Hasher};
 
-use crate::trace_hash::{TraceHash, digest};
+use crate::trace::hash::{TraceHash, digest};
 
 /// A 128-bit hash of a state, equal in every build and process.
 ///

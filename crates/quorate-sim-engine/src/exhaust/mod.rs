@@ -41,8 +41,8 @@
 mod explorer;
 mod fingerprint;
 mod report;
-mod table;
 mod transition_cache;
+mod visited_set;
 mod world;
 
 #[allow(deprecated, reason = "programs written for the old names must compile")]

@@ -16,7 +16,7 @@ use super::actions::{Action, To};
 use super::{Actions, MachineEvent};
 use crate::effects::{Copies, Effects};
 use crate::seat::Seat;
-use crate::trace_hash::digest;
+use crate::trace::hash::digest;
 use crate::world::{Halt, Input, Program, Violation};
 
 /// The machines of a run by seat; `None` while a process is down.

@@ -15,7 +15,7 @@ use crate::context::Context;
 use crate::effects::Effects;
 use crate::plan::Target;
 use crate::seat::{Seat, SeatSet};
-use crate::trace_event::{Carrier, Label, Observation};
+use crate::trace::event::{Carrier, Label, Observation};
 use crate::world::{Boot, BootRefused, Violation, World};
 
 /// A world in which each node runs one machine. Use a new world for each run.

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{CrashPoint, Direction, DiskLoss, Latency, PartitionShape, Target};
-use crate::fault::FaultKind;
+use crate::fault_kind::FaultKind;
 use crate::seat::SeatSet;
 
 /// A fault with its arguments. Probabilities are in millionths, times in nanoseconds.

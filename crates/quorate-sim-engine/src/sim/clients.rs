@@ -3,7 +3,7 @@
 use super::Sim;
 use crate::event_queue::Event;
 use crate::seat::Seat;
-use crate::trace_event::TraceKind;
+use crate::trace::event::TraceKind;
 use crate::world::{Answer, Input, Program, World};
 
 /// The longest latency between a client and a node: 1 ms.

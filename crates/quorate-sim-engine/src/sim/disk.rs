@@ -5,7 +5,7 @@ use super::node::DiskStage;
 use crate::event_queue::Event;
 use crate::plan::CrashPoint;
 use crate::seat::Seat;
-use crate::trace_event::{DiskWork, TraceKind};
+use crate::trace::event::{DiskWork, TraceKind};
 use crate::world::{Input, Program, World};
 
 impl<W: World> Sim<'_, W> {

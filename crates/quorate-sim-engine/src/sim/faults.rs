@@ -5,10 +5,10 @@ use quorate_storage::Fault as DiskFault;
 use super::Sim;
 use super::node::{Cut, Starved};
 use crate::event_queue::Event;
-use crate::fault::{FaultKind, FaultSet};
+use crate::fault_kind::{FaultKind, FaultSet};
 use crate::plan::{CrashPoint, Direction, DiskLoss, Fault, PartitionShape, STOP_LASTING, Target};
 use crate::seat::{Seat, SeatSet};
-use crate::trace_event::TraceKind;
+use crate::trace::event::TraceKind;
 use crate::world::{Input, Program, World};
 
 /// An active fault that lasts.

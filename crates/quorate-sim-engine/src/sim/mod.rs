@@ -1,6 +1,6 @@
 //! [`Sim`]: the event loop of the simulator.
 
-mod calm;
+mod calm_phase;
 mod clients;
 mod disk;
 mod faults;
@@ -17,15 +17,15 @@ use quorate_core::{Rng, buggify_counts, enable_buggify};
 use crate::context::Context;
 use crate::effects::Effects;
 use crate::event_queue::{Event, EventQueue};
-use crate::fault::FaultSet;
+use crate::fault_kind::FaultSet;
 use crate::network::Network;
 use crate::plan::Plan;
-use crate::recorder::Recorder;
 use crate::report::Report;
 use crate::seat::{Seat, SeatSet};
 use crate::slots::Slots;
-use crate::trace_event::TraceKind;
-use crate::trace_hash::TraceHash;
+use crate::trace::event::TraceKind;
+use crate::trace::hash::TraceHash;
+use crate::trace::recorder::Recorder;
 use crate::world::{Answer, Request, Violation, World};
 use faults::Active;
 use node::Node;

@@ -8,12 +8,12 @@ use super::tracing::lane_name;
 use super::{Message, Sim};
 use crate::effects::{Copies, Effect, Effects};
 use crate::event_queue::Event;
-use crate::fault::FaultKind;
+use crate::fault_kind::FaultKind;
 use crate::network::Fate;
 use crate::plan::{Corruption, CrashPoint, DiskLoss, Fault, Target};
 use crate::seat::{Seat, SeatSet};
-use crate::trace_event::{Carrier, MessageFate, TraceKind};
-use crate::trace_hash::digest;
+use crate::trace::event::{Carrier, MessageFate, TraceKind};
+use crate::trace::hash::digest;
 use crate::world::{Answer, Boot, BootRefused, Input, Program, Violation, World};
 
 /// How long a supervisor waits before it restarts a process that stopped itself.

@@ -4,7 +4,7 @@ use super::Sim;
 use crate::event_queue::Event;
 use crate::network::Fate;
 use crate::seat::Seat;
-use crate::trace_event::TraceKind;
+use crate::trace::event::TraceKind;
 use crate::world::{Input, Program, World};
 
 /// The mean time between two attempts to connect.

@@ -3,11 +3,11 @@
 use quorate_core::Lane;
 
 use super::{Message, Sim};
-use crate::fault_text::describe_fault;
 use crate::plan::{Fault, PartitionShape};
-use crate::recorder::shorten;
 use crate::seat::{Seat, SeatSet};
-use crate::trace_event::{Carrier, MessageFate, TraceKind};
+use crate::trace::event::{Carrier, MessageFate, TraceKind};
+use crate::trace::fault_text::describe_fault;
+use crate::trace::recorder::shorten;
 use crate::world::World;
 
 impl<W: World> Sim<'_, W> {

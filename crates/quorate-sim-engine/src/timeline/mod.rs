@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::plan::Plan;
-use crate::trace_event::{DiskWork, TraceEvent, TraceKind};
+use crate::trace::event::{DiskWork, TraceEvent, TraceKind};
 
 /// A run to be rendered: see [`Timeline::to_html`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -156,7 +156,7 @@ const MOVE: &str = include_str!("move.js");
 mod tests {
     use super::*;
     use crate::seat::Seat;
-    use crate::trace_event::MessageFate;
+    use crate::trace::event::MessageFate;
 
     fn sent(number: u64, routine: bool) -> TraceEvent {
         let from = Seat(0);

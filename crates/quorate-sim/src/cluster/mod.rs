@@ -4,7 +4,7 @@
 //! `upgrade()` (with the feature `service`) deploys a new build of it. The other items are the proofs of quorate itself: [`run_seed`] simulates complete nodes and checks their invariants, and
 //! [`exhaust()`] model checks the election and the replication.
 
-mod audited;
+mod reference_copy;
 mod replica;
 mod replicas;
 mod state_machine;

@@ -12,7 +12,7 @@ use quorate_replication::{
     self as replication, Replicated, ReplicatedInput, ReplicatedMessage, ReplicatedOutput,
 };
 
-use super::audited::Audited;
+use super::reference_copy::Audited;
 use crate::Seat;
 use crate::machine::Start;
 

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use quorate_core::{DiskId, RawStateMachine, Token};
 use quorate_replication::ProposalId;
 
-use super::audited::{Audit, Audited, lock};
+use super::reference_copy::{Audit, Audited, lock};
 use super::replica::{Replica, ReplicaInput, ReplicaMessage, ReplicaOutput, id_of};
 use crate::machine::{Actions, MachineEvent, MachineWorld, Start};
 use crate::{Observation, Seat};

@@ -52,19 +52,19 @@
 //! The simulator doesn't cover TLS, threads (`spawn_blocking`, `tokio::fs`), files, or the protocols of databases.
 //! Model those as part of the outside world instead.
 
-mod log;
-mod machine;
-mod net;
+mod fault_plan;
+mod host;
+mod hunt;
 mod outcome;
 mod outside;
 mod panics;
 mod paused_runtime;
-mod plan;
 mod process;
-mod search;
+mod sockets;
+mod subscriber;
 mod timeline;
 mod wall_clock;
-mod watch;
+mod watchdog;
 mod world;
 
 use std::any::Any;
@@ -78,11 +78,11 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use quorate_tokio::SimulatedHost;
 
 use crate::{Boot, Hunt, Plan};
-pub use net::{Listener, Stream};
+use fault_plan::Shape;
 pub use outcome::Outcome;
 use outside::{Calls, Outbox};
 pub use outside::{Me, Outside};
-use plan::Shape;
+pub use sockets::{Listener, Stream};
 
 /// Sets up the simulation of a service with 1 to 64 `processes`.
 ///
@@ -285,7 +285,7 @@ impl<S: Debug + 'static> Simulation<S> {
     pub fn seeds(self, seeds: Range<u64>) -> Hunt<()> {
         assert!(!seeds.is_empty(), "the range of seeds is empty, so nothing would be tested");
         let shape = self.0.shape;
-        search::search(self.0, Box::new(seeds), Arc::new(move |seed| shape.plan(seed)), true)
+        hunt::search(self.0, Box::new(seeds), Arc::new(move |seed| shape.plan(seed)), true)
     }
 
     /// Runs the service once under the faults of `plan`. Use it to replay an earlier failure (`found.small.plan`), or
@@ -298,7 +298,7 @@ impl<S: Debug + 'static> Simulation<S> {
     #[must_use]
     pub fn plan(self, plan: Plan<()>) -> Hunt<()> {
         assert_eq!(plan.nodes, self.0.shape.seats(), "the plan is for another number of processes");
-        search::search(
+        hunt::search(
             self.0,
             Box::new(std::iter::once(plan.seed)),
             Arc::new(move |_| plan.clone()),

@@ -15,8 +15,8 @@ use quorate_storage::SimDisk;
 use quorate_tokio::SimulatedHost;
 use tokio::sync::oneshot;
 
-use super::log::Log;
-use super::machine::address;
+use super::host::address;
+use super::subscriber::Log;
 use super::world::BOOTSTRAPS;
 use crate::Seat;
 

@@ -10,11 +10,11 @@ use quorate_sim_engine::internal::shorten;
 use quorate_tokio::SimulatedHost;
 use tokio::task::JoinHandle;
 
-use super::machine::Machine;
+use super::host::Machine;
 use super::outside::{Answer, Call, Outbox};
 use super::paused_runtime::PausedRuntime;
 use super::wall_clock::WallClock;
-use super::watch::Watch;
+use super::watchdog::Watch;
 use super::{Started, panics};
 use crate::{Boot, Effects, Halt, Input, Program, Seat};
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_core::{Instant, Rng};
 use quorate_sim_engine::internal::LocalClock;
 
-use super::plan::Variant;
+use super::fault_plan::Variant;
 use crate::{Plan, Seat};
 
 /// A wall clock that may start wrong and step in both directions, until the faults end.

@@ -9,13 +9,13 @@ use std::sync::Arc;
 use quorate_core::{Rng, panic_message};
 use quorate_sim_engine::internal::{LocalClock, digest, random_majority, shorten};
 
-use super::log::Seen;
+use super::fault_plan::{SECOND, Variant};
 use super::outside::{Answer, Call};
 use super::paused_runtime::PausedRuntime;
-use super::plan::{SECOND, Variant};
 use super::process::{End, Process};
+use super::subscriber::Seen;
 use super::wall_clock::WallClock;
-use super::watch::Watch;
+use super::watchdog::Watch;
 use super::{Observed, Test};
 use crate::{
     Boot, BootRefused, Carrier, Context, Effects, Fault, Label, Latency, OperationOutcome, Plan,

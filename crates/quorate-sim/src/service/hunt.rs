@@ -1,0 +1,241 @@
+//! Runs the seeds in a thread of their own, and explains the first violation.
+
+use std::fmt::Write as _;
+use std::io::Write as _;
+use std::sync::Arc;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
+use std::{panic, thread};
+
+use quorate_core::{choose_mutant, chosen_mutant};
+
+use super::fault_plan::{SECOND, Variant};
+use super::timeline::readable;
+use super::watchdog::{Progress, Watch};
+use super::world::{
+    CLUSTER_CALLS, CONNECTIONS, CONNECTS, EXITS, OUTSIDE_CALLS, STARTS, ServiceWorld,
+};
+use super::{Test, panics};
+use crate::{
+    Found, Goal, Hunt, Minimised, Minimiser, Plan, Report, Seat, Sim, TraceEvent, Violation,
+};
+
+/// A step of a process takes microseconds. One that takes five of these looks never ends.
+const LOOK: Duration = Duration::from_secs(1);
+const LOOKS_MAX: u32 = 5;
+
+/// Runs the `plan` of each seed until a condition is violated.
+pub(super) fn search(
+    test: Test,
+    seeds: Box<dyn Iterator<Item = u64> + Send>,
+    plan: Arc<dyn Fn(u64) -> Plan<()> + Send + Sync>,
+    checks_coverage: bool,
+) -> Hunt<()> {
+    assert!(
+        test.shape.processes > 0 && test.shape.seats() <= Seat::COUNT_MAX,
+        "a simulation has 1 to 64 processes"
+    );
+    panics::install_hook();
+    let watch = Arc::new(Watch::default());
+    let (sender, result) = mpsc::channel();
+    let worker = {
+        let watch = Arc::clone(&watch);
+        let mutant = chosen_mutant();
+        let plan = Arc::clone(&plan);
+        let plans = seeds.map(move |seed| plan(seed));
+        let work = move || {
+            choose_mutant(mutant.as_deref());
+            let _observing = tracing::subscriber::set_default(watch.log.clone());
+            drop(sender.send(Runner { test: &test, watch: &watch }.hunt(plans, checks_coverage)));
+        };
+        thread::Builder::new().name("simulation".to_owned()).spawn(work)
+    };
+    let worker = worker.expect("the simulation needs a thread");
+    let mut last = watch.progress();
+    let mut looks = 0;
+    let mut reducing = 0_u32;
+    loop {
+        match result.recv_timeout(LOOK) {
+            Ok(hunt) => return hunt,
+            Err(RecvTimeoutError::Disconnected) => {
+                let ended = worker.join().expect_err("a thread without a result has panicked");
+                panic::resume_unwind(ended);
+            }
+            Err(RecvTimeoutError::Timeout) => {
+                let progress = watch.progress();
+                looks = if progress == last && progress.seat.is_some() { looks + 1 } else { 0 };
+                last = progress;
+                reducing += u32::from(progress.reductions > 0);
+                if reducing % 5 == 4 {
+                    // Unlike `eprintln!`, this is not captured by the test harness.
+                    let Progress { seed, reductions, .. } = progress;
+                    let _ = writeln!(
+                        std::io::stderr(),
+                        "seed {seed} fails; minimising it, {reductions} runs so far"
+                    );
+                }
+                if looks == LOOKS_MAX {
+                    // The thread cannot be stopped. It ends with the test program.
+                    return stuck(progress, plan(progress.seed));
+                }
+            }
+        }
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Run {
+    Plain,
+    /// With a trace and the logs of the processes.
+    Traced,
+    /// Traced, and checks only that the service starts.
+    Rehearsal,
+}
+
+/// Runs the plans of one simulation.
+struct Runner<'a> {
+    test: &'a Test,
+    watch: &'a Arc<Watch>,
+}
+
+impl Runner<'_> {
+    fn hunt(&self, plans: impl Iterator<Item = Plan<()>>, checks_coverage: bool) -> Hunt<()> {
+        let mut hunt = Hunt::default();
+        let mut first = None;
+        for whole in plans {
+            self.watch.run(whole.seed);
+            let report = self.run(&whole, Run::Plain);
+            hunt.add(&report);
+            if let Some(violation) = report.violation.clone() {
+                hunt.found = Some(self.explain(whole, &report, violation));
+                return hunt;
+            }
+            first.get_or_insert(whole);
+        }
+        hunt.found =
+            first.filter(|_| checks_coverage).and_then(|plan| self.false_pass(plan, &hunt));
+        hunt
+    }
+
+    /// Why a hunt without a violation proves nothing, if that is so.
+    fn false_pass(&self, plan: Plan<()>, hunt: &Hunt<()>) -> Option<Found<()>> {
+        let has = |what: &str| hunt.tally.coverage.contains_key(what);
+        // A start may fail only after a long timeout.
+        let calm_at = if has(EXITS) { 60 * SECOND } else { 10 * SECOND };
+        let calm = Plan { faults: Vec::new(), variant: 0, calm_at, ..plan };
+        let report = self.run(&calm, Run::Rehearsal);
+        let idle = match has(CONNECTS) {
+            true => (!has(CONNECTIONS)).then_some(UNCONNECTED),
+            false => (!has(OUTSIDE_CALLS) && !has(CLUSTER_CALLS)).then_some(IDLE),
+        };
+        let idle = idle.filter(|_| !self.test.allows_idle);
+        let violation = report
+            .violation
+            .filter(|it| it.invariant != STARTS || !self.test.allows_restarts)
+            .or_else(|| Some(Violation::new("the service works", idle?)))?;
+        Some(unreduced(calm, violation, report.nanos, readable(report.trace)))
+    }
+
+    fn run(&self, plan: &Plan<()>, kind: Run) -> Report {
+        self.watch.log.begin_run(kind != Run::Plain);
+        let sim =
+            Sim::new(ServiceWorld::new(self.test, self.watch, plan, kind == Run::Rehearsal), plan);
+        if kind == Run::Plain { sim } else { sim.with_trace() }.run_caught().0
+    }
+
+    fn traced(&self, plan: &Plan<()>) -> Report {
+        self.run(plan, Run::Traced)
+    }
+
+    /// Reduces a failing plan, if its run can be repeated.
+    fn explain(&self, whole: Plan<()>, first: &Report, mut violation: Violation) -> Found<()> {
+        if self.watch.progress().threads().is_some() {
+            return unreduced(whole, violation, first.nanos, Vec::new());
+        }
+        let second = self.traced(&whole);
+        if is_same(first, &second)
+            && let Some((small, trace)) = self.reduce(&whole)
+        {
+            return Found { whole, small, trace: readable(trace) };
+        }
+        violation.message += CHANCE;
+        let third = self.traced(&whole);
+        let mut both = second.trace.iter().zip(&third.trace);
+        if let Some((one, other)) = both.find(|(one, other)| one != other) {
+            let _ = write!(violation.message, " First difference: `{one}` and `{other}`.");
+        }
+        unreduced(whole, violation, first.nanos, readable(second.trace))
+    }
+
+    /// The reduced plan and its trace; `None` if it does not fail each time.
+    fn reduce(&self, whole: &Plan<()>) -> Option<(Minimised<()>, Vec<TraceEvent>)> {
+        panics::quieten();
+        let run = |plan: &Plan<()>| {
+            // Conditions may rest on the number of processes.
+            if plan.nodes == whole.nodes {
+                self.watch.reduce();
+                self.run(plan, Run::Plain)
+            } else {
+                Report::default()
+            }
+        };
+        // The minimiser knows only the list of faults.
+        let mut simple = whole.clone();
+        for variant in [Variant::WrongClocks, Variant::Bootstrap] {
+            let without = Plan { variant: simple.variant & !(variant as u64), ..simple.clone() };
+            let broken = |plan| run(plan).violation.map(|it| it.invariant);
+            if self.test.minimise_runs > 0
+                && variant.is_in(whole)
+                && broken(&without) == broken(whole)
+            {
+                simple = without;
+            }
+        }
+        let small =
+            Minimiser::new(run).runs_max(self.test.minimise_runs).goal(GOAL).minimise(&simple)?;
+        let last = self.traced(&small.plan);
+        let fails = last.violation.is_some_and(|it| it.invariant == small.violation.invariant);
+        fails.then_some((small, last.trace))
+    }
+}
+
+const IDLE: &str = "in no run did the service call the outside world or quorate. If that is intended, call `allow_idle`";
+
+const UNCONNECTED: &str =
+    "in no run did `Me::connect` succeed. Check its peer and port, or call `allow_idle`";
+
+const CHANCE: &str = "\nThe same seed runs differently each time, so the run was not reduced. Build with \
+    RUSTFLAGS=\"--cfg tokio_unstable\", which lets the simulator seed `select!` and `watch` channels; quorate uses \
+    those, too. If that doesn't help, look for the order of a `HashMap`, `std::time` in place of `tokio::time`, and \
+    random numbers without `Me::seed`.";
+
+fn is_same(one: &Report, other: &Report) -> bool {
+    let invariant = |report: &Report| report.violation.as_ref().map(|it| it.invariant.clone());
+    one.hash == other.hash && invariant(one) == invariant(other)
+}
+
+/// Describes a step that does not end.
+fn stuck(progress: Progress, plan: Plan<()>) -> Hunt<()> {
+    let Progress { runs, seat, .. } = progress;
+    let violation = progress.threads().unwrap_or_else(|| {
+        let name = seat.map_or_else(|| "a process".to_owned(), |seat| seat.to_string());
+        let text = format!("{name} runs without ever waiting: look for a loop without `.await`");
+        Violation::new("endless loop", text)
+    });
+    let found = unreduced(plan, violation, 0, Vec::new());
+    Hunt { runs, found: Some(found), ..Hunt::default() }
+}
+
+/// A violation with its whole plan.
+fn unreduced(
+    whole: Plan<()>,
+    violation: Violation,
+    nanos: u64,
+    trace: Vec<TraceEvent>,
+) -> Found<()> {
+    let small = Minimised { plan: whole.clone(), violation, nanos, runs: 0, is_unfinished: true };
+    Found { whole, small, trace }
+}
+
+/// When the minimiser may stop early.
+const GOAL: Goal = Goal { faults: 2, operations: 0 };
