@@ -1,4 +1,4 @@
-//! Coverage marks: rare situations that a campaign must reach, so that they are tested.
+//! Coverage marks: the rare situations that a campaign must reach to count as having tested them.
 
 /// The marks that every campaign of some hundred short runs reaches.
 pub(crate) const MARKS: &[&str] = &[

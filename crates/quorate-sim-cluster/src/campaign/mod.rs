@@ -12,3 +12,4 @@ mod scenario_script;
 pub(crate) mod scenarios;
 pub(crate) mod seeded_bugs;
 pub(crate) mod summary;
+mod workload;

@@ -4,8 +4,9 @@ use quorate_core::Rng;
 use quorate_sim_engine::{FaultKind, FaultSet, Plan, Swarm};
 
 use crate::campaign::scenarios::Scenario;
-use crate::clients::operation::{self, KvOperation};
-use crate::settings::releases;
+use crate::campaign::workload;
+use crate::clients::operation::KvOperation;
+use crate::settings::{OLDER, WITNESS, releases};
 
 /// How long runs are, how many operations they have, and which faults.
 #[derive(Debug, Clone)]
@@ -29,12 +30,6 @@ pub struct Profile {
     /// A named scenario that replaces the random plan, and its number of nodes.
     pub scenario: Option<(&'static Scenario, u8)>,
 }
-
-/// The bit in [`Plan::variant`] for a last node that is a witness, with first members set in
-/// advance.
-pub(crate) const WITNESS: u64 = 1;
-/// The bit in [`Plan::variant`] for nodes that all begin with the older release.
-pub(crate) const OLDER: u64 = 2;
 
 const MILLISECOND: u64 = 1_000_000;
 const SECOND: u64 = 1_000_000_000;
@@ -114,7 +109,7 @@ impl Profile {
         }
     }
 
-    /// Runs of 5 to 15 minutes with a little message loss and clock drift. No node may be called
+    /// Runs of 5 to 15 minutes with a little message loss and clock drift. No node may be declared
     /// dead.
     #[must_use]
     pub fn quiet() -> Self {
@@ -145,7 +140,9 @@ impl Profile {
         if let Some((_, known)) = &mut self.scenario {
             *known = nodes;
         }
-        self.now_and_then.iter_mut().for_each(|(_, other)| other.set_nodes(nodes));
+        for (_, other) in &mut self.now_and_then {
+            other.set_nodes(nodes);
+        }
     }
 
     /// The plan of `seed`.
@@ -169,7 +166,7 @@ impl Profile {
             plan.faults.extend(releases::draw(seed, plan.nodes, plan.calm_at));
             plan.faults.sort_by_key(|planned| planned.at);
         }
-        plan.operations = operation::draw(self, kinds, &plan);
+        plan.operations = workload::draw(self, kinds, &plan);
         plan
     }
 }

@@ -24,7 +24,9 @@ impl ScenarioRun {
         let mut ended = Vec::new();
         for event in trace.iter().take_while(|event| event.at < plan.calm_at) {
             match &event.what {
-                TraceKind::Began { operation, .. } => _ = begun.insert(*operation, event.at),
+                TraceKind::Began { operation, .. } => {
+                    begun.insert(*operation, event.at);
+                }
                 TraceKind::Ended { operation, outcome, .. } => {
                     let since = begun.remove(operation).unwrap_or(event.at);
                     ended.push((*outcome, event.at - since));
@@ -82,5 +84,5 @@ fn within(what: &str, took: u64, most: u64) -> Result<(), String> {
     Err(format!("{what} took {:.2} s, more than {} s", took as f64 / 1e9, most / 1_000_000_000))
 }
 
-/// With fewer operations the share has no meaning.
+/// With fewer operations, the share is meaningless.
 const OPERATIONS_MIN: u64 = 50;

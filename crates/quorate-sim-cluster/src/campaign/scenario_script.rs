@@ -6,10 +6,9 @@ use quorate_sim_engine::{
     Seat, SeatSet,
 };
 
-use crate::campaign::profile::OLDER;
 use crate::campaign::scenarios::ACTS;
 use crate::clients::operation::KvOperation;
-use crate::settings::Settings;
+use crate::settings::{OLDER, Settings};
 
 pub(crate) const SECOND: u64 = 1_000_000_000;
 const MILLISECOND: u64 = 1_000_000;
@@ -102,7 +101,7 @@ impl Script {
         self.plan.faults.push(PlannedFault { at, fault });
     }
 
-    /// Cuts a minority off from the other nodes.
+    /// Partitions a minority from the other nodes.
     pub(crate) fn cut_some(&mut self, at: u64, lasting: u64) {
         let shape = PartitionShape::Halves { left: self.minority() };
         let way = [Direction::Both, Direction::In, Direction::Out][self.rng.index(3)];

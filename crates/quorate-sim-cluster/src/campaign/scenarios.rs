@@ -31,13 +31,13 @@ pub struct Scenario {
 #[derive(Debug, Clone, Copy)]
 enum Kind {
     /// Faults at fixed times, with a condition for the random settings and one for the results.
-    Told {
-        tell: fn(&mut Script),
+    Scripted {
+        write: fn(&mut Script),
         fits: fn(&Settings) -> bool,
         check: fn(&ScenarioRun) -> Result<(), String>,
     },
     /// Random faults, as in a campaign.
-    Drawn(fn() -> Profile),
+    Random(fn() -> Profile),
 }
 
 /// All scenarios, in the order of the list for users.
@@ -76,15 +76,15 @@ impl Scenario {
         let run = ScenarioRun::of(&plan, &self.profile_for(nodes));
         match (&run.outcome.failure, self.kind) {
             (Some(failure), _) => Err(format!("{}: {}", failure.invariant, failure.message)),
-            (None, Kind::Told { check, .. }) => check(&run),
-            (None, Kind::Drawn(_)) => Ok(()),
+            (None, Kind::Scripted { check, .. }) => check(&run),
+            (None, Kind::Random(_)) => Ok(()),
         }
     }
 
     fn profile_for(&'static self, nodes: u8) -> Profile {
         match self.kind {
-            Kind::Told { .. } => Profile { scenario: Some((self, nodes)), ..Profile::long() },
-            Kind::Drawn(draw) => {
+            Kind::Scripted { .. } => Profile { scenario: Some((self, nodes)), ..Profile::long() },
+            Kind::Random(draw) => {
                 let mut profile = draw();
                 profile.set_nodes(nodes);
                 profile
@@ -94,12 +94,12 @@ impl Scenario {
 
     fn plan_for(&'static self, seed: u64, nodes: u8) -> Plan<KvOperation> {
         match self.kind {
-            Kind::Told { tell, fits, .. } => {
+            Kind::Scripted { write, fits, .. } => {
                 let mut script = Script::new(self.name, seed, nodes, fits);
-                tell(&mut script);
+                write(&mut script);
                 script.finish()
             }
-            Kind::Drawn(_) => self.profile_for(nodes).plan(seed),
+            Kind::Random(_) => self.profile_for(nodes).plan(seed),
         }
     }
 }
@@ -112,7 +112,7 @@ const SCENARIOS: &[Scenario] = &[
         shows: "exactly one cluster is created",
         awaits: None,
         nodes: 5,
-        kind: Kind::Told { tell: formation, fits: finds_others, check: is_bootstrapped },
+        kind: Kind::Scripted { write: formation, fits: finds_others, check: is_bootstrapped },
     },
     Scenario {
         name: "leader-crash",
@@ -120,7 +120,7 @@ const SCENARIOS: &[Scenario] = &[
         shows: "a write is acknowledged again within two seconds of each crash",
         awaits: None,
         nodes: 5,
-        kind: Kind::Told { tell: leader_crash, fits: is_plain, check: fails_over_soon },
+        kind: Kind::Scripted { write: leader_crash, fits: is_plain, check: fails_over_soon },
     },
     Scenario {
         name: "partition",
@@ -128,7 +128,7 @@ const SCENARIOS: &[Scenario] = &[
         shows: "every partition happens, and a leader without a majority is replaced",
         awaits: None,
         nodes: 5,
-        kind: Kind::Told { tell: partition, fits: is_plain, check: is_cut_and_replaced },
+        kind: Kind::Scripted { write: partition, fits: is_plain, check: is_cut_and_replaced },
     },
     Scenario {
         name: "flapping",
@@ -136,7 +136,7 @@ const SCENARIOS: &[Scenario] = &[
         shows: "at least 90 % of the operations are answered",
         awaits: None,
         nodes: 5,
-        kind: Kind::Told { tell: flapping, fits: is_plain, check: mostly_answers },
+        kind: Kind::Scripted { write: flapping, fits: is_plain, check: mostly_answers },
     },
     Scenario {
         name: "rolling-upgrade",
@@ -144,7 +144,7 @@ const SCENARIOS: &[Scenario] = &[
         shows: "every operation succeeds after retries, and format 4 begins with the last upgrade",
         awaits: None,
         nodes: 3,
-        kind: Kind::Told { tell: rolling_upgrade, fits: is_plain, check: begins_formats },
+        kind: Kind::Scripted { write: rolling_upgrade, fits: is_plain, check: begins_formats },
     },
     Scenario {
         name: "zero-downtime-deploy",
@@ -152,7 +152,7 @@ const SCENARIOS: &[Scenario] = &[
         shows: "every operation succeeds after retries within two seconds",
         awaits: None,
         nodes: 5,
-        kind: Kind::Told { tell: deploy, fits: is_plain, check: answers_soon },
+        kind: Kind::Scripted { write: deploy, fits: is_plain, check: answers_soon },
     },
     Scenario {
         name: "two-nodes",
@@ -160,7 +160,7 @@ const SCENARIOS: &[Scenario] = &[
         shows: "every operation succeeds after retries within two seconds",
         awaits: None,
         nodes: 2,
-        kind: Kind::Told { tell: two_nodes, fits: is_plain, check: answers_soon },
+        kind: Kind::Scripted { write: two_nodes, fits: is_plain, check: answers_soon },
     },
     Scenario {
         name: "geo",
@@ -168,7 +168,7 @@ const SCENARIOS: &[Scenario] = &[
         shows: "a write is acknowledged again within six seconds of a leader's loss",
         awaits: None,
         nodes: 5,
-        kind: Kind::Told { tell: geo, fits: spans_regions, check: fails_over_in_time },
+        kind: Kind::Scripted { write: geo, fits: spans_regions, check: fails_over_in_time },
     },
     Scenario {
         name: "disaster-recovery",
@@ -176,7 +176,7 @@ const SCENARIOS: &[Scenario] = &[
         shows: "all acknowledged writes survive, and new writes succeed",
         awaits: None,
         nodes: 5,
-        kind: Kind::Told { tell: disaster, fits: is_plain, check: recovers },
+        kind: Kind::Scripted { write: disaster, fits: is_plain, check: recovers },
     },
     Scenario {
         name: "disk",
@@ -184,7 +184,7 @@ const SCENARIOS: &[Scenario] = &[
         shows: "data on a majority of the disks is never lost",
         awaits: None,
         nodes: 5,
-        kind: Kind::Drawn(disk),
+        kind: Kind::Random(disk),
     },
     Scenario {
         name: "clock",
@@ -192,7 +192,7 @@ const SCENARIOS: &[Scenario] = &[
         shows: "no invariant depends on a clock, and every timeout ends",
         awaits: None,
         nodes: 5,
-        kind: Kind::Drawn(clock),
+        kind: Kind::Random(clock),
     },
     Scenario {
         name: "swarm",
@@ -200,7 +200,7 @@ const SCENARIOS: &[Scenario] = &[
         shows: "every invariant holds",
         awaits: None,
         nodes: 5,
-        kind: Kind::Drawn(Profile::mixed),
+        kind: Kind::Random(Profile::mixed),
     },
 ];
 
@@ -321,7 +321,7 @@ fn deploy(script: &mut Script) {
 }
 
 fn two_nodes(script: &mut Script) {
-    // Until the change of 2 s both nodes vote.
+    // Both nodes vote until this change, after 2 s.
     let act = MemberAct::Recast;
     script.at(2 * SECOND, Fault::Members { act, target: Target::Follower });
     // The restarted node must catch up before the other one stops.

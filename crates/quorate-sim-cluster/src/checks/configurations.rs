@@ -1,8 +1,8 @@
 //! Membership configurations as each node's log has them (X5, X6). All other checks use them for
 //! quorums.
 //!
-//! The configurations are read from the log entries, not from the node's own report. So a node that
-//! uses a wrong configuration is found.
+//! The configurations are read from the log entries, not from the node's own report. This catches a node that
+//! uses the wrong configuration.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -116,7 +116,7 @@ impl Configurations {
         views[there..]
             .iter()
             .enumerate()
-            .filter(move |(n, it)| *n == 0 || it.at.index <= commit)
+            .filter(move |(n, view)| *n == 0 || view.at.index <= commit)
             .map(|(_, view)| view)
     }
 
@@ -193,7 +193,9 @@ impl Configurations {
             if top.is_some_and(|top| top.index < view.at.index) {
                 mark("a snapshot brought a new configuration");
             }
-        } else if let Some(snapshot) = log.snapshot().filter(|_| base > LogIndex::ZERO) {
+        } else if let Some(snapshot) = log.snapshot()
+            && base > LogIndex::ZERO
+        {
             let view = Rc::new(view_of(LogId::new(0, 1), &snapshot.configuration, program));
             known.views.insert(0, Rc::clone(&view));
             self.committed.insert(LogIndex(1), view);
@@ -239,8 +241,8 @@ impl Configurations {
         let commit = program.machine.log().commit();
         let newest_first = self.nodes[seat.index()].views.iter().rev();
         for view in newest_first {
-            let speaks = view.configuration.accepts_disk(program.id(), program.disk());
-            if view.voters().contains(seat) && speaks {
+            let has_named_disk = view.configuration.accepts_disk(program.id(), program.disk());
+            if view.voters().contains(seat) && has_named_disk {
                 return true;
             }
             if view.at.index <= commit {
@@ -303,13 +305,13 @@ fn check_successor(
     if new.differs_only_in_sync(old) {
         return Ok(());
     }
-    let lawful = match (&old.outgoing, &new.outgoing) {
+    let is_valid = match (&old.outgoing, &new.outgoing) {
         (None, Some(outgoing)) => *outgoing == old.members,
         (Some(_), None) => new.members == old.members,
         (None, None) => before.halves == view.halves,
         (Some(_), Some(_)) => false,
     };
-    if lawful {
+    if is_valid {
         return Ok(());
     }
     let message = format!(
@@ -329,7 +331,7 @@ fn check_one_at_a_time(
 ) -> Result<(), Violation> {
     let log = program.machine.log();
     // The in-sync state changes no quorum, so it may change at any time.
-    if before.is_some_and(|it| it.configuration.differs_only_in_sync(&view.configuration)) {
+    if before.is_some_and(|before| before.configuration.differs_only_in_sync(&view.configuration)) {
         return Ok(());
     }
     let is_own = program.leads_term() == Some(view.at.term) && view.at.term > Term::ZERO;

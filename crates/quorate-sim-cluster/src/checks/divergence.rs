@@ -17,7 +17,7 @@ pub(super) struct States {
     /// The index since which the state of each node is known to differ.
     diverged_at: BTreeMap<Seat, LogIndex>,
     /// The state digest in each committed entry that has one, by the index of the entry.
-    verdicts: BTreeMap<LogIndex, StateDigest>,
+    logged_digests: BTreeMap<LogIndex, StateDigest>,
     /// The digest of each snapshot, by its last entry, and the first node that had it.
     snapshots: BTreeMap<LogId, (u64, Seat)>,
 }
@@ -52,7 +52,7 @@ impl Checks {
             return Ok(());
         };
         self.count("X20");
-        self.states.verdicts.insert(id.index, *logged);
+        self.states.logged_digests.insert(id.index, *logged);
         if self.log.digest(logged.index).is_some_and(|digest| digest != logged.digest) {
             let message = format!("{id} has a wrong digest of the state at {}", logged.index);
             return Err(Violation::new("X20", message));
@@ -103,7 +103,8 @@ impl Checks {
         }
         let applied = program.machine.applied().index;
         let since = *states.diverged_at.entry(seat).or_insert(applied);
-        let is_logged = states.verdicts.range(..=applied).any(|(_, logged)| logged.index > since);
+        let is_logged =
+            states.logged_digests.range(..=applied).any(|(_, logged)| logged.index > since);
         match (is_logged, program.machine.has_diverged()) {
             (true, false) => {
                 let message =

@@ -147,8 +147,8 @@ impl ElectionCheck {
             silence = silence.max(completes.copied().unwrap_or(0));
         }
         // New voters can be silent at most since they became voters.
-        let silence = &silence.min(now.since(since).as_nanos() as u64);
-        if *silence > self.unheard_max {
+        let silence = silence.min(now.since(since).as_nanos() as u64);
+        if silence > self.unheard_max {
             let millis = silence / 1_000_000;
             let message =
                 format!("{seat} still leads although it has heard no majority for {millis} ms");
@@ -193,8 +193,8 @@ impl ElectionCheck {
         self.transfer_targets.range((term, Seat(0))..).any(|(_, told)| *told == to)
     }
 
-    /// E9: by itself a leader transfers leadership only to a node of higher priority, and only
-    /// after the stabilisation time.
+    /// E9: a leader transfers leadership automatically only to a node of higher priority, and only after the
+    /// stabilisation time.
     pub(super) fn check_transfer(
         &self,
         seat: Seat,
@@ -204,8 +204,10 @@ impl ElectionCheck {
         why: TransferReason,
     ) -> Result<(), Violation> {
         let Some(target) = program.seat_of(to) else { return Ok(()) };
-        let [own, other] = [program.id(), to]
-            .map(|id| members.and_then(|it| it.member(id)).map_or(0, |member| member.priority));
+        let priority =
+            |id| members.and_then(|members| members.member(id)).map_or(0, |member| member.priority);
+        let own = priority(program.id());
+        let other = priority(to);
         if why != TransferReason::Preferred {
             return Ok(());
         }

@@ -24,7 +24,9 @@ impl EventualWrites {
     /// Notes the rolled-back writes that `seat` recovered at its start.
     pub(super) fn booted(&mut self, seat: Seat, recovered: &Recovered) {
         self.rejected.retain(|(other, _), _| *other != seat);
-        recovered.rejected.iter().for_each(|tail| self.rejected(seat, tail));
+        for tail in &recovered.rejected {
+            self.rejected(seat, tail);
+        }
     }
 
     /// The disk of `seat` stores `tail`, a set of rolled-back writes.

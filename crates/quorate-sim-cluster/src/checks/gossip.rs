@@ -70,8 +70,8 @@ impl MembersCheck {
             State::Alive => None,
             _ => same.and_then(|before| before.silent_since).or(Some(program.now)),
         };
-        let word = MemberRecord { incarnation, state, silent_since };
-        self.views[seat.index()].insert(id.clone(), word);
+        let record = MemberRecord { incarnation, state, silent_since };
+        self.views[seat.index()].insert(id.clone(), record);
         let Some(before) = before else { return Ok(()) };
         if incarnation < before.incarnation {
             let was = before.incarnation;
@@ -95,8 +95,8 @@ impl MembersCheck {
                     format!("{seat} declares {id} dead after a suspicion of only {silent:?}");
                 return Err(Violation::new("M2", message));
             }
-            let target = program.seat_of(id);
-            if let (Some(alive), Some(target)) = (quiet, target)
+            if let Some(alive) = quiet
+                && let Some(target) = program.seat_of(id)
                 && alive.contains(target)
             {
                 let message = format!(

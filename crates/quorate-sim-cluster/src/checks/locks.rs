@@ -8,7 +8,7 @@ use quorate_dist_state::{
 };
 use quorate_sim_engine::Violation;
 
-use super::reference_store::is_as_expected;
+use super::reference_store::{Breach, is_as_expected};
 use super::{Checks, place};
 
 /// L1 and L2: checks the committed commands in the order of the log.
@@ -21,14 +21,14 @@ pub(super) struct AppliedLocks {
 }
 
 impl AppliedLocks {
-    /// Checks the effect of `op`, with the states before and after it. An error names the violated
-    /// invariant and the effect of the command.
+    /// Checks the effect of `op`, with the states before and after it.
     pub(super) fn applied(
         &mut self,
-        (before, after): (&Store, &Store),
+        before: &Store,
+        after: &Store,
         op: &Op,
         reply: &Reply,
-    ) -> Result<(), (&'static str, &'static str)> {
+    ) -> Result<(), Breach> {
         match (op, reply) {
             (
                 Op::Lock(
@@ -71,11 +71,7 @@ impl AppliedLocks {
         }
     }
 
-    fn wrote(
-        &mut self,
-        ticket: FencingToken,
-        ops: &[Op],
-    ) -> Result<(), (&'static str, &'static str)> {
+    fn wrote(&mut self, ticket: FencingToken, ops: &[Op]) -> Result<(), Breach> {
         for op in ops {
             let Op::Set { key, .. } = op else { continue };
             let last = self.writers.insert(key.clone(), ticket);
@@ -94,7 +90,7 @@ pub(super) struct LockBeliefs {
     /// its writes are safe.
     is_steady: bool,
     /// The clients that rely on a lock.
-    holders: Vec<Holder>,
+    holders: Vec<RelyingClient>,
     /// Calls whose release was confirmed.
     released: BTreeSet<HeldBy>,
     /// The [`Store::lock_digest`] at the last check.
@@ -102,10 +98,19 @@ pub(super) struct LockBeliefs {
 }
 
 /// The name of a lock, and the ticket and the call by which a client holds it.
-type HeldBy = (Bytes, FencingToken, u64);
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct HeldBy {
+    pub(crate) name: Bytes,
+    pub(crate) ticket: FencingToken,
+    pub(crate) call: u64,
+}
 
+/// The call number of a client that uses the lock operations of format 3, which don't number their calls.
+pub(crate) const UNNUMBERED_CALL: u64 = 0;
+
+/// A client that relies on a lock.
 #[derive(Debug)]
-struct Holder {
+struct RelyingClient {
     by: HeldBy,
     /// The client relies on the lock until then.
     until: u64,
@@ -122,7 +127,8 @@ impl Checks {
     pub(crate) fn relies_on_lock(
         &mut self,
         by: HeldBy,
-        (now, until): (u64, u64),
+        now: u64,
+        until: u64,
     ) -> Result<(), Violation> {
         if !self.locks.is_steady {
             return Ok(());
@@ -133,18 +139,22 @@ impl Checks {
         if until <= now {
             return Ok(());
         }
-        let (name, ticket, _) = &by;
-        let other = self.locks.holders.iter().find(|it| it.by.0 == *name && it.by.1 != *ticket);
+        let HeldBy { name, ticket, .. } = &by;
+        let other = self
+            .locks
+            .holders
+            .iter()
+            .find(|other| other.by.name == *name && other.by.ticket != *ticket);
         if let Some(other) = other {
             let message = format!(
                 "ticket {ticket} of {name:?} was acknowledged {} us before the holder of ticket {} stops \
                  relying on it",
                 (other.until - now) / 1_000,
-                other.by.1
+                other.by.ticket
             );
             return Err(Violation::new("L3", message));
         }
-        self.locks.holders.push(Holder { by, until });
+        self.locks.holders.push(RelyingClient { by, until });
         self.check_holders(now)
     }
 
@@ -167,7 +177,7 @@ impl Checks {
     /// late repetition of its first command may do that if other calls share the ticket.
     pub(crate) fn released_lock(&mut self, by: HeldBy) {
         self.count("L7");
-        if by.2 == 0 {
+        if by.call == UNNUMBERED_CALL {
             self.locks.released.insert(by);
         }
         self.locks.checked = 0;
@@ -184,7 +194,7 @@ impl Checks {
         let store = self.log.store();
         for (name, ticket, _) in store.locks_from(&Bytes::new()) {
             for call in store.lock_calls(name, ticket) {
-                if self.locks.released.contains(&(name.clone(), ticket, call)) {
+                if self.locks.released.contains(&HeldBy { name: name.clone(), ticket, call }) {
                     let message = format!(
                         "call {call} of ticket {ticket} of {name:?} is back after its release"
                     );
@@ -199,7 +209,8 @@ impl Checks {
     fn check_holders(&mut self, now: u64) -> Result<(), Violation> {
         let store = self.log.store();
         let queues = store.lock_image();
-        for Holder { by: (name, ticket, call), until } in &self.locks.holders {
+        for RelyingClient { by, until } in &self.locks.holders {
+            let HeldBy { name, ticket, call } = by;
             self.counts[place("L4")] += 1;
             let is_lost = match queues.state_of(name, *ticket) {
                 TicketState::Gone | TicketState::Waits => true,

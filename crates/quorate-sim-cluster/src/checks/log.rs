@@ -42,7 +42,7 @@ struct Committed {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Content {
     /// The digest of its payload.
-    says: u64,
+    payload: u64,
     time: u64,
 }
 
@@ -109,7 +109,8 @@ impl LogCheck {
         let known = &mut self.nodes[seat.index()];
         let first = log.first_index().0;
         let tip = log.tip();
-        if let (Some(before), Some(base)) = (first.checked_sub(2), log.term_at(LogIndex(first - 1)))
+        if let Some(before) = first.checked_sub(2)
+            && let Some(base) = log.term_at(LogIndex(first - 1))
             && known.terms.get(before as usize) != Some(&base)
         {
             // A snapshot replaced the whole log.
@@ -142,7 +143,7 @@ impl LogCheck {
             // Works also if only a snapshot covers the predecessor here: another log had that entry
             // once.
             let at = before.map(|term| LogId { term, index: LogIndex(index - 1) });
-            let earlier = at.and_then(|at| self.entries.get(&at)).map(|(says, _)| says.time);
+            let earlier = at.and_then(|at| self.entries.get(&at)).map(|(content, _)| content.time);
             if earlier.is_some_and(|earlier| entry.time.0 < earlier) {
                 let message = format!(
                     "in the log of {seat} the time of {} is before that of the previous entry",
@@ -152,18 +153,20 @@ impl LogCheck {
             }
             // A witness holds an entry without its content, so the content is that of the other
             // logs.
-            let shown = self.entries.get(&entry.id).map(|(says, _)| *says);
-            let says = match shown.filter(|_| entry.payload == Payload::Withheld) {
-                Some(shown) => Content { time: entry.time.0, ..shown },
-                None => content(entry),
+            let shown = self.entries.get(&entry.id).map(|(content, _)| *content);
+            let content = match shown {
+                Some(shown) if entry.payload == Payload::Withheld => {
+                    Content { time: entry.time.0, ..shown }
+                }
+                _ => content_of(entry),
             };
-            let says = (says, before);
             let earlier = *self.entries.entry(entry.id).or_insert_with(|| {
                 self.reference.seen(entry);
-                says
+                (content, before)
             });
+            let (earlier_content, earlier_before) = earlier;
             let differs = |a: Option<Term>, b: Option<Term>| a.is_some() && b.is_some() && a != b;
-            if earlier.0 != says.0 || differs(earlier.1, says.1) {
+            if earlier_content != content || differs(earlier_before, before) {
                 let message = format!(
                     "in the log of {seat} the entry {} differs from the same entry in other logs",
                     entry.id
@@ -190,25 +193,25 @@ impl LogCheck {
             return Err(Violation::new("R5", message));
         }
         known.commit = to;
-        let mut news = Vec::new();
+        let mut newly_committed = Vec::new();
         for index in from.0 + 1..=to.0 {
             let shown = |entry: &&Entry| entry.payload != Payload::Withheld;
             let held = log.entry(LogIndex(index)).filter(shown);
-            let held = held.map(|entry| (entry.id, content(entry)));
+            let held = held.map(|entry| (entry.id, content_of(entry)));
             // The node committed and compacted the entry in one step. Another log has shown it, or
             // will.
             let term = known.terms.get(index as usize - 1).copied().unwrap_or(UNKNOWN_TERM);
             // The first configuration always has term 0.
             let term = if index == 1 { Term::ZERO } else { term };
             let id = LogId { term, index: LogIndex(index) };
-            let seen = || self.entries.get(&id).map(|(says, _)| (id, *says));
-            let Some((id, says)) = held.or_else(seen) else { continue };
+            let seen = || self.entries.get(&id).map(|(content, _)| (id, *content));
+            let Some((id, content)) = held.or_else(seen) else { continue };
             let place = index as usize - 1;
             if self.committed.len() <= place {
                 self.committed.resize(place + 1, None);
             }
             let by = program.machine.voter().term();
-            let committed = Committed { id, content: says, by };
+            let committed = Committed { id, content, by };
             match &mut self.committed[place] {
                 Some(other) if (other.id, other.content) != (committed.id, committed.content) => {
                     let message = format!(
@@ -220,14 +223,14 @@ impl LogCheck {
                 Some(other) => other.by = other.by.min(by),
                 none => {
                     *none = Some(committed);
-                    news.push(id);
+                    newly_committed.push(id);
                 }
             }
         }
-        if !news.is_empty() {
+        if !newly_committed.is_empty() {
             self.apply_committed()?;
         }
-        Ok(news)
+        Ok(newly_committed)
     }
 
     /// Whether the command at `id` was applied, there or after it was submitted again.
@@ -280,7 +283,7 @@ impl LogCheck {
         let known = &mut self.nodes[seat.index()];
         let applied = program.machine.applied().index;
         let store = program.machine.store();
-        let says = store.digest();
+        let state_digest = store.digest();
         if applied < known.applied || applied > known.commit {
             let message = format!(
                 "{seat} had applied {}, now it has applied {applied}; its commit index is {}",
@@ -293,14 +296,14 @@ impl LogCheck {
         *ever = (*ever).max(applied);
         // Compare with the reference first. A corrupted state must not become the one that other
         // nodes are compared with.
-        if self.reference.digest(applied).is_some_and(|expected| expected != says) {
+        if self.reference.digest(applied).is_some_and(|expected| expected != state_digest) {
             let message =
                 format!("at index {applied} the state of {seat} does not follow from its log");
             return Err(Violation::new("K5", message));
         }
         self.revision = self.revision.max(store.revision().0);
-        let (digest, other) = *self.states.entry(applied).or_insert((says, seat));
-        if digest != says {
+        let (first_digest, other) = *self.states.entry(applied).or_insert((state_digest, seat));
+        if first_digest != state_digest {
             let message = format!("at index {applied} the states of {seat} and {other} differ");
             return Err(Violation::new("K5", message));
         }
@@ -368,7 +371,7 @@ impl LogCheck {
         if let Some(committed) = committed
             && committed.id == at
         {
-            if committed.content.says == command {
+            if committed.content.payload == command {
                 return Ok(());
             }
             let message =
@@ -383,8 +386,8 @@ impl LogCheck {
     }
 }
 
-fn content(entry: &Entry) -> Content {
-    let says = match &entry.payload {
+fn content_of(entry: &Entry) -> Content {
+    let payload = match &entry.payload {
         Payload::Noop => 1,
         Payload::LeaseEnded => 2,
         Payload::Compare(agreed) => digest(&quorate_wire::encode(agreed).unwrap_or_default()),
@@ -397,5 +400,5 @@ fn content(entry: &Entry) -> Content {
             digest(&quorate_wire::encode(configuration).unwrap_or_default())
         }
     };
-    Content { says, time: entry.time.0 }
+    Content { payload, time: entry.time.0 }
 }

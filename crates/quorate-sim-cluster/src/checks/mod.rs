@@ -1,5 +1,9 @@
-//! Invariant checks after every step of a node.
+//! Checks the invariants after every step of a node.
+//!
+//! Each file covers one subject. The checks keep their own model of the logs and disks, instead of trusting what the
+//! nodes report about themselves.
 
+mod actions;
 mod bootstrap;
 mod configurations;
 mod consistency_levels;
@@ -9,7 +13,7 @@ mod election;
 mod eventual_writes;
 mod fault_atlas;
 mod gossip;
-mod locks;
+pub(crate) mod locks;
 mod log;
 mod promotion;
 mod reference_store;
@@ -28,11 +32,8 @@ use gossip::MembersCheck;
 use locks::LockBeliefs;
 use log::LogCheck;
 use quorate_core::{Configuration, DiskId, LogId, LogView as _, Member, NodeId, Recovered, Term};
-use quorate_replication::ConsistencyLevel;
 use quorate_sim_engine::{Fault, Seat, SeatSet, Violation};
 
-use crate::clients::key_value::Acknowledged;
-use crate::node::action::NodeAction;
 use crate::node::program::NodeProgram;
 use crate::settings::Settings;
 use divergence::States;
@@ -64,6 +65,17 @@ pub(super) struct Checks {
     counts: [u64; CHECKED.len()],
 }
 
+/// A write that was acknowledged.
+#[derive(Debug)]
+pub(crate) struct Acknowledged {
+    /// Its log entry.
+    pub(crate) at: LogId,
+    /// The digest of its command.
+    pub(crate) command: u64,
+    /// The nodes that are said to hold it.
+    pub(crate) holders: Vec<NodeId>,
+}
+
 /// The checked invariants, in the order of reports.
 pub(super) const CHECKED: [&str; 54] = [
     "E1", "E2", "E3", "E4", "E5", "E6", "E7", "E8", "E9", "E10", "E11", "E12", "R1", "R2", "R3",
@@ -85,6 +97,7 @@ macro_rules! count {
         })+
     };
 }
+use count;
 
 /// The position of an invariant in [`CHECKED`].
 const fn place(invariant: &str) -> usize {
@@ -183,33 +196,9 @@ impl Checks {
         }
         // Read the new configurations first: all other checks need them for quorums.
         self.configurations.begin(seat);
-        let mut news = Vec::new();
         let has_changed = self.log.has_changed(seat, program);
-        if has_changed {
-            count!(self, "R1", "X4", "X5", "X6");
-            let (from, replaces) = self.log.entries(seat, program)?;
-            if replaces {
-                mark("entries that were not committed were replaced");
-            }
-            self.configurations.read_new(seat, program, from)?;
-            let committed = self.log.commits(seat, program)?;
-            for id in committed.iter().copied() {
-                count!(self, "R3", "R4", "X1");
-                self.check_not_overwritten(seat, id)?;
-                self.check_logged_digest(program, id)?;
-                if let Some((before, view)) = self.configurations.committed(id) {
-                    mark_member_changes(before.as_deref(), &view, &mut mark);
-                }
-            }
-            if !committed.is_empty() {
-                count!(self, "R2");
-                self.log.commits_own_term(seat, program)?;
-            }
-            self.configurations.check_in_force(seat, program, from, &mut mark)?;
-            count!(self, "X14");
-            self.promoted_are_caught_up(seat, program)?;
-            news = committed;
-        }
+        let newly_committed =
+            if has_changed { self.check_log(seat, program, &mut mark)? } else { Vec::new() };
         let mut actions = std::mem::take(&mut program.actions);
         for action in actions.drain(..) {
             self.check_action(seat, program, action, quiet, &mut mark)?;
@@ -231,6 +220,57 @@ impl Checks {
         if let Some(id) = program.overdue() {
             return Err(Violation::new("F1", format!("{seat} did not answer r{id} in time")));
         }
+        self.check_leadership(seat, program, &mut mark)?;
+        if let Some(failure) = program.machine.failure()
+            && !program.is_outdated()
+        {
+            return Err(Violation::new("R6", format!("{seat} cannot restore: {failure}")));
+        }
+        if has_changed {
+            self.check_copies_and_state(seat, program, &newly_committed, &mut mark)?;
+        }
+        Ok(())
+    }
+
+    /// Checks the new entries and commits in the log of `seat`. Returns the entries that no node had committed before.
+    fn check_log(
+        &mut self,
+        seat: Seat,
+        program: &NodeProgram,
+        mark: &mut impl FnMut(Mark),
+    ) -> Result<Vec<LogId>, Violation> {
+        count!(self, "R1", "X4", "X5", "X6");
+        let (from, replaces) = self.log.entries(seat, program)?;
+        if replaces {
+            mark("entries that were not committed were replaced");
+        }
+        self.configurations.read_new(seat, program, from)?;
+        let committed = self.log.commits(seat, program)?;
+        for id in committed.iter().copied() {
+            count!(self, "R3", "R4", "X1");
+            self.check_not_overwritten(seat, id)?;
+            self.check_logged_digest(program, id)?;
+            if let Some((before, view)) = self.configurations.committed(id) {
+                mark_member_changes(before.as_deref(), &view, mark);
+            }
+        }
+        if !committed.is_empty() {
+            count!(self, "R2");
+            self.log.commits_own_term(seat, program)?;
+        }
+        self.configurations.check_in_force(seat, program, from, mark)?;
+        count!(self, "X14");
+        self.promoted_are_caught_up(seat, program)?;
+        Ok(committed)
+    }
+
+    /// Checks the term of `seat` and, if it leads, its right to lead and its lease.
+    fn check_leadership(
+        &mut self,
+        seat: Seat,
+        program: &NodeProgram,
+        mark: &mut impl FnMut(Mark),
+    ) -> Result<(), Violation> {
         let view = self.configurations.of(seat).cloned();
         let since = self.configurations.since(seat);
         if self.election.stepped(seat, program, view.as_deref(), since)? {
@@ -243,209 +283,42 @@ impl Checks {
                 mark("a leader removed itself");
             }
         }
-        let lease = program.lease_until().filter(|_| program.has_turned);
-        if lease.is_some_and(|until| program.now < until) {
+        if let Some(until) = program.lease_until()
+            && program.has_turned
+            && program.now < until
+        {
             count!(self, "E2");
             mark("a leader holds a lease");
             self.log.check_lease(seat, program)?;
         }
-        if let Some(failure) = program.machine.failure().filter(|_| !program.is_outdated()) {
-            return Err(Violation::new("R6", format!("{seat} cannot restore: {failure}")));
-        }
-        if has_changed {
-            self.check_own_durable(seat, program)?;
-            count!(self, "R5");
-            for id in news {
-                self.held_by_a_quorum(seat, program, id)?;
-                self.on_enough_data_disks(seat, program, id)?;
-            }
-            count!(self, "S9");
-            self.check_match_indexes(seat, program)?;
-            count!(self, "R6", "K5");
-            let compared = self.log.applied(seat, program);
-            self.check_divergence(seat, program, compared, &mut mark)?;
-            if program.leads_term().is_some() {
-                count!(self, "R10");
-                self.check_reported_lag(seat, program)?;
-            }
-        }
         Ok(())
     }
 
-    fn check_action(
+    /// Checks that enough disks hold the newly committed entries, and that the state of `seat` follows from its log.
+    /// Call this after the actions of the step, because they update the model of the disks.
+    fn check_copies_and_state(
         &mut self,
         seat: Seat,
         program: &NodeProgram,
-        action: NodeAction,
-        quiet: Option<SeatSet>,
+        newly_committed: &[LogId],
         mark: &mut impl FnMut(Mark),
     ) -> Result<(), Violation> {
-        match action {
-            NodeAction::GrantedVote { term, to } => {
-                count!(self, "E3");
-                self.election.granted((seat, program.disk()), term, to)
-            }
-            NodeAction::Ballot(ballot) => {
-                count!(self, "E3", "E10");
-                self.disks.ballot(seat, &ballot);
-                self.election.ballot((seat, program.disk()), &ballot)
-            }
-            NodeAction::BecameLeader { term } => {
-                count!(self, "E1", "E4", "E6", "E7", "S9");
-                if self.election.another_leads(seat) {
-                    mark("two nodes lead in different terms");
-                }
-                let log = program.machine.log();
-                if log.tip().index.0 > log.commit().0 + 1 {
-                    mark("a new leader has uncommitted entries");
-                }
-                let view = self.configurations.of(seat).cloned();
-                let may_lead = self.configurations.may_lead(seat, program);
-                self.election.became_leader(program, seat, term, view.as_deref(), may_lead)?;
-                self.log.became_leader(seat, term, program)
-            }
-            NodeAction::Bootstrapped { cluster, members } => {
-                count!(self, "E12");
-                self.bootstrap.bootstrapped(seat, cluster, members)
-            }
-            NodeAction::Member(event) => {
-                count!(self, "M1", "M2", "M3");
-                self.members.changed(seat, program, &event, quiet)
-            }
-            NodeAction::Datagram { over: false } => {
-                count!(self, "M5");
-                Ok(())
-            }
-            NodeAction::Datagram { over: true } => {
-                Err(Violation::new("M5", format!("{seat} sent a datagram that is too long")))
-            }
-            NodeAction::ForeignDatagram { refused: true } => {
-                count!(self, "M4");
-                Ok(())
-            }
-            NodeAction::ForeignDatagram { refused: false } => {
-                Err(Violation::new("M4", format!("{seat} accepted a datagram of another cluster")))
-            }
-            NodeAction::VotedAgainstLeader { term, to, ago } => {
-                let was_asked = program
-                    .seat_of(&to)
-                    .is_some_and(|to| self.election.was_sent_timeout_now(term, to));
-                if was_asked {
-                    return Ok(());
-                }
-                let message = format!(
-                    "{seat} votes for {to} only {ago:?} after it heard the leader of {term:?}"
-                );
-                Err(Violation::new("E10", message))
-            }
-            NodeAction::SentTimeoutNow { term, to, tip } => {
-                count!(self, "E9");
-                mark("a leader sent TimeoutNow");
-                self.election.sent_timeout_now(term, to);
-                let commit = program.machine.log().commit();
-                let configuration = program.machine.log().configuration();
-                let holds = self.atlas.is_harmed(to)
-                    || self.holds_on_named_disk(to, program, configuration, tip);
-                if holds && commit >= tip.index {
-                    return Ok(());
-                }
-                let message = format!(
-                    "{seat} sent TimeoutNow to {to}, which does not hold the log up to {tip}"
-                );
-                Err(Violation::new("E9", message))
-            }
-            NodeAction::TransferringLeadership { to, why } => {
-                count!(self, "E9");
-                let members = self.configurations.of(seat).map(|view| &view.configuration);
-                self.election.check_transfer(seat, program, members, &to, why)
-            }
-            NodeAction::Entries(ids) => {
-                self.disks.entries(seat, &ids);
-                self.check_eventual_writes(seat)
-            }
-            NodeAction::Snapshot(last, digest) => {
-                self.disks.snapshot(seat, last);
-                if let Some(digest) = digest {
-                    count!(self, "X21");
-                    self.check_snapshot_digest(seat, last, digest)?;
-                }
-                self.check_eventual_writes(seat)
-            }
-            NodeAction::Commit(index) => {
-                self.disks.commit(seat, index);
-                Ok(())
-            }
-            NodeAction::ReportedStatus(status) => {
-                count!(self, "X9");
-                if status.reached == Some(ConsistencyLevel::Strong) {
-                    count!(self, "X8");
-                }
-                self.check_write_status(seat, program, &status)
-            }
-            NodeAction::RolledBack(tail) => {
-                mark("writes were rolled back");
-                self.eventual_writes.rejected(seat, &tail);
-                Ok(())
-            }
-            NodeAction::ForgotRolledBack(at) => {
-                self.eventual_writes.settled(seat, at);
-                self.check_eventual_writes(seat)
-            }
-            NodeAction::AckedEventual { id, holders } => {
-                count!(self, "R11");
-                self.eventual_acknowledged(program, id, &holders)
-            }
-            NodeAction::BeganFormat { format, lacking: None } => {
-                count!(self, "X23");
-                mark(if format == 3 { "format 3 began" } else { "format 4 began" });
-                Ok(())
-            }
-            NodeAction::BeganFormat { format, lacking: Some(id) } => {
-                let message =
-                    format!("{seat} begins format {format}, which {id} may be unable to read");
-                Err(Violation::new("X23", message))
-            }
-            NodeAction::Installed => {
-                self.states.loaded(seat);
-                mark("snapshot installed");
-                Ok(())
-            }
-            NodeAction::Compacted => {
-                mark("log compacted");
-                Ok(())
-            }
-            // The numbers must be unique over all lives of a node, because an answer may arrive
-            // after a crash.
-            NodeAction::Forwarded(id) if !self.forwarded.insert((seat, id)) => Err(Violation::new(
-                "F1",
-                format!("{seat} forwarded two requests under the number {id}"),
-            )),
-            NodeAction::Forwarded(_) => Ok(()),
-            NodeAction::AnsweredTwice(id) => {
-                Err(Violation::new("F1", format!("{seat} answered r{id} twice")))
-            }
-            NodeAction::ServedRead { confirmed } => {
-                count!(self, "K1");
-                if confirmed {
-                    return Ok(());
-                }
-                let message =
-                    format!("{seat} served a read before a majority confirmed its leadership");
-                Err(Violation::new("K1", message))
-            }
-            NodeAction::RollbackMessage(breach) => {
-                count!(self, "X10");
-                breach.map_or(Ok(()), |what| Err(Violation::new("X10", format!("{seat} {what}"))))
-            }
-            NodeAction::WroteForbidden(what) => {
-                let message =
-                    format!("{seat} stores {what}, which a node of its kind must not have");
-                Err(Violation::new("X13", message))
-            }
-            NodeAction::JournalRefused(error) => {
-                Err(Violation::new("R5", format!("{seat}: {error}")))
-            }
+        self.check_own_durable(seat, program)?;
+        count!(self, "R5");
+        for &id in newly_committed {
+            self.held_by_a_quorum(seat, program, id)?;
+            self.on_enough_data_disks(seat, program, id)?;
         }
+        count!(self, "S9");
+        self.check_match_indexes(seat, program)?;
+        count!(self, "R6", "K5");
+        let compared = self.log.applied(seat, program);
+        self.check_divergence(seat, program, compared, mark)?;
+        if program.leads_term().is_some() {
+            count!(self, "R10");
+            self.check_reported_lag(seat, program)?;
+        }
+        Ok(())
     }
 
     /// R4: a committed entry survives the loss of any minority of disks. A leader commits by the
@@ -496,8 +369,9 @@ impl Checks {
         for view in self.configurations.counted_by(seat, id.index, commit) {
             is_witnessed |= !view.in_sync.is_empty();
             let is_copied = view.in_sync.iter().all(|half| {
-                let holds =
-                    |it: &Seat| self.holds_on_named_disk(*it, program, &view.configuration, id);
+                let holds = |voter: &Seat| {
+                    self.holds_on_named_disk(*voter, program, &view.configuration, id)
+                };
                 half.iter().filter(holds).count() >= majority(*half)
             });
             if is_copied {
@@ -607,11 +481,11 @@ impl Checks {
         view: &ConfigurationView,
         half: SeatSet,
     ) -> SeatSet {
-        let speaks = |seat: &Seat| {
+        let has_named_disk = |seat: &Seat| {
             let id = &settings.ids[seat.index()];
             view.configuration.accepts_disk(id, settings.disk_ids.genuine(*seat))
         };
-        self.atlas.undamaged(half.iter().filter(speaks).collect())
+        self.atlas.undamaged(half.iter().filter(has_named_disk).collect())
     }
 
     /// The node on `seat` moved its damaged data aside and started on an empty disk.

@@ -13,6 +13,9 @@ use quorate_sim_engine::Violation;
 
 use super::locks::AppliedLocks;
 
+/// The id of a violated invariant, and what the command did wrong.
+pub(super) type Breach = (&'static str, &'static str);
+
 /// The reference copy, and its digest after each committed entry.
 #[derive(Debug)]
 pub(super) struct ReferenceStore {
@@ -24,7 +27,7 @@ pub(super) struct ReferenceStore {
     /// Tagged commands that were applied.
     acted: BTreeSet<(SessionId, u64)>,
     /// Rolled-back commands that were submitted again and applied.
-    regained: BTreeSet<LogId>,
+    resubmitted: BTreeSet<LogId>,
     /// The newest session.
     newest: Option<SessionId>,
     locks: AppliedLocks,
@@ -43,7 +46,7 @@ impl ReferenceStore {
             digests,
             waiting: BTreeMap::new(),
             acted: BTreeSet::new(),
-            regained: BTreeSet::new(),
+            resubmitted: BTreeSet::new(),
             newest: None,
             locks: AppliedLocks::default(),
             times: Vec::new(),
@@ -90,101 +93,119 @@ impl ReferenceStore {
         if let Payload::Command(bytes) = &entry.payload
             && let Ok(command) = quorate_wire::decode::<Command>(bytes)
         {
-            self.apply_command(&entry, command)?;
+            self.apply_command(&entry, &command)?;
         }
         self.digests.push(self.store.digest());
         Ok(true)
     }
 
-    fn apply_command(&mut self, entry: &Entry, command: Command) -> Result<(), Violation> {
+    fn apply_command(&mut self, entry: &Entry, command: &Command) -> Result<(), Violation> {
         let at = Applied { id: entry.id, time: entry.time };
         // The clone is cheap: it shares all unchanged data.
         let before = self.store.clone();
         let reply = self.store.apply(at, command.clone());
-        let wrong = |invariant: &str, what: &str| {
+        self.check_command(at, &before, command, &reply).map_err(|(invariant, what)| {
             let message =
                 format!("the entry {} {what}: {command:?} was answered {reply:?}", entry.id);
-            Err(Violation::new(invariant, message))
-        };
+            Violation::new(invariant, message)
+        })
+    }
+
+    /// Checks the rules that apply to every command, and then the effect of its operation.
+    fn check_command(
+        &mut self,
+        at: Applied,
+        before: &Store,
+        command: &Command,
+        reply: &Reply,
+    ) -> Result<(), Breach> {
         if command.op.format() > self.store.format() {
-            return wrong("X23", "is in a log that nodes of an older release must read");
+            return Err(("X23", "is in a log that nodes of an older release must read"));
         }
         let changes = self.store.revision().0 - before.revision().0;
         if let Reply::Rejected(_) = reply {
             return if changes == 0 {
                 Ok(())
             } else {
-                wrong("K1", "was refused, but changed the state")
+                Err(("K1", "was refused, but changed the state"))
             };
         }
-        if let Err((invariant, what)) =
-            self.locks.applied((&before, &self.store), &command.op, &reply)
-        {
-            return wrong(invariant, what);
-        }
+        self.locks.applied(before, &self.store, &command.op, reply)?;
         if let Some(of) = command.tag.and_then(Tag::rolled_back)
-            && !self.regained.insert(of)
+            && !self.resubmitted.insert(of)
         {
-            return wrong(
+            return Err((
                 "X1",
                 "was applied although the same rolled-back write was applied before",
-            );
+            ));
         }
         if let Some(tag) = command.tag.filter(|tag| tag.rolled_back().is_none()) {
             let is_first = self.acted.insert((tag.session, tag.seq));
             if !is_first && changes > 0 {
-                return wrong("X1", "was applied twice");
+                return Err(("X1", "was applied twice"));
             }
             if !self.is_extended(at, tag.session) {
-                return wrong("K3", "used a session without extending it by its full TTL");
+                return Err(("K3", "used a session without extending it by its full TTL"));
             }
             if !is_first {
                 return Ok(());
             }
         }
-        let done = match &command.op {
-            Op::Set { key, value } => put(&before, &self.store, key, value),
+        self.check_effect(at, before, &command.op, reply)
+    }
+
+    /// Checks that `op` changed the store and replied as its documentation says.
+    fn check_effect(
+        &mut self,
+        at: Applied,
+        before: &Store,
+        op: &Op,
+        reply: &Reply,
+    ) -> Result<(), Breach> {
+        let changes = self.store.revision().0 - before.revision().0;
+        let done = match op {
+            Op::Set { key, value } => has_stored(before, &self.store, key, value),
             Op::Delete { key } => {
                 let was = before.get(key).is_some();
-                matches!(reply, Reply::Deleted { deleted, .. } if deleted == was)
+                matches!(*reply, Reply::Deleted { deleted, .. } if deleted == was)
                     && self.store.get(key).is_none()
                     && changes == u64::from(was)
             }
             Op::CompareAndSwap { key, expected, new } => {
                 let fits = is_as_expected(before.get(key).as_ref(), expected);
-                let told = matches!(reply, Reply::Swapped { swapped, .. } if swapped == fits);
+                let told = matches!(*reply, Reply::Swapped { swapped, .. } if swapped == fits);
                 let acted = match new {
                     _ if !fits => changes == 0,
-                    Some(value) => put(&before, &self.store, key, value),
+                    Some(value) => has_stored(before, &self.store, key, value),
                     None => self.store.get(key).is_none(),
                 };
                 told && acted
             }
             Op::OpenSession { .. } => {
-                let Reply::Session { session, .. } = reply else {
-                    return wrong("K3", "did not open a session");
+                let Reply::Session { session, .. } = *reply else {
+                    return Err(("K3", "did not open a session"));
                 };
                 let is_new = self.newest.is_none_or(|newest| newest < session);
                 self.newest = Some(session);
                 if !is_new || !self.is_extended(at, session) {
-                    return wrong("K3", "opened a session that is not new or not open");
+                    return Err(("K3", "opened a session that is not new or not open"));
                 }
                 changes == 0
             }
             Op::KeepAlive { session } => {
                 if !self.is_extended(at, *session) {
-                    return wrong("K3", "used a session without extending it by its full TTL");
+                    return Err(("K3", "used a session without extending it by its full TTL"));
                 }
                 changes == 0
             }
             Op::Keep { session, key, value } => {
-                put(&before, &self.store, key, value)
+                has_stored(before, &self.store, key, value)
                     && self.store.session_of(key) == Some(*session)
                     && self.is_extended(at, *session)
             }
             Op::CloseSession { session } => {
-                if !self.has_ended_keys(&before, &command.op) {
-                    return wrong("K9", "deleted other keys than those of ended sessions");
+                if !self.has_ended_keys(before, op) {
+                    return Err(("K9", "deleted other keys than those of ended sessions"));
                 }
                 self.store.session(*session).is_none()
             }
@@ -199,19 +220,19 @@ impl ReferenceStore {
                     })
                 };
                 if sessions.iter().any(|id| ended(id) && !had_time(id)) {
-                    return wrong("K3", "counted the time without a leader against a session");
+                    return Err(("K3", "counted the time without a leader against a session"));
                 }
                 if sessions.iter().any(|id| open(id) && ended(id)) {
-                    return wrong("K3", "closed a session before it expired");
+                    return Err(("K3", "closed a session before it expired"));
                 }
-                if !self.has_ended_keys(&before, &command.op) {
-                    return wrong("K9", "deleted other keys than those of ended sessions");
+                if !self.has_ended_keys(before, op) {
+                    return Err(("K9", "deleted other keys than those of ended sessions"));
                 }
                 true
             }
             _ => true,
         };
-        if done { Ok(()) } else { wrong("K1", "had a wrong effect") }
+        if done { Ok(()) } else { Err(("K1", "had a wrong effect")) }
     }
 
     /// K9: whether exactly the keys of the sessions that `op` has ended were deleted, in one revision.
@@ -243,7 +264,7 @@ impl ReferenceStore {
 }
 
 /// Whether `after` is `before` with `value` stored under `key`.
-fn put(before: &Store, after: &Store, key: &[u8], value: &[u8]) -> bool {
+fn has_stored(before: &Store, after: &Store, key: &[u8], value: &[u8]) -> bool {
     let revision = before.revision().next();
     let (create_revision, version) = match before.get(key) {
         Some(item) => (item.create_revision, item.version + 1),

@@ -71,12 +71,11 @@ impl Checks {
     /// and no lag.
     pub(crate) fn reports_no_lag(&self, program: &NodeProgram, core: SeatSet) -> bool {
         let replicas = program.machine.replicas(program.now);
-        let in_core = replicas.iter().filter_map(|replica| {
+        let mut in_core = replicas.iter().filter_map(|replica| {
             let seat = program.seat_of(&replica.id)?;
             core.contains(seat).then_some((seat, replica))
         });
-        let mut all = in_core;
-        all.all(|(seat, replica)| {
+        in_core.all(|(seat, replica)| {
             let positions = [replica.sent, replica.received, replica.durable, replica.applied];
             positions.iter().all(|position| position.lag == Lag::default())
                 && (program.is_witness(seat) || replica.applied.index == self.log.applied_by(seat))

@@ -10,8 +10,9 @@ use quorate_lin::{Access, Answer as LinAnswer, Pending};
 use quorate_replication::ConsistencyLevel;
 use quorate_sim_engine::{Context, Seat, SeatSet, TraceKind};
 
-use crate::clients::key_value::{Acknowledged, KvHistory, command_digest, ended};
-use crate::node::describe as observe;
+use crate::checks::Acknowledged;
+use crate::clients::describe::{describe_call, ended};
+use crate::clients::key_value::{KvHistory, command_digest};
 use crate::node::program::KvRequest;
 use crate::settings::Settings;
 
@@ -113,7 +114,7 @@ impl FinalChecks {
         cx.note(|| TraceKind::Began {
             operation: self.operation,
             client: "check".to_owned(),
-            label: observe::describe_call(key, &access),
+            label: describe_call(key, &access),
         });
         self.pending = Some(history.invoke(0, key, access));
         let seat = cx.rng().pick(&self.core).copied().unwrap_or(Seat(0));

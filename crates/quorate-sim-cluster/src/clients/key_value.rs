@@ -1,11 +1,11 @@
-//! Clients of the simulated cluster: their requests, timeouts, retries, and the operation history.
+//! Clients of the key-value store: their requests, timeouts, retries, and the operation history.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{LogId, NodeId, Payload, RolledBackEntries};
+use quorate_core::{LogId, Payload, RolledBackEntries};
 use quorate_dist_state::{
     Answer, Command, Expected, Op, Query, ReadLevel, Reply, Request, Revision, SessionId, Tag,
     UnknownOutcome,
@@ -13,16 +13,15 @@ use quorate_dist_state::{
 use quorate_lin::{Access, Answer as LinAnswer, History, Pending};
 use quorate_replication::ConsistencyLevel;
 use quorate_sim_engine::internal::digest;
-use quorate_sim_engine::{
-    Context, FaultKind, OperationOutcome, Plan, Seat, SeatSet, TraceKind, Violation,
-};
+use quorate_sim_engine::{Context, FaultKind, Plan, Seat, SeatSet, TraceKind, Violation};
 
-use crate::clients::operation::{Act, KvOperation};
+use crate::checks::Acknowledged;
+use crate::clients::describe::{describe_call, ended};
+use crate::clients::operation::{Act, KINDS, KvOperation};
 use crate::clients::revision_swaps;
 use crate::clients::second_writes::SecondWrite;
-use crate::clients::side_requests::{self, SideRequests};
-use crate::clients::try_outcome::{Outcome, outcome};
-use crate::node::describe as observe;
+use crate::clients::side_requests::{self, SideRequest, SideRequests};
+use crate::clients::try_outcome::{TryOutcome, outcome};
 use crate::node::program::KvRequest;
 use crate::settings::Settings;
 
@@ -59,30 +58,19 @@ pub(crate) struct Clients {
     past: VecDeque<(u64, u64)>,
 }
 
-/// A write that was acknowledged.
-#[derive(Debug)]
-pub(crate) struct Acknowledged {
-    /// Its log entry.
-    pub(crate) at: LogId,
-    /// The digest of its command.
-    pub(crate) command: u64,
-    /// The nodes that are said to hold it.
-    pub(crate) holders: Vec<NodeId>,
-}
-
 #[derive(Debug)]
 struct Client {
     process: u64,
     session: Option<Session>,
     waiting: VecDeque<(u32, KvOperation)>,
-    now: Option<CurrentOperation>,
+    current: Option<CurrentOperation>,
     /// The value that it last saw under each key.
     last_seen: BTreeMap<u8, Option<u64>>,
     /// The revision of the last answer that showed one, with its key.
     last_revision: Option<(u8, Revision)>,
     favourite: Seat,
-    /// The timer that it waits for, or 0. A timer with another number is outdated.
-    pause: u64,
+    /// The timer that ends its pause before a retry. Any other timer is outdated.
+    pause: Option<u64>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -130,7 +118,7 @@ const MAX_AGE_MS: u64 = 200;
 /// How often a client tries to open a session before it goes on without one.
 const OPEN_TRIES_MAX: u32 = 5;
 /// The number of `open` among the kinds of operations.
-const OPEN_KIND: usize = crate::clients::operation::KINDS.len() - 1;
+const OPEN_KIND: usize = KINDS.len() - 1;
 
 impl Clients {
     pub(crate) fn new(settings: Rc<Settings>, plan: &Plan<KvOperation>) -> Self {
@@ -191,11 +179,11 @@ impl Clients {
                 process,
                 session: None,
                 waiting: VecDeque::new(),
-                now: None,
+                current: None,
                 last_seen: BTreeMap::new(),
                 last_revision: None,
                 favourite,
-                pause: 0,
+                pause: None,
             });
         }
         self.past.push_back((cx.time(), self.revision));
@@ -234,11 +222,25 @@ impl Clients {
                 reads.push((*key, self.history.invoke(process, *key, Access::Read)));
             }
         }
-        let id = self.next_id;
-        self.next_id += 1;
+        self.send_to_some_node(request, SideRequest { act: op.act, reads, least }, op.wait_ms, cx);
+    }
+
+    /// Sends a request about the outcome of earlier writes. Plans don't contain these requests.
+    fn send_follow_up(&mut self, request: Request, wait_ms: u32, cx: &mut Context<KvRequest>) {
+        let side = SideRequest { act: Act::QueryOutcome, reads: Vec::new(), least: self.revision };
+        self.send_to_some_node(request, side, wait_ms, cx);
+    }
+
+    fn send_to_some_node(
+        &mut self,
+        request: Request,
+        side: SideRequest,
+        wait_ms: u32,
+        cx: &mut Context<KvRequest>,
+    ) {
+        let id = self.next_id();
         let seat = self.some_seat(cx);
-        let terms = (least, op.wait_ms);
-        self.side_requests.send(id, seat, request, (op.act, reads), terms, cx);
+        self.side_requests.send(id, seat, request, side, wait_ms, cx);
     }
 
     /// A read of `key` that any node may answer from its own state, and the least revision that the
@@ -264,7 +266,7 @@ impl Clients {
     /// Begins the client's next operation, unless the client is busy.
     fn begin_next(&mut self, number: u8, cx: &mut Context<KvRequest>) {
         let client = &mut self.clients[usize::from(number)];
-        if client.now.is_some() || client.pause != 0 || self.is_draining {
+        if client.current.is_some() || client.pause.is_some() || self.is_draining {
             return;
         }
         let Some((index, op)) = client.waiting.pop_front() else { return };
@@ -301,7 +303,7 @@ impl Clients {
         cx.note(|| TraceKind::Began {
             operation,
             client: format!("c{number}"),
-            label: observe::describe_call(op.key, &access),
+            label: describe_call(op.key, &access),
         });
         let pending = Some(self.history.invoke(client.process, op.key, access));
         cx.began(op.act.kind());
@@ -318,10 +320,12 @@ impl Clients {
         };
         let op = current.op.clone();
         let first = current.tag;
-        client.now = Some(current);
+        client.current = Some(current);
         self.try_now(number, cx);
-        if let Some(first) = first.filter(|_| Self::has_second(&op)) {
-            self.send_second(number, &op, (first, value), cx);
+        if let Some(first) = first
+            && Self::has_second(&op)
+        {
+            self.send_second(number, &op, first, value, cx);
         }
     }
 
@@ -330,7 +334,7 @@ impl Clients {
         let command = Command { tag: None, op: open };
         let request = Request::Write { command, level: ConsistencyLevel::Quorum };
         cx.began(OPEN_KIND);
-        self.clients[usize::from(number)].now = Some(CurrentOperation {
+        self.clients[usize::from(number)].current = Some(CurrentOperation {
             op: KvOperation { dies: false, stall_ms: 0, ..op },
             request,
             tag: None,
@@ -404,7 +408,7 @@ impl Clients {
     fn try_now(&mut self, number: u8, cx: &mut Context<KvRequest>) {
         let seat = self.some_seat(cx);
         let client = &mut self.clients[usize::from(number)];
-        let Some(current) = &mut client.now else { return };
+        let Some(current) = &mut client.current else { return };
         if current.tries > 0 {
             // Half of the retries go to the same node again.
             if cx.rng().chance(500_000) {
@@ -460,8 +464,8 @@ impl Clients {
         cx: &mut Context<KvRequest>,
     ) {
         let client = &mut self.clients[usize::from(number)];
-        let Some(current) = client.now.take() else { return };
-        cx.ended(current.pending.as_ref().map_or(OPEN_KIND, |_| current.op.act.kind()));
+        let Some(current) = client.current.take() else { return };
+        cx.ended(if current.pending.is_some() { current.op.act.kind() } else { OPEN_KIND });
         if let Some(pending) = current.pending {
             cx.note(|| ended(current.operation, answer.as_ref(), may_have_happened));
             match answer {
@@ -484,15 +488,15 @@ impl Clients {
         if token & PAUSE == 0 {
             self.side_requests.answered(token, None, self.revision, &mut self.history, cx);
             if let Some(tried) = self.tries.get(&token).copied() {
-                self.finish_try(tried, token, Outcome::Unknown, cx);
+                self.finish_try(tried, token, TryOutcome::Unknown, cx);
             }
             return;
         }
         let number = (token & 0xff) as u8;
         let client = &mut self.clients[usize::from(number)];
-        if client.pause == token {
-            client.pause = 0;
-            if client.now.is_some() {
+        if client.pause == Some(token) {
+            client.pause = None;
+            if client.current.is_some() {
                 self.try_now(number, cx);
             } else {
                 self.begin_next(number, cx);
@@ -504,7 +508,7 @@ impl Clients {
     pub(crate) fn refused(&mut self, id: u64, cx: &mut Context<KvRequest>) {
         self.side_requests.answered(id, None, self.revision, &mut self.history, cx);
         if let Some(tried) = self.tries.remove(&id) {
-            self.finish_try(tried, id, Outcome::NoEffect, cx);
+            self.finish_try(tried, id, TryOutcome::NoEffect, cx);
         }
     }
 
@@ -526,7 +530,7 @@ impl Clients {
         }
         let Some(tried) = self.tries.remove(&id) else { return Ok(()) };
         let client = &mut self.clients[usize::from(tried.client)];
-        if let Some(current) = client.now.as_ref().filter(|current| current.id == id) {
+        if let Some(current) = client.current.as_ref().filter(|current| current.id == id) {
             revision_swaps::check(&current.request, &answer)?;
             client.last_revision =
                 revision_swaps::revision_in(&answer).map(|revision| (current.op.key, revision));
@@ -571,11 +575,13 @@ impl Clients {
     /// goes on. The history keeps the write open until it is applied.
     fn accept_eventual(&mut self, number: u8, id: u64, at: LogId, cx: &mut Context<KvRequest>) {
         let client = &mut self.clients[usize::from(number)];
-        let Some(current) = client.now.take_if(|current| current.id == id) else { return };
+        let Some(current) = client.current.take_if(|current| current.id == id) else { return };
         cx.ended(current.op.act.kind());
         cx.note(|| ended(current.operation, None, true));
         client.last_seen.remove(&current.op.key);
-        self.accepted.extend(current.pending.map(|pending| (at, pending)));
+        if let Some(pending) = current.pending {
+            self.accepted.push((at, pending));
+        }
         self.begin_next(number, cx);
     }
 
@@ -588,12 +594,7 @@ impl Clients {
 
     /// Clients that write with level eventual sometimes read a node's rolled-back writes.
     fn read_rolled_back(&mut self, cx: &mut Context<KvRequest>) {
-        let seat = self.some_seat(cx);
-        let id = self.next_id;
-        self.next_id += 1;
-        let what = (Act::QueryOutcome, Vec::new());
-        let request = Request::Rejected { settled: None };
-        self.side_requests.send(id, seat, request, what, (self.revision, 1_000), cx);
+        self.send_follow_up(Request::Rejected { settled: None }, 1_000, cx);
     }
 
     /// Submits rolled-back writes again through random nodes, some of them twice.
@@ -604,13 +605,9 @@ impl Clients {
             cx.mark("a rolled-back write was submitted again");
             let tag = Some(tag.unwrap_or_else(|| Tag::of_rolled_back(entry.id)));
             for _ in 0..=cx.rng().below(2) {
-                let seat = self.some_seat(cx);
-                let id = self.next_id;
-                self.next_id += 1;
                 let command = Command { tag, op: op.clone() };
                 let request = Request::Write { command, level: ConsistencyLevel::Quorum };
-                let what = (Act::QueryOutcome, Vec::new());
-                self.side_requests.send(id, seat, request, what, (self.revision, 1_000), cx);
+                self.send_follow_up(request, 1_000, cx);
             }
         }
     }
@@ -638,11 +635,7 @@ impl Clients {
             _ => Request::AwaitLevel { log_id, level: ConsistencyLevel::Strong },
         };
         let wait_ms = [100, 1_000, 3_000][cx.rng().index(3)];
-        let id = self.next_id;
-        self.next_id += 1;
-        let seat = self.some_seat(cx);
-        let what = (Act::QueryOutcome, Vec::new());
-        self.side_requests.send(id, seat, request, what, (self.revision, wait_ms), cx);
+        self.send_follow_up(request, wait_ms, cx);
     }
 
     /// A tagged write is applied once, so all answers to it must equal the first one.
@@ -658,44 +651,45 @@ impl Clients {
     }
 
     /// Ends or retries the client's operation after a try, if the client still waits for it.
-    fn finish_try(&mut self, tried: Try, id: u64, outcome: Outcome, cx: &mut Context<KvRequest>) {
+    fn finish_try(
+        &mut self,
+        tried: Try,
+        id: u64,
+        outcome: TryOutcome,
+        cx: &mut Context<KvRequest>,
+    ) {
         let number = tried.client;
         if let Some(second) = self.second_writes.remove(&id) {
-            let applied = match outcome {
-                Outcome::Done(_) => Some(true),
-                Outcome::NoEffect => Some(false),
-                Outcome::Opened(_) | Outcome::SessionLost | Outcome::Unknown => None,
-            };
-            return self.second_ended(number, second, applied, cx);
+            return self.second_ended(number, second, &outcome, cx);
         }
         let client = &mut self.clients[usize::from(number)];
-        let Some(current) = &mut client.now else { return };
+        let Some(current) = &mut client.current else { return };
         // An answer to an earlier try of the same tagged write counts as well.
         let same = tried.tag.is_some() && tried.tag == current.tag;
-        if current.id != id && !(same && matches!(outcome, Outcome::Done(_))) {
+        if current.id != id && !(same && matches!(outcome, TryOutcome::Done(_))) {
             return;
         }
         match outcome {
             // Another write of the same value may have given the key another revision.
-            Outcome::Done(LinAnswer::Swapped(false))
+            TryOutcome::Done(LinAnswer::Swapped(false))
                 if revision_swaps::compared(&current.request).is_some() =>
             {
                 self.end_operation(number, None, false, cx);
             }
-            Outcome::Done(answer) => self.end_operation(number, Some(answer), true, cx),
-            Outcome::Opened(id) => {
+            TryOutcome::Done(answer) => self.end_operation(number, Some(answer), true, cx),
+            TryOutcome::Opened(id) => {
                 client.session = Some(Session { id, seq: 0 });
                 self.end_operation(number, None, false, cx);
             }
-            Outcome::SessionLost => {
+            TryOutcome::SessionLost => {
                 client.session = None;
                 // In the first try no earlier one can have been applied.
                 let may_have_happened = current.unknown_outcome || current.tries > 1;
                 cx.mark("a session was lost");
                 self.end_operation(number, None, may_have_happened, cx);
             }
-            Outcome::NoEffect => self.retry_or_end(number, cx),
-            Outcome::Unknown => {
+            TryOutcome::NoEffect => self.retry_or_end(number, cx),
+            TryOutcome::Unknown => {
                 let changes = current.op.act != Act::Get && current.pending.is_some();
                 if changes {
                     current.unknown_outcome = true;
@@ -711,7 +705,7 @@ impl Clients {
     /// Retries after a pause, or gives up.
     fn retry_or_end(&mut self, number: u8, cx: &mut Context<KvRequest>) {
         let client = &mut self.clients[usize::from(number)];
-        let Some(current) = &mut client.now else { return };
+        let Some(current) = &mut client.current else { return };
         let opens = current.pending.is_none();
         let tries_max = if opens { OPEN_TRIES_MAX } else { current.op.retries.into() };
         if self.is_draining || current.tries > tries_max {
@@ -727,7 +721,7 @@ impl Clients {
         let least = 1 + u64::from(current.op.stall_ms);
         let wait = least * MILLISECOND + cx.rng().below(50 * MILLISECOND);
         let token = PAUSE | current.id << 8 | u64::from(number);
-        client.pause = token;
+        client.pause = Some(token);
         cx.after(wait, token);
     }
 }
@@ -746,20 +740,6 @@ pub(crate) fn command_digest(request: &Request) -> u64 {
         | Request::Rejected { .. }
         | Request::WriteStatus { .. } => 0,
     }
-}
-
-/// The trace record for the end of an operation.
-pub(crate) fn ended(
-    operation: u64,
-    answer: Option<&LinAnswer<u64>>,
-    may_have_happened: bool,
-) -> TraceKind {
-    let (outcome, label) = match answer {
-        Some(answer) => (OperationOutcome::Ok, observe::describe_answer(answer)),
-        None if may_have_happened => (OperationOutcome::Unknown, "unknown outcome".to_owned()),
-        None => (OperationOutcome::Failed, "no effect".to_owned()),
-    };
-    TraceKind::Ended { operation, outcome, label }
 }
 
 /// Updates the value that the client knows under the key.

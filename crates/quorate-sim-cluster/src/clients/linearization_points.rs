@@ -15,7 +15,7 @@ pub(crate) fn linearization_points(history: &KvHistory, trace: &[TraceEvent]) ->
     let operations = history.operations();
     let mut budget = Budget::steps(LIN_STEPS);
     let mut events = Vec::new();
-    let mut tell = |order: &[usize]| {
+    let mut add_points = |order: &[usize]| {
         let mut at = 0;
         for (place, operation) in order.iter().enumerate() {
             // An operation takes effect after it began, and not before the operations in front of
@@ -30,9 +30,13 @@ pub(crate) fn linearization_points(history: &KvHistory, trace: &[TraceEvent]) ->
         }
     };
     match quorate_lin::check(&Register::new(), history, &mut budget) {
-        Verdict::Linearizable(witness) => witness.orders().iter().for_each(|order| tell(order)),
+        Verdict::Linearizable(witness) => {
+            for order in witness.orders() {
+                add_points(order);
+            }
+        }
         Verdict::NotLinearizable(example) => {
-            tell(&example.order);
+            add_points(&example.order);
             let operation = example.illegal as u64;
             let ended = |event: &&TraceEvent| matches!(event.what, TraceKind::Ended { operation: ended, .. } if ended == operation);
             let at = trace.iter().find(ended).map_or(0, |event| event.at);

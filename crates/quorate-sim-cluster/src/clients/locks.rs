@@ -1,21 +1,19 @@
-//! Clients that acquire, extend, use and release locks in the way of the shipped client.
+//! Clients that acquire, extend, use and release locks as the production client does.
 
 use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{LogIndex, Rng};
+use quorate_core::LogIndex;
 use quorate_dist_state::{
     Answer, Command, Condition, Expected, Failure, FencingToken, Found, LockOp, LockReply, Op,
     Query, ReadLevel, Rejection, Reply, Request, TicketState,
 };
 use quorate_replication::ConsistencyLevel;
-use quorate_sim_engine::{
-    Context, FaultKind, FaultSet, Plan, PlannedOperation, Seat, SeatSet, Violation,
-};
+use quorate_sim_engine::{Context, FaultKind, Seat, SeatSet, Violation};
 
-use crate::campaign::profile::Profile;
 use crate::checks::Checks;
+use crate::checks::locks::{HeldBy, UNNUMBERED_CALL};
 use crate::clients::operation::{Act, KvOperation};
 use crate::node::program::KvRequest;
 use crate::settings::Settings;
@@ -27,9 +25,9 @@ const MILLISECOND: u64 = 1_000_000;
 
 /// The TTL of each lock, by its number. The last one is longer than the time that a waiter
 /// has to claim its lock.
-const TTLS_MS: [u64; 4] = [300, 1_000, 3_000, 40_000];
+pub(crate) const TTLS_MS: [u64; 4] = [300, 1_000, 3_000, 40_000];
 /// After the faults end, only locks with a shorter TTL must be free in time.
-const TTL_MS_OF_FINAL: u64 = 10_000;
+pub(crate) const TTL_MS_OF_FINAL: u64 = 10_000;
 /// How long the last client of each lock waits for it: longer than the calm phase.
 const FINAL_WAIT_MS: u32 = 300_000;
 /// How often a client asks again while a member runs an older release.
@@ -53,11 +51,11 @@ struct LockClient {
     op: KvOperation,
     name: Bytes,
     owner: Bytes,
-    /// The number of the client's try. Clients with call 0 use the operations of format 3, and have an owner of
-    /// their own. The others share two owners.
+    /// The number of the client's try. Clients with [`UNNUMBERED_CALL`] use the operations of format 3, and have an
+    /// owner of their own. The others share two owners.
     call: u64,
     ttl: u64,
-    /// How much longer the client's clock needs for a second, in millionths.
+    /// How much slower than simulated time the client's clock runs, in millionths.
     slowness: i64,
     step: Step,
     seat: Seat,
@@ -107,7 +105,7 @@ impl LockClients {
             op: op.clone(),
             name: Bytes::from(format!("lock{lock}")),
             owner: Bytes::from(owner),
-            call: if shares { 1 + number as u64 } else { 0 },
+            call: if shares { 1 + number as u64 } else { UNNUMBERED_CALL },
             ttl: TTLS_MS[lock] / shorter * MILLISECOND,
             slowness,
             step: Step::Acquire,
@@ -201,9 +199,9 @@ impl LockClients {
     /// The client that waits for the answer or the timer `id`.
     fn client_of(&self, id: u64) -> Option<usize> {
         let number = (id % FIRST_LOCK_ID / NUMBERS) as usize;
-        let waits =
-            |client: &&LockClient| client.number == id % NUMBERS && client.step != Step::Done;
-        self.clients.get(number).filter(waits).map(|_| number)
+        let client = self.clients.get(number)?;
+        let is_waiting = client.number == id % NUMBERS && client.step != Step::Done;
+        is_waiting.then_some(number)
     }
 
     /// A node answered, or (`None`) the request timed out.
@@ -265,11 +263,11 @@ impl LockClients {
             cx.ended(Act::Lock.kind());
             return Ok(());
         }
-        // A node that left the cluster would say for ever that the client still waits.
+        // A node that left the cluster would report forever that the client is still waiting.
         if !has_answer || step == Step::Wait {
             self.change_seat(number, cx);
         }
-        self.go_on(number, (is_new, has_answer), checks, cx);
+        self.go_on(number, is_new, has_answer, checks, cx);
         Ok(())
     }
 
@@ -277,7 +275,8 @@ impl LockClients {
     fn go_on(
         &mut self,
         number: usize,
-        (is_new, has_answer): (bool, bool),
+        is_new: bool,
+        has_answer: bool,
         checks: &mut Checks,
         cx: &mut Context<KvRequest>,
     ) {
@@ -289,7 +288,7 @@ impl LockClients {
             // The process restarts and asks for its lock again, with the owner that it had before.
             cx.struck(FaultKind::Clients);
             checks.stops_relying(&client.held());
-            if client.call > 0 {
+            if client.numbers_calls() {
                 client.call += NUMBERS;
             }
             client.op.dies = false;
@@ -318,8 +317,13 @@ impl LockClients {
 
 impl LockClient {
     /// The lock, the ticket and the call by which the client holds it.
-    fn held(&self) -> (Bytes, FencingToken, u64) {
-        (self.name.clone(), self.ticket, self.call)
+    fn held(&self) -> HeldBy {
+        HeldBy { name: self.name.clone(), ticket: self.ticket, call: self.call }
+    }
+
+    /// Whether the client uses the lock operations of format 4, which tell the calls of an owner apart.
+    const fn numbers_calls(&self) -> bool {
+        self.call != UNNUMBERED_CALL
     }
 
     /// The simulated time in which the client's clock advances by `nanos`.
@@ -333,23 +337,26 @@ impl LockClient {
     }
 
     fn request(&self, now: u64, value: Bytes) -> Option<Request> {
-        let (name, ticket, call) = self.held();
+        let HeldBy { name, ticket, call } = self.held();
         let op = match self.step {
             Step::Acquire => {
                 let owner = self.owner.clone();
                 let ttl_ms = self.ttl / MILLISECOND;
                 let waited = (now - self.began) / MILLISECOND;
                 let wait_ms = u64::from(self.op.wait_ms).saturating_sub(waited);
-                Op::Lock(match call {
-                    0 => LockOp::Acquire { name, owner, ttl_ms, wait_ms },
-                    _ => LockOp::AcquireCall { name, owner, call, ttl_ms, wait_ms },
+                Op::Lock(if self.numbers_calls() {
+                    LockOp::AcquireCall { name, owner, call, ttl_ms, wait_ms }
+                } else {
+                    LockOp::Acquire { name, owner, ttl_ms, wait_ms }
                 })
             }
             Step::Wait => {
                 let query = Query::Ticket { name, ticket };
                 return Some(Request::Read { query, level: ReadLevel::Local });
             }
-            Step::Extend if call > 0 => Op::Lock(LockOp::ExtendCall { name, ticket, call }),
+            Step::Extend if self.numbers_calls() => {
+                Op::Lock(LockOp::ExtendCall { name, ticket, call })
+            }
             Step::Extend => Op::Lock(LockOp::Extend { name, ticket }),
             Step::Write => {
                 let key = Bytes::from([b"under ".as_slice(), &name].concat());
@@ -361,7 +368,9 @@ impl LockClient {
                     otherwise: write(),
                 }
             }
-            Step::Release if call > 0 => Op::Lock(LockOp::ReleaseCall { name, ticket, call }),
+            Step::Release if self.numbers_calls() => {
+                Op::Lock(LockOp::ReleaseCall { name, ticket, call })
+            }
             Step::Release => Op::Lock(LockOp::Release { name, ticket }),
             Step::Done => return None,
         };
@@ -386,8 +395,8 @@ impl LockClient {
                 }
                 // Before format 4 an older ticket may expire soon: its owner has restarted, or it was a waiter
                 // when an earlier try created it. After a slow answer the lock may end soon, too.
-                let is_new = ticket.0 == at.0 || self.call > 0;
-                if self.call > 0 && ticket.0 != at.0 {
+                let is_new = ticket.0 == at.0 || self.numbers_calls();
+                if self.numbers_calls() && ticket.0 != at.0 {
                     cx.mark("a client joined a lock of its owner");
                 }
                 if !is_new || now - self.began > self.lasts(self.ttl / 3) {
@@ -417,7 +426,7 @@ impl LockClient {
     fn relies_since(&mut self, since: u64, checks: &mut Checks, now: u64) -> Result<(), Violation> {
         self.since = Some(since);
         let until = since + self.lasts(self.ttl / 5 * 4);
-        checks.relies_on_lock(self.held(), (now, until))
+        checks.relies_on_lock(self.held(), now, until)
     }
 
     /// What a holder does next: it extends its lock at a third of its TTL.
@@ -446,44 +455,4 @@ impl LockClient {
             step => step,
         }
     }
-}
-
-impl KvOperation {
-    /// An operation that acquires a lock, and releases it at once.
-    const fn lock(client: u8, key: u8, wait_ms: u32) -> Self {
-        Self::plain(client, Act::Lock, key, wait_ms)
-    }
-}
-
-/// Draws the lock operations of a run. A third of all runs have some.
-pub(crate) fn draw(
-    profile: &Profile,
-    kinds: FaultSet,
-    plan: &Plan<KvOperation>,
-) -> Vec<PlannedOperation<KvOperation>> {
-    // A stream of its own keeps all other draws as they are.
-    let mut rng = Rng::stream(plan.seed, "locks");
-    let mut operations = Vec::new();
-    if !rng.chance(333_333) {
-        return operations;
-    }
-    let is_unruly = kinds.contains(FaultKind::Clients);
-    let locks = rng.between(1, TTLS_MS.len() as u64);
-    let first = rng.below(TTLS_MS.len() as u64);
-    let gap = 3 * rng.between(profile.operation_gap.0, profile.operation_gap.1);
-    let mut at = 500 * MILLISECOND + rng.below(gap);
-    while at < plan.calm_at && operations.len() < profile.operations_max / 2 {
-        let key = ((first + rng.below(locks)) % TTLS_MS.len() as u64) as u8;
-        let longest = if TTLS_MS[usize::from(key)] > TTL_MS_OF_FINAL { 30_000 } else { 3_000 };
-        let wait_ms = [0, 500, longest][rng.index(3)];
-        let operation = KvOperation {
-            retries: rng.below(12) as u8,
-            stall_ms: if is_unruly && rng.chance(300_000) { rng.below(4_000) as u32 } else { 0 },
-            dies: is_unruly && rng.chance(100_000),
-            ..KvOperation::lock(rng.below(8) as u8, key, wait_ms)
-        };
-        operations.push(PlannedOperation { at, operation });
-        at += 1 + rng.below(2 * gap);
-    }
-    operations
 }

@@ -3,6 +3,7 @@
 //! They carry out the operations of a plan, with timeouts and retries, and record the history that is checked for
 //! linearizability at the end of the run.
 
+mod describe;
 pub(crate) mod final_checks;
 pub(crate) mod key_value;
 pub(crate) mod linearization_points;

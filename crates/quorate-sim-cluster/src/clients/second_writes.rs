@@ -10,6 +10,7 @@ use quorate_sim_engine::Context;
 
 use crate::clients::key_value::{Clients, Try, command_digest};
 use crate::clients::operation::{Act, KvOperation};
+use crate::clients::try_outcome::TryOutcome;
 use crate::node::program::KvRequest;
 use crate::settings::Settings;
 
@@ -47,7 +48,8 @@ impl Clients {
         &mut self,
         number: u8,
         op: &KvOperation,
-        (first, value): (Tag, u64),
+        first: Tag,
+        value: u64,
         cx: &mut Context<KvRequest>,
     ) {
         let value = FIRST_VALUE + value;
@@ -84,17 +86,19 @@ impl Clients {
         self.second_writes.insert(id, second);
     }
 
-    /// A try of a second write ended: `Some(true)` if it was applied, `Some(false)` if it had no
-    /// effect, `None` if the outcome is unknown.
+    /// Records the outcome of a second write after a try, or tries again.
     pub(crate) fn second_ended(
         &mut self,
         client: u8,
         mut second: SecondWrite,
-        applied: Option<bool>,
+        outcome: &TryOutcome,
         cx: &mut Context<KvRequest>,
     ) {
-        second.is_unknown |= applied.is_none();
-        if applied == Some(true) {
+        second.is_unknown |= match outcome {
+            TryOutcome::Done(_) | TryOutcome::NoEffect => false,
+            TryOutcome::Opened(_) | TryOutcome::SessionLost | TryOutcome::Unknown => true,
+        };
+        if let TryOutcome::Done(_) = outcome {
             self.history.ok(second.pending, LinAnswer::Done);
         } else if second.tries_left > 0 && !self.is_draining() {
             self.try_second(client, second, cx);

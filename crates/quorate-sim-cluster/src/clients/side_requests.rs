@@ -20,13 +20,14 @@ use crate::settings::Settings;
 #[derive(Debug, Default)]
 pub(crate) struct SideRequests(BTreeMap<u64, SideRequest>);
 
+/// What is needed to check the response to a side request.
 #[derive(Debug)]
-struct SideRequest {
-    act: Act,
+pub(crate) struct SideRequest {
+    pub(crate) act: Act,
     /// The reads that a list stands for: one of each key, all at the same time.
-    reads: Vec<(u8, Pending)>,
+    pub(crate) reads: Vec<(u8, Pending)>,
     /// The highest revision that any node had applied when the request was sent.
-    least: u64,
+    pub(crate) least: u64,
 }
 
 const MILLISECOND: u64 = 1_000_000;
@@ -38,16 +39,15 @@ impl SideRequests {
         id: u64,
         seat: Seat,
         request: Request,
-        what: (Act, Vec<(u8, Pending)>),
-        (least, wait_ms): (u64, u32),
+        side: SideRequest,
+        wait_ms: u32,
         cx: &mut Context<KvRequest>,
     ) {
-        let (act, reads) = what;
-        cx.began(act.kind());
+        cx.began(side.act.kind());
         let wait = Duration::from_millis(wait_ms.into());
         cx.ask(seat, id, KvRequest { request, wait });
         cx.after((u64::from(wait_ms) + 5) * MILLISECOND, id);
-        self.0.insert(id, SideRequest { act, reads, least });
+        self.0.insert(id, side);
     }
 
     /// Checks the answer to the side request `id`; `None` if there is none of this id. `newest` is
@@ -74,7 +74,9 @@ impl SideRequests {
             });
         }
         let Some(Answer::Found { found, revision, .. }) = answer else {
-            reads.into_iter().for_each(|(_, pending)| history.fail(pending));
+            for (_, pending) in reads {
+                history.fail(pending);
+            }
             return Some(Ok(()));
         };
         if act == Act::ReadLocal {
@@ -149,7 +151,8 @@ pub(crate) fn request(
             })
         }),
         Act::TransferLeadership => {
-            let to = ids.get(usize::from(key)).filter(|_| key > 0).cloned();
+            // Key 0 lets the leader choose its successor.
+            let to = if key == 0 { None } else { ids.get(usize::from(key)).cloned() };
             Some(Request::HandOver { to })
         }
         Act::Close => session.and_then(|session| write(Op::CloseSession { session })),

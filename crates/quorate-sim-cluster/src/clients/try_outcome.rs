@@ -8,7 +8,7 @@ use crate::node::program::KvRequest;
 use crate::settings::Settings;
 
 /// The outcome of a try.
-pub(crate) enum Outcome {
+pub(crate) enum TryOutcome {
     Done(LinAnswer<u64>),
     Opened(SessionId),
     NoEffect,
@@ -17,33 +17,33 @@ pub(crate) enum Outcome {
 }
 
 /// Turns a node's answer into the outcome of a try.
-pub(crate) fn outcome(answer: Answer, cx: &mut Context<KvRequest>) -> Outcome {
+pub(crate) fn outcome(answer: Answer, cx: &mut Context<KvRequest>) -> TryOutcome {
     match answer {
         Answer::Written { reply, .. } => match reply {
-            Reply::Set { .. } => Outcome::Done(LinAnswer::Done),
-            Reply::Deleted { deleted, .. } => Outcome::Done(LinAnswer::Deleted(deleted)),
-            Reply::Swapped { swapped, .. } => Outcome::Done(LinAnswer::Swapped(swapped)),
-            Reply::Session { session, .. } => Outcome::Opened(session),
-            _ => Outcome::NoEffect,
+            Reply::Set { .. } => TryOutcome::Done(LinAnswer::Done),
+            Reply::Deleted { deleted, .. } => TryOutcome::Done(LinAnswer::Deleted(deleted)),
+            Reply::Swapped { swapped, .. } => TryOutcome::Done(LinAnswer::Swapped(swapped)),
+            Reply::Session { session, .. } => TryOutcome::Opened(session),
+            _ => TryOutcome::NoEffect,
         },
         Answer::Found { found: Found::Item(item), .. } => {
-            Outcome::Done(LinAnswer::Value(item.map(|item| Settings::number(&item.value))))
+            TryOutcome::Done(LinAnswer::Value(item.map(|item| Settings::number(&item.value))))
         }
         Answer::Failed(Failure::Rejected(rejection)) => {
             let full = matches!(rejection, Rejection::TooManySessions { .. });
             cx.mark(if full { "too many sessions" } else { "a write was refused" });
-            Outcome::NoEffect
+            TryOutcome::NoEffect
         }
         Answer::Failed(Failure::Overloaded) => {
             cx.mark("a node refused a request because of overload");
-            Outcome::NoEffect
+            TryOutcome::NoEffect
         }
         Answer::Failed(Failure::Unavailable { .. }) => {
             cx.mark("a strong write was refused because a voter was unreachable");
-            Outcome::NoEffect
+            TryOutcome::NoEffect
         }
-        Answer::Unknown(UnknownOutcome::Session(_)) => Outcome::SessionLost,
-        Answer::Unknown(_) => Outcome::Unknown,
-        _ => Outcome::NoEffect,
+        Answer::Unknown(UnknownOutcome::Session(_)) => TryOutcome::SessionLost,
+        Answer::Unknown(_) => TryOutcome::Unknown,
+        _ => TryOutcome::NoEffect,
     }
 }

@@ -3,14 +3,12 @@
 use quorate_core::{ClusterId, DiskId, LogView as _};
 use quorate_dist_state::{LockOp, Op, Query, Request};
 use quorate_election::{BootstrapMessage, Message as Vote, Role, RollbackCheckMessage};
-use quorate_lin::{Access, Answer};
 use quorate_machine::PeerMessage;
 use quorate_membership::{Body, Packet};
 use quorate_replication::Message as Log;
 use quorate_sim_engine::{Label, Observation};
 use quorate_wire::{Limit, Versions, decode_datagram, decode_frame};
 
-use crate::clients::final_checks::FIRST_ID;
 use crate::node::program::NodeProgram;
 
 /// The visible state of a node.
@@ -191,40 +189,5 @@ const fn gossip(body: &Body) -> &'static str {
         Body::Pull { .. } => "pull",
         Body::Foreign { .. } => "foreign",
         Body::Page { .. } => "page",
-    }
-}
-
-/// Describes a client's operation on `key`.
-pub(crate) fn describe_call(key: u8, access: &Access<u64>) -> String {
-    let value = |value: &Option<u64>| value.map_or_else(|| "nothing".to_owned(), name);
-    match access {
-        Access::Read => format!("get k{key}"),
-        Access::Write(new) => format!("set k{key} = {}", name(*new)),
-        Access::Delete => format!("delete k{key}"),
-        Access::Cas { expected, new } => {
-            format!("cas k{key} from {} to {}", value(expected), value(new))
-        }
-        Access::Append(value) => format!("append {} to k{key}", name(*value)),
-    }
-}
-
-/// Describes a value. Values of the final checks are numbered by themselves.
-fn name(value: u64) -> String {
-    match value.checked_sub(FIRST_ID) {
-        Some(number) => format!("final {number}"),
-        None => value.to_string(),
-    }
-}
-
-/// Describes an answer to a client.
-pub(crate) fn describe_answer(answer: &Answer<u64>) -> String {
-    match answer {
-        Answer::Value(Some(value)) => format!("found {}", name(*value)),
-        Answer::Value(None) => "found nothing".to_owned(),
-        Answer::Done => "done".to_owned(),
-        Answer::Swapped(true) => "swapped".to_owned(),
-        Answer::Swapped(false) => "not swapped".to_owned(),
-        Answer::Deleted(true) => "deleted".to_owned(),
-        Answer::Deleted(false) => "was not there".to_owned(),
     }
 }

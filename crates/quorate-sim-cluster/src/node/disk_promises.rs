@@ -1,7 +1,7 @@
 //! X10 for one node: which promises it received from the disks of others, and which messages its
 //! own disk permits.
 //!
-//! The simulator tracks this itself. So it finds a node that forgets a promise, or that sends votes
+//! The simulator tracks this itself. This catches a node that forgets a promise, or that sends votes
 //! and acknowledgements before its rollback check is complete.
 
 use std::collections::BTreeMap;
@@ -58,7 +58,7 @@ impl DiskPromises {
             let newest = self.asked.entry(from).or_insert(*boot);
             *newest = (*newest).max(*boot);
         }
-        if let Some(promise) = promise(message).filter(|_| counts) {
+        if counts && let Some(promise) = promise(message) {
             self.heard.entry((from, disk)).or_default().add(promise);
         }
     }

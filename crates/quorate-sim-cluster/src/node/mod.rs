@@ -7,3 +7,4 @@ pub(crate) mod describe;
 mod disk_promises;
 mod inspect;
 pub(crate) mod program;
+mod reads;

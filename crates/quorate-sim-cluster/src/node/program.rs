@@ -1,4 +1,4 @@
-//! Runs the shipped node (`NodeMachine`, wire codec, journal) as a program of the simulator.
+//! Runs the production node (`NodeMachine`, wire codec, journal) as a program of the simulator.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -27,9 +27,13 @@ use crate::node::disk_promises::DiskPromises;
 use crate::node::inspect::{
     copies, eventual_ack, forbidden_record, is_linearizable, read_message, write_status,
 };
+use crate::node::reads::{ReadId, Reads};
 use crate::settings::Settings;
 use crate::settings::releases::can_decode;
-use crate::world::FOREIGN_CLUSTER;
+
+/// The short cluster id in datagrams of another cluster. The real id equals it with a chance of
+/// 2^-32.
+pub(crate) const FOREIGN_CLUSTER: u32 = u32::MAX;
 
 /// A client's request and its timeout.
 #[derive(Debug, Clone)]
@@ -77,7 +81,7 @@ pub(crate) struct NodeProgram {
     term_before: Term,
     /// Its own clock at the last step.
     pub(crate) now: Instant,
-    /// Whether the last step was one of the node. The storage thread steps without a clock.
+    /// Whether the last step ran the node itself, rather than its storage thread, which has no clock.
     pub(crate) has_turned: bool,
     /// Requests without an answer, by deadline.
     open: BTreeSet<(Instant, u64)>,
@@ -92,23 +96,6 @@ pub(crate) struct NodeProgram {
     pub(crate) disk_busy_since: Option<Instant>,
     last_token: Token,
 }
-
-/// Linearizable reads that wait, and the leadership confirmations so far. All times are on the own
-/// clock.
-#[derive(Debug, Default)]
-struct Reads {
-    /// When each read arrived, by request number and the node that forwarded it.
-    came: BTreeMap<(Option<NodeId>, u64), Instant>,
-    /// When each of the last probe rounds began.
-    rounds: BTreeMap<(Term, u64), Instant>,
-    /// For each peer, the start of the newest probe round that it answered.
-    confirmed: BTreeMap<NodeId, Instant>,
-    /// Whether the node is relaying another node's answer.
-    is_relayed: bool,
-}
-
-/// The number of probe rounds that are remembered. An answer to an older round does not count.
-const ROUNDS_MAX: usize = 8;
 
 impl std::fmt::Debug for NodeProgram {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -277,7 +264,9 @@ impl NodeProgram {
                     self.actions.extend(write_status(&answer).map(NodeAction::ReportedStatus));
                     self.actions.extend(eventual_ack(&answer));
                     match self.deadlines.remove(&id.0) {
-                        Some(deadline) => _ = self.open.remove(&(deadline, id.0)),
+                        Some(deadline) => {
+                            self.open.remove(&(deadline, id.0));
+                        }
                         None => self.actions.push(NodeAction::AnsweredTwice(id.0)),
                     }
                     out.reply(id.0, answer);
@@ -303,11 +292,12 @@ impl NodeProgram {
 
     fn bootstrapped(&mut self, cluster: ClusterId) {
         let log = self.machine.log();
-        let first = log.configuration_at(LogIndex(1)).filter(|_| log.first_index().0 == 1);
-        let seats = |it: &quorate_core::Configuration| {
-            it.voters().filter_map(|id| self.settings.seat(id)).collect()
-        };
-        let members = first.map(seats);
+        let mut members = None;
+        if log.first_index() == LogIndex(1)
+            && let Some(first) = log.configuration_at(LogIndex(1))
+        {
+            members = Some(first.voters().filter_map(|id| self.settings.seat(id)).collect());
+        }
         self.actions.push(NodeAction::Bootstrapped { cluster, members });
     }
 
@@ -353,8 +343,8 @@ impl NodeProgram {
 
     /// A request that has no answer although its deadline has passed.
     pub(crate) fn overdue(&self) -> Option<u64> {
-        let late = self.open.first().filter(|(deadline, _)| *deadline < self.now);
-        late.filter(|_| !self.is_outdated()).map(|(_, id)| *id)
+        let &(deadline, id) = self.open.first()?;
+        (deadline < self.now && !self.is_outdated()).then_some(id)
     }
 
     /// The term in which its log leads.
@@ -437,7 +427,8 @@ impl NodeProgram {
                 let seat = self.settings.seat(id);
                 seat.is_some_and(|seat| self.settings.releases.has_read(seat, format))
             };
-            let lacking = members.and_then(|it| it.ids().find(|id| !has_read(id))).cloned();
+            let lacking =
+                members.and_then(|members| members.ids().find(|id| !has_read(id))).cloned();
             // Every node writes the entries of the bootstrap, so they don't count as a change of the format.
             if !is_bootstrap || lacking.is_some() {
                 self.actions.push(NodeAction::BeganFormat { format, lacking });
@@ -456,42 +447,102 @@ impl NodeProgram {
         self.machine.failure().is_some() && self.settings.releases.is_older(self.seat)
     }
 
-    /// Notes forwarded reads, and probe replies that confirm leadership.
-    fn track_reads(&mut self, from: &NodeId, message: &PeerMessage) {
-        use quorate_replication::Message as Log;
-        match message {
-            PeerMessage::Forward { id, request, .. } if is_linearizable(request) => {
-                self.reads.came.insert((Some(from.clone()), *id), self.now);
+    /// Translates an input of the simulator into one of the node; `None` if there is nothing to pass on.
+    fn node_input(
+        &mut self,
+        now: Instant,
+        input: Input<'_, KvRequest>,
+        out: &mut Effects<Answer>,
+    ) -> Option<NodeInput> {
+        let input = match input {
+            Input::Message { from, bytes } => {
+                self.heard[from.index()] = now;
+                // As in every driver, an unreadable message closes the stream.
+                let message =
+                    read_message(bytes, self.cluster).filter(|(_, message)| can_decode(message));
+                let Some((disk, message)) = message else {
+                    out.hang_up(from);
+                    return None;
+                };
+                let from = self.settings.ids[from.index()].clone();
+                NodeInput::Message { from, disk, message }
             }
-            PeerMessage::Replication(Log::ProbeReply { term, seq, .. }) => {
-                if let Some(began) = self.reads.rounds.get(&(*term, *seq)) {
-                    let confirmed = self.reads.confirmed.entry(from.clone()).or_insert(*began);
-                    *confirmed = (*confirmed).max(*began);
+            Input::Datagram { from, bytes } => {
+                let content = decode_datagram(bytes).ok()?;
+                let packet = Limit::Datagram.decode::<Packet>(content).ok()?;
+                NodeInput::Packet {
+                    from: self.settings.addresses.of(from),
+                    over: Channel::Datagram,
+                    packet,
                 }
             }
-            _ => {}
+            Input::PeerConnected(peer) => {
+                let disk = self.settings.disk_ids.of(peer);
+                NodeInput::PeerConnected { peer: self.settings.ids[peer.index()].clone(), disk }
+            }
+            Input::PeerLost { peer, refused } => {
+                let peer = self.settings.ids[peer.index()].clone();
+                // The host refuses connections, so the leader's process is gone and a vote against
+                // it is allowed.
+                if refused && self.led_by.as_ref().is_some_and(|(leader, ..)| *leader == peer) {
+                    self.led_by = None;
+                }
+                NodeInput::PeerLost { peer, refused }
+            }
+            Input::Stop => NodeInput::Stop,
+            Input::Persisted => {
+                let token = self.synced.take()?;
+                self.disk_busy_since = (token < self.last_token).then_some(now);
+                NodeInput::Persisted(token)
+            }
+            Input::Request { id, request: KvRequest { request, wait } } => {
+                if is_linearizable(&request) {
+                    self.reads.arrived((None, id), now);
+                }
+                self.deadlines.insert(id, now + wait);
+                self.open.insert((now + wait, id));
+                NodeInput::Request { id: RequestId(id), deadline: now + wait, request }
+            }
+        };
+        Some(input)
+    }
+
+    /// If `input` is a datagram of another cluster, the number of such datagrams that the node has refused so far.
+    fn foreign_datagrams_before(&self, input: &NodeInput) -> Option<u64> {
+        let NodeInput::Packet { packet, .. } = input else { return None };
+        let gossip = self.machine.membership();
+        let is_foreign =
+            gossip.own().tags.cluster != ClusterId::NONE && packet.cluster == FOREIGN_CLUSTER;
+        is_foreign.then(|| gossip.counters().foreign_cluster)
+    }
+
+    /// Notes what the checks need to know about an input, before the node handles it.
+    fn track_received(&mut self, input: &NodeInput) {
+        // Any node may relay an answer: the asking node may not know the members yet.
+        self.reads.is_relayed =
+            matches!(input, NodeInput::Message { message: PeerMessage::Answer { .. }, .. });
+        if let NodeInput::Message { from, disk, message } = input {
+            let counts = self.machine.log().configuration().accepts_disk(from, *disk);
+            if let Some(seat) = self.settings.seat(from) {
+                self.disk_promises.hear(seat, *disk, message, counts);
+            }
+            if counts {
+                self.reads.received(from, message, self.now);
+            }
+        }
+        // A leader that asks for pre-votes in its own term has stepped down, so a vote against it is allowed.
+        if let NodeInput::Message { from, message: PeerMessage::Election(message), .. } = input
+            && let quorate_election::Message::PreVote { term, .. } = message
+        {
+            self.led_by.take_if(|(leader, led, _)| leader == from && led == term);
         }
     }
 
-    /// A read is answered. A leader may do that only if a majority has confirmed its leadership
-    /// since the read arrived.
-    fn answered(&mut self, read: (Option<NodeId>, u64), answer: &Answer) {
-        let Some(came) = self.reads.came.remove(&read) else { return };
-        if self.reads.is_relayed || !matches!(answer, Answer::Found { .. }) {
-            return;
-        }
+    /// A read is answered. A leader may do that only if a majority has confirmed its leadership since the read arrived.
+    fn answered(&mut self, read: ReadId, answer: &Answer) {
+        let Some(arrived) = self.reads.served(&read, answer) else { return };
         let configuration = self.machine.log().configuration();
-        let mut halves = std::iter::once(&configuration.members).chain(&configuration.outgoing);
-        let confirmed = halves.all(|half| {
-            let mut voters = 0;
-            let mut confirmed = 0;
-            for (id, _) in half.iter().filter(|(_, member)| member.kind.votes()) {
-                let at = self.reads.confirmed.get(id);
-                voters += 1;
-                confirmed += usize::from(id == self.id() || at.is_some_and(|at| *at >= came));
-            }
-            2 * confirmed > voters
-        });
+        let confirmed = self.reads.is_confirmed(self.id(), configuration, arrived);
         self.actions.push(NodeAction::ServedRead { confirmed });
     }
 
@@ -516,10 +567,7 @@ impl NodeProgram {
             // `Output::Send` of the log.
             PeerMessage::Replication(Log::ProbeReply { .. }) => return,
             PeerMessage::Replication(Log::Probe { term, seq }) => {
-                self.reads.rounds.entry((*term, *seq)).or_insert(self.now);
-                if self.reads.rounds.len() > ROUNDS_MAX {
-                    self.reads.rounds.pop_first();
-                }
+                self.reads.probed(*term, *seq, self.now);
             }
             PeerMessage::Forward { id, .. } => self.actions.push(NodeAction::Forwarded(*id)),
             PeerMessage::Answer { id, answer } => {
@@ -548,6 +596,15 @@ impl NodeProgram {
     }
 }
 
+/// The sender and the term of `input`, if it is a heartbeat.
+fn heartbeat_in(input: &NodeInput) -> Option<(NodeId, Term)> {
+    let NodeInput::Message { from, message: PeerMessage::Election(message), .. } = input else {
+        return None;
+    };
+    matches!(message, quorate_election::Message::Heartbeat { .. })
+        .then(|| (from.clone(), message.term()))
+}
+
 impl Program for NodeProgram {
     type Request = KvRequest;
     type Answer = Answer;
@@ -559,92 +616,12 @@ impl Program for NodeProgram {
             return;
         }
         let _release = self.settings.releases.simulate(self.seat);
-        // How many datagrams of other clusters the node had refused before this input, if it is
-        // one.
-        let mut stranger = None;
-        let input = match input {
-            Input::Message { from, bytes } => {
-                self.heard[from.index()] = now;
-                // As in every driver, an unreadable message closes the stream.
-                let message = read_message(bytes, self.cluster).filter(|it| can_decode(&it.1));
-                let Some((disk, message)) = message else {
-                    return out.hang_up(from);
-                };
-                let from = self.settings.ids[from.index()].clone();
-                NodeInput::Message { from, disk, message }
-            }
-            Input::Datagram { from, bytes } => {
-                let Ok(content) = decode_datagram(bytes) else { return };
-                let Ok(packet) = Limit::Datagram.decode::<Packet>(content) else { return };
-                let gossip = self.machine.membership();
-                if gossip.own().tags.cluster != ClusterId::NONE && packet.cluster == FOREIGN_CLUSTER
-                {
-                    stranger = Some(gossip.counters().foreign_cluster);
-                }
-                NodeInput::Packet {
-                    from: self.settings.addresses.of(from),
-                    over: Channel::Datagram,
-                    packet,
-                }
-            }
-            Input::PeerConnected(peer) => {
-                let disk = self.settings.disk_ids.of(peer);
-                NodeInput::PeerConnected { peer: self.settings.ids[peer.index()].clone(), disk }
-            }
-            Input::PeerLost { peer, refused } => {
-                let peer = self.settings.ids[peer.index()].clone();
-                // The host refuses connections, so the leader's process is gone and a vote against
-                // it is allowed.
-                if refused && self.led_by.as_ref().is_some_and(|(leader, ..)| *leader == peer) {
-                    self.led_by = None;
-                }
-                NodeInput::PeerLost { peer, refused }
-            }
-            Input::Stop => NodeInput::Stop,
-            Input::Persisted => match self.synced.take() {
-                Some(token) => {
-                    self.disk_busy_since = (token < self.last_token).then_some(now);
-                    NodeInput::Persisted(token)
-                }
-                None => return,
-            },
-            Input::Request { id, request: KvRequest { request, wait } } => {
-                if is_linearizable(&request) {
-                    self.reads.came.insert((None, id), now);
-                }
-                self.deadlines.insert(id, now + wait);
-                self.open.insert((now + wait, id));
-                NodeInput::Request { id: RequestId(id), deadline: now + wait, request }
-            }
-        };
-        // Any node may relay an answer: the asking node may not know the members yet.
-        self.reads.is_relayed =
-            matches!(&input, NodeInput::Message { message: PeerMessage::Answer { .. }, .. });
-        if let NodeInput::Message { from, disk, message } = &input {
-            let counts = self.machine.log().configuration().accepts_disk(from, *disk);
-            if let Some(seat) = self.settings.seat(from) {
-                self.disk_promises.hear(seat, *disk, message, counts);
-            }
-            if counts {
-                self.track_reads(from, message);
-            }
-        }
-        // A leader that asks for pre-votes in its own term has stepped down, so a vote against it is allowed.
-        if let NodeInput::Message { from, message: PeerMessage::Election(message), .. } = &input
-            && let quorate_election::Message::PreVote { term, .. } = message
-        {
-            self.led_by.take_if(|(leader, led, _)| leader == from && led == term);
-        }
-        let leader = match &input {
-            NodeInput::Message { from, message: PeerMessage::Election(beat), .. } => {
-                let term = beat.term();
-                matches!(beat, quorate_election::Message::Heartbeat { .. })
-                    .then(|| (from.clone(), term))
-            }
-            _ => None,
-        };
+        let Some(input) = self.node_input(now, input, out) else { return };
+        let refused_before = self.foreign_datagrams_before(&input);
+        self.track_received(&input);
+        let heartbeat = heartbeat_in(&input);
         self.act(|machine, outbox| machine.handle(now, input, outbox));
-        if let Some(before) = stranger {
+        if let Some(before) = refused_before {
             let refused = self.machine.membership().counters().foreign_cluster > before;
             self.actions.push(NodeAction::ForeignDatagram { refused });
         }
@@ -652,7 +629,7 @@ impl Program for NodeProgram {
         self.look_up(now, out);
         self.encode(now, out);
         let voter = self.machine.voter();
-        if let Some((leader, term)) = leader
+        if let Some((leader, term)) = heartbeat
             && voter.term() == term
             && voter.leader() == Some(&leader)
         {
@@ -676,7 +653,8 @@ impl Program for NodeProgram {
     }
 
     fn deadline(&self) -> Option<Instant> {
-        self.machine.deadline().filter(|_| !self.is_outdated())
+        let deadline = self.machine.deadline();
+        if self.is_outdated() { None } else { deadline }
     }
 
     fn write(&mut self) -> Result<(), Halt> {

@@ -71,7 +71,9 @@ impl DiskIds {
     pub(crate) fn start(&self, seat: Seat, name: Option<DiskId>) -> DiskId {
         match name {
             // A copy from before the first start is an empty disk.
-            None if self.is_copy(seat) => _ = self.replace(seat),
+            None if self.is_copy(seat) => {
+                self.replace(seat);
+            }
             Some(name) if name != self.of(seat) => {
                 let disk = &mut self.0.borrow_mut()[seat.index()];
                 disk.name = name;

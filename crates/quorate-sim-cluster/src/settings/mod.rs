@@ -1,5 +1,6 @@
-//! The configuration of nodes and clients in a run: random values from the seed, some of them rare
-//! or tiny.
+//! The configuration of the nodes and clients in a run, drawn from the seed. Some values are rare or tiny on purpose.
+//!
+//! The settings also hold what all nodes of a run share and faults can change: addresses, disk IDs and releases.
 
 mod addresses;
 mod disk_ids;
@@ -20,6 +21,11 @@ use addresses::{AddressBook, PORT};
 use disk_ids::DiskIds;
 use releases::Releases;
 
+/// The bit in `Plan::variant` that makes the last node a witness, with the first members set in advance.
+pub(crate) const WITNESS: u64 = 1;
+/// The bit in `Plan::variant` that makes all nodes start with an older release.
+pub(crate) const OLDER: u64 = 2;
+
 /// The configuration of nodes and clients in a run.
 #[derive(Debug, Clone)]
 pub(crate) struct Settings {
@@ -30,7 +36,7 @@ pub(crate) struct Settings {
     /// The first members, if they are set in advance; `None` if the nodes find one another through
     /// seeds.
     pub(crate) founders: Option<BootstrapProposal>,
-    /// How many nodes bootstrap the cluster. The others are no first members.
+    /// How many nodes bootstrap the cluster. The others are not among the first members.
     pub(crate) min_nodes: usize,
     pub(crate) membership: quorate_membership::Config,
     /// The autopilot, which changes the members automatically.
@@ -126,8 +132,8 @@ impl Settings {
 
     /// Removes the last of more than three first members, so that an operator can add it later.
     pub(crate) fn leave_one_out(&mut self) {
-        if let Some(founders) =
-            self.founders.as_mut().filter(|it| it.configuration.members.len() > 3)
+        if let Some(founders) = &mut self.founders
+            && founders.configuration.members.len() > 3
         {
             founders.configuration.members.pop_last();
         }
@@ -135,10 +141,11 @@ impl Settings {
 
     /// In half of the runs with two first members, the second one becomes a replica without a vote.
     pub(crate) fn make_one_a_replica(&mut self, seed: u64) {
-        let members = self.founders.as_mut().map(|it| &mut it.configuration.members);
-        let Some(pair) = members.filter(|members| members.len() == 2) else { return };
-        if Rng::stream(seed, "pair").chance(500_000)
-            && let Some(last) = pair.values_mut().last()
+        let Some(founders) = &mut self.founders else { return };
+        let members = &mut founders.configuration.members;
+        if members.len() == 2
+            && Rng::stream(seed, "pair").chance(500_000)
+            && let Some(last) = members.values_mut().last()
         {
             last.kind = MemberKind::Replica;
         }
@@ -206,9 +213,8 @@ fn draw_stabilisation(seed: u64, election: quorate_election::Config) -> quorate_
 }
 
 /// Most runs have read leases, if the clocks permit it. Some leases are longer than a node would
-/// choose: then a leader elected after the shortest timeout must wait, and a leader that is cut off
-/// goes on until its lease ends. Two clocks with an error of 5 % each drift apart by more than 10
-/// %.
+/// choose: then a leader elected after the shortest timeout must wait, and a partitioned leader
+/// keeps serving until its lease expires. Two clocks with an error of 5 % each drift apart by more than 10 %.
 fn draw_lease(
     seed: u64,
     steady: bool,
@@ -279,8 +285,8 @@ fn draw_founders(rng: &mut Rng, ids: &[NodeId], priorities: &[u8]) -> Option<Boo
     let mut configuration = first_configuration(ids, priorities);
     let cluster = ClusterId(u128::from(rng.next_u64()) + 1);
     // With more than three nodes, the last one may be an observer: it holds data and does not vote.
-    let watches = ids.len() > 3 && rng.chance(250_000);
-    if let Some(last) = configuration.members.values_mut().last().filter(|_| watches) {
+    let has_observer = ids.len() > 3 && rng.chance(250_000);
+    if has_observer && let Some(last) = configuration.members.values_mut().last() {
         last.kind = MemberKind::Observer;
     }
     let agreed = if ids.len() > 5 { 100_000 } else { 500_000 };
@@ -298,8 +304,8 @@ fn first_configuration(ids: &[NodeId], priorities: &[u8]) -> Configuration {
     configuration
 }
 
-/// In a third of the runs all nodes are first members. In the others so few are that the rest would
-/// be enough for a second cluster.
+/// In a third of the runs all nodes are first members. In the others, there are so few that the rest could form a
+/// second cluster.
 fn draw_min_nodes(seed: u64, nodes: usize) -> usize {
     let mut rng = Rng::stream(seed, "min_nodes");
     if nodes < 3 || rng.chance(333_333) { nodes } else { 2 + rng.index((nodes / 2).max(2) - 1) }

@@ -1,9 +1,9 @@
-//! Measures failover times: from the loss of a leader to the next confirmed write.
+//! Measures failover times: from the loss of a leader to the next acknowledged write.
 
 use quorate_core::{LogId, Term};
 use quorate_sim_engine::{Fault, PartitionShape, Seat, SeatSet};
 
-/// The clock starts when a leader crashes, is cut off or pauses. It stops when a client learns that
+/// The clock starts when a leader crashes, is partitioned or pauses. It stops when a client learns that
 /// a later leader committed its write. If the old leader goes on, nothing is measured.
 #[derive(Debug, Default)]
 pub(crate) struct Failovers {
@@ -32,12 +32,12 @@ impl Failovers {
         self.leading = self.leading.minus(SeatSet::only(seat));
     }
 
-    pub(crate) fn struck(&mut self, fault: &Fault, seat: Option<Seat>, now: u64) {
+    pub(crate) const fn struck(&mut self, fault: &Fault, seat: Option<Seat>, now: u64) {
         let takes_away = matches!(
             fault,
             Fault::Partition { shape: PartitionShape::One { .. }, .. } | Fault::Pause { .. }
         );
-        if let Some(seat) = seat.filter(|_| takes_away) {
+        if takes_away && let Some(seat) = seat {
             self.gone(seat, now);
         }
     }

@@ -1,5 +1,9 @@
-//! Runs a cluster of shipped nodes in the simulator, with clients, faults and invariant checks.
+//! The simulated cluster, as a `World` of the engine.
+//!
+//! It starts the production nodes, routes responses and timers to the clients, decides which faults are permitted, and
+//! runs the invariant checks after every step.
 
+mod calm_phase;
 mod departures;
 mod failover_times;
 mod operator;
@@ -18,16 +22,15 @@ use quorate_sim_engine::{
 };
 use quorate_wire::{Limit, decode_datagram, encode_datagram};
 
-use crate::campaign::profile::{OLDER, WITNESS};
-use crate::checks::{Checks, majority, membership_errors};
+use crate::checks::{Checks, majority};
 use crate::clients::final_checks::{FIRST_ID, FinalChecks};
 use crate::clients::key_value::Clients;
 use crate::clients::linearization_points::linearization_points;
 use crate::clients::locks::{FIRST_LOCK_ID, LockClients};
 use crate::clients::operation::{Act, KINDS, KvOperation};
 use crate::node::describe;
-use crate::node::program::{KvRequest, NodeProgram};
-use crate::settings::Settings;
+use crate::node::program::{FOREIGN_CLUSTER, KvRequest, NodeProgram};
+use crate::settings::{OLDER, Settings, WITNESS};
 use departures::Departures;
 use failover_times::Failovers;
 
@@ -73,8 +76,7 @@ pub(crate) struct Cluster {
     pub(crate) is_undecided: bool,
 }
 
-/// After so long without faults no live member may be called dead: longer than any suspicion
-/// timeout.
+/// After this long without faults, no live member may be declared dead. It exceeds every suspicion timeout.
 const QUIET: u64 = 20_000_000_000;
 
 /// The first id of an operator's request.
@@ -84,12 +86,6 @@ const CHANGE_ID: u64 = 1 << 60;
 const LIN_STEPS: u64 = 300_000;
 
 impl Cluster {
-    /// L10: a lock that no client got since the faults ended. A member that is permanently down and ran
-    /// the oldest release keeps the cluster in format 2, which has no locks.
-    fn missing_lock(&self) -> Option<&bytes::Bytes> {
-        self.lock_clients.missing().filter(|_| self.checks.has_begun_format_3())
-    }
-
     pub(crate) fn new(plan: &Plan<KvOperation>) -> Self {
         let steady = plan.faults.iter().all(|planned| keeps_clocks(&planned.fault));
         let mut settings = Settings::draw(plan.seed, plan.nodes, steady);
@@ -99,9 +95,8 @@ impl Cluster {
         if plan.variant & OLDER != 0 {
             settings.releases.begin_older(plan.seed);
         }
-        // Without membership faults in the plan, the autopilot is off and the members never change.
-        let is_operated = plan.faults.iter().any(|it| it.fault.kind() == FaultKind::Members);
-        settings.autopilot = settings.autopilot.filter(|_| is_operated);
+        let is_operated =
+            plan.faults.iter().any(|planned| planned.fault.kind() == FaultKind::Members);
         if is_operated {
             settings.leave_one_out();
             let is_recast =
@@ -110,6 +105,9 @@ impl Cluster {
             if !plan.faults.iter().any(|planned| is_recast(&planned.fault)) {
                 settings.make_one_a_replica(plan.seed);
             }
+        } else {
+            // Without membership faults in the plan, the members never change.
+            settings.autopilot = None;
         }
         let settings = Rc::new(settings);
         Self {
@@ -137,65 +135,6 @@ impl Cluster {
         }
     }
 
-    /// The violation to report when the gossip views do not agree in time.
-    fn gossip_violation(&self, final_checks: &FinalChecks) -> Violation {
-        let core = |seat: &Seat| final_checks.core().contains(seat);
-        let list = |seats: SeatSet| {
-            let names: Vec<String> = seats.iter().map(|seat| seat.to_string()).collect();
-            names.join(", ")
-        };
-        match self.membership_errors.iter().find(|(seat, _)| core(seat)) {
-            Some((seat, (missed, _))) if !missed.is_empty() => Violation::new(
-                "M8",
-                format!(
-                    "{seat} does not list {} as alive with the present address and tags",
-                    list(*missed)
-                ),
-            ),
-            Some((seat, (_, undead))) => {
-                Violation::new("M6", format!("{seat} still lists {}, which is gone", list(*undead)))
-            }
-            None => Violation::new("M8", "the gossip views did not become equal"),
-        }
-    }
-
-    /// The priority of `seat` in the newest configuration; `None` if it may not lead.
-    fn priority(&self, seat: Seat) -> Option<u8> {
-        let id = &self.settings.ids[seat.index()];
-        let Some(members) = self.checks.configuration() else {
-            return Some(self.settings.priorities[seat.index()]);
-        };
-        members.member(id).filter(|_| members.may_lead(id)).map(|member| member.priority)
-    }
-
-    /// The highest priority in the core.
-    fn best(&self, final_checks: &FinalChecks) -> u8 {
-        final_checks.core().iter().filter_map(|seat| self.priority(*seat)).max().unwrap_or(0)
-    }
-
-    /// Whether the leader has the highest priority, or declines to transfer leadership for now.
-    fn has_best_leader(&self, final_checks: &FinalChecks) -> bool {
-        let best = self.best(final_checks);
-        self.leading.iter().any(|(seat, keeps)| {
-            let priority = self.priority(*seat).unwrap_or(0);
-            final_checks.core().contains(seat) && (priority == best || (*keeps && priority > 0))
-        })
-    }
-
-    fn leader_violation(&self, final_checks: &FinalChecks) -> Violation {
-        let led = self.leading.iter().find(|(seat, _)| final_checks.core().contains(seat));
-        let Some((seat, _)) = led else {
-            return Violation::new("E8", "there is no leader at the end of the calm phase");
-        };
-        let priority = self.priority(*seat).unwrap_or(0);
-        let best = self.best(final_checks);
-        let invariant = if priority == 0 { "E7" } else { "E9" };
-        let message = format!(
-            "{seat} keeps leadership with priority {priority}, although another node has {best}"
-        );
-        Violation::new(invariant, message)
-    }
-
     /// Checks the writes that were acknowledged to clients since the last call.
     fn acknowledged(&mut self, now: Option<u64>) -> Result<(), Violation> {
         for write in self.clients.acknowledged.drain(..) {
@@ -206,15 +145,15 @@ impl Cluster {
         }
         Ok(())
     }
-}
 
-impl Cluster {
     /// An operator sends a membership change to a random live node.
     fn change_members(&mut self, act: MemberAct, seat: Option<Seat>, cx: &mut Context<KvRequest>) {
         let live: Vec<Seat> = cx.alive().iter().collect();
         let Some(configuration) = self.checks.configuration() else { return };
         let change = operator::change(&self.settings, configuration, act, seat, cx.rng());
-        let (Some(change), Some(asked)) = (change, cx.rng().pick(&live).copied()) else { return };
+        // The node is drawn even if there is no change, because stored plans depend on the order of draws.
+        let Some(&asked) = cx.rng().pick(&live) else { return };
+        let Some(change) = change else { return };
         self.changes += 1;
         cx.struck(FaultKind::Members);
         let request = KvRequest { request: Request::Change(change), wait: Duration::from_secs(2) };
@@ -275,7 +214,10 @@ impl World for Cluster {
             )),
             refused => refused,
         })?;
-        if let Some(why) = program.put_aside.as_ref().filter(|_| !is_harmed && !was_copy) {
+        if !is_harmed
+            && !was_copy
+            && let Some(why) = &program.put_aside
+        {
             return Err(BootRefused::Never(format!(
                 "{seat} reports damage on its disk, which no fault has harmed: {why}"
             )));
@@ -384,49 +326,8 @@ impl World for Cluster {
             cx.mark("a membership change needs a node that is down");
             self.is_blocked = true;
         }
-        if let Some(final_checks) = &mut self.final_checks {
-            // A witness is checked only if a committed configuration has it. Its leader serves it
-            // earlier.
-            let members = self.checks.members();
-            let joined = self
-                .checks
-                .configuration()
-                .map(|it| it.ids().filter_map(|id| self.settings.seat(id)).collect::<SeatSet>());
-            let data = self.settings.with_data(members);
-            final_checks.set_members(data.union(members.within(joined.unwrap_or(members))));
-        }
-        if let Some(written) =
-            self.final_checks.as_ref().and_then(|final_checks| final_checks.written)
-            && program.machine.log().commit() >= written.index
-        {
-            self.caught_up = self.caught_up.with(seat);
-        }
-        if let Some(final_checks) = &self.final_checks {
-            self.knows_progress = self.knows_progress.minus(SeatSet::only(seat));
-            if program.leads() {
-                let core: SeatSet = final_checks.core().iter().copied().collect();
-                if final_checks.is_done() && self.checks.reports_no_lag(program, core) {
-                    self.knows_progress = self.knows_progress.with(seat);
-                }
-            }
-        }
-        if let Some(final_checks) = &self.final_checks
-            && self.waits_for_gossip
-        {
-            let core: SeatSet = final_checks.core().iter().copied().collect();
-            let gone = SeatSet::first(self.settings.ids.len() as u8).minus(cx.alive());
-            let own = program.machine.membership().own();
-            if self.descriptions.get(&seat) != Some(own) {
-                self.descriptions.insert(seat, own.clone());
-            }
-            let (missed, undead) = membership_errors(program, core, gone, &self.descriptions);
-            let wrong = (missed, undead.union(self.departures.remembered(program, gone)));
-            let settled = (SeatSet::NONE, SeatSet::NONE);
-            self.membership_errors.retain(|(known, _)| *known != seat);
-            if wrong != settled || !core.contains(seat) {
-                self.membership_errors.push((seat, wrong));
-            }
-        }
+        self.track_progress(seat, program);
+        self.track_gossip_view(seat, program, cx.alive());
         Ok(())
     }
 
@@ -440,10 +341,11 @@ impl World for Cluster {
         if let Fault::Members { act, .. } = fault {
             self.change_members(*act, seat, cx);
         }
-        if let (Fault::Release { older, .. }, Some(seat)) = (fault, seat) {
+        let Some(seat) = seat else { return };
+        if let Fault::Release { older, .. } = fault {
             self.settings.releases.install(seat, *older);
         }
-        if let (Fault::Astray { .. }, Some(seat)) = (fault, seat) {
+        if let Fault::Astray { .. } = fault {
             self.settings.diverging.set(self.settings.diverging.get().with(seat));
             self.checks.expect_divergence(seat);
             self.checks.atlas.harm(seat);
@@ -561,60 +463,11 @@ impl World for Cluster {
     }
 
     fn is_satisfied(&self) -> bool {
-        let Some(final_checks) = &self.final_checks else { return false };
-        let core = || final_checks.core().iter();
-        if self.is_blocked {
-            return true;
-        }
-        final_checks.is_done()
-            && self.missing_lock().is_none()
-            && core().all(|seat| self.caught_up.contains(*seat))
-            && self.has_best_leader(final_checks)
-            && core().any(|seat| self.knows_progress.contains(*seat))
-            && !core().any(|seat| self.membership_errors.iter().any(|(known, _)| known == seat))
+        self.has_recovered()
     }
 
     fn unsatisfied(&self) -> Violation {
-        let Some(final_checks) = &self.final_checks else {
-            return Violation::new("E8", "the calm phase did not begin");
-        };
-        let missing: Vec<String> = final_checks
-            .core()
-            .iter()
-            .filter(|seat| !self.caught_up.contains(**seat))
-            .map(ToString::to_string)
-            .collect();
-        let message = match final_checks.written {
-            None => "no write was acknowledged in the calm phase".to_owned(),
-            Some(at) if !missing.is_empty() => {
-                format!("the final write {at} did not reach {missing:?}")
-            }
-            Some(_) if final_checks.is_done() && !self.has_best_leader(final_checks) => {
-                return self.leader_violation(final_checks);
-            }
-            Some(_)
-                if final_checks.is_done()
-                    && !final_checks
-                        .core()
-                        .iter()
-                        .any(|seat| self.knows_progress.contains(*seat)) =>
-            {
-                let message = "the leader does not report the position of every running node";
-                return Violation::new("R10", message);
-            }
-            Some(_) if final_checks.is_done() && self.missing_lock().is_some() => {
-                let name = self.missing_lock();
-                return Violation::new(
-                    "L10",
-                    format!("a new client did not get the lock {name:?}"),
-                );
-            }
-            Some(_) if final_checks.is_done() => {
-                return self.gossip_violation(final_checks);
-            }
-            Some(_) => "a read in the calm phase was not answered".to_owned(),
-        };
-        Violation::new("E8", message)
+        self.missing_progress()
     }
 
     fn finished(&mut self) -> Result<(), Violation> {
@@ -684,10 +537,6 @@ fn estrange(datagram: &mut Vec<u8>) {
     encoded.expect("a cluster id has a fixed length");
 }
 
-/// The short cluster id in datagrams of another cluster. The real id equals it with a chance of
-/// 2^-32.
-pub(crate) const FOREIGN_CLUSTER: u32 = u32::MAX;
-
 #[cfg(test)]
 mod tests {
     use quorate_lin::{Access, Answer};
@@ -701,7 +550,9 @@ mod tests {
         for round in 0..300 {
             let writes: Vec<_> =
                 (0..5).map(|n| history.invoke(n, 7, Access::Write(round * 5 + n))).collect();
-            writes.into_iter().for_each(|pending| history.ok(pending, Answer::Done));
+            for pending in writes {
+                history.ok(pending, Answer::Done);
+            }
         }
         let read = history.invoke(9, 7, Access::Read);
         history.ok(read, Answer::Value(Some(3)));
