@@ -19,11 +19,19 @@ pub struct Context<R> {
     pub(crate) is_calm: bool,
     /// The end of the last fault that may disturb a cluster. Not updated in the calm phase.
     pub(crate) disturbed_until: u64,
-    pub(crate) asks: Vec<(Seat, u64, R)>,
+    pub(crate) asks: Vec<ClientMessage<R>>,
     pub(crate) timers: Vec<(u64, u64)>,
     pub(crate) tally: Tally,
     /// Trace records of the world, if a trace is recorded.
     pub(crate) notes: Option<Vec<TraceKind>>,
+}
+
+/// A request on its way to the node on `seat`, or its answer on the way back.
+#[derive(Debug)]
+pub(crate) struct ClientMessage<T> {
+    pub(crate) seat: Seat,
+    pub(crate) id: u64,
+    pub(crate) body: T,
 }
 
 /// Counters of a run: faults, coverage of rare situations and branches.
@@ -154,7 +162,7 @@ impl<R> Context<R> {
     /// Sends a request to a node. The request or its answer may be lost, so set a timeout with
     /// [`Self::after`]. The world chooses the ids; an answer has the id of its request.
     pub fn ask(&mut self, seat: Seat, id: u64, request: R) {
-        self.asks.push((seat, id, request));
+        self.asks.push(ClientMessage { seat, id, body: request });
     }
 
     /// Calls [`crate::World::timer`] with `token` after `nanos` nanoseconds.
@@ -193,7 +201,9 @@ impl<R> Context<R> {
     pub fn cover(&mut self, what: &str) {
         match self.tally.coverage.get_mut(what) {
             Some(count) => *count += 1,
-            None => _ = self.tally.coverage.insert(what.to_owned(), 1),
+            None => {
+                self.tally.coverage.insert(what.to_owned(), 1);
+            }
         }
     }
 }

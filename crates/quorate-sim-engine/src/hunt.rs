@@ -196,11 +196,20 @@ impl<O> fmt::Display for Found<O> {
             matches!(event.what, TraceKind::Ended { outcome: OperationOutcome::Unknown, .. })
         };
         let mut unknown_left = earlier.iter().filter(|event| is_unknown(event)).count();
-        let faults = earlier.iter().filter(|event| {
-            unknown_left -= usize::from(is_unknown(event));
-            is_unknown(event) && unknown_left < UNKNOWN_MAX
-                || matches!(event.what, TraceKind::FaultBegan { .. } | TraceKind::LeftOut { .. })
-        });
-        faults.chain(last).try_for_each(|event| write!(f, "\n{event}"))
+        for event in earlier {
+            let is_shown = if is_unknown(event) {
+                unknown_left -= 1;
+                unknown_left < UNKNOWN_MAX
+            } else {
+                matches!(event.what, TraceKind::FaultBegan { .. } | TraceKind::LeftOut { .. })
+            };
+            if is_shown {
+                write!(f, "\n{event}")?;
+            }
+        }
+        for event in last {
+            write!(f, "\n{event}")?;
+        }
+        Ok(())
     }
 }

@@ -238,10 +238,13 @@ impl Network {
             strike(FaultKind::Reorder);
             at += rng.below(by.max(1));
         }
-        let again = self.copies.filter(|(chance, _)| rng.chance(*chance)).map(|(_, by)| {
+        let mut again = None;
+        if let Some((chance, by)) = self.copies
+            && rng.chance(chance)
+        {
             strike(FaultKind::Copies);
-            at + 1 + rng.below(by.max(1))
-        });
+            again = Some(at + 1 + rng.below(by.max(1)));
+        }
         (Some(at), again)
     }
 

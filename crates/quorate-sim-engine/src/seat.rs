@@ -127,8 +127,10 @@ impl SeatSet {
     pub fn iter(self) -> impl Iterator<Item = Seat> {
         let mut rest = self;
         std::iter::from_fn(move || {
-            let next = u8::try_from(rest.0.trailing_zeros()).ok().map(Seat);
-            let next = next.filter(|_| !rest.is_empty())?;
+            if rest.is_empty() {
+                return None;
+            }
+            let next = Seat(rest.0.trailing_zeros() as u8);
             rest = rest.minus(Self::only(next));
             Some(next)
         })

@@ -101,9 +101,12 @@ impl Swarm {
     #[must_use]
     pub fn draw_kinds(&self, seed: u64) -> FaultSet {
         let mut rng = Rng::stream(seed, "swarm");
-        let drawn = FaultKind::ALL.iter().filter(|_| rng.chance(500_000));
-        let drawn: FaultSet =
-            drawn.fold(FaultSet::NONE, |all, kind| all.union(FaultSet::only(*kind)));
+        let mut drawn = FaultSet::NONE;
+        for kind in FaultKind::ALL {
+            if rng.chance(500_000) {
+                drawn = drawn.union(FaultSet::only(*kind));
+            }
+        }
         drawn.minus(FaultSet::ALL.minus(self.kinds))
     }
 }
@@ -120,45 +123,17 @@ impl Draw {
     /// world.
     fn fault(&mut self, kind: FaultKind) -> Option<Fault> {
         Some(match kind {
-            FaultKind::Loss => {
-                let (from, to) = self.link();
-                let chance = [10_000, 50_000, 200_000, 500_000][self.rng.index(4)];
-                Fault::Loss { from, to, chance, lasting: self.lasting() }
-            }
-            FaultKind::Delay => {
-                let (from, to) = self.link();
-                Fault::Delay { from, to, latency: self.slow(), lasting: self.lasting() }
-            }
-            FaultKind::Reorder => {
-                let chance = [10_000, 100_000, 400_000][self.rng.index(3)];
-                let by = [5 * MILLISECOND, 50 * MILLISECOND, SECOND][self.rng.index(3)];
-                Fault::Reorder { chance, by, lasting: self.lasting() }
-            }
-            FaultKind::Copies => {
-                let chance = [5_000, 50_000, 300_000][self.rng.index(3)];
-                let by = [SECOND, 10 * SECOND, 180 * SECOND][self.rng.index(3)];
-                Fault::Copies { chance, by, lasting: self.lasting() }
-            }
+            FaultKind::Loss => self.loss(),
+            FaultKind::Delay => self.delay(),
+            FaultKind::Reorder => self.reorder(),
+            FaultKind::Copies => self.copies(),
             FaultKind::Partition => self.partition(),
             FaultKind::Clog => {
                 Fault::Clog { target: self.target(), way: self.way(), lasting: self.lasting() }
             }
-            FaultKind::SlowLink => {
-                let (from, to) = self.link();
-                Fault::SlowLink { from, to, latency: self.slow() }
-            }
-            FaultKind::Corrupt => {
-                let chance = [1_000, 20_000, 200_000][self.rng.index(3)];
-                let harm =
-                    [Corruption::Flip, Corruption::Cut, Corruption::Stray, Corruption::Foreign]
-                        [self.rng.index(4)];
-                Fault::Corrupt { chance, harm, lasting: self.lasting() }
-            }
-            FaultKind::Overflow => {
-                let (from, to) = self.link();
-                let room = self.rng.below(8) as u32;
-                Fault::Overflow { from, to, room, lasting: self.lasting() }
-            }
+            FaultKind::SlowLink => self.slow_link(),
+            FaultKind::Corrupt => self.corrupt(),
+            FaultKind::Overflow => self.overflow(),
             FaultKind::Reset => {
                 Fault::Reset { target: self.target(), half: self.rng.chance(400_000) }
             }
@@ -166,83 +141,33 @@ impl Draw {
             FaultKind::Crash => {
                 Fault::Crash { target: self.target(), disk: self.disk_loss(), down: self.down() }
             }
-            FaultKind::Cut => {
-                let target = self.target();
-                let point = self.cut_point();
-                Fault::Cut { target, point, disk: self.disk_loss(), down: self.down() }
-            }
+            FaultKind::Cut => self.crash_at_point(),
             FaultKind::Pause => Fault::Pause { target: self.target(), lasting: self.lasting() },
-            FaultKind::Busy => {
-                let cost =
-                    [200 * MICROSECOND, 2 * MILLISECOND, 20 * MILLISECOND][self.rng.index(3)];
-                Fault::Busy { target: self.target(), cost, lasting: self.lasting() }
-            }
-            FaultKind::Starve => {
-                let timers = self.rng.chance(500_000);
-                Fault::Starve { target: self.target(), timers, lasting: self.lasting() }
-            }
-            FaultKind::CrashAll => {
-                let rolling = self.rng.chance(500_000);
-                let gap = if rolling { self.rng.below(2 * SECOND) + 1 } else { 0 };
-                Fault::CrashAll { gap, disk: self.power_loss(), down: self.down() }
-            }
-            FaultKind::Rot => {
-                let bits = [1, 1, 4, 64][self.rng.index(4)];
-                Fault::Rot { target: self.target(), bits }
-            }
-            FaultKind::Misdirect => {
-                let to = self.rng.below(16 << 10);
-                Fault::Misdirect { target: self.target(), to }
-            }
+            FaultKind::Busy => self.busy(),
+            FaultKind::Starve => self.starve(),
+            FaultKind::CrashAll => self.crash_all(),
+            FaultKind::Rot => self.bit_rot(),
+            FaultKind::Misdirect => self.misdirect(),
             FaultKind::SyncLies => Fault::SyncLies { target: self.target() },
             FaultKind::SyncFails => Fault::SyncFails { target: self.target() },
-            FaultKind::IoFails => {
-                let reading = self.rng.chance(400_000);
-                Fault::IoFails { target: self.target(), reading }
-            }
+            FaultKind::IoFails => self.io_error(),
             FaultKind::Names => Fault::NamesFail { target: self.target() },
             // Rare, because after a divergence few client answers can be checked.
             FaultKind::Astray => {
                 let strikes = self.rng.chance(150_000);
                 return strikes.then(|| Fault::Astray { target: self.target() });
             }
-            FaultKind::Full => {
-                let bits = self.rng.between(1, 20);
-                let room = self.rng.below(1 << bits);
-                Fault::Full { target: self.target(), room, lasting: self.lasting() }
-            }
+            FaultKind::Full => self.disk_full(),
             FaultKind::Stall => Fault::Stall { target: self.target(), lasting: self.lasting() },
             FaultKind::Skew => Fault::Skew {
                 target: Target::Seat(self.seat()),
                 by: self.rng.below(3_600 * SECOND),
             },
-            FaultKind::Drift => {
-                let millionths = self.rng.below(100_001) as i32 - 50_000;
-                Fault::Drift { target: self.target(), millionths }
-            }
-            FaultKind::Jump => {
-                let most = [SECOND, 10 * SECOND, 3_600 * SECOND][self.rng.index(3)];
-                let by = self.rng.below(most);
-                Fault::Jump { target: self.target(), by }
-            }
-            FaultKind::Freeze => {
-                let strobe = [0, 0, 5 * MILLISECOND, 100 * MILLISECOND][self.rng.index(4)];
-                Fault::Freeze { target: self.target(), strobe, lasting: self.lasting() }
-            }
-            FaultKind::Suspend => {
-                let counted = self.rng.chance(500_000);
-                Fault::Suspend { target: self.target(), counted, lasting: self.lasting() }
-            }
-            FaultKind::Members => {
-                use MemberAct::{Add, Prioritise, Promote, Recast, Remove, Replace};
-                // Additions come first, so that later changes find learners to promote and members
-                // to remove.
-                let acts = [
-                    Add, Add, Add, Promote, Promote, Promote, Remove, Remove, Replace, Prioritise,
-                    Prioritise, Recast, Recast,
-                ];
-                Fault::Members { act: acts[self.rng.index(acts.len())], target: self.target() }
-            }
+            FaultKind::Drift => self.clock_drift(),
+            FaultKind::Jump => self.clock_jump(),
+            FaultKind::Freeze => self.clock_freeze(),
+            FaultKind::Suspend => self.suspend(),
+            FaultKind::Members => self.member_change(),
             FaultKind::Restart => Fault::Restart { target: self.target(), down: self.down() },
             FaultKind::Unsynced
             | FaultKind::Torn
@@ -286,9 +211,7 @@ impl Draw {
         if let Fault::Members { .. } = fault {
             for _ in 0..self.rng.below(5) {
                 let at = at + self.rng.below(2 * SECOND);
-                if let Some(fault) = self.fault(FaultKind::Members) {
-                    faults.push(PlannedFault { at, fault });
-                }
+                faults.push(PlannedFault { at, fault: self.member_change() });
             }
             // A change takes two steps. A partition between them is the hardest case.
             if self.kinds.contains(FaultKind::Partition) && self.rng.chance(500_000) {
@@ -302,6 +225,122 @@ impl Draw {
             let at = at + down + self.rng.below(2 * SECOND);
             faults.push(PlannedFault { at, fault: fault.clone() });
         }
+    }
+
+    fn loss(&mut self) -> Fault {
+        let (from, to) = self.link();
+        let chance = [10_000, 50_000, 200_000, 500_000][self.rng.index(4)];
+        Fault::Loss { from, to, chance, lasting: self.lasting() }
+    }
+
+    fn delay(&mut self) -> Fault {
+        let (from, to) = self.link();
+        Fault::Delay { from, to, latency: self.slow(), lasting: self.lasting() }
+    }
+
+    const fn reorder(&mut self) -> Fault {
+        let chance = [10_000, 100_000, 400_000][self.rng.index(3)];
+        let by = [5 * MILLISECOND, 50 * MILLISECOND, SECOND][self.rng.index(3)];
+        Fault::Reorder { chance, by, lasting: self.lasting() }
+    }
+
+    const fn copies(&mut self) -> Fault {
+        let chance = [5_000, 50_000, 300_000][self.rng.index(3)];
+        let by = [SECOND, 10 * SECOND, 180 * SECOND][self.rng.index(3)];
+        Fault::Copies { chance, by, lasting: self.lasting() }
+    }
+
+    fn slow_link(&mut self) -> Fault {
+        let (from, to) = self.link();
+        Fault::SlowLink { from, to, latency: self.slow() }
+    }
+
+    const fn corrupt(&mut self) -> Fault {
+        let chance = [1_000, 20_000, 200_000][self.rng.index(3)];
+        let harm = [Corruption::Flip, Corruption::Cut, Corruption::Stray, Corruption::Foreign]
+            [self.rng.index(4)];
+        Fault::Corrupt { chance, harm, lasting: self.lasting() }
+    }
+
+    fn overflow(&mut self) -> Fault {
+        let (from, to) = self.link();
+        let room = self.rng.below(8) as u32;
+        Fault::Overflow { from, to, room, lasting: self.lasting() }
+    }
+
+    fn crash_at_point(&mut self) -> Fault {
+        let target = self.target();
+        let point = self.cut_point();
+        Fault::Cut { target, point, disk: self.disk_loss(), down: self.down() }
+    }
+
+    fn busy(&mut self) -> Fault {
+        let cost = [200 * MICROSECOND, 2 * MILLISECOND, 20 * MILLISECOND][self.rng.index(3)];
+        Fault::Busy { target: self.target(), cost, lasting: self.lasting() }
+    }
+
+    fn starve(&mut self) -> Fault {
+        let timers = self.rng.chance(500_000);
+        Fault::Starve { target: self.target(), timers, lasting: self.lasting() }
+    }
+
+    const fn crash_all(&mut self) -> Fault {
+        let rolling = self.rng.chance(500_000);
+        let gap = if rolling { self.rng.below(2 * SECOND) + 1 } else { 0 };
+        Fault::CrashAll { gap, disk: self.power_loss(), down: self.down() }
+    }
+
+    fn bit_rot(&mut self) -> Fault {
+        let bits = [1, 1, 4, 64][self.rng.index(4)];
+        Fault::Rot { target: self.target(), bits }
+    }
+
+    fn misdirect(&mut self) -> Fault {
+        let to = self.rng.below(16 << 10);
+        Fault::Misdirect { target: self.target(), to }
+    }
+
+    fn io_error(&mut self) -> Fault {
+        let reading = self.rng.chance(400_000);
+        Fault::IoFails { target: self.target(), reading }
+    }
+
+    fn disk_full(&mut self) -> Fault {
+        let bits = self.rng.between(1, 20);
+        let room = self.rng.below(1 << bits);
+        Fault::Full { target: self.target(), room, lasting: self.lasting() }
+    }
+
+    fn clock_drift(&mut self) -> Fault {
+        let millionths = self.rng.below(100_001) as i32 - 50_000;
+        Fault::Drift { target: self.target(), millionths }
+    }
+
+    fn clock_jump(&mut self) -> Fault {
+        let most = [SECOND, 10 * SECOND, 3_600 * SECOND][self.rng.index(3)];
+        let by = self.rng.below(most);
+        Fault::Jump { target: self.target(), by }
+    }
+
+    fn clock_freeze(&mut self) -> Fault {
+        let strobe = [0, 0, 5 * MILLISECOND, 100 * MILLISECOND][self.rng.index(4)];
+        Fault::Freeze { target: self.target(), strobe, lasting: self.lasting() }
+    }
+
+    fn suspend(&mut self) -> Fault {
+        let counted = self.rng.chance(500_000);
+        Fault::Suspend { target: self.target(), counted, lasting: self.lasting() }
+    }
+
+    fn member_change(&mut self) -> Fault {
+        use MemberAct::{Add, Prioritise, Promote, Recast, Remove, Replace};
+        // Additions come first, so that later changes find learners to promote and members
+        // to remove.
+        let acts = [
+            Add, Add, Add, Promote, Promote, Promote, Remove, Remove, Replace, Prioritise,
+            Prioritise, Recast, Recast,
+        ];
+        Fault::Members { act: acts[self.rng.index(acts.len())], target: self.target() }
     }
 
     fn seat(&mut self) -> Seat {

@@ -34,18 +34,14 @@ pub trait Program {
 
     /// Writes all records requested with [`Effects::persist`] to the file system, without a sync.
     ///
-    /// # Errors
-    ///
-    /// [`Halt`] ends the process.
+    /// Returning [`Halt`] stops the process.
     fn write(&mut self) -> Result<(), Halt> {
         Ok(())
     }
 
     /// Syncs the records that [`Self::write`] wrote. Some time later [`Input::Persisted`] follows.
     ///
-    /// # Errors
-    ///
-    /// [`Halt`] ends the process.
+    /// Returning [`Halt`] stops the process.
     fn sync(&mut self) -> Result<(), Halt> {
         Ok(())
     }
@@ -164,10 +160,6 @@ pub trait World {
     const OPERATIONS: &'static [&'static str] = &[];
 
     /// Starts the process of a node.
-    ///
-    /// # Errors
-    ///
-    /// [`BootRefused`] if the process cannot start.
     fn boot(
         &mut self,
         boot: Boot,
@@ -186,11 +178,7 @@ pub trait World {
     /// A timer set with [`Context::after`] fires.
     fn timer(&mut self, _token: u64, _cx: &mut Context<Request<Self>>) {}
 
-    /// Called after each step of the program on `seat`, to check the invariants.
-    ///
-    /// # Errors
-    ///
-    /// The [`Violation`], which ends the run.
+    /// Called after each step of the program on `seat`, to check the invariants. A [`Violation`] ends the run.
     fn stepped(
         &mut self,
         _seat: Seat,
@@ -270,10 +258,6 @@ pub trait World {
     }
 
     /// Called at the end of the run, for checks that need the whole history.
-    ///
-    /// # Errors
-    ///
-    /// The [`Violation`] found.
     fn finished(&mut self) -> Result<(), Violation> {
         Ok(())
     }

@@ -58,15 +58,22 @@ pub struct TransitionCache<A: Actor> {
     actor: A,
     numbers: BTreeMap<u128, u32>,
     states: Vec<Known<A>>,
-    /// Other transitions to known states: the state before, the input, the state after.
-    others: Vec<(u32, A::Input, u32)>,
+    /// The transitions that reached a state which was already known.
+    others: Vec<Transition<A::Input>>,
+}
+
+#[derive(Clone, Copy)]
+struct Transition<I> {
+    from: u32,
+    input: I,
+    to: u32,
 }
 
 struct Known<A: Actor> {
     origin: Origin<A::Start, A::Input>,
     view: A::View,
     /// In ascending order of inputs.
-    steps: Vec<(A::Input, u32, Rc<A::Output>)>,
+    steps: Vec<(A::Input, Step<A::Output>)>,
 }
 
 impl<A: Actor> TransitionCache<A> {
@@ -132,18 +139,21 @@ impl<A: Actor> TransitionCache<A> {
     /// If the cache has no state with this number.
     pub fn step(&mut self, state: u32, input: A::Input) -> Step<A::Output> {
         let steps = &self.states[state as usize].steps;
-        match steps.binary_search_by_key(&input, |(input, ..)| *input) {
-            Ok(at) => Step { state: steps[at].1, output: Rc::clone(&steps[at].2) },
+        match steps.binary_search_by_key(&input, |(input, _)| *input) {
+            Ok(at) => {
+                let (_, cached) = &steps[at];
+                Step { state: cached.state, output: Rc::clone(&cached.output) }
+            }
             Err(at) => {
                 let mut machine = self.rebuild(state);
                 let output = Rc::new(self.actor.step(&mut machine, input));
                 let known = self.states.len();
                 let reached = self.number(&machine, Origin::Step(state, input));
                 if (reached as usize) < known {
-                    self.others.push((state, input, reached));
+                    self.others.push(Transition { from: state, input, to: reached });
                 }
-                let remembered = (input, reached, Rc::clone(&output));
-                self.states[state as usize].steps.insert(at, remembered);
+                let cached = Step { state: reached, output: Rc::clone(&output) };
+                self.states[state as usize].steps.insert(at, (input, cached));
                 Step { state: reached, output }
             }
         }
@@ -161,15 +171,15 @@ impl<A: Actor> TransitionCache<A> {
     ) -> (u64, Option<(u32, A::Input)>) {
         let mut tried = 0;
         for other in 0..self.others.len() {
-            let (from, by, state) = self.others[other];
+            let Transition { from, input: by, to: state } = self.others[other];
             for at in 0..self.states[state as usize].steps.len() {
                 let mut machine = self.rebuild(from);
                 self.actor.step(&mut machine, by);
-                let (input, reached, ref output) = self.states[state as usize].steps[at];
-                let differs = !same(&input, output, &self.actor.step(&mut machine, input));
+                let (input, ref cached) = self.states[state as usize].steps[at];
+                let differs = !same(&input, &cached.output, &self.actor.step(&mut machine, input));
                 let number = self.numbers.get(&self.actor.fingerprint(&machine));
                 tried += 1;
-                if differs || number != Some(&reached) {
+                if differs || number != Some(&cached.state) {
                     return (tried, Some((state, input)));
                 }
             }

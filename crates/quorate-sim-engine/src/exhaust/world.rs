@@ -19,10 +19,6 @@ pub trait SmallWorld {
     fn apply(&mut self, state: &Self::State, action: &Self::Action) -> Option<Self::State>;
 
     /// Checks the invariants in `state`.
-    ///
-    /// # Errors
-    ///
-    /// The violated invariant.
     fn check(&self, state: &Self::State) -> Result<(), Violation>;
 
     /// Describes `action`, as a line of a counterexample.

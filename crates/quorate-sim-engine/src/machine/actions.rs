@@ -34,10 +34,7 @@ impl Actions {
     /// Sends a message on the stream to a peer, if it is connected. Faults may duplicate the
     /// message.
     pub fn send(&mut self, to: Seat, bytes: impl AsRef<[u8]>) {
-        let to = To::One(to);
-        let copies = Copies::Any;
-        let bytes = copy(bytes);
-        self.items.push(Action::Send { to, copies, bytes });
+        self.items.push(Action::Send { to: To::One(to), copies: Copies::Any, bytes: copy(bytes) });
     }
 
     /// Sends a message to all other nodes.
@@ -47,10 +44,11 @@ impl Actions {
 
     /// As [`Self::send`], but the message arrives at most once.
     pub fn send_once(&mut self, to: Seat, bytes: impl AsRef<[u8]>) {
-        let to = To::One(to);
-        let copies = Copies::AtMostOnce;
-        let bytes = copy(bytes);
-        self.items.push(Action::Send { to, copies, bytes });
+        self.items.push(Action::Send {
+            to: To::One(to),
+            copies: Copies::AtMostOnce,
+            bytes: copy(bytes),
+        });
     }
 
     /// As [`Self::send`], but without waiting until earlier records are durable.

@@ -1,14 +1,8 @@
-//! [`LiveNodes`]: the input of invariant checks, and the client requests of a plan.
-
-use std::ops::Range;
+//! [`LiveNodes`]: what the invariant checks can see after a step.
 
 use bytes::Bytes;
-use quorate_core::Rng;
-use serde::{Deserialize, Serialize};
 
-use crate::plan::{Plan, PlannedOperation, Target};
 use crate::seat::{Seat, SeatSet};
-use crate::swarm::Swarm;
 
 /// The running nodes and the latest client answers, after a step of one node.
 #[derive(Debug)]
@@ -26,7 +20,8 @@ impl<'a, M> LiveNodes<'a, M> {
         let among = self.among;
         let seats = (0..).map(Seat).zip(self.machines);
         seats.filter_map(move |(seat, machine)| {
-            among.contains(seat).then_some(seat).zip(machine.as_ref())
+            let machine = machine.as_ref()?;
+            among.contains(seat).then_some((seat, machine))
         })
     }
 
@@ -69,37 +64,3 @@ pub struct ClientAnswer {
     /// When the answer arrived, in nanoseconds of simulated time.
     pub at: u64,
 }
-
-/// A client request: the operation of a plan.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Ask {
-    /// The node to ask. Without a leader, [`Target::Leader`] means any node.
-    pub whom: Target,
-    /// The request: see [`super::MachineEvent::Asked`].
-    pub number: u32,
-}
-
-/// The plan of `seed` with a client request about every 20 ms. Half of the requests go to the
-/// leader, half to a random node. Each asks for a random number below 1,000.
-#[must_use]
-pub fn plan(swarm: &Swarm, seed: u64) -> Plan<Ask> {
-    let mut plan = swarm.plan(seed);
-    let mut rng = Rng::stream(seed, "asks");
-    let mut at = rng.below(GAP);
-    while at < plan.calm_at {
-        let seat = Target::Seat(Seat(rng.below(plan.nodes.into()) as u8));
-        let whom = if rng.chance(500_000) { Target::Leader } else { seat };
-        let operation = Ask { whom, number: rng.below(1_000) as u32 };
-        plan.operations.push(PlannedOperation { at, operation });
-        at += 1 + rng.below(2 * GAP);
-    }
-    plan
-}
-
-/// The plans of `seeds`, as [`plan`] draws them.
-pub fn plans(swarm: &Swarm, seeds: Range<u64>) -> impl Iterator<Item = Plan<Ask>> + '_ {
-    seeds.map(|seed| plan(swarm, seed))
-}
-
-/// The mean time between two client requests.
-const GAP: u64 = 20_000_000;

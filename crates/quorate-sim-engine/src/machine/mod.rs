@@ -83,12 +83,14 @@ mod actions;
 mod live;
 mod node;
 mod start;
+mod workload;
 mod world;
 
 #[allow(deprecated, reason = "programs written for the old names must compile")]
 pub use crate::deprecated::machine::{Happened, Live, Told, Wants};
 pub use actions::Actions;
-pub use live::{Ask, ClientAnswer, LiveNodes, plan, plans};
+pub use live::{ClientAnswer, LiveNodes};
 pub use node::MachineNode;
 pub use start::{MachineEvent, Start};
+pub use workload::{Ask, plan, plans};
 pub use world::MachineWorld;

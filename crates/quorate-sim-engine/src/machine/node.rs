@@ -8,12 +8,12 @@ use std::rc::Rc;
 use bytes::Bytes;
 use quorate_core::{
     ClusterTime, Configuration, Entry, Instant, Lane, LogId, LogIndex, Machine, Outbox, Payload,
-    PersistBarrier, Record, Recovered, Snapshot, Term, Token,
+    PersistBarrier, Record, Snapshot, Term, Token,
 };
 use quorate_storage::Journal;
 
 use super::actions::{Action, To};
-use super::{Actions, MachineEvent};
+use super::{Actions, MachineEvent, Start};
 use crate::effects::{Copies, Effects};
 use crate::seat::Seat;
 use crate::trace::hash::digest;
@@ -77,17 +77,18 @@ where
     M::Output: Debug,
 {
     pub(super) fn new(
-        (seat, nodes): (Seat, u8),
+        start: &Start,
         machines: Machines<M>,
         adapter: Rc<Adapter<M>>,
         twin: Option<M>,
-        (journal, recovered): (Journal, &Recovered),
+        journal: Journal,
     ) -> Self {
+        let recovered = &start.recovered;
         let last = recovered.entries.last().map(|entry| entry.id.index);
         let kept = recovered.snapshot.as_ref().map(|snapshot| snapshot.last.index);
         Self {
-            seat,
-            nodes,
+            seat: start.me,
+            nodes: start.nodes,
             machines,
             adapter,
             twin,
@@ -113,10 +114,8 @@ where
         if let Some(twin) = &mut self.twin {
             let mut other = Outbox::new();
             act(twin, &mut other);
-            let first = self.outbox.as_slice();
-            let second = other.as_slice();
-            let first = format!("{first:?}");
-            let second = format!("{second:?}");
+            let first = format!("{:?}", self.outbox.as_slice());
+            let second = format!("{:?}", other.as_slice());
             if first != second || machine.deadline() != twin.deadline() {
                 let text = format!("two copies with equal inputs returned {first} and {second}");
                 self.violate(DETERMINISM, &text);
@@ -158,15 +157,15 @@ where
 
     /// Carries out the actions. Each waits until all earlier records are durable.
     fn carry_out(&mut self, out: &mut Effects<Bytes>) {
-        for want in std::mem::take(&mut self.actions.items) {
-            match want {
+        for action in std::mem::take(&mut self.actions.items) {
+            match action {
                 Action::Persist(record) => self.persist(*record, out),
                 Action::Save(bytes) => self.save(bytes, out),
                 Action::Overtake { to, bytes } => send(to, Copies::Any, &bytes, out),
-                want => {
+                action => {
                     let seat = self.seat;
                     let nodes = self.nodes;
-                    self.barrier.push(want, |want| perform(seat, nodes, want, out));
+                    self.barrier.push(action, |action| perform(seat, nodes, action, out));
                 }
             }
         }
@@ -194,8 +193,8 @@ where
 }
 
 /// Carries out an action that no longer has to wait.
-fn perform(from: Seat, nodes: u8, want: Action, out: &mut Effects<Bytes>) {
-    match want {
+fn perform(from: Seat, nodes: u8, action: Action, out: &mut Effects<Bytes>) {
+    match action {
         Action::Send { to: To::One(to), copies, bytes } => send(to, copies, &bytes, out),
         Action::Send { to: To::All, copies, bytes } => {
             for to in (0..nodes).map(Seat).filter(|to| *to != from) {
@@ -222,8 +221,8 @@ fn add_checksum(bytes: &[u8], buffer: &mut Vec<u8>) {
 
 /// Verifies the checksum and returns the message; `None` if it is corrupted.
 fn verify_checksum(bytes: &[u8]) -> Option<&[u8]> {
-    let (add_checksum, bytes) = bytes.split_first_chunk::<CHECKSUM_BYTES>()?;
-    (u64::from_le_bytes(*add_checksum) == digest(bytes)).then_some(bytes)
+    let (checksum, bytes) = bytes.split_first_chunk::<CHECKSUM_BYTES>()?;
+    (u64::from_le_bytes(*checksum) == digest(bytes)).then_some(bytes)
 }
 
 impl<M: Machine> Program for MachineNode<M>
@@ -235,7 +234,7 @@ where
 
     fn input(&mut self, now: Instant, input: Input<'_, u32>, out: &mut Effects<Bytes>) {
         self.wake_early(now);
-        let happened = match input {
+        let event = match input {
             Input::Message { from, bytes } => match verify_checksum(bytes) {
                 Some(bytes) => MachineEvent::Message { from, bytes },
                 None => return out.hang_up(from),
@@ -250,16 +249,16 @@ where
                 let seat = self.seat;
                 let nodes = self.nodes;
                 let records = self.synced;
-                self.barrier.release(Token(records), |want| perform(seat, nodes, want, out));
+                self.barrier.release(Token(records), |action| perform(seat, nodes, action, out));
                 MachineEvent::Persisted { records }
             }
             Input::Stop => MachineEvent::Stopping,
             Input::Request { id, request } => MachineEvent::Asked { id, number: request },
         };
         let adapter = Rc::clone(&self.adapter);
-        if (adapter.input)(happened).is_some() {
+        if (adapter.input)(event).is_some() {
             self.step(out, |machine, outbox| {
-                if let Some(input) = (adapter.input)(happened) {
+                if let Some(input) = (adapter.input)(event) {
                     machine.handle(now, input, outbox);
                 }
             });

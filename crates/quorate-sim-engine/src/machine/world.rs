@@ -28,10 +28,17 @@ pub struct MachineWorld<M: Machine> {
     eventually: Vec<(&'static str, Eventually<M>)>,
     shows: Option<Shows<M>>,
     words: Option<Words>,
-    asked: BTreeMap<u64, (Seat, u32, u64)>,
+    asked: BTreeMap<u64, OpenRequest>,
     answers: Vec<ClientAnswer>,
     core: SeatSet,
     has_twins: bool,
+}
+
+/// A client request without an answer.
+struct OpenRequest {
+    seat: Seat,
+    number: u32,
+    asked_at: u64,
 }
 
 type Check<M> = Box<dyn FnMut(&LiveNodes<'_, M>) -> Result<(), Violation>>;
@@ -149,7 +156,9 @@ impl<M: Machine + 'static> MachineWorld<M> {
         let machines = self.machines.borrow();
         let leads = |seat: &Seat| {
             let machine = machines[usize::from(seat.0)].as_ref();
-            machine.is_some_and(|machine| self.shared.as_ref().is_some_and(|w| (w.leads)(machine)))
+            machine.is_some_and(|machine| {
+                self.shared.as_ref().is_some_and(|adapter| (adapter.leads)(machine))
+            })
         };
         let fitting: Vec<Seat> = match target {
             Target::Seat(seat) => vec![seat],
@@ -203,20 +212,19 @@ where
         });
         let machines = Rc::clone(&self.machines);
         let adapter = Rc::clone(adapter);
-        let journal = (journal, &start.recovered);
-        Ok(MachineNode::new((me, nodes), machines, adapter, twin, journal))
+        Ok(MachineNode::new(&start, machines, adapter, twin, journal))
     }
 
     fn operation(&mut self, index: u32, ask: &Ask, cx: &mut Context<u32>) {
         let Some(seat) = self.seat_of(ask.whom, cx) else { return };
         let id = u64::from(index);
-        self.asked.insert(id, (seat, ask.number, cx.time()));
+        self.asked.insert(id, OpenRequest { seat, number: ask.number, asked_at: cx.time() });
         cx.began(0);
         cx.ask(seat, id, ask.number);
     }
 
     fn answered(&mut self, id: u64, answer: Bytes, cx: &mut Context<u32>) {
-        let Some((seat, number, asked_at)) = self.asked.remove(&id) else { return };
+        let Some(OpenRequest { seat, number, asked_at }) = self.asked.remove(&id) else { return };
         cx.ended(0);
         self.answers.push(ClientAnswer { seat, number, answer, asked_at, at: cx.time() });
     }
@@ -256,7 +264,9 @@ where
 
     fn estrange(&mut self, datagram: &mut Vec<u8>) {
         // Breaks the checksum, as a message of another cluster would.
-        datagram.iter_mut().take(1).for_each(|byte| *byte ^= 0xff);
+        if let Some(byte) = datagram.first_mut() {
+            *byte ^= 0xff;
+        }
     }
 
     fn calm(&mut self, core: SeatSet, _: &mut Context<u32>) {
@@ -284,6 +294,7 @@ where
 
     fn observe(&self, seat: Seat, _: &MachineNode<M>) -> Option<Observation> {
         let machines = self.machines.borrow();
-        machines[usize::from(seat.0)].as_ref().zip(self.shows.as_ref()).map(|(m, shows)| shows(m))
+        let machine = machines[usize::from(seat.0)].as_ref()?;
+        self.shows.as_ref().map(|shows| shows(machine))
     }
 }

@@ -8,21 +8,26 @@ use crate::seat::Seat;
 pub(super) fn faults<O: Clone + PartialEq>(search: &mut Search<'_, O>) {
     let mut place = 0;
     while place < search.best.faults.len() && !search.is_over() {
-        for simpler in simpler(&search.best.faults[place].fault) {
-            let Some(planned) = search.best.faults.get(place) else { break };
-            if simpler == planned.fault {
-                continue;
-            }
-            let mut candidate = search.best.clone();
-            candidate.faults[place].fault = simpler;
-            if search.attempt(candidate) {
-                // Tries the same fault again, because it may be simplified further.
-                place = place.wrapping_sub(1);
-                break;
-            }
+        // After a success, stay at the same fault, because it may be simplified further.
+        if !simplify_fault(search, place) {
+            place += 1;
         }
-        place = place.wrapping_add(1);
     }
+}
+
+/// Replaces the fault at `place` by the first simpler one with which the plan still fails, if there is one.
+fn simplify_fault<O: Clone + PartialEq>(search: &mut Search<'_, O>, place: usize) -> bool {
+    for simpler in simpler(&search.best.faults[place].fault) {
+        if simpler == search.best.faults[place].fault {
+            continue;
+        }
+        let mut candidate = search.best.clone();
+        candidate.faults[place].fault = simpler;
+        if search.attempt(candidate) {
+            return true;
+        }
+    }
+    false
 }
 
 /// Tries the simpler variants of each operation.
@@ -32,20 +37,30 @@ pub(super) fn operations<O: Clone + PartialEq>(
 ) {
     let mut place = 0;
     while place < search.best.operations.len() && !search.is_over() {
-        for simpler in simpler(&search.best.operations[place].operation) {
-            let Some(planned) = search.best.operations.get(place) else { break };
-            if simpler == planned.operation {
-                continue;
-            }
-            let mut candidate = search.best.clone();
-            candidate.operations[place].operation = simpler;
-            if search.attempt(candidate) {
-                place = place.wrapping_sub(1);
-                break;
-            }
+        let variants = simpler(&search.best.operations[place].operation);
+        if !simplify_operation(search, place, variants) {
+            place += 1;
         }
-        place = place.wrapping_add(1);
     }
+}
+
+/// Replaces the operation at `place` by the first of `variants` with which the plan still fails, if there is one.
+fn simplify_operation<O: Clone + PartialEq>(
+    search: &mut Search<'_, O>,
+    place: usize,
+    variants: Vec<O>,
+) -> bool {
+    for simpler in variants {
+        if simpler == search.best.operations[place].operation {
+            continue;
+        }
+        let mut candidate = search.best.clone();
+        candidate.operations[place].operation = simpler;
+        if search.attempt(candidate) {
+            return true;
+        }
+    }
+    false
 }
 
 /// Tries constant latencies and a run without [`quorate_core::buggify()`].

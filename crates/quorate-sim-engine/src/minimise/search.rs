@@ -131,8 +131,8 @@ impl<'a, O: Clone + PartialEq> Search<'a, O> {
         shorter.operations.retain(|planned| planned.at <= nanos);
         let slack = (nanos / 4).max(SLACK);
         shorter.calm_at = shorter.calm_at.min(nanos.saturating_add(slack));
-        let drops = (shorter.faults.len(), shorter.operations.len())
-            != (self.best.faults.len(), self.best.operations.len());
+        let drops = shorter.faults.len() != self.best.faults.len()
+            || shorter.operations.len() != self.best.operations.len();
         if !drops || self.fails(&shorter) {
             self.best = shorter;
         }

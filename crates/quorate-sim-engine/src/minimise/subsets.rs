@@ -33,33 +33,29 @@ const KEPT_DICE: u32 = 3;
 
 /// Removes faults.
 pub(super) fn faults<O: Clone + PartialEq>(search: &mut Search<'_, O>) {
-    drop_chunks(search, |plan| plan.faults.len(), |plan, from, to| _ = plan.faults.drain(from..to));
+    drop_chunks(search, |plan| &mut plan.faults);
 }
 
 /// Removes operations.
 pub(super) fn operations<O: Clone + PartialEq>(search: &mut Search<'_, O>) {
-    drop_chunks(
-        search,
-        |plan| plan.operations.len(),
-        |plan, from, to| _ = plan.operations.drain(from..to),
-    );
+    drop_chunks(search, |plan| &mut plan.operations);
 }
 
 /// Removes chunks of a list, large ones first, starting at the front, because early items matter
 /// least. This is the complement step of delta debugging (Zeller and Hildebrandt 2002);
 /// [`keep_last`] has already tried subsets.
-fn drop_chunks<O: Clone + PartialEq>(
+fn drop_chunks<O: Clone + PartialEq, T>(
     search: &mut Search<'_, O>,
-    len: impl Fn(&Plan<O>) -> usize,
-    drain: impl Fn(&mut Plan<O>, usize, usize),
+    list: impl Fn(&mut Plan<O>) -> &mut Vec<T>,
 ) {
-    let mut chunk = len(&search.best);
+    let mut chunk = list(&mut search.best).len();
     while chunk > 0 {
         let mut from = 0;
-        while from < len(&search.best) && !search.is_over() {
+        while from < list(&mut search.best).len() && !search.is_over() {
             let mut candidate = search.best.clone();
-            let to = (from + chunk).min(len(&candidate));
-            drain(&mut candidate, from, to);
+            let items = list(&mut candidate);
+            let to = (from + chunk).min(items.len());
+            items.drain(from..to);
             // After a success the next chunk is at the same position.
             if !search.attempt(candidate) {
                 from = to;

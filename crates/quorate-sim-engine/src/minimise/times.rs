@@ -56,8 +56,12 @@ fn first<O>(plan: &Plan<O>) -> u64 {
 }
 
 pub(super) fn shift<O>(plan: &mut Plan<O>, by: u64) {
-    plan.faults.iter_mut().for_each(|planned| planned.at = planned.at.saturating_sub(by));
-    plan.operations.iter_mut().for_each(|planned| planned.at = planned.at.saturating_sub(by));
+    for planned in &mut plan.faults {
+        planned.at = planned.at.saturating_sub(by);
+    }
+    for planned in &mut plan.operations {
+        planned.at = planned.at.saturating_sub(by);
+    }
     plan.calm_at = plan.calm_at.saturating_sub(by);
 }
 

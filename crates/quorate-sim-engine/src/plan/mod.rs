@@ -59,7 +59,7 @@ pub enum PlanError {
     /// The plan has a number above 2^63 - 1, or operations that TOML cannot represent.
     #[error("the plan cannot be written as TOML: {0}")]
     Unwritable(String),
-    /// The number of nodes is not between 1 and 32.
+    /// The number of nodes is not between 1 and 64.
     #[error("`nodes` is {nodes}; choose 1 to {max}", max = Seat::COUNT_MAX)]
     Nodes {
         /// The number of nodes in the plan.
@@ -96,10 +96,6 @@ impl<O: Serialize + DeserializeOwned> Plan<O> {
     }
 
     /// Reads a plan from TOML and checks it.
-    ///
-    /// # Errors
-    ///
-    /// [`PlanError`] describes the problem.
     pub fn from_toml(text: &str) -> Result<Self, PlanError> {
         let plan: Self =
             toml::from_str(text).map_err(|error| PlanError::Unreadable(error.to_string()))?;
@@ -113,10 +109,6 @@ impl<O> Plan<O> {
     /// [`Swarm`](crate::Swarm) always can.
     ///
     /// A set of nodes in a fault may name nodes that do not exist; they are ignored.
-    ///
-    /// # Errors
-    ///
-    /// [`PlanError`] describes the problem.
     pub fn check(&self) -> Result<(), PlanError> {
         let nodes = self.nodes;
         if !(1..=Seat::COUNT_MAX).contains(&nodes) {

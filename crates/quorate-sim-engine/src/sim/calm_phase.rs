@@ -7,6 +7,24 @@ use crate::seat::{Seat, SeatSet};
 use crate::trace::event::TraceKind;
 use crate::world::World;
 
+/// What happens to a node outside the core.
+#[derive(Clone, Copy)]
+enum PermanentFault {
+    Down,
+    Paused,
+    Partitioned,
+    ReceivesNothing,
+    SendsNothing,
+}
+
+const PERMANENT_FAULTS: [PermanentFault; 5] = [
+    PermanentFault::Down,
+    PermanentFault::Paused,
+    PermanentFault::Partitioned,
+    PermanentFault::ReceivesNothing,
+    PermanentFault::SendsNothing,
+];
+
 impl<W: World> Sim<'_, W> {
     pub(super) fn calm(&mut self) {
         self.end_faults();
@@ -39,32 +57,32 @@ impl<W: World> Sim<'_, W> {
     fn leave_out(&mut self, seat: Seat) {
         let one = SeatSet::only(seat);
         let others = self.seats().minus(SeatSet::only(seat));
-        let fate = self.rngs.calm.below(5);
+        let fault = PERMANENT_FAULTS[self.rngs.calm.below(PERMANENT_FAULTS.len() as u64) as usize];
         self.record(|_| {
-            let what = match fate {
-                0 => "is down",
-                1 => "is paused",
-                2 => "is partitioned",
-                3 => "receives nothing",
-                _ => "sends nothing",
+            let what = match fault {
+                PermanentFault::Down => "is down",
+                PermanentFault::Paused => "is paused",
+                PermanentFault::Partitioned => "is partitioned",
+                PermanentFault::ReceivesNothing => "receives nothing",
+                PermanentFault::SendsNothing => "sends nothing",
             };
             TraceKind::LeftOut { seat, text: format!("{seat} {what} for the rest of the run") }
         });
-        match fate {
-            0 => {
+        match fault {
+            PermanentFault::Down => {
                 self.nodes[seat.index()].is_gone = true;
                 self.crash(seat, DiskLoss::All, u64::MAX);
             }
-            1 => {
+            PermanentFault::Paused => {
                 // A shutdown that was already requested may still stop this process. It must not
                 // restart.
                 self.nodes[seat.index()].is_gone = true;
                 self.pause(seat, u64::MAX);
             }
             // Unreachable in one or both directions: the node stays alive and may disturb the core.
-            2 => self.cut_between(one, others, Direction::Both),
-            3 => self.cut_between(one, others, Direction::In),
-            _ => self.cut_between(one, others, Direction::Out),
+            PermanentFault::Partitioned => self.cut_between(one, others, Direction::Both),
+            PermanentFault::ReceivesNothing => self.cut_between(one, others, Direction::In),
+            PermanentFault::SendsNothing => self.cut_between(one, others, Direction::Out),
         }
     }
 }

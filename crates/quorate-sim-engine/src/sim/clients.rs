@@ -1,6 +1,7 @@
 //! Client requests and answers on their way between clients and nodes.
 
 use super::Sim;
+use crate::context::ClientMessage;
 use crate::event_queue::Event;
 use crate::seat::Seat;
 use crate::trace::event::TraceKind;
@@ -18,15 +19,19 @@ impl<W: World> Sim<'_, W> {
 
     /// Carries out the requests, timers and trace records of the world.
     pub(super) fn carry_out_requests(&mut self) {
-        if let (Some(recorder), Some(notes)) = (&mut self.recorder, &mut self.context.notes) {
-            notes.drain(..).for_each(|what| recorder.add(self.time, what));
+        if let Some(recorder) = &mut self.recorder
+            && let Some(notes) = &mut self.context.notes
+        {
+            for what in notes.drain(..) {
+                recorder.add(self.time, what);
+            }
         }
         for (time, token) in self.context.timers.drain(..) {
             self.queue.add(time, Event::Timer { token });
         }
         for ask in self.context.asks.drain(..) {
             // The minimiser may have removed this node from the plan.
-            if ask.0.0 >= self.plan.nodes {
+            if ask.seat.0 >= self.plan.nodes {
                 continue;
             }
             let slot = self.asks.put(ask);
@@ -36,12 +41,11 @@ impl<W: World> Sim<'_, W> {
     }
 
     pub(super) fn asked(&mut self, slot: u32) {
-        let Some((seat, ..)) = self.asks.get(slot) else { return };
-        let seat = *seat;
+        let Some(&ClientMessage { seat, .. }) = self.asks.get(slot) else { return };
         if self.set_aside(seat, Event::Ask { slot }) {
             return;
         }
-        let Some((seat, id, request)) = self.asks.take(slot) else { return };
+        let Some(ClientMessage { id, body: request, .. }) = self.asks.take(slot) else { return };
         self.trace.mix(id << 8 | u64::from(seat.0));
         if self.network.clients_in.contains(seat) {
             return;
@@ -60,13 +64,15 @@ impl<W: World> Sim<'_, W> {
         if self.network.clients_out.contains(seat) {
             return;
         }
-        let slot = self.answers.put((seat, id, answer));
+        let slot = self.answers.put(ClientMessage { seat, id, body: answer });
         let moment = self.time + self.rngs.clients.below(CLIENT_DELAY_MAX);
         self.queue.add(moment, Event::Answer { slot });
     }
 
     pub(super) fn answered(&mut self, slot: u32) {
-        let Some((seat, id, answer)) = self.answers.take(slot) else { return };
+        let Some(ClientMessage { seat, id, body: answer }) = self.answers.take(slot) else {
+            return;
+        };
         self.trace.mix(id << 8 | u64::from(seat.0));
         self.record(|_| TraceKind::Answered { seat, request: id });
         self.world.answered(id, answer, &mut self.context);

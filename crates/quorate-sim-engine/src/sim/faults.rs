@@ -165,51 +165,21 @@ impl<W: World> Sim<'_, W> {
 
     /// Injects a fault with a single target. It has no effect on a node that is down.
     fn apply_to(&mut self, fault: &Fault, seat: Seat) {
-        let leads = match &self.nodes[seat.index()].program {
-            Some(program) => program.leads(),
-            None => return,
-        };
+        let Some(program) = &self.nodes[seat.index()].program else { return };
+        let leads = program.leads();
         let time = self.time;
         let node = &mut self.nodes[seat.index()];
         match fault {
-            Fault::Crash { down, .. } => {
-                let disk = self.permitted_loss(seat, fault);
-                self.context.tally.struck(FaultKind::Crash);
-                if leads {
-                    self.context.mark("crash of a leader");
-                }
-                return self.crash(seat, disk, *down);
+            Fault::Crash { down, .. } => return self.inject_crash(seat, fault, *down, leads),
+            Fault::Restart { down, .. } => return self.request_stop(seat, *down),
+            Fault::Release { down, .. } => {
+                self.context.tally.struck(FaultKind::Versions);
+                return self.request_stop(seat, *down);
             }
-            Fault::Restart { down, .. } | Fault::Release { down, .. } => {
-                let life = node.life;
-                let down = *down;
-                if let Fault::Release { .. } = fault {
-                    self.context.tally.struck(FaultKind::Versions);
-                }
-                self.queue.add(time + STOP_LASTING, Event::Stopped { seat, life, down });
-                self.context.mark("a process was asked to stop");
-                if !self.nodes[seat.index()].is_paused() {
-                    self.step(seat, |program, now, out| program.input(now, Input::Stop, out));
-                }
-                return;
-            }
-            Fault::Move { down, .. } => {
-                if !self.world.permits(seat, fault) {
-                    return;
-                }
-                self.context.tally.struck(FaultKind::Move);
-                self.world.moved(seat, &mut self.rngs.harm);
-                return self.crash(seat, DiskLoss::Nothing, *down);
-            }
+            Fault::Move { down, .. } => return self.move_node(seat, fault, *down),
             // Counted when the crash point is reached.
             Fault::Cut { point, down, .. } => {
-                let disk = self.permitted_loss(seat, fault);
-                let node = &mut self.nodes[seat.index()];
-                if let CrashPoint::DiskChanges { count } = point {
-                    node.disk.cut_power_after(u64::from(*count));
-                }
-                node.cut = Some(Cut { point: *point, disk, down: *down });
-                return;
+                return self.arm_crash_point(seat, fault, *point, *down);
             }
             Fault::Pause { lasting, .. } => {
                 let until = time.saturating_add(*lasting).max(time + 1);
@@ -232,26 +202,8 @@ impl<W: World> Sim<'_, W> {
                 self.pause(seat, until);
             }
             Fault::Freeze { .. } => node.clock.freeze(time),
-            Fault::Reset { half: true, .. } => {
-                for peer in self.seats().iter().filter(|peer| *peer != seat) {
-                    self.half_open(seat, peer);
-                    self.half_open(peer, seat);
-                }
-            }
-            Fault::Reset { half: false, .. } => {
-                for peer in self.seats().iter().filter(|peer| *peer != seat) {
-                    self.break_stream(time, seat, peer, true);
-                    self.break_stream(time, peer, seat, true);
-                }
-            }
-            Fault::Rot { bits, .. } => {
-                let mut is_detectable = true;
-                for _ in 0..*bits {
-                    let place = node.disk.flip_random_bit(&mut self.rngs.harm);
-                    is_detectable &= place.is_some_and(|it| node.disk.has_synced_behind(&it));
-                }
-                self.world.rotted(seat, is_detectable);
-            }
+            Fault::Reset { half, .. } => self.reset_streams(seat, *half),
+            Fault::Rot { bits, .. } => self.flip_bits(seat, *bits),
             // The following faults are counted when the disk triggers them. The disk counts as
             // harmed from now on. Otherwise the world might permit the same fault on too many other
             // disks.
@@ -308,6 +260,69 @@ impl<W: World> Sim<'_, W> {
             self.clock_faults = self.clock_faults.union(FaultSet::only(fault.kind()));
         }
         self.context.tally.struck(fault.kind());
+    }
+
+    fn inject_crash(&mut self, seat: Seat, fault: &Fault, down: u64, leads: bool) {
+        let disk = self.permitted_loss(seat, fault);
+        self.context.tally.struck(FaultKind::Crash);
+        if leads {
+            self.context.mark("crash of a leader");
+        }
+        self.crash(seat, disk, down);
+    }
+
+    /// Asks the process to shut down, and schedules its end for when the grace period is over.
+    fn request_stop(&mut self, seat: Seat, down: u64) {
+        let life = self.nodes[seat.index()].life;
+        self.queue.add(self.time + STOP_LASTING, Event::Stopped { seat, life, down });
+        self.context.mark("a process was asked to stop");
+        if !self.nodes[seat.index()].is_paused() {
+            self.step(seat, |program, now, out| program.input(now, Input::Stop, out));
+        }
+    }
+
+    /// Restarts the process at another address, if the world permits that.
+    fn move_node(&mut self, seat: Seat, fault: &Fault, down: u64) {
+        if !self.world.permits(seat, fault) {
+            return;
+        }
+        self.context.tally.struck(FaultKind::Move);
+        self.world.moved(seat, &mut self.rngs.harm);
+        self.crash(seat, DiskLoss::Nothing, down);
+    }
+
+    /// Makes the process crash when it next reaches `point`.
+    fn arm_crash_point(&mut self, seat: Seat, fault: &Fault, point: CrashPoint, down: u64) {
+        let disk = self.permitted_loss(seat, fault);
+        let node = &mut self.nodes[seat.index()];
+        if let CrashPoint::DiskChanges { count } = point {
+            node.disk.cut_power_after(u64::from(count));
+        }
+        node.cut = Some(Cut { point, disk, down });
+    }
+
+    /// Breaks all streams to and from `seat`, or leaves them half-open.
+    fn reset_streams(&mut self, seat: Seat, half_open: bool) {
+        for peer in self.seats().iter().filter(|peer| *peer != seat) {
+            if half_open {
+                self.half_open(seat, peer);
+                self.half_open(peer, seat);
+            } else {
+                self.break_stream(self.time, seat, peer, true);
+                self.break_stream(self.time, peer, seat, true);
+            }
+        }
+    }
+
+    /// Flips random bits on the disk of `seat` (bit rot).
+    fn flip_bits(&mut self, seat: Seat, bits: u32) {
+        let disk = &mut self.nodes[seat.index()].disk;
+        let mut is_detectable = true;
+        for _ in 0..bits {
+            let place = disk.flip_random_bit(&mut self.rngs.harm);
+            is_detectable &= place.is_some_and(|place| disk.has_synced_behind(&place));
+        }
+        self.world.rotted(seat, is_detectable);
     }
 
     /// The disk loss of a crash on `seat`, reduced to unsynced writes if the world does not permit
@@ -412,10 +427,14 @@ impl<W: World> Sim<'_, W> {
         let one = one.within(all);
         let other = other.within(all);
         if way != Direction::In {
-            one.iter().for_each(|seat| self.network.block(seat, other));
+            for seat in one.iter() {
+                self.network.block(seat, other);
+            }
         }
         if way != Direction::Out {
-            other.iter().for_each(|seat| self.network.block(seat, one));
+            for seat in other.iter() {
+                self.network.block(seat, one);
+            }
         }
     }
 

@@ -4,6 +4,7 @@ mod calm_phase;
 mod clients;
 mod disk;
 mod faults;
+mod messages;
 mod node;
 mod process;
 mod streams;
@@ -14,7 +15,7 @@ use std::panic::{self, AssertUnwindSafe};
 
 use quorate_core::{Rng, buggify_counts, enable_buggify};
 
-use crate::context::Context;
+use crate::context::{ClientMessage, Context};
 use crate::effects::Effects;
 use crate::event_queue::{Event, EventQueue};
 use crate::fault_kind::FaultSet;
@@ -39,8 +40,8 @@ pub struct Sim<'a, W: World> {
     network: Network,
     nodes: Vec<Node<W::Program>>,
     messages: Slots<Message>,
-    asks: Slots<(Seat, u64, Request<W>)>,
-    answers: Slots<(Seat, u64, Answer<W>)>,
+    asks: Slots<ClientMessage<Request<W>>>,
+    answers: Slots<ClientMessage<Answer<W>>>,
     /// Messages held back until a partition ends.
     held: Vec<Message>,
     active: Vec<Active>,
@@ -315,12 +316,6 @@ impl<'a, W: World> Sim<'a, W> {
         if let Some(recorder) = &mut self.recorder {
             recorder.add(self.time, what(&self.world));
         }
-    }
-
-    /// Adds a text record to the trace, if one is recorded.
-    #[allow(dead_code, reason = "for events without a record kind of their own")]
-    fn note(&mut self, line: impl FnOnce(&W) -> String) {
-        self.record(|world| TraceKind::Note { text: line(world) });
     }
 
     const fn seats(&self) -> SeatSet {

@@ -267,7 +267,10 @@ impl fmt::Display for TraceKind {
             Self::Observed { seat, now } => write!(f, "{seat} is now {now}"),
             Self::Calm { core } => {
                 write!(f, "the calm phase begins; its core is")?;
-                core.iter().try_for_each(|seat| write!(f, " {seat}"))
+                for seat in core.iter() {
+                    write!(f, " {seat}")?;
+                }
+                Ok(())
             }
             Self::Violated { invariant, message, .. } => {
                 write!(f, "VIOLATED {invariant}: {message}")
@@ -283,7 +286,10 @@ impl fmt::Display for Observation {
         if let Some(term) = self.term {
             write!(f, " term {term}")?;
         }
-        self.state.iter().try_for_each(|(name, value)| write!(f, ", {name} {value}"))
+        for (name, value) in &self.state {
+            write!(f, ", {name} {value}")?;
+        }
+        Ok(())
     }
 }
 

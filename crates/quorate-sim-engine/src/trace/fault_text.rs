@@ -7,7 +7,7 @@ use crate::seat::{Seat, SeatSet};
 
 /// Describes `fault`. `seat` is its target, if it has one; `all` are the nodes of the run.
 pub(crate) fn describe_fault(fault: &Fault, seat: Option<Seat>, all: SeatSet) -> String {
-    let it = seat.map_or_else(|| "a node".to_owned(), |seat| seat.to_string());
+    let node = seat.map_or_else(|| "a node".to_owned(), |seat| seat.to_string());
     match fault {
         Fault::Loss { from, to, chance, .. } => {
             format!("{} of the messages {} are lost", percent(*chance), link(*from, *to, all))
@@ -23,105 +23,120 @@ pub(crate) fn describe_fault(fault: &Fault, seat: Option<Seat>, all: SeatSet) ->
         }
         Fault::Partition { shape, way, hold, .. } => {
             let held = if *hold { "; messages sent meanwhile arrive after it" } else { "" };
-            format!("{}{held}", partition(*shape, *way, &it))
+            format!("{}{held}", partition(*shape, *way, &node))
         }
         Fault::Clog { way, lasting, .. } => {
-            let what = match way {
-                Direction::Both => "to and from",
-                Direction::In => "to",
-                Direction::Out => "from",
-            };
-            format!("all messages {what} {it} are held back for {}", time(*lasting))
+            format!("all messages {} {node} are held back for {}", direction(*way), time(*lasting))
         }
         Fault::SlowLink { from, to, latency } => {
             let link = link(*from, *to, all);
             format!("messages {link} take {} from now on", takes(*latency))
         }
         Fault::Corrupt { chance, harm, .. } => {
-            let harm = match harm {
-                Corruption::Flip => "have a bit flipped",
-                Corruption::Cut => "are truncated",
-                Corruption::Stray => "reach another node, if they are datagrams",
-                Corruption::Foreign => "appear to come from another cluster, if they are datagrams",
-            };
-            format!("{} of all messages {harm}", percent(*chance))
+            format!("{} of all messages {}", percent(*chance), corruption(*harm))
         }
         Fault::Overflow { from, to, room, .. } => {
             format!("at most {room} messages are in flight {}", link(*from, *to, all))
         }
-        Fault::Reset { half: false, .. } => format!("all streams of {it} break"),
+        Fault::Reset { half: false, .. } => format!("all streams of {node} break"),
         Fault::Reset { half: true, .. } => {
-            format!("all streams of {it} break, and their senders do not notice")
+            format!("all streams of {node} break, and their senders do not notice")
         }
         Fault::Move { down, .. } => {
-            format!("{it} is down for {} and restarts at another address", time(*down))
+            format!("{node} is down for {} and restarts at another address", time(*down))
         }
         Fault::Crash { disk, down, .. } => {
-            format!("{it} crashes for {}, {}", time(*down), loses(*disk))
+            format!("{node} crashes for {}, {}", time(*down), loses(*disk))
         }
         Fault::Cut { point, disk, down, .. } => {
-            format!("{it} crashes {}, for {}, {}", reached(*point), time(*down), loses(*disk))
+            format!("{node} crashes {}, for {}, {}", reached(*point), time(*down), loses(*disk))
         }
-        Fault::Busy { cost, .. } => format!("{it} takes {} for each step", time(*cost)),
+        Fault::Busy { cost, .. } => format!("{node} takes {} for each step", time(*cost)),
         Fault::Starve { timers, .. } => {
             let what = if *timers { "no timers" } else { "only its timers" };
-            format!("{it} handles {what}")
+            format!("{node} handles {what}")
         }
-        Fault::Freeze { strobe: 0, .. } => format!("the clock of {it} is frozen"),
+        Fault::Freeze { strobe: 0, .. } => format!("the clock of {node} is frozen"),
         Fault::Freeze { strobe, .. } => {
-            format!("the clock of {it} is frozen and catches up every {}", time(*strobe))
+            format!("the clock of {node} is frozen and catches up every {}", time(*strobe))
         }
-        Fault::Members { act, .. } => match act {
-            MemberAct::Add => "an operator adds a member".to_owned(),
-            MemberAct::Promote => "an operator promotes learners".to_owned(),
-            MemberAct::Remove => format!("an operator removes {it}"),
-            MemberAct::Replace => format!("an operator replaces {it}"),
-            MemberAct::Prioritise => format!("an operator gives {it} another priority"),
-            MemberAct::Recast => format!("an operator changes the member kind of {it}"),
-        },
+        Fault::Members { act, .. } => member_change(*act, &node),
         Fault::Suspend { counted, lasting, .. } => {
             let clock = if *counted { "runs on" } else { "stops, too" };
-            format!("{it} is suspended for {}; its clock {clock}", time(*lasting))
+            format!("{node} is suspended for {}; its clock {clock}", time(*lasting))
         }
-        Fault::Rot { bits, .. } => format!("{bits} bits on the disk of {it} flip"),
+        Fault::Rot { bits, .. } => format!("{bits} bits on the disk of {node} flip"),
         Fault::Misdirect { to, .. } => {
-            format!("the next write of {it} lands at byte {to} of its file")
+            format!("the next write of {node} lands at byte {to} of its file")
         }
-        Fault::SyncLies { .. } => format!("the next fsync of {it} reports success without syncing"),
+        Fault::SyncLies { .. } => {
+            format!("the next fsync of {node} reports success without syncing")
+        }
         Fault::IoFails { reading, .. } => {
             let what = if *reading { "read at the next start" } else { "write" };
-            format!("the next {what} of {it} fails")
+            format!("the next {what} of {node} fails")
         }
         Fault::Astray { .. } => {
-            format!("the next command makes the state of {it} diverge in memory")
+            format!("the next command makes the state of {node} diverge in memory")
         }
-        Fault::NamesFail { .. } => format!("the next fsync of the directory of {it} fails"),
+        Fault::NamesFail { .. } => format!("the next fsync of the directory of {node} fails"),
         Fault::Restart { down, .. } => {
-            format!("{it} shuts down and restarts {} later", time(*down))
+            format!("{node} shuts down and restarts {} later", time(*down))
         }
         Fault::Release { older, down, .. } => {
             let release = if *older { "older" } else { "newer" };
-            format!("{it} shuts down and restarts {} later with the {release} release", time(*down))
+            format!(
+                "{node} shuts down and restarts {} later with the {release} release",
+                time(*down)
+            )
         }
-        Fault::Pause { lasting, .. } => format!("{it} is paused for {}", time(*lasting)),
+        Fault::Pause { lasting, .. } => format!("{node} is paused for {}", time(*lasting)),
         Fault::CrashAll { gap, disk, down } => {
             let order =
                 if *gap == 0 { "at once".to_owned() } else { format!("{} apart", time(*gap)) };
             format!("all nodes crash {order}, each for {}, {}", time(*down), loses(*disk))
         }
-        Fault::SyncFails { .. } => format!("the next fsync of {it} fails"),
-        Fault::Full { room, .. } => format!("only {room} more bytes fit on the disk of {it}"),
-        Fault::Stall { lasting, .. } => format!("the disk of {it} hangs for {}", time(*lasting)),
-        Fault::Skew { by, .. } => format!("the clock of {it} is {} ahead", time(*by)),
+        Fault::SyncFails { .. } => format!("the next fsync of {node} fails"),
+        Fault::Full { room, .. } => format!("only {room} more bytes fit on the disk of {node}"),
+        Fault::Stall { lasting, .. } => format!("the disk of {node} hangs for {}", time(*lasting)),
+        Fault::Skew { by, .. } => format!("the clock of {node} is {} ahead", time(*by)),
         Fault::Drift { millionths, .. } => {
             let pace = if *millionths < 0 { "slow" } else { "fast" };
-            format!("the clock of {it} runs {} too {pace}", percent(millionths.unsigned_abs()))
+            format!("the clock of {node} runs {} too {pace}", percent(millionths.unsigned_abs()))
         }
-        Fault::Jump { by, .. } => format!("the clock of {it} jumps {} forward", time(*by)),
+        Fault::Jump { by, .. } => format!("the clock of {node} jumps {} forward", time(*by)),
     }
 }
 
-/// A duration for people to read.
+const fn direction(way: Direction) -> &'static str {
+    match way {
+        Direction::Both => "to and from",
+        Direction::In => "to",
+        Direction::Out => "from",
+    }
+}
+
+const fn corruption(harm: Corruption) -> &'static str {
+    match harm {
+        Corruption::Flip => "have a bit flipped",
+        Corruption::Cut => "are truncated",
+        Corruption::Stray => "reach another node, if they are datagrams",
+        Corruption::Foreign => "appear to come from another cluster, if they are datagrams",
+    }
+}
+
+fn member_change(act: MemberAct, node: &str) -> String {
+    match act {
+        MemberAct::Add => "an operator adds a member".to_owned(),
+        MemberAct::Promote => "an operator promotes learners".to_owned(),
+        MemberAct::Remove => format!("an operator removes {node}"),
+        MemberAct::Replace => format!("an operator replaces {node}"),
+        MemberAct::Prioritise => format!("an operator gives {node} another priority"),
+        MemberAct::Recast => format!("an operator changes the member kind of {node}"),
+    }
+}
+
+/// Formats a duration for human readers.
 pub(crate) fn time(nanos: u64) -> String {
     match nanos {
         0..1_000_000 => format!("{} µs", nanos / 1_000),
@@ -163,7 +178,7 @@ fn takes(latency: Latency) -> String {
     }
 }
 
-fn partition(shape: PartitionShape, way: Direction, it: &str) -> String {
+fn partition(shape: PartitionShape, way: Direction, node: &str) -> String {
     let one_way = match way {
         Direction::Both => "",
         Direction::In => " (it receives nothing)",
@@ -173,9 +188,9 @@ fn partition(shape: PartitionShape, way: Direction, it: &str) -> String {
         PartitionShape::Halves { left } => {
             format!("{} cut off from the rest{one_way}", names(left))
         }
-        PartitionShape::One { .. } => format!("{it} cut off from the others{one_way}"),
+        PartitionShape::One { .. } => format!("{node} cut off from the others{one_way}"),
         PartitionShape::Bridge { left, .. } => {
-            format!("{} cut off from the rest, but {it} reaches all", names(left))
+            format!("{} cut off from the rest, but {node} reaches all", names(left))
         }
         PartitionShape::Ring => "every node reaches only its two neighbours".to_owned(),
         PartitionShape::Clients { cut } => format!("clients cut off from {}{one_way}", names(cut)),

@@ -62,7 +62,9 @@ mod tests {
     fn the_hash_depends_on_order_and_zeros() {
         let of = |words: &[u64]| {
             let mut hash = TraceHash::new();
-            words.iter().for_each(|word| hash.mix(*word));
+            for word in words {
+                hash.mix(*word);
+            }
             hash.value()
         };
         assert_ne!(of(&[1, 2]), of(&[2, 1]));

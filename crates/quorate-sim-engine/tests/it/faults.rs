@@ -30,8 +30,8 @@ const AFTER: (u64, u64) = (FROM + LASTING + 20 * MILLISECOND, 2 * SECOND);
 
 #[test]
 fn a_clog_delays_messages_without_losing_them() {
-    let (report, pings) =
-        under(Fault::Clog { target: SOME, way: Direction::Out, lasting: LASTING });
+    let clog = Fault::Clog { target: SOME, way: Direction::Out, lasting: LASTING };
+    let (report, pings) = under(clog);
     assert_eq!(report.tally.faults.of(FaultKind::Clog), 1);
     assert_eq!(heard(&pings, None, Some(1), DURING), 0);
     assert!(heard(&pings, Some(1), None, DURING) > 50, "what is sent to it arrives");
@@ -43,8 +43,8 @@ fn a_clog_delays_messages_without_losing_them() {
 #[test]
 fn a_full_queue_drops_messages() {
     let all = SeatSet::first(3);
-    let (report, pings) =
-        under(Fault::Overflow { from: SeatSet::only(Seat(1)), to: all, room: 0, lasting: LASTING });
+    let from = SeatSet::only(Seat(1));
+    let (report, pings) = under(Fault::Overflow { from, to: all, room: 0, lasting: LASTING });
     assert!(report.tally.faults.of(FaultKind::Overflow) > 50);
     assert_eq!(heard(&pings, None, Some(1), DURING), 0);
     assert!(heard(&pings, None, Some(1), AFTER) > 50);

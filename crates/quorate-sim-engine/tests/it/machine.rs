@@ -58,13 +58,13 @@ impl Machine for Highest {
         self.number = confirmed;
         assert!(self.bug != Bug::Panics || number < 990, "too high");
         if self.bug == Bug::ConfirmsBeforeItSaves {
-            confirm.into_iter().for_each(|confirm| out.push(confirm));
+            out.extend(confirm);
             out.push(Output::Save(self.number));
         } else {
             if saves {
                 out.push(Output::Save(self.number));
             }
-            confirm.into_iter().for_each(|confirm| out.push(confirm));
+            out.extend(confirm);
         }
     }
 
