@@ -5,15 +5,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use quorate_core::{Applied, LogId, LogIndex, RawStateMachine, RestoreError};
-
-use crate::Violation;
+use quorate_sim_engine::Violation;
 
 /// A state machine that reports each command to the [`Audit`] of its cluster.
 #[derive(Debug)]
 pub(super) struct Audited<S> {
     state: S,
     audit: Arc<Mutex<Audit<S>>>,
-    /// The last command, and how many there were.
+    /// The entry of the last applied command, and the number of commands so far.
     at: (LogId, u64),
 }
 
@@ -31,7 +30,7 @@ impl<S> Audited<S> {
     }
 }
 
-/// Locks the audit, also after the state machine has panicked.
+/// Locks the audit, even if the state machine has panicked.
 pub(super) fn lock<S>(audit: &Mutex<Audit<S>>) -> MutexGuard<'_, Audit<S>> {
     audit.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -101,7 +100,7 @@ impl<S: RawStateMachine> Audit<S> {
             let known = KnownCommand { id, number, answer, digest: (self.digest)(&self.state) };
             self.known.insert(id.index, known);
         }
-        let wrong = match self.known.get(&id.index) {
+        let (invariant, text) = match self.known.get(&id.index) {
             None => ("R3", format!("{id} was applied, but no command is at its index elsewhere")),
             Some(known) if known.id != id => {
                 ("R3", format!("{id} was applied at the index of {}", known.id))
@@ -123,7 +122,7 @@ impl<S: RawStateMachine> Audit<S> {
             }
             Some(_) => return,
         };
-        self.report(wrong.0, wrong.1);
+        self.report(invariant, text);
     }
 
     fn restored(&mut self, last: LogId, state: &S) {

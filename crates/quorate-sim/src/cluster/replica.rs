@@ -1,4 +1,4 @@
-//! A replica of any state machine: the shipped election, log and driver logic, in the simulator.
+//! A replica of any state machine: the production election, log and driver logic, in the simulator.
 
 use std::time::Duration;
 
@@ -11,10 +11,10 @@ use quorate_raft::Elected;
 use quorate_replication::{
     self as replication, Replicated, ReplicatedInput, ReplicatedMessage, ReplicatedOutput,
 };
+use quorate_sim_engine::Seat;
+use quorate_sim_engine::machine::Start;
 
 use super::reference_copy::Audited;
-use crate::Seat;
-use crate::machine::Start;
 
 /// An event for a replica.
 pub type ReplicaInput = ReplicatedInput<NodeId, election::Message>;
@@ -40,7 +40,7 @@ impl<S: RawStateMachine> Replica<S> {
         let me = id_of(start.me);
         let voter_rng = rng.fork();
         let config = draw_config(&mut rng);
-        let node = |recovered: &Recovered| {
+        let recover = |recovered: &Recovered| {
             let ballot = recovered.ballot.clone();
             let timing = election::Config::fast();
             let voter = Voter::new(me.clone(), timing, ballot, voter_rng.clone(), start.now);
@@ -48,7 +48,7 @@ impl<S: RawStateMachine> Replica<S> {
             Replicated::led_by(Elected(voter), node, config.clone(), recovered, make(), start.now)
         };
         // The audit has reported the snapshot that the state machine refused, which ends the run.
-        let node = node(&start.recovered).or_else(|_| node(&Recovered::default()));
+        let node = recover(&start.recovered).or_else(|_| recover(&Recovered::default()));
         let mut node = node.expect("an empty disk has no snapshot");
         let members = Configuration::of_voters((0..start.nodes).map(|seat| id_of(Seat(seat))));
         let mut first = Outbox::new();
@@ -72,12 +72,12 @@ impl<S: RawStateMachine> Replica<S> {
         self.node.log().tip()
     }
 
-    /// The voter.
+    /// The election state of this replica.
     pub const fn voter(&self) -> &Voter {
         &self.node.leadership().0
     }
 
-    /// Whether this replica leads.
+    /// Whether this replica is the leader.
     #[must_use]
     pub fn leads(&self) -> bool {
         self.node.is_leading()

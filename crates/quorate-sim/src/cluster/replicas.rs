@@ -5,19 +5,19 @@ use std::sync::{Arc, Mutex};
 
 use quorate_core::{DiskId, RawStateMachine, Token};
 use quorate_replication::ProposalId;
+use quorate_sim_engine::machine::{Actions, MachineEvent, MachineWorld, Start};
+use quorate_sim_engine::{Observation, Seat};
 
 use super::reference_copy::{Audit, Audited, lock};
 use super::replica::{Replica, ReplicaInput, ReplicaMessage, ReplicaOutput, id_of};
-use crate::machine::{Actions, MachineEvent, MachineWorld, Start};
-use crate::{Observation, Seat};
 
-/// A world that replicates the state machine from `make` with the shipped voter, log, journal and
+/// A world that replicates the state machine from `make` with the production voter, log, journal and
 /// codec. `command` turns the number of a client request into a command.
 ///
 /// After every step the world compares each replica with a reference copy of the state machine that
 /// applied the same commands and never restored a snapshot:
 ///
-/// - `K5`: each applied entry gave the same answer and the same digest.
+/// - `K5`: each applied entry produced the same response and the same digest.
 /// - `restore`: each restored snapshot has the digest of the reference copy at that entry.
 /// - `R3`: all replicas apply the same entry at an index.
 /// - `R9`: in the calm phase, all replicas that stay up apply the whole log of a leader.
@@ -71,7 +71,7 @@ pub(super) fn compared_by<S: RawStateMachine + 'static>(
     let shared = Arc::clone(&audit);
     let start =
         move |start: &Start| Replica::new(start, || Audited::new(make(), Arc::clone(&shared)));
-    let input = move |happened: MachineEvent<'_>| input(happened, &command);
+    let input = move |event: MachineEvent<'_>| input(event, &command);
     MachineWorld::new(start, input, perform)
         .without_twins()
         .leads(Replica::leads)
@@ -88,8 +88,8 @@ pub(super) fn compared_by<S: RawStateMachine + 'static>(
         })
 }
 
-fn input(happened: MachineEvent<'_>, command: &impl Fn(u32) -> Vec<u8>) -> Option<ReplicaInput> {
-    Some(match happened {
+fn input(event: MachineEvent<'_>, command: &impl Fn(u32) -> Vec<u8>) -> Option<ReplicaInput> {
+    Some(match event {
         MachineEvent::Message { from, bytes } => {
             let from = id_of(from);
             let message = quorate_wire::decode(bytes).ok()?;
@@ -106,17 +106,17 @@ fn input(happened: MachineEvent<'_>, command: &impl Fn(u32) -> Vec<u8>) -> Optio
     })
 }
 
-fn perform(output: ReplicaOutput, wants: &mut Actions) {
+fn perform(output: ReplicaOutput, actions: &mut Actions) {
     match output {
-        ReplicaOutput::Persist { record, .. } => wants.persist(record),
+        ReplicaOutput::Persist { record, .. } => actions.persist(record),
         ReplicaOutput::Send { to, message, .. } => {
             let Ok(to) = to.to_string().parse() else { return };
             let bytes = quorate_wire::encode(&message);
             let bytes = bytes.expect("a message of a simulated replica is within the limit");
             // The replica itself holds messages back until their records are durable.
-            wants.send_now(to, bytes);
+            actions.send_now(to, bytes);
         }
-        ReplicaOutput::Applied { id, answer, .. } => wants.reply(id.0, answer),
+        ReplicaOutput::Applied { id, answer, .. } => actions.reply(id.0, answer),
         // The audit reports a snapshot that cannot be restored.
         ReplicaOutput::Proposed { .. }
         | ReplicaOutput::Refused { .. }

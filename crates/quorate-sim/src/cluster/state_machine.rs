@@ -1,15 +1,15 @@
-//! Replicates the state machine of a program in the simulator, as the program itself defines it.
+//! Replicates a program's typed state machine in the simulator.
 
 use std::hash::{DefaultHasher, Hasher as _};
 
 use quorate_core::RawStateMachine as _;
 use quorate_raft::{EncodedStateMachine, StateMachine};
+use quorate_sim_engine::machine::MachineWorld;
 
 use super::Replica;
 use super::replicas::compared_by;
-use crate::machine::MachineWorld;
 
-/// As [`replicas`](super::replicas()), for a [`quorate_raft::StateMachine`]. `first` is its first state.
+/// Like [`replicas`](super::replicas()), but for a [`quorate_raft::StateMachine`]. `first` is its initial state.
 ///
 /// # Example
 ///
@@ -45,8 +45,8 @@ pub fn state_machine<S: StateMachine>(
     )
 }
 
-/// The digest of the encoded state. So the simulator finds each difference between replicas. It also
-/// reports a `HashMap` in the state, because the order of the entries differs.
+/// Hashes the encoded state, so that the simulator finds every difference between replicas. This also flags a
+/// `HashMap` in the state, because its entries are encoded in a different order on each replica.
 fn digest<S: StateMachine>(state: &EncodedStateMachine<S>) -> u64 {
     let mut hasher = DefaultHasher::new();
     hasher.write(&state.snapshot());

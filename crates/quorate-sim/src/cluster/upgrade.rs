@@ -85,6 +85,15 @@ pub struct Rollout {
     problem: Option<String>,
 }
 
+/// What the rollout wants from a process.
+enum NextStep {
+    KeepRunning,
+    /// Exit, and restart with the other build.
+    Redeploy,
+    /// Call `finalize_upgrade`.
+    Finalize,
+}
+
 const NODES: usize = 3;
 const FINALIZE: usize = 3 * NODES;
 /// The commands that a process sends before the rollout moves on.
@@ -98,14 +107,21 @@ impl Rollout {
         redeployments >= 3 || redeployments == 1
     }
 
-    /// Process `index` works with this build. Returns whether it should keep that build, and whether it should finalize.
-    fn works(&mut self, index: usize, is_new: bool) -> (bool, bool) {
-        self.problem =
-            self.problem.take().or_else(|| AUDIT.with_borrow(|audit| audit.problem.clone()));
+    /// Notes that process `index` works with this build, and tells it what to do next.
+    fn works(&mut self, index: usize, is_new: bool) -> NextStep {
+        if self.problem.is_none() {
+            self.problem = AUDIT.with_borrow(|audit| audit.problem.clone());
+        }
         if self.step < FINALIZE && self.step % NODES == index && self.is_new(index) == is_new {
             self.step += 1;
         }
-        (self.is_new(index) == is_new, self.step == FINALIZE)
+        if self.is_new(index) != is_new {
+            NextStep::Redeploy
+        } else if self.step == FINALIZE {
+            NextStep::Finalize
+        } else {
+            NextStep::KeepRunning
+        }
     }
 }
 
@@ -118,7 +134,10 @@ impl fmt::Debug for Rollout {
             "at finalization",
         ];
         f.write_str(phases[self.step / NODES])?;
-        self.problem.iter().try_for_each(|problem| write!(f, ", {problem}"))
+        if let Some(problem) = &self.problem {
+            write!(f, ", {problem}")?;
+        }
+        Ok(())
     }
 }
 
@@ -131,12 +150,8 @@ async fn run<S: StateMachine, New: StateMachine>(
 ) -> Result<(), String> {
     let build = if is_new { "new" } else { "old" };
     let config = Config::builder().enable_state().build().map_err(|error| error.to_string())?;
-    let node = match me
-        .builder(config)
-        .state_machine("tested", Checked::<S, New>(first, PhantomData))
-        .start()
-        .await
-    {
+    let checked = Checked::<S, New>(first, PhantomData);
+    let node = match me.builder(config).state_machine("tested", checked).start().await {
         Ok(node) => node,
         Err(StartError::Node(error)) => {
             return Err(format!("the {build} build cannot start: {error:?}"));
@@ -181,18 +196,19 @@ async fn work<S: StateMachine>(
         if machine.read(|_| ()).await.is_err() {
             continue;
         }
-        let (stays, finalizes) =
-            me.outside().call(move |rollout| rollout.works(index, is_new)).await;
-        if !stays {
-            return;
-        }
-        if finalizes && machine.finalize_upgrade().await.is_ok() {
-            me.outside().call(|rollout| rollout.step = FINALIZE + 1).await;
+        match me.outside().call(move |rollout| rollout.works(index, is_new)).await {
+            NextStep::KeepRunning => {}
+            NextStep::Redeploy => return,
+            NextStep::Finalize => {
+                if machine.finalize_upgrade().await.is_ok() {
+                    me.outside().call(|rollout| rollout.step = FINALIZE + 1).await;
+                }
+            }
         }
     }
 }
 
-/// `S`, which reports each command to the audit.
+/// Wraps `S` so that it reports each command to the audit.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(transparent)]
 struct Checked<S, New>(S, #[serde(skip)] PhantomData<New>);
@@ -252,6 +268,8 @@ impl Audit {
             };
             Err(format!("the builds {what} at log index {index}: raise `VERSION`, and make the change in `upgrade`"))
         });
-        self.problem = self.problem.take().or_else(|| compared.err());
+        if self.problem.is_none() {
+            self.problem = compared.err();
+        }
     }
 }

@@ -1,13 +1,12 @@
 //! Draws the faults of a run.
 
 use quorate_core::Rng;
-
-use crate::{
+use quorate_sim_engine::{
     CrashPoint, DiskLoss, Fault, FaultKind, FaultSet, PartitionShape, Plan, PlannedFault, Seat,
     SeatSet, Swarm, Target,
 };
 
-/// What a test says about its runs.
+/// The settings of a test that affect its plans.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Shape {
     pub(super) processes: u8,
@@ -53,7 +52,7 @@ impl Shape {
         let mut rng = Rng::stream(seed, "calls");
         for planned in &mut plan.faults {
             self.adapt(planned, &mut rng);
-            // The end of the faults doesn't hurry a sync that has begun.
+            // A sync that has begun stays stalled even after the faults end, so the stall must end by then.
             if let Fault::Stall { lasting, .. } = &mut planned.fault {
                 *lasting = plan.calm_at.saturating_sub(planned.at).min(*lasting);
             }
@@ -95,7 +94,7 @@ impl Shape {
                     *shape = PartitionShape::One { target: Target::Leader };
                 }
             }
-            // A lock is not safe on a machine with a clock that stops.
+            // Locks are unsafe on a machine whose clock stops.
             Fault::Suspend { counted, .. } => *counted = true,
             Fault::Delay { from, to, .. } | Fault::SlowLink { from, to, .. } => {
                 for set in

@@ -3,10 +3,10 @@
 use std::net::{IpAddr, Ipv4Addr};
 
 use quorate_core::{Instant, Lane, Rng, SimulatedMachine};
+use quorate_sim_engine::{Boot, Copies, Effects, Input, Seat};
 use quorate_tokio::{Heard, Sent, SimulatedHost};
 
 use super::wall_clock::WallClock;
-use crate::{Boot, Copies, Effects, Input, Seat};
 
 /// The machine of one process.
 #[derive(Debug)]

@@ -8,6 +8,9 @@ use std::time::Duration;
 use std::{panic, thread};
 
 use quorate_core::{choose_mutant, chosen_mutant};
+use quorate_sim_engine::{
+    Found, Goal, Hunt, Minimised, Minimiser, Plan, Report, Seat, Sim, TraceEvent, Violation,
+};
 
 use super::fault_plan::{SECOND, Variant};
 use super::timeline::readable;
@@ -16,13 +19,11 @@ use super::world::{
     CLUSTER_CALLS, CONNECTIONS, CONNECTS, EXITS, OUTSIDE_CALLS, STARTS, ServiceWorld,
 };
 use super::{Test, panics};
-use crate::{
-    Found, Goal, Hunt, Minimised, Minimiser, Plan, Report, Seat, Sim, TraceEvent, Violation,
-};
 
-/// A step of a process takes microseconds. One that takes five of these looks never ends.
-const LOOK: Duration = Duration::from_secs(1);
-const LOOKS_MAX: u32 = 5;
+/// How often the watchdog checks for progress. A step of a process takes microseconds, so one that is still running
+/// after five checks is an endless loop.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+const STUCK_POLLS_MAX: u32 = 5;
 
 /// Runs the `plan` of each seed until a condition is violated.
 pub(super) fn search(
@@ -52,10 +53,10 @@ pub(super) fn search(
     };
     let worker = worker.expect("the simulation needs a thread");
     let mut last = watch.progress();
-    let mut looks = 0;
+    let mut stuck_polls = 0;
     let mut reducing = 0_u32;
     loop {
-        match result.recv_timeout(LOOK) {
+        match result.recv_timeout(POLL_INTERVAL) {
             Ok(hunt) => return hunt,
             Err(RecvTimeoutError::Disconnected) => {
                 let ended = worker.join().expect_err("a thread without a result has panicked");
@@ -63,7 +64,8 @@ pub(super) fn search(
             }
             Err(RecvTimeoutError::Timeout) => {
                 let progress = watch.progress();
-                looks = if progress == last && progress.seat.is_some() { looks + 1 } else { 0 };
+                stuck_polls =
+                    if progress == last && progress.seat.is_some() { stuck_polls + 1 } else { 0 };
                 last = progress;
                 reducing += u32::from(progress.reductions > 0);
                 if reducing % 5 == 4 {
@@ -74,7 +76,7 @@ pub(super) fn search(
                         "seed {seed} fails; minimising it, {reductions} runs so far"
                     );
                 }
-                if looks == LOOKS_MAX {
+                if stuck_polls == STUCK_POLLS_MAX {
                     // The thread cannot be stopped. It ends with the test program.
                     return stuck(progress, plan(progress.seed));
                 }
@@ -112,42 +114,50 @@ impl Runner<'_> {
             }
             first.get_or_insert(whole);
         }
-        hunt.found =
-            first.filter(|_| checks_coverage).and_then(|plan| self.false_pass(plan, &hunt));
+        if checks_coverage && let Some(plan) = first {
+            hunt.found = self.false_pass(plan, &hunt);
+        }
         hunt
     }
 
-    /// Why a hunt without a violation proves nothing, if that is so.
+    /// Checks whether a hunt passed only because the service never started or never did anything.
     fn false_pass(&self, plan: Plan<()>, hunt: &Hunt<()>) -> Option<Found<()>> {
         let has = |what: &str| hunt.tally.coverage.contains_key(what);
         // A start may fail only after a long timeout.
         let calm_at = if has(EXITS) { 60 * SECOND } else { 10 * SECOND };
         let calm = Plan { faults: Vec::new(), variant: 0, calm_at, ..plan };
         let report = self.run(&calm, Run::Rehearsal);
-        let idle = match has(CONNECTS) {
-            true => (!has(CONNECTIONS)).then_some(UNCONNECTED),
-            false => (!has(OUTSIDE_CALLS) && !has(CLUSTER_CALLS)).then_some(IDLE),
+        let idle = if self.test.allows_idle {
+            None
+        } else if has(CONNECTS) {
+            (!has(CONNECTIONS)).then_some(UNCONNECTED)
+        } else {
+            (!has(OUTSIDE_CALLS) && !has(CLUSTER_CALLS)).then_some(IDLE)
         };
-        let idle = idle.filter(|_| !self.test.allows_idle);
-        let violation = report
-            .violation
-            .filter(|it| it.invariant != STARTS || !self.test.allows_restarts)
-            .or_else(|| Some(Violation::new("the service works", idle?)))?;
+        let is_tolerated =
+            |violation: &Violation| violation.invariant == STARTS && self.test.allows_restarts;
+        let violation = match report.violation {
+            Some(violation) if !is_tolerated(&violation) => violation,
+            _ => Violation::new("the service works", idle?),
+        };
         Some(unreduced(calm, violation, report.nanos, readable(report.trace)))
     }
 
     fn run(&self, plan: &Plan<()>, kind: Run) -> Report {
         self.watch.log.begin_run(kind != Run::Plain);
-        let sim =
-            Sim::new(ServiceWorld::new(self.test, self.watch, plan, kind == Run::Rehearsal), plan);
-        if kind == Run::Plain { sim } else { sim.with_trace() }.run_caught().0
+        let world = ServiceWorld::new(self.test, self.watch, plan, kind == Run::Rehearsal);
+        let mut sim = Sim::new(world, plan);
+        if kind != Run::Plain {
+            sim = sim.with_trace();
+        }
+        sim.run_caught().0
     }
 
     fn traced(&self, plan: &Plan<()>) -> Report {
         self.run(plan, Run::Traced)
     }
 
-    /// Reduces a failing plan, if its run can be repeated.
+    /// Minimises a failing plan, if its run is reproducible.
     fn explain(&self, whole: Plan<()>, first: &Report, mut violation: Violation) -> Found<()> {
         if self.watch.progress().threads().is_some() {
             return unreduced(whole, violation, first.nanos, Vec::new());
@@ -158,7 +168,7 @@ impl Runner<'_> {
         {
             return Found { whole, small, trace: readable(trace) };
         }
-        violation.message += CHANCE;
+        violation.message += NONDETERMINISTIC;
         let third = self.traced(&whole);
         let mut both = second.trace.iter().zip(&third.trace);
         if let Some((one, other)) = both.find(|(one, other)| one != other) {
@@ -167,11 +177,11 @@ impl Runner<'_> {
         unreduced(whole, violation, first.nanos, readable(second.trace))
     }
 
-    /// The reduced plan and its trace; `None` if it does not fail each time.
+    /// Returns the minimised plan and its trace, or `None` if it doesn't fail reliably.
     fn reduce(&self, whole: &Plan<()>) -> Option<(Minimised<()>, Vec<TraceEvent>)> {
         panics::quieten();
         let run = |plan: &Plan<()>| {
-            // Conditions may rest on the number of processes.
+            // Conditions may depend on the number of processes.
             if plan.nodes == whole.nodes {
                 self.watch.reduce();
                 self.run(plan, Run::Plain)
@@ -204,7 +214,7 @@ const IDLE: &str = "in no run did the service call the outside world or quorate.
 const UNCONNECTED: &str =
     "in no run did `Me::connect` succeed. Check its peer and port, or call `allow_idle`";
 
-const CHANCE: &str = "\nThe same seed runs differently each time, so the run was not reduced. Build with \
+const NONDETERMINISTIC: &str = "\nThe same seed runs differently each time, so the run was not reduced. Build with \
     RUSTFLAGS=\"--cfg tokio_unstable\", which lets the simulator seed `select!` and `watch` channels; quorate uses \
     those, too. If that doesn't help, look for the order of a `HashMap`, `std::time` in place of `tokio::time`, and \
     random numbers without `Me::seed`.";
@@ -226,7 +236,7 @@ fn stuck(progress: Progress, plan: Plan<()>) -> Hunt<()> {
     Hunt { runs, found: Some(found), ..Hunt::default() }
 }
 
-/// A violation with its whole plan.
+/// Reports a violation with the original plan, without minimising it.
 fn unreduced(
     whole: Plan<()>,
     violation: Violation,

@@ -55,6 +55,7 @@
 mod fault_plan;
 mod host;
 mod hunt;
+mod me;
 mod outcome;
 mod outside;
 mod panics;
@@ -75,13 +76,14 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use quorate_sim_engine::{Boot, Hunt, Plan};
 use quorate_tokio::SimulatedHost;
 
-use crate::{Boot, Hunt, Plan};
 use fault_plan::Shape;
+pub use me::Me;
 pub use outcome::Outcome;
+pub use outside::Outside;
 use outside::{Calls, Outbox};
-pub use outside::{Me, Outside};
 pub use sockets::{Listener, Stream};
 
 /// Sets up the simulation of a service with 1 to 64 `processes`.
@@ -147,7 +149,7 @@ struct Test {
     outside: Box<dyn Fn() -> Box<dyn Observed> + Send>,
     service: Start,
     client: Option<Start>,
-    /// The date at the start of a run, since 1970.
+    /// The wall-clock time at the start of a run, since the Unix epoch.
     started: Duration,
     allows_panics: bool,
     allows_idle: bool,
@@ -194,7 +196,11 @@ impl<S: Debug + 'static> Simulation<S> {
 
     /// Changes the outside world at the moment when the faults end.
     pub fn after_faults(mut self, act: impl Fn(&mut S) + Send + 'static) -> Self {
-        let act = move |outside: &mut dyn Any| outside.downcast_mut().into_iter().for_each(&act);
+        let act = move |outside: &mut dyn Any| {
+            if let Some(outside) = outside.downcast_mut() {
+                act(outside);
+            }
+        };
         self.0.after_faults.push(Box::new(act));
         self
     }
@@ -235,7 +241,7 @@ impl<S: Debug + 'static> Simulation<S> {
         self
     }
 
-    /// Draws no wrong wall clocks. Clocks still drift.
+    /// Keeps the wall clocks correct, instead of setting some of them wrong. Clocks still drift.
     pub const fn with_correct_clocks(mut self) -> Self {
         self.0.shape.has_correct_clocks = true;
         self

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 /// What a service can return: `()`, a `Result`, or an [`ExitCode`], as `main` can.
 pub trait Outcome {
-    /// Why the service failed; `None` if it did its work.
+    /// Returns why the service failed, or `None` if it succeeded.
     fn failure(self) -> Option<String>;
 }
 

@@ -1,129 +1,23 @@
-//! [`Me`] and [`Outside`]: the interface of the simulation for a service.
+//! [`Outside`]: the calls from a simulated service to the outside world.
 
 use std::any::Any;
 use std::collections::VecDeque;
 use std::fmt;
-use std::net::SocketAddr;
 use std::panic::Location;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use quorate::{
-    ClusterId, Config, Configuration, Node, NodeBuilder, NodeId, StartError, StorageConfig,
-};
-use quorate_storage::SimDisk;
-use quorate_tokio::SimulatedHost;
 use tokio::sync::oneshot;
 
-use super::host::address;
-use super::subscriber::Log;
-use super::world::BOOTSTRAPS;
-use crate::Seat;
-
-/// A simulated process, as its service sees it.
-pub struct Me<S> {
-    pub(super) seat: Seat,
-    pub(super) seed: u64,
-    /// The number of processes.
-    pub(super) nodes: u8,
-    /// The same, with the clients.
-    pub(super) seats: u8,
-    /// Whether the nodes form their cluster by themselves.
-    pub(super) bootstraps: bool,
-    pub(super) host: SimulatedHost,
-    pub(super) disk: SimDisk,
-    pub(super) calls: Arc<Calls<S>>,
-}
-
 /// The outside world of all processes, such as a bank or a database. It never crashes.
-pub struct Outside<S>(Arc<Calls<S>>);
-
-impl<S> Me<S> {
-    /// The number of this process, from 0. It stays the same after a restart.
-    #[must_use]
-    pub const fn index(&self) -> usize {
-        self.seat.index()
-    }
-
-    /// A seed for the random numbers of this process. Each start of a process has its own, and a
-    /// repeated run has the same.
-    #[must_use]
-    pub const fn seed(&self) -> u64 {
-        self.seed
-    }
-
-    /// Starts the node of this process with the configuration that `main` uses.
-    ///
-    /// # Errors
-    ///
-    /// As [`NodeBuilder::start`].
-    pub async fn node(&self, config: Config) -> Result<Node, StartError> {
-        self.builder(config).start().await
-    }
-
-    /// A builder for the node of this process, for example with a state machine of your own.
-    ///
-    /// The node has the disk and the address of this machine. The nodes of all processes are the first members of
-    /// the cluster: in most runs from the start, and in some after the real bootstrap. The other settings are those of `config`. TLS is not simulated.
-    #[expect(clippy::missing_panics_doc, reason = "the name of a seat is a node id")]
-    pub fn builder(&self, mut config: Config) -> NodeBuilder {
-        let id = |seat: Seat| NodeId::new(&seat.to_string()).expect("its name is a node id");
-        config.node.id = Some(id(self.seat));
-        config.node.data_dir = None;
-        // A node that has lost its memory can rejoin only if the members name their disks, as a bootstrap does.
-        let bootstraps =
-            self.bootstraps || config.replication.durability == quorate::Durability::Memory;
-        if bootstraps {
-            Log::count(BOOTSTRAPS);
-        }
-        let cluster = &mut config.cluster;
-        cluster.address = address(self.seat);
-        cluster.insecure = true;
-        cluster.advertise = None;
-        cluster.tls_ca = None;
-        cluster.tls_cert = None;
-        cluster.tls_key = None;
-        cluster.port = PORT;
-        cluster.seeds = if self.nodes > 1 { self.seeds() } else { Vec::new() };
-        cluster.min_nodes = Some(self.nodes.into()).filter(|_| bootstraps).or(cluster.min_nodes);
-        // Small files, so that snapshots are made and sent.
-        config.storage = StorageConfig { segment_bytes: 64 << 10, compact_bytes: 32 << 10 };
-        let members = Configuration::of_voters((0..self.nodes).map(|seat| id(Seat(seat))));
-        let builder = Node::builder(config).disk(self.disk.attach());
-        if bootstraps {
-            return builder;
-        }
-        builder.initial_members(ClusterId(1), members).initial_format(quorate_core::newest_format())
-    }
-
-    /// The cluster ports of all nodes, for a `quorate_client::Client` in this process.
-    #[must_use]
-    pub fn seeds(&self) -> Vec<String> {
-        let seed = |seat| SocketAddr::new(address(Seat(seat)), PORT).to_string();
-        (0..self.nodes).map(seed).collect()
-    }
-
-    /// Returns when this process receives SIGTERM. Don't combine it with `run_until_signal`, because only one of them gets
-    /// the signal.
-    pub async fn terminated(&self) {
-        self.host.stop_signal().await;
-    }
-
-    /// The way to the outside world.
-    #[must_use]
-    pub fn outside(&self) -> Outside<S> {
-        Outside(Arc::clone(&self.calls))
-    }
-}
+pub struct Outside<S>(pub(super) Arc<Calls<S>>);
 
 impl<S: 'static> Outside<S> {
-    /// Lets `act` read or change the outside world, and returns its result. In `act`,
-    /// `tokio::time::Instant::now()` is the time at which the call arrives. As between real
-    /// machines, an `Instant` means nothing in another process.
+    /// Runs `act` on the outside world, and returns its result. Inside `act`, `tokio::time::Instant::now()` is the time
+    /// at which the call arrives. As with real machines, an `Instant` is meaningless in another process.
     ///
-    /// The call is sent when the future is first polled. It takes time in both directions. A call
-    /// that was sent arrives, even if its process crashes or drops the future: only the answer is
-    /// then lost.
+    /// The call is sent when the future is first polled, and both the call and its response take time to travel. Once
+    /// sent, a call arrives even if its process crashes or drops the future; only the response is lost then.
     ///
     /// # Cancel safety
     ///
@@ -154,16 +48,13 @@ impl<S: 'static> Outside<S> {
 }
 
 impl<S> Outside<S> {
-    /// Tells the outside world something at once: `act` runs as soon as all tasks of this process wait. No real
-    /// program can do this. It is for conditions about the processes themselves, such as "no two of them work at
-    /// the same time".
+    /// Runs `act` on the outside world without any latency, as soon as all tasks of this process are waiting. No real
+    /// program can do this. Use it for conditions about the processes themselves, such as "no two of them work at the
+    /// same time".
     pub fn tell(&self, act: impl FnOnce(&mut S) + Send + 'static) {
         self.0.told.lock().unwrap_or_else(PoisonError::into_inner).push_back(Box::new(act));
     }
 }
-
-/// The cluster port of each node.
-const PORT: u16 = 7946;
 
 /// A call on its way to the outside world.
 pub(super) struct Call {
@@ -223,7 +114,9 @@ impl<S: 'static> Outbox for Calls<S> {
 
     fn tell(&self, outside: &mut dyn Any) -> bool {
         let told = self.told.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
-        told.map(|act| act(typed(outside))).is_some()
+        let Some(act) = told else { return false };
+        act(typed(outside));
+        true
     }
 
     fn is_waiting(&self) -> bool {
@@ -247,23 +140,6 @@ impl Drop for Waiting<'_> {
 impl<S> Clone for Outside<S> {
     fn clone(&self) -> Self {
         Self(Arc::clone(&self.0))
-    }
-}
-
-impl<S> Clone for Me<S> {
-    fn clone(&self) -> Self {
-        Self {
-            host: self.host.clone(),
-            disk: self.disk.clone(),
-            calls: Arc::clone(&self.calls),
-            ..*self
-        }
-    }
-}
-
-impl<S> fmt::Debug for Me<S> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Me").field("seat", &self.seat).finish_non_exhaustive()
     }
 }
 

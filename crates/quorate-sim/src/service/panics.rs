@@ -27,7 +27,7 @@ pub(super) fn install_hook() {
     });
 }
 
-/// Prints no further panic of this thread: a reduction repeats the same panic hundreds of times.
+/// Stops printing the panics of this thread, because minimising a failure repeats the same panic hundreds of times.
 pub(super) fn quieten() {
     IS_QUIET.set(true);
 }
@@ -39,14 +39,13 @@ pub(super) fn take() -> Option<String> {
 
 /// Replaces tokio's advice to enable I/O, which a simulated service cannot follow.
 fn explained(message: &str, file: &str) -> String {
-    let text = match message.contains("enable_io") || message.contains("signal driver") {
-        false => message,
-        true if file.contains("signal") => {
-            "the service waits for a real signal. Use `Me::terminated`, or `run_until_signal` of the node or its runner"
-        }
-        true => {
-            "the service uses a real socket. Use `Me::listen` and `Me::connect`, and model a database behind `Outside`"
-        }
+    let needs_io = message.contains("enable_io") || message.contains("signal driver");
+    let text = if !needs_io {
+        message
+    } else if file.contains("signal") {
+        "the service waits for a real signal. Use `Me::terminated`, or `run_until_signal` of the node or its runner"
+    } else {
+        "the service uses a real socket. Use `Me::listen` and `Me::connect`, and model a database behind `Outside`"
     };
     text.to_owned()
 }

@@ -15,17 +15,17 @@ use tokio::time::{self, Instant};
 #[derive(Debug)]
 pub(super) struct PausedRuntime {
     pub(super) runtime: Runtime,
-    rest: Arc<Rest>,
+    idle: Arc<Idle>,
     /// The start on the runtime's clock, which begins at an arbitrary time, and on the engine's.
     started: (Instant, LocalTime),
 }
 
-/// Tells when the runtime has come to rest, because tokio has no call for this.
+/// Detects when the runtime becomes idle, which tokio has no API for.
 #[derive(Debug, Default)]
-struct Rest(Mutex<Resting>);
+struct Idle(Mutex<IdleState>);
 
 #[derive(Debug, Default)]
-struct Resting {
+struct IdleState {
     is_reached: bool,
     /// While the runtime looks for its next timer: the time at which the search began.
     since: Option<Instant>,
@@ -41,9 +41,9 @@ impl PausedRuntime {
         now: LocalTime,
         thread_started: impl Fn() + Send + Sync + 'static,
     ) -> io::Result<Self> {
-        let rest = Arc::new(Rest::default());
-        let parks = Arc::clone(&rest);
-        let unparks = Arc::clone(&rest);
+        let idle = Arc::new(Idle::default());
+        let parks = Arc::clone(&idle);
+        let unparks = Arc::clone(&idle);
         let mut builder = Builder::new_current_thread();
         // Decides the order of an unbiased `select!`, and in which a `watch` channel wakes its receivers.
         #[cfg(tokio_unstable)]
@@ -59,7 +59,7 @@ impl PausedRuntime {
             let _context = runtime.enter();
             (Instant::now(), now)
         };
-        Ok(Self { runtime, rest, started })
+        Ok(Self { runtime, idle, started })
     }
 
     /// Moves the clock to `now`, calls `first`, and runs all tasks until each of them waits.
@@ -69,63 +69,62 @@ impl PausedRuntime {
             // Returns after the timers that are due have woken their tasks.
             time::advance(now.saturating_duration_since(Instant::now())).await;
             let result = first();
-            self.rest.reached(None).await;
+            self.idle.reached(None).await;
             result
         })
     }
 
-    /// When the next timer is due; at most an hour from now. The clock then shows that time. So
-    /// until then no other input may reach the process.
+    /// Returns when the next timer is due, at most an hour from now. This moves the clock to that time, so no other
+    /// input may reach the process before then.
     pub(super) fn next_timer(&self) -> LocalTime {
         self.runtime.block_on(async {
-            // A paused runtime without work moves its clock to the next timer. Its end is noticed
-            // before the task of that timer runs.
+            // An idle, paused runtime moves its clock to the next timer. We notice that before the timer's task runs.
             let mut last = pin!(time::sleep(AHEAD_MAX));
             poll_fn(|cx| Poll::Ready(last.as_mut().poll(cx).is_ready())).await;
-            self.rest.reached(Some(Instant::now())).await;
+            self.idle.reached(Some(Instant::now())).await;
             self.started.1 + self.started.0.elapsed()
         })
     }
 }
 
-impl Rest {
-    fn lock(&self) -> MutexGuard<'_, Resting> {
+impl Idle {
+    fn lock(&self) -> MutexGuard<'_, IdleState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits until the runtime rests. With `since`: until it then moved its clock, too.
+    /// Waits until the runtime is idle. With `since`, also waits until it has moved its clock past that time.
     async fn reached(&self, since: Option<Instant>) {
-        *self.lock() = Resting { is_reached: false, since, waker: None };
+        *self.lock() = IdleState { is_reached: false, since, waker: None };
         poll_fn(|cx| self.poll(cx)).await;
     }
 
     fn poll(&self, cx: &Context<'_>) -> Poll<()> {
-        let mut resting = self.lock();
-        if resting.is_reached {
+        let mut state = self.lock();
+        if state.is_reached {
             return Poll::Ready(());
         }
-        resting.waker = Some(cx.waker().clone());
+        state.waker = Some(cx.waker().clone());
         Poll::Pending
     }
 
     /// No task can run now.
     fn parks(&self) {
-        let mut resting = self.lock();
-        if resting.since.is_none() {
-            resting.end();
+        let mut state = self.lock();
+        if state.since.is_none() {
+            state.end();
         }
     }
 
     /// The clock may have moved.
     fn unparks(&self) {
-        let mut resting = self.lock();
-        if resting.since.is_some_and(|since| Instant::now() > since) {
-            resting.end();
+        let mut state = self.lock();
+        if state.since.is_some_and(|since| Instant::now() > since) {
+            state.end();
         }
     }
 }
 
-impl Resting {
+impl IdleState {
     fn end(&mut self) {
         self.is_reached = true;
         if let Some(waker) = self.waker.take() {

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use quorate_core::{Instant, panic_message};
 use quorate_sim_engine::internal::shorten;
+use quorate_sim_engine::{Boot, Effects, Halt, Input, Program, Seat};
 use quorate_tokio::SimulatedHost;
 use tokio::task::JoinHandle;
 
@@ -16,7 +17,6 @@ use super::paused_runtime::PausedRuntime;
 use super::wall_clock::WallClock;
 use super::watchdog::Watch;
 use super::{Started, panics};
-use crate::{Boot, Effects, Halt, Input, Program, Seat};
 
 /// A process from its start to its crash.
 #[derive(Debug)]
@@ -32,7 +32,7 @@ pub(super) struct Process {
     pub(super) calls: Arc<dyn Outbox>,
     deadline: Instant,
     end: Option<End>,
-    /// The process at which faults of a plan aim as the leader.
+    /// The process that is hit by the faults that target the leader.
     active: Rc<Cell<Option<Seat>>>,
     watch: Arc<Watch>,
     /// The first panic in any task.
@@ -50,8 +50,8 @@ pub(super) enum End {
     Panicked(String),
 }
 
-/// While an answer or a message may arrive, the process looks at its timers this often. They are then up to 5 ms
-/// late, as on a busy machine.
+/// How often a process checks its timers while a response or a message may arrive. Timers then fire up to 5 ms late,
+/// as on a busy machine.
 const TICK: Duration = Duration::from_millis(5);
 
 impl Process {
@@ -72,15 +72,19 @@ impl Process {
             let (running, calls) = machine.run(boot.now, || start(&host));
             (tokio::spawn(running), calls)
         };
-        let seat = boot.seat;
-        let service = Some((runtime, service));
-        let life = boot.life;
-        let deadline = boot.now;
-        let end = None;
-        let now = boot.now;
-        let panic = None;
-        let mut process =
-            Self { seat, life, machine, service, calls, deadline, end, active, watch, now, panic };
+        let mut process = Self {
+            seat: boot.seat,
+            life: boot.life,
+            machine,
+            now: boot.now,
+            service: Some((runtime, service)),
+            calls,
+            deadline: boot.now,
+            end: None,
+            active,
+            watch,
+            panic: None,
+        };
         process.run(boot.now, || {}, out);
         Ok(process)
     }
@@ -95,11 +99,13 @@ impl Process {
         let Some((runtime, service)) = &mut self.service else { return };
         self.watch.step(self.seat);
         self.now = now;
-        // An earlier panic is not one of this process.
+        // Discard any earlier panic, which came from somewhere else.
         panics::take();
         self.machine.run(now, || runtime.run(now, first));
         let panic = panics::take();
-        self.panic = self.panic.take().or_else(|| panic.clone());
+        if self.panic.is_none() {
+            self.panic.clone_from(&panic);
+        }
         if service.is_finished() {
             self.end = Some(match runtime.runtime.block_on(service) {
                 Ok(None) => End::Done,

@@ -3,6 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 
+use quorate_sim_engine::Seat;
 use quorate_tokio::SimulatedListener;
 pub use quorate_tokio::SimulatedStream as Stream;
 
@@ -10,7 +11,6 @@ use super::Me;
 use super::host::address;
 use super::subscriber::Log;
 use super::world::{CONNECTIONS, CONNECTS};
-use crate::Seat;
 
 /// A TCP port of a simulated process. With the feature `axum`, you can pass it to `axum::serve`.
 #[derive(Debug)]
@@ -21,7 +21,7 @@ impl<S> Me<S> {
     ///
     /// # Errors
     ///
-    /// `AddrInUse`.
+    /// `AddrInUse` if the port is taken.
     pub fn listen(&self, port: u16) -> io::Result<Listener> {
         self.host.listen(port).map(Listener)
     }
@@ -45,11 +45,7 @@ impl<S> Me<S> {
 }
 
 impl Listener {
-    /// The next connection, and its origin.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
+    /// Waits for the next connection, and returns it with the peer's address. This method is cancel safe.
     pub async fn accept(&self) -> (Stream, SocketAddr) {
         self.0.accept().await
     }

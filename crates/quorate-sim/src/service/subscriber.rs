@@ -4,12 +4,11 @@ use std::collections::BTreeMap;
 use std::fmt::{Debug, Write as _};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use quorate_sim_engine::{OperationOutcome, Seat};
 use tracing::field::{Field, Visit};
 use tracing::level_filters::LevelFilter;
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
-
-use crate::{OperationOutcome, Seat};
 
 /// The subscriber of the simulation's thread.
 #[derive(Debug, Clone, Default)]
@@ -22,9 +21,18 @@ struct State {
     /// Whether lines and labels are needed. Formatting them would slow down the other runs.
     is_traced: bool,
     spans: u64,
-    /// The calls in progress, each with the number of handles to its span.
-    open: BTreeMap<u64, (Seat, Fields, usize)>,
+    /// The calls in progress, by the ID of their span.
+    open: BTreeMap<u64, OpenCall>,
     seen: Vec<(Seat, Seen)>,
+}
+
+/// A call to quorate that has not ended yet.
+#[derive(Debug)]
+struct OpenCall {
+    seat: Seat,
+    fields: Fields,
+    /// The number of handles to its span.
+    handles: usize,
 }
 
 /// Something that a process has done.
@@ -47,7 +55,9 @@ impl Log {
     /// Counts `what` for the process that is running.
     pub(super) fn count(what: &'static str) {
         tracing::dispatcher::get_default(|subscriber| {
-            subscriber.downcast_ref::<Self>().inspect(|log| log.push(Seen::Counted(what)));
+            if let Some(log) = subscriber.downcast_ref::<Self>() {
+                log.push(Seen::Counted(what));
+            }
         });
     }
 
@@ -70,7 +80,9 @@ impl Log {
 
     fn push(&self, seen: Seen) {
         let state = &mut *self.lock();
-        state.seen.extend(state.seat.map(|seat| (seat, seen)));
+        if let Some(seat) = state.seat {
+            state.seen.push((seat, seen));
+        }
     }
 }
 
@@ -127,8 +139,8 @@ impl Fields {
         let label = (is_traced && !is_routine).then(|| {
             let numbers: String =
                 numbers.iter().map(|(name, number)| format!(", {name} {number}")).collect();
-            let cut = if self.outcome.is_none() { ", cancelled" } else { "" };
-            format!("{}{numbers}{cut}", format!("{op} {key}").trim_end())
+            let cancelled = if self.outcome.is_none() { ", cancelled" } else { "" };
+            format!("{}{numbers}{cancelled}", format!("{op} {key}").trim_end())
         });
         Seen::Call { outcome, holds_lock, label }
     }
@@ -150,9 +162,11 @@ impl Visit for Line {
     }
 
     fn record_debug(&mut self, field: &Field, value: &dyn Debug) {
+        if !self.is_wanted {
+            return;
+        }
         // Writing to a string never fails.
         let _ = match field.name() {
-            _ if !self.is_wanted => Ok(()),
             "message" => write!(self.message, "{value:?}"),
             name => write!(self.fields, " {name}={value:?}"),
         };
@@ -161,12 +175,13 @@ impl Visit for Line {
 
 impl Subscriber for Log {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        match metadata.is_span() {
-            true => matches!(
+        if metadata.is_span() {
+            matches!(
                 metadata.name(),
                 "quorate.read" | "quorate.write" | "quorate.lock" | "quorate.job"
-            ),
-            false => *metadata.level() <= Level::INFO,
+            )
+        } else {
+            *metadata.level() <= Level::INFO
         }
     }
 
@@ -200,31 +215,33 @@ impl Subscriber for Log {
         }
         let state = &mut *self.lock();
         state.spans += 1;
-        state.open.extend(
-            state.seat.filter(|_| op != "job").map(|seat| (state.spans, (seat, fields, 1))),
-        );
+        if op != "job"
+            && let Some(seat) = state.seat
+        {
+            state.open.insert(state.spans, OpenCall { seat, fields, handles: 1 });
+        }
         Id::from_u64(state.spans)
     }
 
     fn record(&self, id: &Id, values: &Record<'_>) {
-        if let Some((_, fields, _)) = self.lock().open.get_mut(&id.into_u64()) {
-            values.record(fields);
+        if let Some(call) = self.lock().open.get_mut(&id.into_u64()) {
+            values.record(&mut call.fields);
         }
     }
 
     fn clone_span(&self, id: &Id) -> Id {
-        if let Some((_, _, handles)) = self.lock().open.get_mut(&id.into_u64()) {
-            *handles += 1;
+        if let Some(call) = self.lock().open.get_mut(&id.into_u64()) {
+            call.handles += 1;
         }
         id.clone()
     }
 
     fn try_close(&self, id: Id) -> bool {
         let state = &mut *self.lock();
-        let Some((_, _, handles)) = state.open.get_mut(&id.into_u64()) else { return false };
-        *handles -= 1;
-        if *handles == 0
-            && let Some((seat, fields, _)) = state.open.remove(&id.into_u64())
+        let Some(call) = state.open.get_mut(&id.into_u64()) else { return false };
+        call.handles -= 1;
+        if call.handles == 0
+            && let Some(OpenCall { seat, fields, .. }) = state.open.remove(&id.into_u64())
         {
             state.seen.push((seat, fields.ended(state.is_traced)));
         }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::{OperationOutcome, TraceEvent, TraceKind};
+use quorate_sim_engine::{OperationOutcome, TraceEvent, TraceKind};
 
 /// The trace without the engine's own messages, with the responses under the names of their calls, and with polling folded.
 pub(super) fn readable(trace: Vec<TraceEvent>) -> Vec<TraceEvent> {
@@ -57,12 +57,12 @@ fn fold(trace: Vec<TraceEvent>) -> Vec<TraceEvent> {
     for event in &trace {
         match &event.what {
             TraceKind::Began { operation, client, label } => {
-                _ = calls.insert(*operation, (format!("{client} {label}"), String::new()));
+                calls.insert(*operation, (format!("{client} {label}"), String::new()));
             }
             TraceKind::TookEffect { operation, object, .. } => {
                 // The text of a large world is cut off, and may hide a change.
-                let is_same =
-                    std::mem::replace(&mut world, object) == object && object.len() < TEXT_MAX;
+                let is_same = world == object && object.len() < TEXT_MAX;
+                world = object;
                 calls.entry(*operation).or_default().1 =
                     if is_same { object.clone() } else { operation.to_string() };
             }
@@ -86,7 +86,7 @@ fn fold(trace: Vec<TraceEvent>) -> Vec<TraceEvent> {
         counts.insert(operation, before.unwrap_or(0) + 1);
     }
     let folded = |mut event: TraceEvent| {
-        match (operation(&event).and_then(|it| counts.get(&it)), &mut event.what) {
+        match (operation(&event).and_then(|operation| counts.get(&operation)), &mut event.what) {
             (Some(0), _) => return None,
             (Some(count @ 2..), TraceKind::Ended { label, .. }) => {
                 *label = format!("{label} ({count} times)");

@@ -1,18 +1,18 @@
-//! [`WallClock`]: the date that a simulated machine believes in.
+//! [`WallClock`]: the wall clock of a simulated machine, which may be wrong.
 
 use std::time::Duration;
 
 use quorate_core::{Instant, Rng};
 use quorate_sim_engine::internal::LocalClock;
+use quorate_sim_engine::{Plan, Seat};
 
 use super::fault_plan::Variant;
-use crate::{Plan, Seat};
 
 /// A wall clock that may start wrong and step in both directions, until the faults end.
 #[derive(Debug, Clone)]
 pub(super) struct WallClock {
     started: Duration,
-    /// From each of these times on, the clock is off by so many nanoseconds.
+    /// From each of these times on, the clock is off by the given number of nanoseconds.
     errors: Vec<(u64, i64)>,
 }
 
@@ -38,9 +38,9 @@ impl WallClock {
     }
 
     pub(super) fn since_1970(&self, now: Instant) -> Duration {
-        let right = self.started + now.since(LocalClock::new().show(0));
+        let correct = self.started + now.since(LocalClock::new().show(0));
         let error = self.error(now);
         let by = Duration::from_nanos(error.unsigned_abs());
-        if error < 0 { right.saturating_sub(by) } else { right + by }
+        if error < 0 { correct.saturating_sub(by) } else { correct + by }
     }
 }

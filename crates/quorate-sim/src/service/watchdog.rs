@@ -1,9 +1,10 @@
-//! [`Watch`]: which process runs now, so that a step that never ends can be reported.
+//! [`Watch`]: tracks which process is running, so that an endless loop can be reported.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use quorate_sim_engine::{Seat, Violation};
+
 use super::subscriber::Log;
-use crate::{Seat, Violation};
 
 /// The progress of the runs, for the thread that waits for them.
 #[derive(Debug, Default)]

@@ -8,6 +8,10 @@ use std::sync::Arc;
 
 use quorate_core::{Rng, panic_message};
 use quorate_sim_engine::internal::{LocalClock, digest, random_majority, shorten};
+use quorate_sim_engine::{
+    Boot, BootRefused, Carrier, Context, Effects, Fault, Label, Latency, OperationOutcome, Plan,
+    Seat, SeatSet, TraceKind, Violation, World,
+};
 
 use super::fault_plan::{SECOND, Variant};
 use super::outside::{Answer, Call};
@@ -17,10 +21,6 @@ use super::subscriber::Seen;
 use super::wall_clock::WallClock;
 use super::watchdog::Watch;
 use super::{Observed, Test};
-use crate::{
-    Boot, BootRefused, Carrier, Context, Effects, Fault, Label, Latency, OperationOutcome, Plan,
-    Seat, SeatSet, TraceKind, Violation, World,
-};
 
 /// The world of one run.
 pub(super) struct ServiceWorld<'a> {
@@ -101,7 +101,7 @@ pub(super) const EXITS: &str = "exits with an error";
 const SETTLING: u64 = 5_000_000_000;
 /// How long the nodes of a new cluster need to learn that all run the same release: 1 s.
 const MEETING: u64 = 1_000_000_000;
-/// The timer for the end of that time.
+/// The token of the timer that fires at the end of [`SETTLING`].
 const SETTLED: u64 = u64::MAX;
 
 impl<'a> ServiceWorld<'a> {
@@ -277,7 +277,20 @@ impl<'a> ServiceWorld<'a> {
         broken.map(|(text, _)| Violation::new(text, format!("{:?}", self.outside)))
     }
 
-    /// The first condition that does not hold at the end.
+    /// The first `at_end` check that fails or panics.
+    fn failed_at_end(&self) -> Option<Violation> {
+        for (text, check) in &self.test.at_end {
+            let problem = match catch_unwind(AssertUnwindSafe(|| check(&*self.outside))) {
+                Ok(Ok(())) => continue,
+                Ok(Err(problem)) => problem,
+                Err(panic) => panic_message(&*panic).to_owned(),
+            };
+            return Some(Violation::new(text, problem));
+        }
+        None
+    }
+
+    /// The first `finally` condition that does not hold.
     fn missed(&self) -> Option<&str> {
         let mut missed = self.test.finally.iter().filter(|(_, holds)| !holds(&*self.outside));
         missed.next().map(|(text, _)| text.as_str())
@@ -294,7 +307,10 @@ impl World for ServiceWorld<'_> {
         let watch = Arc::clone(self.watch);
         self.starts.entry(boot.seat).or_default().is_booting = true;
         let Test { shape, service, client, started, .. } = self.test;
-        let run = client.as_ref().filter(|_| boot.seat.0 >= shape.processes).unwrap_or(service);
+        let run = match client {
+            Some(client) if boot.seat.0 >= shape.processes => client,
+            _ => service,
+        };
         let start = |host: &_| run(&boot, *shape, Variant::Bootstrap.is_in(self.plan), host);
         Process::start(
             &boot,
@@ -365,7 +381,9 @@ impl World for ServiceWorld<'_> {
         if let Some(End::Panicked(message)) = process.end() {
             return Err(Violation::new(Violation::PANIC, message));
         }
-        if let Some(message) = process.panic.take().filter(|_| !self.test.allows_panics) {
+        if let Some(message) = process.panic.take()
+            && !self.test.allows_panics
+        {
             return Err(Violation::new(
                 Violation::PANIC,
                 format!("{message} (in a task of {seat})"),
@@ -407,7 +425,9 @@ impl World for ServiceWorld<'_> {
 
     fn calm(&mut self, _: SeatSet, cx: &mut Context<Answer>) {
         self.slow.clear();
-        self.test.after_faults.iter().for_each(|act| act(&mut *self.outside));
+        for act in &self.test.after_faults {
+            act(&mut *self.outside);
+        }
         cx.after(SETTLING, SETTLED);
     }
 
@@ -422,18 +442,10 @@ impl World for ServiceWorld<'_> {
 
     fn finished(&mut self) -> Result<(), Violation> {
         self.watch.check();
-        let at_end = || {
-            self.test.at_end.iter().find_map(|(text, check)| {
-                let checked = catch_unwind(AssertUnwindSafe(|| check(&*self.outside)));
-                let checked =
-                    checked.unwrap_or_else(|panic| Err(panic_message(&*panic).to_owned()));
-                Some(Violation::new(text, checked.err()?))
-            })
-        };
-        let found = match self.is_rehearsal {
-            true => self.found.clone().or_else(|| self.never_started()),
-            false => self.found.clone().or_else(at_end),
-        };
+        if let Some(violation) = &self.found {
+            return Err(violation.clone());
+        }
+        let found = if self.is_rehearsal { self.never_started() } else { self.failed_at_end() };
         found.map_or(Ok(()), Err)
     }
 }

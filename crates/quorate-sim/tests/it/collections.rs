@@ -165,7 +165,9 @@ fn sixty_buyers_get_exactly_fifty_items_with_few_writes_also_if_the_leader_crash
             for bought in buyers.join_all().await {
                 note(&me, if bought?.is_ok() { "bought" } else { "sold out" });
             }
-            (0..node.operation_stats().writes.ok).for_each(|_| note(&me, "write"));
+            for _ in 0..node.operation_stats().writes.ok {
+                note(&me, "write");
+            }
             Ok(())
         });
         assert_eq!((notes.all("bought").len(), notes.all("sold out").len()), (50, 10));

@@ -76,7 +76,11 @@ async fn work(me: &Me<Reports>, state: State<impl Link>) -> anyhow::Result<()> {
     let report = async {
         let mut length = 0;
         loop {
-            if let (Ok(list), Ok(peers)) = (mirror.get("ids").await, peers.list().await) {
+            let list = mirror.get("ids").await;
+            let peers = peers.list().await;
+            if let Ok(list) = list
+                && let Ok(peers) = peers
+            {
                 let list = list.unwrap_or_default();
                 let has_gone_back = list.len() < std::mem::replace(&mut length, list.len());
                 me.outside().tell(move |reports| {

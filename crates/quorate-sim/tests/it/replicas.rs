@@ -66,7 +66,9 @@ impl RawStateMachine for Sum {
             bytes.map(u64::from_le_bytes).ok_or_else(|| RestoreError("too short".to_owned()))
         };
         let sum = if self.bug == Bug::AddsToWhatItRestores { self.sum } else { 0 };
-        (self.sum, self.count) = (sum + number(0)?, number(8)?);
+        let restored_sum = number(0)?;
+        self.count = number(8)?;
+        self.sum = sum + restored_sum;
         Ok(())
     }
 

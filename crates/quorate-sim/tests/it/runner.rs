@@ -192,10 +192,10 @@ fn leadership_follows_a_transfer_and_ends_with_the_node() {
         if me.index() == 1 {
             let term = leadership.borrow().term;
             let cluster = node.cluster();
-            let (transferred, now) =
-                tokio::join!(cluster.transfer_leadership(Some(node.id().clone()), SECOND), async {
-                    leadership.wait_for(|it| it.is_leader).await.map(|it| it.clone())
-                });
+            let transfer = cluster.transfer_leadership(Some(node.id().clone()), SECOND);
+            let leading =
+                async { leadership.wait_for(|it| it.is_leader).await.map(|it| it.clone()) };
+            let (transferred, now) = tokio::join!(transfer, leading);
             assert!(now?.term == transferred?.term && term < leadership.borrow().term);
             node.shutdown().await;
             assert!(leadership.wait_for(|it| it.is_leader).await.is_err());

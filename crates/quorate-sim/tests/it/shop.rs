@@ -104,9 +104,8 @@ async fn instance(
 }
 
 async fn buy(me: &Me<Sales>, instance: usize) -> anyhow::Result<()> {
-    let (mut sender, connection) =
-        hyper::client::conn::http1::handshake(TokioIo::new(me.connect(instance, PORT).await?))
-            .await?;
+    let stream = TokioIo::new(me.connect(instance, PORT).await?);
+    let (mut sender, connection) = hyper::client::conn::http1::handshake(stream).await?;
     tokio::spawn(connection);
     let buyer = me.index();
     // Until a response says otherwise, the outcome is unknown.
