@@ -8,7 +8,7 @@ use quorate_dist_state::{
 };
 use quorate_lin::{Access, Budget, History, Pending, Register, Verdict};
 
-use crate::Checked;
+use crate::violation::Checked;
 
 /// The calls of all clients.
 #[derive(Debug, Default)]

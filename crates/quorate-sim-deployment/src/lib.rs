@@ -31,6 +31,7 @@
 mod clients;
 mod pod;
 mod steps;
+mod violation;
 mod world;
 
 use std::fmt;
@@ -81,10 +82,9 @@ pub fn run(seed: u64) -> Run {
 
 impl fmt::Display for Run {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.timeline.iter().try_for_each(|line| writeln!(f, "{line}"))?;
+        for line in &self.timeline {
+            writeln!(f, "{line}")?;
+        }
         f.write_str(self.violation.as_deref().unwrap_or("no invariant was violated"))
     }
 }
-
-/// An error describes a violation.
-type Checked = Result<(), String>;

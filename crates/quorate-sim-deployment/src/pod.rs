@@ -113,17 +113,16 @@ impl Pod {
     ) -> Result<(), String> {
         let failed = |error: &dyn std::fmt::Debug| format!("{} does not start: {error:?}", self.id);
         let options = Options::default().segment_bytes(64 << 10).spares_max(0);
-        let (mut journal, mut recovered) =
-            Journal::open(self.disk.attach(), options).map_err(|error| failed(&error))?;
+        let opened = Journal::open(self.disk.attach(), options);
+        let (mut journal, mut recovered) = opened.map_err(|error| failed(&error))?;
         let replication = quorate_replication::Config {
             compact_log_entries: self.template.compact_entries,
             keep_log_bytes: 0,
             ..Default::default()
         };
-        let (cluster, disk) = recovered
-            .identity
-            .as_ref()
-            .map_or((ClusterId::NONE, DiskId(seed | 1)), |it| (it.cluster, it.disk));
+        let known = recovered.identity.as_ref();
+        let cluster = known.map_or(ClusterId::NONE, |known| known.cluster);
+        let disk = known.map_or(DiskId(seed | 1), |known| known.disk);
         let boot = BootEpoch(self.starts + 1);
         let identity = Identity {
             node: self.id.clone(),
@@ -165,14 +164,13 @@ impl Pod {
         };
         let machine =
             NodeMachine::new(setup, &recovered, seed, now, out).map_err(|error| failed(&error))?;
-        let (unsynced, links) = Default::default();
         self.process = Some(Process {
             machine,
             disk,
             cluster,
             journal,
-            unsynced,
-            links,
+            unsynced: Vec::new(),
+            links: BTreeMap::new(),
             wake_at: None,
             leaderless_since: None,
             phase: Phase::Running,
@@ -188,13 +186,15 @@ impl Pod {
 
     /// The answer of its readiness probe.
     pub(crate) fn is_ready(&self) -> bool {
-        let running = self.process.as_ref().filter(|process| process.phase == Phase::Running);
-        running.map(|process| process.machine.status()).is_some_and(|status| {
-            status.is_member()
-                && status.leader.is_some()
-                && !status.is_behind
-                && status.applied.index >= status.commit
-        })
+        let Some(process) = &self.process else { return false };
+        if process.phase != Phase::Running {
+            return false;
+        }
+        let status = process.machine.status();
+        status.is_member()
+            && status.leader.is_some()
+            && !status.is_behind
+            && status.applied.index >= status.commit
     }
 }
 

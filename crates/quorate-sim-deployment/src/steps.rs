@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_machine::Remedy;
 
-use crate::Checked;
+use crate::violation::Checked;
 use crate::world::{AtJoint, World};
 
 const fn seconds(count: u64) -> Duration {
@@ -22,10 +22,16 @@ const STEPS: &[Step] = &[
     ("a rollout with maxSurge 0 and maxUnavailable 1", |world| roll_out(world, 0, 1)),
     ("a rollout of 25 %", quarter_rollout),
     ("scaling to 10, 2, 1 and 3", |world| {
-        [10, 2, 1, 3].into_iter().try_for_each(|count| scale(world, count))
+        for count in [10, 2, 1, 3] {
+            scale(world, count)?;
+        }
+        Ok(())
     }),
     ("two of three pods stop together", |world| {
-        shuffled(world)[1..].iter().try_for_each(|pod| world.delete(*pod))
+        for pod in &shuffled(world)[1..] {
+            world.delete(*pod)?;
+        }
+        Ok(())
     }),
     ("a kill", kill),
     ("a kill during a rollout's joint configuration", |world| {
@@ -90,7 +96,10 @@ fn are_ready(world: &World) -> bool {
 
 /// Starts pods until there are `count` replicas.
 fn fill(world: &mut World, count: usize) -> Checked {
-    (world.replicas().len()..count).try_for_each(|_| world.create().map(drop))
+    for _ in world.replicas().len()..count {
+        world.create()?;
+    }
+    Ok(())
 }
 
 /// The replicas in random order.
@@ -103,8 +112,9 @@ fn shuffled(world: &mut World) -> Vec<usize> {
 /// Replaces missing pods, and waits until writes succeed and the members and voters follow the pods.
 fn settle(world: &mut World, count: usize) -> Checked {
     let since = world.now;
-    let odd = count.min(world.template.max_voters);
-    let voters = if count == 2 { 1..=2 } else { odd - (1 - odd % 2)..=odd - (1 - odd % 2) };
+    let most = count.min(world.template.max_voters);
+    let odd = if most.is_multiple_of(2) { most - 1 } else { most };
+    let voters = if count == 2 { 1..=2 } else { odd..=odd };
     let is_settled = |world: &World| {
         let members = world.configuration();
         let pods = world.replicas();
@@ -212,7 +222,8 @@ fn kill_while_scaling_down(world: &mut World) -> Checked {
 }
 
 fn set_partitioned(world: &mut World, pod: usize, is_partitioned: bool) {
-    (world.pods[pod].is_partitioned, world.is_disturbed) = (is_partitioned, true);
+    world.pods[pod].is_partitioned = is_partitioned;
+    world.is_disturbed = true;
     world.note(format!(
         "{} is {}",
         world.pods[pod].id,
@@ -225,9 +236,13 @@ fn partition(world: &mut World) -> Checked {
     scale(world, count)?;
     let pods = shuffled(world);
     let hidden = &pods[..1 + world.rng.index(2)];
-    hidden.iter().for_each(|pod| set_partitioned(world, *pod, true));
+    for pod in hidden {
+        set_partitioned(world, *pod, true);
+    }
     wait(world, Duration::ZERO, seconds(15))?;
-    hidden.iter().for_each(|pod| set_partitioned(world, *pod, false));
+    for pod in hidden {
+        set_partitioned(world, *pod, false);
+    }
     settle(world, count)?;
     scale(world, 3)
 }
@@ -309,7 +324,9 @@ fn restart(world: &mut World) -> Checked {
 
 fn recreate(world: &mut World) -> Checked {
     world.is_disturbed = true;
-    shuffled(world).into_iter().try_for_each(|pod| world.delete(pod))?;
+    for pod in shuffled(world) {
+        world.delete(pod)?;
+    }
     expect(world, "all pods exit", |world| !world.is_terminating())?;
     install(world)
 }
@@ -321,7 +338,9 @@ fn is_advised(world: &World, pod: usize) -> bool {
 /// Two of three pods are lost with their machine, and no replacement starts for a long time.
 fn lone_survivor(world: &mut World) -> Checked {
     let pods = shuffled(world);
-    pods[1..].iter().for_each(|pod| world.destroy(*pod));
+    for pod in &pods[1..] {
+        world.destroy(*pod);
+    }
     if !world.run_until(seconds(40), |world| is_advised(world, pods[0]))? {
         return Err("the only survivor cannot recover the cluster".to_owned());
     }
@@ -348,7 +367,9 @@ fn lose_majority(world: &mut World) -> Checked {
     let lost_at = world.now;
     let voters: Vec<usize> =
         pods.into_iter().filter(|pod| world.configuration().votes(&world.pods[*pod].id)).collect();
-    voters[..=voters.len() / 2].iter().for_each(|pod| world.destroy(*pod));
+    for pod in &voters[..=voters.len() / 2] {
+        world.destroy(*pod);
+    }
     fill(world, count)?;
     // The old leader may still add a new pod.
     wait(world, seconds(3), seconds(3))?;

@@ -4,16 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use quorate_core::{
-    ClusterId, Configuration, Instant, LogView as _, Machine as _, Outbox, Rng, SimulatedMachine,
-    Term,
+    ClusterId, Configuration, Instant, LogView as _, Machine as _, Outbox, Record, Rng,
+    SimulatedMachine, Term, Token,
 };
 use quorate_machine::internal::{Creator, FirstState, Report, Response, Survey};
 use quorate_machine::{Effect, NodeEvent, NodeInput, Remedy, RequestId};
 use quorate_offline::Recovery;
+use quorate_storage::{Journal, WriteError};
 
-use crate::Checked;
 use crate::clients::Clients;
 use crate::pod::{Phase, Pod, Template};
+use crate::violation::Checked;
 
 /// The date at the start of a run: 2026-01-01.
 const STARTED: Duration = Duration::from_secs(1_767_225_600);
@@ -47,7 +48,7 @@ pub(crate) struct World {
     out: Outbox<Effect>,
 }
 
-/// A strike at the worst moment.
+/// A fault at the worst moment: during a joint configuration.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum AtJoint {
     KillSomePod,
@@ -122,9 +123,10 @@ impl World {
         condition: impl Fn(&Self) -> bool,
     ) -> Result<bool, String> {
         let end = self.now + limit;
-        while let Some(((at, _), event)) =
-            self.events.first_entry().filter(|it| it.key().0 <= end).map(|it| it.remove_entry())
+        while let Some(next) = self.events.first_entry()
+            && next.key().0 <= end
         {
+            let ((at, _), event) = next.remove_entry();
             self.now = self.now.max(at);
             let is_tick = matches!(event, Event::Tick);
             self.happen(event)?;
@@ -137,8 +139,10 @@ impl World {
     }
 
     pub(crate) fn create(&mut self) -> Result<usize, String> {
-        self.pods.push(Pod::new(self.pods.len(), self.template));
-        self.start(self.pods.len() - 1).map(|()| self.pods.len() - 1)
+        let pod = self.pods.len();
+        self.pods.push(Pod::new(pod, self.template));
+        self.start(pod)?;
+        Ok(pod)
     }
 
     pub(crate) fn start(&mut self, pod: usize) -> Checked {
@@ -150,11 +154,11 @@ impl World {
 
     /// Deletes a pod gracefully.
     pub(crate) fn delete(&mut self, pod: usize) -> Checked {
-        if std::mem::replace(&mut self.pods[pod].is_deleted, true) {
-            Ok(())
-        } else {
-            self.terminate(pod)
+        if self.pods[pod].is_deleted {
+            return Ok(());
         }
+        self.pods[pod].is_deleted = true;
+        self.terminate(pod)
     }
 
     /// Sends SIGTERM.
@@ -176,7 +180,8 @@ impl World {
 
     /// Deletes a pod without a graceful shutdown. In half of the cases its machine vanishes.
     pub(crate) fn destroy(&mut self, pod: usize) {
-        (self.pods[pod].is_deleted, self.pods[pod].is_silent) = (true, self.rng.chance(500_000));
+        self.pods[pod].is_deleted = true;
+        self.pods[pod].is_silent = self.rng.chance(500_000);
         self.kill(pod);
     }
 
@@ -265,10 +270,11 @@ impl World {
                 let next = self.now
                     + self.rng.duration(Duration::from_millis(5), Duration::from_millis(80));
                 self.schedule(next, Event::Tick);
-                self.running
-                    .clone()
-                    .into_iter()
-                    .try_for_each(|pod| self.connect(pod).and_then(|()| self.shut_down(pod)))
+                for pod in self.running.clone() {
+                    self.connect(pod)?;
+                    self.shut_down(pod)?;
+                }
+                Ok(())
             }
             Event::Call => {
                 self.schedule(self.now + Duration::from_millis(100), Event::Call);
@@ -294,16 +300,8 @@ impl World {
     fn sync(&mut self, pod: usize) -> Checked {
         let Some(process) = &mut self.pods[pod].process else { return Ok(()) };
         let records = std::mem::take(&mut process.unsynced);
-        let journal = &mut process.journal;
         let Some((token, _)) = records.last() else { return Ok(()) };
-        let mut written = records
-            .iter()
-            .try_for_each(|(_, record)| journal.write(record))
-            .and_then(|()| journal.sync());
-        while written.is_ok() && journal.has_background_work() {
-            written = journal.do_background_work().map(drop);
-        }
-        written
+        write_and_sync(&mut process.journal, &records)
             .map_err(|error| format!("the journal of {} fails: {error:?}", self.pods[pod].id))?;
         self.input(pod, NodeInput::Persisted(*token))
     }
@@ -316,18 +314,18 @@ impl World {
 
     /// Whether two pods accept each other's streams.
     fn accepts(&self, one: usize, other: usize) -> bool {
-        let [one, other] = [one, other]
-            .map(|pod| self.pods[pod].process.as_ref().map_or(ClusterId::NONE, |it| it.cluster));
+        let cluster_of = |pod: usize| {
+            self.pods[pod].process.as_ref().map_or(ClusterId::NONE, |process| process.cluster)
+        };
+        let one = cluster_of(one);
+        let other = cluster_of(other);
         one == other || one == ClusterId::NONE || other == ClusterId::NONE
     }
 
     /// Opens and closes the streams of a pod.
     fn connect(&mut self, pod: usize) -> Checked {
-        let peers: Vec<usize> = self.pods[pod]
-            .process
-            .iter()
-            .flat_map(|process| process.links.keys().copied())
-            .collect();
+        let Some(process) = &self.pods[pod].process else { return Ok(()) };
+        let peers: Vec<usize> = process.links.keys().copied().collect();
         for to in peers {
             let works = self.reaches(pod, to) && self.accepts(pod, to);
             let other = &self.pods[to];
@@ -341,13 +339,13 @@ impl World {
             else {
                 continue;
             };
-            let input = match (link.to_start, disk.filter(|_| works)) {
-                (None, Some(disk)) => {
+            let input = match (link.to_start, disk) {
+                (None, Some(disk)) if works => {
                     link.to_start = Some(start);
                     link.worked_at = self.now;
                     NodeInput::PeerConnected { peer, disk }
                 }
-                (Some(open), Some(_)) if open == start => {
+                (Some(open), Some(_)) if works && open == start => {
                     link.worked_at = self.now;
                     continue;
                 }
@@ -402,7 +400,9 @@ impl World {
 
     fn carry_out(&mut self, pod: usize) -> Checked {
         let mut out = std::mem::take(&mut self.out);
-        out.drain().try_for_each(|effect| self.perform(pod, effect))?;
+        for effect in out.drain() {
+            self.perform(pod, effect)?;
+        }
         self.out = out;
         let Some(process) = &mut self.pods[pod].process else { return Ok(()) };
         if process.machine.voter().leader().is_some() {
@@ -420,10 +420,10 @@ impl World {
     }
 
     fn perform(&mut self, pod: usize, effect: Effect) -> Checked {
-        let (soon, Pod { id, address, starts, .. }) = (self.now + self.latency(), &self.pods[pod]);
-        let from = id.clone();
-        let address = *address;
-        let start = *starts;
+        let soon = self.now + self.latency();
+        let from = self.pods[pod].id.clone();
+        let address = self.pods[pod].address;
+        let start = self.pods[pod].starts;
         let Some(process) = &mut self.pods[pod].process else { return Ok(()) };
         let own = |input| Event::Input(pod, start, Box::new(input));
         match effect {
@@ -436,18 +436,13 @@ impl World {
                 let disk = process.disk;
                 let Some(link) = process.links.get_mut(&to) else { return Ok(()) };
                 link.arrives_at = link.arrives_at.max(soon);
-                if let (Some(start), at) = (link.to_start, link.arrives_at)
+                let at = link.arrives_at;
+                if let Some(start) = link.to_start
                     && self.reaches(pod, to)
                     && self.accepts(pod, to)
                 {
-                    self.schedule(
-                        at,
-                        Event::Input(
-                            to,
-                            start,
-                            Box::new(NodeInput::Message { from, disk, message }),
-                        ),
-                    );
+                    let input = Box::new(NodeInput::Message { from, disk, message });
+                    self.schedule(at, Event::Input(to, start, input));
                 }
             }
             Effect::Packet { to, over, packet } => {
@@ -466,13 +461,12 @@ impl World {
                 own(NodeInput::Encoded(image.encode().expect("the state is small"))),
             ),
             Effect::Decode(state) => self.schedule(soon, own(NodeInput::Decoded(state.decode()))),
-            Effect::Connect { peer, .. } => _ = process.links.entry(Pod::named(&peer)).or_default(),
+            Effect::Connect { peer, .. } => {
+                process.links.entry(Pod::named(&peer)).or_default();
+            }
             Effect::Disconnect { peer } => {
-                if process
-                    .links
-                    .remove(&Pod::named(&peer))
-                    .is_some_and(|link| link.to_start.is_some())
-                {
+                let link = process.links.remove(&Pod::named(&peer));
+                if link.is_some_and(|link| link.to_start.is_some()) {
                     self.schedule(self.now, own(NodeInput::PeerLost { peer, refused: false }));
                 }
             }
@@ -525,13 +519,21 @@ impl World {
             members.join(" "),
             if is_joint { " (joint)" } else { "" }
         ));
-        match self.at_joint.take_if(|_| is_joint) {
-            Some(AtJoint::KillSomePod) => {
+        if is_joint && let Some(fault) = self.at_joint.take() {
+            self.inject_at_joint(fault)?;
+        }
+        Ok(())
+    }
+
+    /// Injects the fault that was waiting for a joint configuration.
+    fn inject_at_joint(&mut self, fault: AtJoint) -> Checked {
+        match fault {
+            AtJoint::KillSomePod => {
                 let pods: Vec<usize> = self.running.iter().copied().collect();
                 let victim = pods[self.rng.index(pods.len())];
                 self.destroy(victim);
             }
-            Some(AtJoint::DeleteSuccessors) => {
+            AtJoint::DeleteSuccessors => {
                 let Configuration { members, outgoing, .. } = self.configuration.clone();
                 let had_vote = |id| {
                     outgoing.as_ref().and_then(|old| old.get(id)).is_some_and(|it| it.kind.votes())
@@ -542,8 +544,19 @@ impl World {
                     self.delete(Pod::named(id))?;
                 }
             }
-            None => {}
         }
         Ok(())
     }
+}
+
+/// Makes `records` durable, and finishes the journal's background work.
+fn write_and_sync(journal: &mut Journal, records: &[(Token, Record)]) -> Result<(), WriteError> {
+    for (_, record) in records {
+        journal.write(record)?;
+    }
+    journal.sync()?;
+    while journal.has_background_work() {
+        journal.do_background_work()?;
+    }
+    Ok(())
 }

@@ -47,7 +47,10 @@ impl fmt::Display for InvariantViolation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { invariant, seed, at, message, tail } = self;
         write!(f, "{invariant} with seed {seed} at {at}: {message}")?;
-        tail.iter().try_for_each(|line| write!(f, "\n  {line}"))
+        for line in tail {
+            write!(f, "\n  {line}")?;
+        }
+        Ok(())
     }
 }
 
@@ -60,7 +63,16 @@ pub(crate) struct Checks {
     views: Vec<BTreeMap<u32, Option<LastRecord>>>,
     /// Each observer started with the first incarnations of all nodes below this number.
     introduced: Vec<u32>,
-    tail: VecDeque<(Instant, u32, u32, MemberRecord)>,
+    tail: VecDeque<RecordChange>,
+}
+
+/// A change of the record that `observer` has of `about`.
+#[derive(Debug)]
+struct RecordChange {
+    at: Instant,
+    observer: u32,
+    about: u32,
+    held: MemberRecord,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -93,12 +105,12 @@ impl Checks {
 
     /// The last changes in which a node in `of` is the observer or the subject.
     pub(crate) fn tail(&self, of: &[u32]) -> Vec<String> {
-        let about = self.tail.iter().filter(|(_, observer, about, _)| {
+        let about = self.tail.iter().filter(|RecordChange { observer, about, .. }| {
             of.contains(observer) || of.contains(about) || of.is_empty()
         });
         let mut lines: Vec<_> = about.rev().take(TAIL_TOLD).collect();
         lines.reverse();
-        let line = |(at, observer, about, held): &(Instant, u32, u32, MemberRecord)| {
+        let line = |RecordChange { at, observer, about, held }: &RecordChange| {
             let MemberRecord { belief, boot, counter } = held;
             format!("{at} n{observer:04}: n{about:04} {belief:?} {boot}.{counter}")
         };
@@ -123,7 +135,7 @@ impl Checks {
         if self.tail.len() >= TAIL_KEPT {
             self.tail.pop_front();
         }
-        self.tail.push_back((now, observer, about, held));
+        self.tail.push_back(RecordChange { at: now, observer, about, held });
         let incarnation = |held: MemberRecord| (held.boot, held.counter);
         let same = before.filter(|before| incarnation(before.held) == incarnation(held));
         let suspected_at = same.and_then(|same| same.suspected_at);

@@ -18,7 +18,7 @@ impl<G: Gossiper> MembershipSim<G> {
         assert!(self.seats.is_empty(), "`warm_start` needs a simulation without nodes");
         self.add(count, 0);
         let seeds: Vec<_> = (0..count.min(SEEDS)).collect();
-        let mut nodes: Vec<G> = (0..count).map(|node| self.start_info(node, &seeds)).collect();
+        let mut nodes: Vec<G> = (0..count).map(|node| self.new_process(node, &seeds)).collect();
         G::introduce(&self.setting, &mut nodes.iter_mut().collect::<Vec<_>>(), self.now);
         for (node, process) in nodes.into_iter().enumerate() {
             self.seats[node].node = Some(process);
@@ -46,7 +46,7 @@ impl<G: Gossiper> MembershipSim<G> {
     /// Starts or restarts `node` with the current addresses of `seeds` as its seed nodes. O(nodes).
     pub fn start(&mut self, node: u32, seeds: &[u32]) {
         self.end(node);
-        let process = self.start_info(node, seeds);
+        let process = self.new_process(node, seeds);
         self.seats[node as usize].node = Some(process);
         self.beliefs.set_runs(node, true);
         self.checks.started(node, 0);
@@ -103,7 +103,7 @@ impl<G: Gossiper> MembershipSim<G> {
         self.split(|_| 0);
     }
 
-    fn start_info(&mut self, node: u32, seeds: &[u32]) -> G {
+    fn new_process(&mut self, node: u32, seeds: &[u32]) -> G {
         let seeds: Vec<_> = seeds.iter().map(|seed| self.seats[*seed as usize].address).collect();
         let rng = self.start_rng.fork();
         let seat = &mut self.seats[node as usize];

@@ -27,17 +27,18 @@ pub(crate) struct EventQueue {
 }
 
 impl EventQueue {
-    pub(crate) fn push(&mut self, at: Instant, act: Event) {
+    pub(crate) fn push(&mut self, at: Instant, event: Event) {
         self.sequence += 1;
-        self.heap.push(Reverse((at, self.sequence, act)));
+        self.heap.push(Reverse((at, self.sequence, event)));
     }
 
     /// Removes the next event if it is due at `until` or before.
     pub(crate) fn pop(&mut self, until: Instant) -> Option<(Instant, Event)> {
-        if self.heap.peek()?.0.0 > until {
+        let Reverse((due, ..)) = self.heap.peek()?;
+        if *due > until {
             return None;
         }
-        self.heap.pop().map(|Reverse((at, _, act))| (at, act))
+        self.heap.pop().map(|Reverse((at, _, event))| (at, event))
     }
 }
 

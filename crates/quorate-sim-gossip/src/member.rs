@@ -119,7 +119,9 @@ impl Gossiper for Member {
         let Ok(packet) = Limit::Datagram.decode::<Packet>(bytes) else { return port.refused() };
         if port.is_checked() {
             let about = packet.updates.iter().map(|update| &update.id).chain([&packet.from]);
-            about.filter_map(node_of).for_each(|node| port.touched(node));
+            for node in about.filter_map(node_of) {
+                port.touched(node);
+            }
         }
         let over = match over {
             Transport::Datagram => Channel::Datagram,

@@ -85,9 +85,7 @@ pub struct Figures {
 impl Scenario {
     /// Runs the scenario in a new simulation.
     ///
-    /// # Errors
-    ///
-    /// The first violation of an invariant.
+    /// The first violation of an invariant ends the run, and is returned as the error.
     pub fn run<G: Gossiper>(
         self,
         setting: G::Setting,
@@ -101,9 +99,7 @@ impl Scenario {
 
     /// Runs the scenario in an empty simulation, with its links.
     ///
-    /// # Errors
-    ///
-    /// The first violation of an invariant.
+    /// The first violation of an invariant ends the run, and is returned as the error.
     pub fn run_in<G: Gossiper>(
         self,
         sim: &mut MembershipSim<G>,
@@ -162,9 +158,9 @@ impl Scenario {
 }
 
 /// The results of a scenario, or the first violation of an invariant.
-type Outcome = Result<Figures, InvariantViolation>;
+type ScenarioResult = Result<Figures, InvariantViolation>;
 
-fn crashed<G: Gossiper>(sim: &mut MembershipSim<G>, victims: &[u32]) -> Outcome {
+fn crashed<G: Gossiper>(sim: &mut MembershipSim<G>, victims: &[u32]) -> ScenarioResult {
     for victim in victims {
         sim.watch(*victim);
         sim.crash(*victim);
@@ -179,7 +175,7 @@ fn crashed<G: Gossiper>(sim: &mut MembershipSim<G>, victims: &[u32]) -> Outcome 
     Ok(figures)
 }
 
-fn joined<G: Gossiper>(sim: &mut MembershipSim<G>) -> Outcome {
+fn joined<G: Gossiper>(sim: &mut MembershipSim<G>) -> ScenarioResult {
     let joiner = sim.add(1, 0);
     let others = sim.nodes() - 1;
     sim.watch(joiner);
@@ -199,7 +195,7 @@ fn joined<G: Gossiper>(sim: &mut MembershipSim<G>) -> Outcome {
     Ok(Figures { pairs: u64::from(others), settled, complete, ..figures })
 }
 
-fn left<G: Gossiper>(sim: &mut MembershipSim<G>, leaver: u32) -> Outcome {
+fn left<G: Gossiper>(sim: &mut MembershipSim<G>, leaver: u32) -> ScenarioResult {
     sim.watch(leaver);
     let at = sim.now();
     sim.leave(leaver);
@@ -217,7 +213,7 @@ fn left<G: Gossiper>(sim: &mut MembershipSim<G>, leaver: u32) -> Outcome {
     Ok(Figures { pairs: u64::from(sim.nodes() - 1), settled, ..figures })
 }
 
-fn moved<G: Gossiper>(sim: &mut MembershipSim<G>, node: u32) -> Outcome {
+fn moved<G: Gossiper>(sim: &mut MembershipSim<G>, node: u32) -> ScenarioResult {
     sim.crash(node);
     sim.run_for(Duration::from_secs(1))?;
     sim.relocate(node);
@@ -234,7 +230,7 @@ fn moved<G: Gossiper>(sim: &mut MembershipSim<G>, node: u32) -> Outcome {
     Ok(Figures { settled, ..Figures::default() })
 }
 
-fn cold_start<G: Gossiper>(sim: &mut MembershipSim<G>, nodes: u32) -> Outcome {
+fn cold_start<G: Gossiper>(sim: &mut MembershipSim<G>, nodes: u32) -> ScenarioResult {
     sim.add(nodes, 0);
     for node in 0..nodes {
         sim.start(node, &[0]);
@@ -242,7 +238,7 @@ fn cold_start<G: Gossiper>(sim: &mut MembershipSim<G>, nodes: u32) -> Outcome {
     settle(sim, BOOT_MAX)
 }
 
-fn split<G: Gossiper>(sim: &mut MembershipSim<G>, time: Duration) -> Outcome {
+fn split<G: Gossiper>(sim: &mut MembershipSim<G>, time: Duration) -> ScenarioResult {
     // Even and odd nodes are separated, so both sides have seed nodes.
     sim.split(|node| (node % 2) as u8);
     sim.run_for(time)?;
@@ -250,7 +246,7 @@ fn split<G: Gossiper>(sim: &mut MembershipSim<G>, time: Duration) -> Outcome {
     settle(sim, HEAL_MAX)
 }
 
-fn cut_off<G: Gossiper>(sim: &mut MembershipSim<G>, alone: u32, time: Duration) -> Outcome {
+fn cut_off<G: Gossiper>(sim: &mut MembershipSim<G>, alone: u32, time: Duration) -> ScenarioResult {
     sim.split(|node| u8::from(node == alone));
     sim.run_for(time)?;
     let gives_up = |node: &u32| sim.belief(alone, *node) == Belief::Dead;
@@ -269,7 +265,7 @@ fn stalls<G: Gossiper>(
     nodes: &[u32],
     how: Stall,
     time: Duration,
-) -> Outcome {
+) -> ScenarioResult {
     let end = sim.now() + STALLS_TIME;
     while sim.now() < end {
         for node in nodes {
@@ -281,7 +277,7 @@ fn stalls<G: Gossiper>(
     Ok(Figures::default())
 }
 
-fn islands<G: Gossiper>(sim: &mut MembershipSim<G>, nodes: u32) -> Outcome {
+fn islands<G: Gossiper>(sim: &mut MembershipSim<G>, nodes: u32) -> ScenarioResult {
     sim.add(nodes, 0);
     sim.split(|node| if node == 0 { 2 } else { (node % 2) as u8 });
     for node in 0..nodes {
@@ -293,7 +289,7 @@ fn islands<G: Gossiper>(sim: &mut MembershipSim<G>, nodes: u32) -> Outcome {
     settle(sim, HEAL_MAX)
 }
 
-fn storm<G: Gossiper>(sim: &mut MembershipSim<G>, time: Duration, rng: &mut Rng) -> Outcome {
+fn storm<G: Gossiper>(sim: &mut MembershipSim<G>, time: Duration, rng: &mut Rng) -> ScenarioResult {
     let calm = sim.links;
     sim.set_links(Links {
         loss: 100_000,
@@ -345,7 +341,7 @@ fn any_is_alone<G: Gossiper>(sim: &MembershipSim<G>) -> bool {
     (0..sim.nodes()).filter(|node| sim.runs(*node)).any(|node| is_alone(&node))
 }
 
-fn two_clusters<G: Gossiper>(sim: &mut MembershipSim<G>, nodes: u32) -> Outcome {
+fn two_clusters<G: Gossiper>(sim: &mut MembershipSim<G>, nodes: u32) -> ScenarioResult {
     sim.add(nodes / 2, 0);
     sim.add(nodes - nodes / 2, 1);
     for node in 0..nodes {
@@ -355,7 +351,7 @@ fn two_clusters<G: Gossiper>(sim: &mut MembershipSim<G>, nodes: u32) -> Outcome 
 }
 
 /// Waits until all beliefs are right and stay right for [`STABLE_FOR`].
-fn settle<G: Gossiper>(sim: &mut MembershipSim<G>, within: Duration) -> Outcome {
+fn settle<G: Gossiper>(sim: &mut MembershipSim<G>, within: Duration) -> ScenarioResult {
     let start = sim.now();
     let mut settled = None;
     while settled.is_none() && sim.now().since(start) < within {
@@ -374,7 +370,7 @@ fn settle<G: Gossiper>(sim: &mut MembershipSim<G>, within: Duration) -> Outcome 
 fn detection_times(belief_changes: Vec<BeliefChange>, start: Instant) -> Figures {
     let mut figures = Figures::default();
     let first = |wanted: fn(Belief) -> bool| {
-        let wanted = belief_changes.iter().filter(|sighting| wanted(sighting.belief));
+        let wanted = belief_changes.iter().filter(|change| wanted(change.belief));
         let mut all: Vec<_> = wanted.map(|s| (s.observer, s.about, s.at)).collect();
         all.sort_unstable();
         all.dedup_by_key(|(observer, about, _)| (*observer, *about));

@@ -178,9 +178,9 @@ impl<G: Gossiper> MembershipSim<G> {
         if !goes_on(self) {
             return Ok(true);
         }
-        while let Some((at, act)) = self.queue.pop(end) {
+        while let Some((at, event)) = self.queue.pop(end) {
             self.now = at;
-            let stepped = self.act(act);
+            let stepped = self.handle_event(event);
             if let Some(broken) = self.violation.take() {
                 return Err(broken);
             }
@@ -193,11 +193,11 @@ impl<G: Gossiper> MembershipSim<G> {
     }
 
     /// Handles an event. Returns whether a node took a step.
-    fn act(&mut self, act: Event) -> bool {
-        match act {
+    fn handle_event(&mut self, event: Event) -> bool {
+        match event {
             Event::Wake(node) => self.wake(node),
             Event::Deliver(slot) => self.deliver(slot),
-            Event::Resume(node) => self.goes_on(node),
+            Event::Resume(node) => self.resume(node),
         }
     }
 
@@ -207,8 +207,10 @@ impl<G: Gossiper> MembershipSim<G> {
             return false;
         }
         seat.wake_at = Instant::FAR;
-        let is_frozen = matches!(seat.stall, Some((Stall::Frozen, _)));
-        let Some(process) = seat.node.as_mut().filter(|_| !is_frozen) else { return false };
+        if let Some((Stall::Frozen, _)) = seat.stall {
+            return false;
+        }
+        let Some(process) = &mut seat.node else { return false };
         self.tally.events += 1;
         process.wake(self.now, &mut self.port);
         self.stepped(node);
@@ -219,11 +221,14 @@ impl<G: Gossiper> MembershipSim<G> {
         let packet = self.packets.get(slot);
         let node = self.addresses[packet.to as usize];
         let seat = &mut self.seats[node as usize];
-        let there = number_of(seat.address) == Some(packet.to);
-        let Some(process) = seat.node.as_mut().filter(|_| there) else {
-            self.tally.lost += 1;
-            self.packets.done(slot);
-            return false;
+        let process = match &mut seat.node {
+            Some(process) if number_of(seat.address) == Some(packet.to) => process,
+            // The node is down, or has moved to another address.
+            _ => {
+                self.tally.lost += 1;
+                self.packets.done(slot);
+                return false;
+            }
         };
         if seat.stall.is_some() {
             if seat.inbox.len() < BUFFER_MAX {
@@ -242,7 +247,7 @@ impl<G: Gossiper> MembershipSim<G> {
     }
 
     /// Ends the stall of a node, unless it was extended.
-    fn goes_on(&mut self, node: u32) -> bool {
+    fn resume(&mut self, node: u32) -> bool {
         let now = self.now;
         let seat = &mut self.seats[node as usize];
         let Some((how, _)) = seat.stall.filter(|(_, until)| *until <= now) else { return false };

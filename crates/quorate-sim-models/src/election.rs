@@ -1,4 +1,4 @@
-//! Explores all states of a small election: a few voters that campaign, vote, crash and restart.
+//! Explores all states of the election model: a few voters that campaign, vote, crash and restart.
 
 use std::hash::Hash;
 use std::rc::Rc;
@@ -8,13 +8,14 @@ use quorate_election::Message;
 use quorate_sim_engine::Violation;
 use quorate_sim_engine::exhaust::{Fingerprint, SmallWorld, TransitionCache};
 
+use crate::bounds::{Bounds, NODES_MAX, Pace, TERMS_MAX};
 use crate::election_node::{ElectionNodes, Fact, StepResult};
 use crate::in_flight::InFlight;
-use crate::node_step::{NodeEvent, NodeStep};
+use crate::names::{self, name};
+use crate::node_step::{NodeEvent, NodeStep, describe_step};
 use crate::symmetry::{Permuted, Symmetry};
-use crate::{Bounds, NODES_MAX, Pace, TERMS_MAX, name};
 
-/// The small election: voters, their disks and the messages in flight.
+/// The election model: voters, their disks and the messages in flight.
 #[derive(Debug)]
 pub(crate) struct Election {
     bounds: Bounds,
@@ -22,7 +23,7 @@ pub(crate) struct Election {
     symmetry: Symmetry,
 }
 
-/// A state of the election.
+/// A state of the election model.
 #[derive(Debug, Clone)]
 pub(crate) struct ElectionState {
     seats: Vec<u32>,
@@ -46,7 +47,7 @@ struct History {
     sent_terms: [u8; NODES_MAX],
 }
 
-/// An action of the election.
+/// An action of the election model.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Act {
     To(u8, NodeStep),
@@ -111,7 +112,7 @@ impl History {
 
     fn durable(&mut self, seat: u8, ballot: &Ballot) -> Result<(), Violation> {
         let Some(vote) = &ballot.vote else { return Ok(()) };
-        let candidate = crate::seat(vote) + 1;
+        let candidate = names::seat(vote) + 1;
         let known = &mut self.durable[place(ballot.term)][usize::from(seat)];
         if *known != 0 && *known != candidate {
             let message =
@@ -251,7 +252,7 @@ impl SmallWorld for Election {
             format!("{:?} from {}", packet.message, name(packet.from))
         };
         match *act {
-            Act::To(seat, node_step) => crate::describe_step(seat, node_step, packet),
+            Act::To(seat, node_step) => describe_step(seat, node_step, packet),
             Act::Again(seat, number) => {
                 format!("{} receives {}, and a copy stays in flight", name(seat), packet(number))
             }
@@ -282,7 +283,7 @@ mod tests {
     use quorate_sim_engine::exhaust::{Limits, explore, fingerprint};
 
     use super::*;
-    use crate::{Delivery, Scope};
+    use crate::bounds::{Delivery, Scope};
 
     /// Explores the states with node names, and collects their fingerprints without names.
     struct NamedStates {

@@ -1,4 +1,4 @@
-//! A node of the small election: the shipped voter, its disk, and messages that wait for the disk.
+//! A node of the election model: the production voter, its disk, and messages that wait for the disk.
 
 use std::collections::VecDeque;
 use std::hash::Hash;
@@ -10,12 +10,13 @@ use quorate_core::{
 use quorate_election::{Config, Input, Message, Output, StandaloneElection};
 use quorate_sim_engine::exhaust::{Actor, Fingerprint};
 
+use crate::bounds::{Bounds, Pace};
 use crate::in_flight::Packets;
+use crate::names;
 use crate::node_step::{NodeEvent, NodeStep};
 use crate::symmetry::Relabel;
-use crate::{Bounds, Pace};
 
-/// Runs the nodes of the small election.
+/// Runs the nodes of the election model.
 #[derive(Debug)]
 pub(crate) struct ElectionNodes {
     config: Config,
@@ -74,7 +75,7 @@ enum Effect {
 impl ElectionNodes {
     pub(crate) fn new(bounds: &Bounds) -> Self {
         let Bounds { nodes, pace, pre_vote, check_quorum, .. } = *bounds;
-        let ids = crate::ids(nodes);
+        let ids = names::ids(nodes);
         let configuration = Configuration::of_voters(ids.clone());
         Self {
             config: Config { pre_vote, check_quorum, ..nanoseconds() },
@@ -155,7 +156,7 @@ impl ElectionNodes {
                 effects.push(Effect::Write(node.token, ballot));
             }
             Output::Send { to, message, overtakes } => {
-                let to = crate::seat(&to);
+                let to = names::seat(&to);
                 let number = self.packets.number(node.seat, to, message);
                 let mut tell = |number| effects.push(Effect::Tell(Fact::Sent(number)));
                 if overtakes {

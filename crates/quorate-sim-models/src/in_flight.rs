@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 
-use crate::Delivery;
+use crate::bounds::Delivery;
 
 /// Every message that was ever sent, numbered in the order of the first sending.
 #[derive(Debug)]

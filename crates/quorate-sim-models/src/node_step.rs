@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use crate::names::name;
+
 /// An event at a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum NodeEvent {
@@ -91,6 +93,29 @@ impl fmt::Display for NodeEvent {
             Self::Propose(command) => write!(f, "is asked to append command {command}"),
             Self::Receive(_) => f.write_str("receives"),
             Self::Sync(records) => write!(f, "has synced {records} record(s)"),
+        }
+    }
+}
+
+/// Describes a step as a line of a counterexample. `packet` describes the message with a number.
+pub(crate) fn describe_step(
+    seat: u8,
+    node_step: NodeStep,
+    packet: impl Fn(u32) -> String,
+) -> String {
+    let name = name(seat);
+    let what = |event: NodeEvent| match event {
+        NodeEvent::Receive(number) => format!("receives {}", packet(number)),
+        other => other.to_string(),
+    };
+    match node_step {
+        NodeStep::Complete(event) => format!("{name} {}", what(event)),
+        NodeStep::Interrupted { event, after, kept } => format!(
+            "{name} {}, crashes after {after} effect(s) with {kept} unsynced record(s) kept",
+            what(event)
+        ),
+        NodeStep::Crash { kept } => {
+            format!("{name} crashes with {kept} unsynced record(s) kept, and restarts")
         }
     }
 }

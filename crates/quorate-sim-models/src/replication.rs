@@ -1,8 +1,8 @@
-//! Explores all states of a small replication: a few logs that follow a few leaders, crash and
+//! Explores all states of the replication model: a few logs that follow a few leaders, crash and
 //! restart.
 //!
 //! An election is a single action here: a candidate asks one voter, and both disks sync at once.
-//! The small election explores the details. Between two elections, each message, each record and
+//! The election model explores the details. Between two elections, each message, each record and
 //! each effect is a step of its own.
 
 use std::hash::Hash;
@@ -13,13 +13,14 @@ use quorate_replication::Message;
 use quorate_sim_engine::Violation;
 use quorate_sim_engine::exhaust::{Fingerprint, SmallWorld, TransitionCache};
 
+use crate::bounds::{Bounds, NODES_MAX, TERMS_MAX};
 use crate::in_flight::InFlight;
-use crate::node_step::{NodeEvent, NodeStep};
+use crate::names::name;
+use crate::node_step::{NodeEvent, NodeStep, describe_step};
 use crate::replication_node::{Fact, NodeMessage, ReplicationNodes, StepResult};
 use crate::symmetry::{Permuted, Symmetry};
-use crate::{Bounds, NODES_MAX, TERMS_MAX, name};
 
-/// The small replication: logs, their disks and the messages in flight.
+/// The replication model: logs, their disks and the messages in flight.
 #[derive(Debug)]
 pub(crate) struct Replication {
     bounds: Bounds,
@@ -27,7 +28,7 @@ pub(crate) struct Replication {
     symmetry: Symmetry,
 }
 
-/// A state of the replication.
+/// A state of the replication model.
 #[derive(Debug, Clone)]
 pub(crate) struct ReplicationState {
     seats: Vec<u32>,
@@ -56,7 +57,7 @@ struct History {
     committed: Vec<(LogId, Term)>,
 }
 
-/// An action of the replication.
+/// An action of the replication model.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Act {
     To(u8, NodeStep),
@@ -225,9 +226,9 @@ impl Replication {
             if writing == 0 {
                 return Some(votes);
             }
-            let (mut said, _) =
-                self.run_step(state, seat, NodeStep::Complete(NodeEvent::Sync(writing)))?;
-            votes.append(&mut said);
+            let sync = NodeStep::Complete(NodeEvent::Sync(writing));
+            let (mut sent, _) = self.run_step(state, seat, sync)?;
+            votes.append(&mut sent);
         }
     }
 
@@ -320,9 +321,9 @@ impl SmallWorld for Replication {
             }
         }
         for seat in 0..self.bounds.nodes {
-            let rest = self.memory.view(state.seats[usize::from(seat)]);
-            let writing = rest.writing;
-            let is_leading = rest.is_leading;
+            let view = self.memory.view(state.seats[usize::from(seat)]);
+            let writing = view.writing;
+            let is_leading = view.is_leading;
             for records in 1..=writing {
                 self.add_event(state, seat, NodeEvent::Sync(records), out);
             }
@@ -372,32 +373,34 @@ impl SmallWorld for Replication {
             return Err(Violation::clone(broken));
         }
         for (at, one) in state.seats.iter().enumerate() {
-            if let Some(other) = state.seats[..at].iter().find(|it| !self.logs_match(*one, **it)) {
-                let ids = |it: &u32| -> Vec<LogId> {
-                    self.memory.view(*it).log.iter().map(|(id, _)| *id).collect()
+            if let Some(other) =
+                state.seats[..at].iter().find(|other| !self.logs_match(*one, **other))
+            {
+                let ids = |node: &u32| -> Vec<LogId> {
+                    self.memory.view(*node).log.iter().map(|(id, _)| *id).collect()
                 };
                 let logs = (ids(one), ids(other));
                 return Err(Violation::new("R1", format!("these logs do not match: {logs:?}")));
             }
         }
-        let rests = || (0..).zip(state.seats.iter().map(|seat| self.memory.view(*seat)));
+        let views = || (0..).zip(state.seats.iter().map(|seat| self.memory.view(*seat)));
         for (place, (id, by)) in state.history.committed.iter().enumerate() {
-            let copies = rests().filter(|(_, rest)| rest.disk.get(place) == Some(id)).count();
+            let copies = views().filter(|(_, view)| view.disk.get(place) == Some(id)).count();
             if copies < majority(state.seats.len()) {
                 let message = format!("{id} is committed with only {copies} durable cop(ies)");
                 return Err(Violation::new("R4", message));
             }
-            for (seat, rest) in rests() {
-                let held = rest.log.get(place).map(|(id, _)| id);
-                if rest.is_leading && rest.term > *by && held != Some(id) {
+            for (seat, view) in views() {
+                let held = view.log.get(place).map(|(id, _)| id);
+                if view.is_leading && view.term > *by && held != Some(id) {
                     let message = format!(
                         "{} leads {:?} without the committed entry {id}",
                         name(seat),
-                        rest.term
+                        view.term
                     );
                     return Err(Violation::new("R2", message));
                 }
-                if rest.commit >= id.index && held != Some(id) {
+                if view.commit >= id.index && held != Some(id) {
                     let message =
                         format!("{} committed {held:?}; other nodes committed {id}", name(seat));
                     return Err(Violation::new("R3", message));
@@ -417,7 +420,7 @@ impl SmallWorld for Replication {
             format!("{note} from {}", name(packet.from))
         };
         match *act {
-            Act::To(seat, node_step) => crate::describe_step(seat, node_step, packet),
+            Act::To(seat, node_step) => describe_step(seat, node_step, packet),
             Act::Again(seat, number) => {
                 format!("{} receives {}, and a copy stays in flight", name(seat), packet(number))
             }
@@ -447,7 +450,7 @@ mod tests {
     use quorate_sim_engine::exhaust::{Limits, explore};
 
     use super::*;
-    use crate::Scope;
+    use crate::bounds::Scope;
 
     #[test]
     fn nodes_with_equal_fingerprints_behave_equally() {

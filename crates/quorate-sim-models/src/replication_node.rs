@@ -1,4 +1,4 @@
-//! A node of the small replication: the shipped [`Consensus`] and its disk.
+//! A node of the replication model: the production [`Consensus`] and its disk.
 
 use std::collections::VecDeque;
 use std::hash::Hash;
@@ -19,10 +19,11 @@ use quorate_sim_engine::exhaust::{Actor, Fingerprint, fingerprint};
 
 use crate::election_node::nanoseconds;
 use crate::in_flight::Packets;
+use crate::names;
 use crate::node_step::{NodeEvent, NodeStep};
 use crate::symmetry::Relabel;
 
-/// Runs the nodes of the small replication.
+/// Runs the nodes of the replication model.
 #[derive(Debug)]
 pub(crate) struct ReplicationNodes {
     election: election::Config,
@@ -102,7 +103,7 @@ enum Effect {
 
 impl ReplicationNodes {
     pub(crate) fn new(nodes: u8) -> Self {
-        let ids = crate::ids(nodes);
+        let ids = names::ids(nodes);
         let configuration = Configuration::of_voters(ids.clone());
         let election = election::Config { pre_vote: false, check_quorum: false, ..nanoseconds() };
         let replication = replication::Config {
@@ -120,7 +121,8 @@ impl ReplicationNodes {
         &self,
         seat: u8,
         disk: Recovered,
-        (voter_now, log_now): (Instant, Instant),
+        voter_now: Instant,
+        log_now: Instant,
     ) -> ReplicationNode {
         let me = &self.ids[usize::from(seat)];
         let rng = Rng::seeded(u64::from(seat));
@@ -232,13 +234,13 @@ impl ReplicationNodes {
             }
         };
         // Equal messages in flight count as one.
-        if !effects.iter().any(|it| matches!(it, Effect::Tell(told) if *told == fact)) {
+        if !effects.iter().any(|effect| matches!(effect, Effect::Tell(told) if *told == fact)) {
             effects.push(Effect::Tell(fact));
         }
     }
 
     fn sent(&mut self, from: u8, to: &NodeId, message: NodeMessage) -> Fact {
-        Fact::Sent(self.packets.number(from, crate::seat(to), message))
+        Fact::Sent(self.packets.number(from, names::seat(to), message))
     }
 
     /// Stops the process and restarts it from the disk. Of the unsynced records, the first `kept`
@@ -247,8 +249,7 @@ impl ReplicationNodes {
         for (_, record) in node.writing.drain(..).take(usize::from(kept)) {
             write_record(&mut node.disk, &record);
         }
-        let times = (node.voter_now, node.log_now);
-        *node = self.boot(node.seat, node.disk.clone(), times);
+        *node = self.boot(node.seat, node.disk.clone(), node.voter_now, node.log_now);
         facts.push(Fact::Booted(node.term(), node.consensus.replicator().log().commit()));
     }
 }
@@ -304,7 +305,7 @@ impl Actor for ReplicationNodes {
         let ballot = Ballot::default();
         let commit = first.id.index;
         let disk = Recovered { ballot, entries: vec![first], commit, ..Recovered::default() };
-        self.boot(*seat, disk, (Instant::ZERO, Instant::ZERO + LOG_AHEAD))
+        self.boot(*seat, disk, Instant::ZERO, Instant::ZERO + LOG_AHEAD)
     }
 
     fn step(&mut self, node: &mut ReplicationNode, node_step: NodeStep) -> StepResult {
@@ -331,7 +332,9 @@ impl Actor for ReplicationNodes {
         let Recovered { ballot, entries, commit, .. } = disk;
         (seat, ballot, entries, commit, writing.len()).hash(&mut hasher);
         // `consensus` has the tokens of these records.
-        writing.iter().for_each(|(_, record)| format!("{record:?}").hash(&mut hasher));
+        for (_, record) in writing {
+            format!("{record:?}").hash(&mut hasher);
+        }
         // The fingerprint is taken from after the next leap, which passes all stored times.
         let after_leap = *voter_now + self.election.election_max * 5;
         consensus.leadership().0.fingerprint(after_leap, &mut hasher);

@@ -4,8 +4,8 @@ use std::hash::{Hash, Hasher};
 
 use quorate_sim_engine::exhaust::{Actor, Origin, TransitionCache, fingerprint};
 
+use crate::bounds::{Bounds, NODES_MAX, Pace};
 use crate::node_step::NodeStep;
-use crate::{Bounds, Pace};
 
 /// An actor with interchangeable nodes.
 pub(crate) trait Relabel: Actor<Start = u8, Input = NodeStep> {
@@ -70,7 +70,7 @@ impl Symmetry {
         // Only permutations that sort the nodes by their smallest state numbers. If all are equal,
         // these are all permutations.
         let rise = |order: &&Vec<u8>| {
-            let mut keys = [0; crate::NODES_MAX];
+            let mut keys = [0; NODES_MAX];
             for (to, state) in order.iter().zip(seats) {
                 keys[usize::from(*to)] = self.key(*state);
             }
@@ -135,7 +135,7 @@ impl Symmetry {
 impl Hash for Permuted<'_> {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         let Symmetry { orders, states, packets } = self.symmetry;
-        let mut seats = [0; crate::NODES_MAX];
+        let mut seats = [0; NODES_MAX];
         for (to, state) in orders[self.order].iter().zip(self.seats) {
             let images = states[*state as usize].as_ref();
             seats[usize::from(*to)] = images.map_or(0, |(images, _)| images[self.order]);
