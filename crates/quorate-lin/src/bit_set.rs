@@ -96,7 +96,9 @@ mod tests {
             let missing = (from..).find(|bit| !plain.contains(bit));
             assert_eq!(Some(bits.first_missing(from)), missing);
         }
-        (0..200).for_each(|bit| bits.clear(bit));
+        for bit in 0..200 {
+            bits.clear(bit);
+        }
         assert_eq!(bits, Bits::default());
     }
 }

@@ -1,7 +1,7 @@
 //! [`check`]: the entry point of the checker. Splits a history by key and checks each key.
 
 use crate::budget::Budget;
-use crate::decision::{Decision, Outcome};
+use crate::decision::{Decision, KeyVerdict};
 use crate::history::History;
 use crate::model::Model;
 use crate::partition::Partition;
@@ -36,8 +36,10 @@ pub fn check<K: Clone + Ord + Debug, M: Model>(
             path.iter().map(|&number| decision.partition().origin(number)).collect()
         };
         match outcome {
-            Some(Outcome::Legal(path)) => drop(orders.insert(key, origins(&path))),
-            Some(Outcome::Illegal(longest)) => {
+            Some(KeyVerdict::Legal(path)) => {
+                orders.insert(key, origins(&path));
+            }
+            Some(KeyVerdict::Illegal(longest)) => {
                 let illegal = decision.partition().origin(longest.blocked);
                 return Verdict::NotLinearizable(Box::new(CounterExample::new(
                     model,
@@ -92,5 +94,5 @@ fn undecided<K: Clone + Ord, M: Model>(
     Undecided::new(progress, illegal.map(|(key, _)| (*key).clone()), steps, stopped)
 }
 
-/// The steps of one turn: many enough to make turns cheap, few enough to check the budget often.
+/// The steps of one turn: enough to make switching keys cheap, and few enough to check the budget often.
 const SLICE: u64 = 1_024;

@@ -2,7 +2,7 @@
 
 use crate::model::Model;
 use crate::partition::Partition;
-use crate::search::{Found, LongestPrefix, Search};
+use crate::search::{LongestPrefix, Search, SearchResult};
 
 /// The check of one key: searches for a linearization. If there is none, finds the first operation
 /// that no linearization can include.
@@ -17,7 +17,7 @@ pub(crate) struct Decision<M: Model> {
 }
 
 /// The result for one key.
-pub(crate) enum Outcome {
+pub(crate) enum KeyVerdict {
     /// A linearization.
     Legal(Vec<u32>),
     /// Not linearizable: no linearization includes the operation `blocked`.
@@ -54,23 +54,25 @@ impl<M: Model> Decision<M> {
     }
 
     /// Continues for about `limit` steps. Returns the result, if there is one, and the steps taken.
-    pub(crate) fn run(&mut self, model: &M, limit: u64) -> (Option<Outcome>, u64) {
+    pub(crate) fn run(&mut self, model: &M, limit: u64) -> (Option<KeyVerdict>, u64) {
         let (found, steps) = self.search.run(model, limit);
         let outcome = match (found, self.range.take()) {
             (None, range) => {
                 self.range = range;
                 return (None, steps);
             }
-            (Some(Found::Linearization(path)), None) => return (Some(Outcome::Legal(path)), steps),
-            (Some(Found::Linearization(path)), Some(mut range)) => {
+            (Some(SearchResult::Linearization(path)), None) => {
+                return (Some(KeyVerdict::Legal(path)), steps);
+            }
+            (Some(SearchResult::Linearization(path)), Some(mut range)) => {
                 range.legal = LongestPrefix::complete(self.search.target(), path);
                 self.narrow(model, range)
             }
-            (Some(Found::NotLinearizable { longest, bound }), None) => {
+            (Some(SearchResult::NotLinearizable { longest, bound }), None) => {
                 let range = ViolationRange { illegal: bound, legal: longest, guessed: false };
                 self.narrow(model, range)
             }
-            (Some(Found::NotLinearizable { longest, bound }), Some(mut range)) => {
+            (Some(SearchResult::NotLinearizable { longest, bound }), Some(mut range)) => {
                 range.illegal = range.illegal.min(bound);
                 if longest.blocked > range.legal.blocked {
                     range.legal = longest;
@@ -82,11 +84,11 @@ impl<M: Model> Decision<M> {
     }
 
     /// Restarts the search for a shorter prefix, unless the first impossible operation is known.
-    fn narrow(&mut self, model: &M, mut range: ViolationRange) -> Option<Outcome> {
+    fn narrow(&mut self, model: &M, mut range: ViolationRange) -> Option<KeyVerdict> {
         let legal = range.legal.blocked;
         let illegal = range.illegal;
         if legal == illegal {
-            return Some(Outcome::Illegal(range.legal));
+            return Some(KeyVerdict::Illegal(range.legal));
         }
         let target = if range.guessed { illegal - (illegal - legal) / 2 } else { illegal };
         range.guessed = true;

@@ -1,5 +1,5 @@
-//! States that have outgrown the next required one: a text that is only appended to never becomes
-//! another text that does not begin with it.
+//! Prunes states that can no longer become the next required one. For example, a text that is only appended to can
+//! never become a text that doesn't start with it.
 
 use crate::bit_set::Bits;
 use crate::model::Model;
@@ -40,7 +40,8 @@ impl Growth {
         &self,
         model: &M,
         partition: &Partition<M>,
-        (next, target): (u32, u32),
+        next: u32,
+        target: u32,
         window: &Bits,
         state: &M::State,
     ) -> Option<u32> {

@@ -67,7 +67,7 @@ pub(crate) struct Search<M: Model> {
 type Seen<S> = BTreeMap<(Bits, S), Vec<u32>>;
 
 /// The result of a search.
-pub(crate) enum Found {
+pub(crate) enum SearchResult {
     /// A linearization.
     Linearization(Vec<u32>),
     /// There is no linearization.
@@ -175,16 +175,16 @@ impl<M: Model> Search<M> {
     }
 
     /// Searches for about `limit` steps. Returns the result, if there is one, and the steps taken.
-    pub(crate) fn run(&mut self, model: &M, limit: u64) -> (Option<Found>, u64) {
+    pub(crate) fn run(&mut self, model: &M, limit: u64) -> (Option<SearchResult>, u64) {
         let begun = self.steps;
         let outcome = loop {
             if self.complete {
-                break Some(Found::Linearization(std::mem::take(&mut self.path)));
+                break Some(SearchResult::Linearization(std::mem::take(&mut self.path)));
             }
             let Some(mut frame) = self.stack.pop() else {
                 let longest = std::mem::take(&mut self.longest);
                 let bound = self.bound.max(longest.blocked);
-                break Some(Found::NotLinearizable { longest, bound });
+                break Some(SearchResult::NotLinearizable { longest, bound });
             };
             if self.steps - begun >= limit {
                 self.stack.push(frame);
@@ -446,7 +446,7 @@ impl<M: Model> Search<M> {
 
     /// The next operation that requires a state which cannot develop from `state` (rule 9).
     fn outgrown(&self, model: &M, next: u32, window: &Bits, state: &M::State) -> Option<u32> {
-        self.growth.outgrown(model, &self.partition, (next, self.target), window, state)
+        self.growth.outgrown(model, &self.partition, next, self.target, window, state)
     }
 
     /// The number of a required state that was left between the last frame and `state` and cannot

@@ -61,7 +61,7 @@ impl<S: Ord> UnknownOperations<S> {
         ahead: &[u32],
     ) -> bool {
         let mut rest = vec![class];
-        let mut visited = Vec::new();
+        let mut visited: Vec<u32> = Vec::new();
         while let Some(class) = rest.pop() {
             let asked = &mut self.asked[class as usize];
             if asked.0 == self.question && !asked.1 {
@@ -75,7 +75,9 @@ impl<S: Ord> UnknownOperations<S> {
             if *asked == (self.question, true) || ahead.iter().any(helps) {
                 // The classes visited on the way may or may not be relevant, so their answers are
                 // discarded.
-                visited.into_iter().for_each(|class: u32| self.asked[class as usize].0 = 0);
+                for class in visited {
+                    self.asked[class as usize].0 = 0;
+                }
                 self.asked[class as usize] = (self.question, true);
                 return true;
             }

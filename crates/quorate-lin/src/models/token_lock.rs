@@ -38,11 +38,11 @@ pub struct Grants {
     /// The smallest possible token of the next grant. Wider than a token, so that it cannot
     /// overflow.
     next: u128,
-    holder: Holder,
+    holder: CurrentGrant,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Holder {
+enum CurrentGrant {
     Free,
     Token(u64),
     /// Granted by an operation with an unknown outcome. The token is at least `next - 1`.
@@ -73,7 +73,7 @@ impl Model for TokenLock {
     type State = Grants;
 
     fn initial(&self) -> Grants {
-        Grants { next: 0, holder: Holder::Free }
+        Grants { next: 0, holder: CurrentGrant::Free }
     }
 
     fn step(
@@ -82,24 +82,24 @@ impl Model for TokenLock {
         input: &TokenCall,
         output: Option<&TokenAnswer>,
     ) -> Option<Grants> {
-        let free = state.holder == Holder::Free;
+        let free = state.holder == CurrentGrant::Free;
         match (input, output) {
             (TokenCall::Acquire, Some(TokenAnswer::Granted(token))) => {
                 let legal = (free || self.expires) && u128::from(*token) >= state.next;
                 let next = u128::from(*token) + 1;
-                legal.then_some(Grants { next, holder: Holder::Token(*token) })
+                legal.then_some(Grants { next, holder: CurrentGrant::Token(*token) })
             }
             (TokenCall::Acquire, Some(TokenAnswer::Refused)) => (!free).then_some(*state),
             // Assumes that the unknown grant has the smallest possible token. A larger token would
             // not allow more.
             (TokenCall::Acquire, None) if free || self.expires => {
-                Some(Grants { next: state.next + 1, holder: Holder::UnknownToken })
+                Some(Grants { next: state.next + 1, holder: CurrentGrant::UnknownToken })
             }
             (TokenCall::Release(token), Some(TokenAnswer::Released(true))) => {
                 release(state, *token)
             }
             (TokenCall::Release(token), Some(TokenAnswer::Released(false))) => {
-                (self.expires || state.holder != Holder::Token(*token)).then_some(*state)
+                (self.expires || state.holder != CurrentGrant::Token(*token)).then_some(*state)
             }
             (TokenCall::Release(token), None) => Some(release(state, *token).unwrap_or(*state)),
             (TokenCall::Acquire, None) => Some(*state),
@@ -127,9 +127,9 @@ impl Model for TokenLock {
 
     fn describe_state(&self, state: &Grants) -> String {
         match state.holder {
-            Holder::Free => format!("free, next token from {}", state.next),
-            Holder::Token(token) => format!("held with token {token}"),
-            Holder::UnknownToken => format!("held with some token from {}", state.next - 1),
+            CurrentGrant::Free => format!("free, next token from {}", state.next),
+            CurrentGrant::Token(token) => format!("held with token {token}"),
+            CurrentGrant::UnknownToken => format!("held with some token from {}", state.next - 1),
         }
     }
 }
@@ -137,9 +137,9 @@ impl Model for TokenLock {
 /// The state after a release of `token`; `None` if this token cannot be the current grant.
 fn release(state: &Grants, token: u64) -> Option<Grants> {
     let next = match state.holder {
-        Holder::Token(held) if held == token => state.next,
-        Holder::UnknownToken if u128::from(token) + 1 >= state.next => u128::from(token) + 1,
-        Holder::Free | Holder::Token(_) | Holder::UnknownToken => return None,
+        CurrentGrant::Token(held) if held == token => state.next,
+        CurrentGrant::UnknownToken if u128::from(token) + 1 >= state.next => u128::from(token) + 1,
+        CurrentGrant::Free | CurrentGrant::Token(_) | CurrentGrant::UnknownToken => return None,
     };
-    Some(Grants { next, holder: Holder::Free })
+    Some(Grants { next, holder: CurrentGrant::Free })
 }

@@ -158,13 +158,13 @@ pub(crate) fn read<I, O>(
             continue;
         }
         let event = Event::parse(text.trim_ascii_end()).map_err(fault)?;
-        match event.kind {
+        let recorded = match event.kind {
             Kind::Invoke => invoke(dialect, event, line, &mut operations, &mut open),
             Kind::Ok | Kind::Fail | Kind::Info => {
                 complete(dialect, &event, line, &mut operations, &mut open)
             }
-        }
-        .map_err(fault)?;
+        };
+        recorded.map_err(fault)?;
     }
     if operations.is_empty() {
         return Err(ReadError::Empty);

@@ -51,7 +51,9 @@ fn agrees<M: Model>(model: &M, history: &History<u64, M::Input, M::Output>, seed
     match check(model, history, &mut Budget::default()) {
         Verdict::Linearizable(witness) => {
             assert!(expected, "seed {seed}: missed a fault\n{history:#?}");
-            witness.orders().iter().for_each(|order| replays(model, history, order, seed));
+            for order in witness.orders() {
+                replays(model, history, order, seed);
+            }
             let order = witness.orders().concat();
             holds_all_before(history, &order, u64::MAX, |_| true, seed);
             in_time(history, &witness.points(history), seed);
@@ -250,7 +252,9 @@ fn hints_hold<M: Model>(
                 let idle = output.is_none() && next.as_ref() == Some(state);
                 assert!(next.is_none() || idle, "{input:?} in {state:?}");
             }
-            if let (Some(left), Some(next)) = (model.leaves(input, output), &next) {
+            if let Some(left) = model.leaves(input, output)
+                && let Some(next) = &next
+            {
                 assert!(next == state || *next == left, "{input:?} in {state:?}");
                 assert_eq!(Some(next), model.step(state, input, None).as_ref(), "{input:?}");
             }

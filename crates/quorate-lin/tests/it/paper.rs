@@ -122,7 +122,9 @@ fn lowe_equal_configurations_are_explored_once() {
     let mut history = Queues::new();
     let calls: Vec<_> =
         (0..16).map(|process| history.invoke(process, 0, Call::Enqueue(1))).collect();
-    calls.into_iter().for_each(|call| history.ok(call, None));
+    for call in calls {
+        history.ok(call, None);
+    }
     let wrong = history.invoke(1, 0, Call::Dequeue);
     history.ok(wrong, Some(2));
     let mut budget = Budget::steps(16 << 16);

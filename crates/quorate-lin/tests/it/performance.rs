@@ -40,8 +40,8 @@ fn steps_grow_linearly_with_the_history() {
             let steps = |operations| {
                 let stale_at = stale.then_some(operations * 9 / 10);
                 let usual = Workload::usual();
-                let (steps, legal) =
-                    decide(Workload { operations, unknown_permille, stale_at, ..usual }, 10);
+                let workload = Workload { operations, unknown_permille, stale_at, ..usual };
+                let (steps, legal) = decide(workload, 10);
                 assert_eq!(legal, !stale);
                 steps
             };
@@ -124,7 +124,9 @@ fn hopeless(history: &mut Texts, key: &'static str) {
             history.invoke(letter.into(), key, Access::Append(text))
         })
         .collect();
-    calls.into_iter().for_each(|call| history.ok(call, Answer::Done));
+    for call in calls {
+        history.ok(call, Answer::Done);
+    }
     let read = history.invoke(1, key, Access::Read);
     history.ok(read, Answer::Value(Some("none of them".to_owned())));
 }
