@@ -8,7 +8,9 @@ use quorate_core::{
 
 use crate::io::{Input, Output, ProposeRefused};
 use crate::log::Log;
-use crate::named_master::{Mastership, MastershipOutput, Replicated, ReplicatedOutput};
+use crate::named_master::{Mastership, MastershipOutput};
+use crate::replicated::Replicated;
+use crate::replicated::io::ReplicatedOutput;
 use crate::replicator::Replicator;
 
 #[doc(hidden)]

@@ -121,47 +121,33 @@
 //! - Kafka's leader epochs (KIP-101, KIP-279): the table of terms that finds where two logs diverge in one round trip.
 //! - `LeaseGuard` (arXiv 2512.15659): lease reads.
 
-mod checksum;
 mod config;
 mod consensus;
 mod deprecated;
-mod follower;
-mod install_snapshot;
 mod io;
-mod lag;
-mod leader;
-mod leadership;
-mod lease;
-mod level;
 mod log;
-mod membership;
 mod message;
 mod named_master;
-mod peer;
-mod reads;
+mod replicated;
 mod replicator;
 #[cfg(feature = "tokio")]
 mod running;
-mod state_digests;
-mod sync_policy;
-mod transfer;
-mod witness;
+mod snapshot_checksum;
 
 pub use config::{Config, ConfigError};
+pub use consensus::leadership::{Leadership, LeadershipTask};
 pub use consensus::{Consensus, ConsensusEffect, ConsensusTurn, Permission, Unrestricted};
 pub use io::{Distrust, Input, Output, ProposalId, ProposeRefused, ReadId};
-pub use leadership::{Leadership, LeadershipTask};
-pub use level::Holder;
 pub use log::Log;
 pub use message::{EpochTable, Message, SnapshotHead};
-pub use named_master::{
-    Mastership, MastershipInput, MastershipMessage, MastershipOutput, Replicated, ReplicatedInput,
-    ReplicatedMessage, ReplicatedOutput, ReplicatedSetup, Stance,
-};
-pub use peer::Progress;
+pub use named_master::{Mastership, MastershipInput, MastershipMessage, MastershipOutput, Stance};
 pub use quorate_core::{
     ConsistencyLevel, Lag, PeerState, Position, Replica, WriteState, WriteStatus,
 };
+pub use replicated::io::{ReplicatedInput, ReplicatedMessage, ReplicatedOutput};
+pub use replicated::{Replicated, ReplicatedSetup};
 pub use replicator::Replicator;
+pub use replicator::consistency_level::Holder;
+pub use replicator::peer::Progress;
 #[cfg(feature = "tokio")]
 pub use running::{End, Options, ProposeError, ReadError, Running, StartError, Written};

@@ -6,7 +6,7 @@ use quorate_core::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::checksum::checksum;
+use crate::snapshot_checksum::checksum;
 
 /// A message between replicas. Each message carries a term. Before anything else the receiver shows
 /// [`Message::term`] to its voter.

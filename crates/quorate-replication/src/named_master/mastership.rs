@@ -8,9 +8,9 @@ use quorate_core::{
     VoteCertificate, VoteCount, VoteResult, mutant,
 };
 
-use super::advice::{Advice, Answer, Answers};
 use super::io::{MastershipInput, MastershipOutput};
 use super::message::{MastershipMessage, Stance};
+use super::next_step::{Advice, Answer, Answers};
 use crate::replicator::Replicator;
 
 /// One voter in a cluster with a named master. It promises terms, and claims one if it is named.

@@ -3,8 +3,6 @@
 use quorate_core::{LogId, MasterNomination, Term};
 use serde::{Deserialize, Serialize};
 
-use crate::message::Message;
-
 /// A message about the master. The transport identifies the sender.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MastershipMessage {
@@ -65,15 +63,4 @@ pub enum Stance {
     /// The node has transferred its leadership: the named master has the whole log, and all of it
     /// is committed.
     Yielded,
-}
-
-/// A message between nodes with a [`Replicated`](crate::Replicated) state.
-///
-/// `M` is [`Leadership::Message`](crate::Leadership::Message).
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum ReplicatedMessage<M = MastershipMessage> {
-    /// A message about the master, or of the election.
-    Mastership(M),
-    /// A message of the log.
-    Log(Message),
 }

@@ -1,16 +1,14 @@
-//! Replication under a master that an outside source names, in place of an election.
+//! Leadership without an election: a source outside the cluster names the master.
 //!
-//! [`Mastership`] decides which node leads, and explains why that is safe. [`Replicated`] combines
-//! it with the log and a state machine.
+//! [`Mastership`] decides which node leads, and explains why that is safe.
+//! [`Replicated`](crate::Replicated) combines it with the log and a state machine.
 
-mod advice;
 mod io;
-mod leadership;
+mod leadership_impl;
 mod mastership;
 mod message;
-mod replicated;
+mod next_step;
 
-pub use io::{MastershipInput, MastershipOutput, ReplicatedInput, ReplicatedOutput};
+pub use io::{MastershipInput, MastershipOutput};
 pub use mastership::Mastership;
-pub use message::{MastershipMessage, ReplicatedMessage, Stance};
-pub use replicated::{Replicated, ReplicatedSetup};
+pub use message::{MastershipMessage, Stance};

@@ -17,9 +17,11 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::timeout;
 
 use super::{End, ProposeError, ReadError};
+use crate::consensus::leadership::Leadership;
 use crate::io::{ProposalId, ReadId};
-use crate::leadership::Leadership;
-use crate::named_master::{Mastership, Replicated, ReplicatedInput};
+use crate::named_master::Mastership;
+use crate::replicated::Replicated;
+use crate::replicated::io::ReplicatedInput;
 
 /// The handle of a running replicated state. Clones refer to the same state; dropping the last one
 /// ends it. Calls with a time limit need a tokio runtime with time, not necessarily the one that

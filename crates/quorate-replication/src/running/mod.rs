@@ -13,20 +13,20 @@ use quorate_tokio::{
 };
 use tokio::sync::mpsc;
 
-use crate::leadership::Leadership;
-use crate::named_master::{
-    Mastership, Replicated, ReplicatedInput, ReplicatedMessage, ReplicatedOutput,
-};
+use crate::consensus::leadership::Leadership;
+use crate::named_master::Mastership;
+use crate::replicated::Replicated;
+use crate::replicated::io::{ReplicatedInput, ReplicatedMessage, ReplicatedOutput};
 
+mod consistency_level;
 mod error;
 mod handle;
-mod levels;
 mod options;
 mod perform;
 
+pub use consistency_level::Written;
 pub use error::{End, ProposeError, ReadError, StartError};
 pub use handle::Running;
-pub use levels::Written;
 pub use options::Options;
 
 use handle::{HeldInput, Shared};

@@ -9,9 +9,10 @@ use quorate_tokio::{Perform, StorageThread, Transport};
 
 use super::handle::{PendingRead, Shared};
 use super::{End, ProposeError};
+use crate::consensus::leadership::Leadership;
 use crate::io::{ProposalId, ProposeRefused};
-use crate::leadership::Leadership;
-use crate::named_master::{Replicated, ReplicatedOutput};
+use crate::replicated::Replicated;
+use crate::replicated::io::ReplicatedOutput;
 
 pub(super) struct Performer<S, L: Leadership> {
     shared: Arc<Shared<S, L>>,

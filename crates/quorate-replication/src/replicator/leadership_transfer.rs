@@ -4,8 +4,8 @@
 use quorate_core::{LogView as _, NodeId, Outbox, mutant};
 
 use crate::io::Output;
-use crate::peer::Peer;
 use crate::replicator::Replicator;
+use crate::replicator::peer::Peer;
 
 impl Replicator {
     /// Whether a leadership transfer is under way. Meanwhile proposals are refused.

@@ -1,4 +1,10 @@
 //! [`Consensus`]: the leadership and the log of a node as one protocol.
+//!
+//! It fixes the order of election, log and disk: which messages wait for which records, and which
+//! records must be synced before they count.
+
+pub(crate) mod leadership;
+mod sync_policy;
 
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
@@ -9,11 +15,11 @@ use quorate_core::{
     RolledBackEntries, Token, mutant,
 };
 
+use crate::consensus::leadership::{Leadership, LeadershipTask};
+use crate::consensus::sync_policy::SyncPolicy;
 use crate::io::{Input, Output};
-use crate::leadership::{Leadership, LeadershipTask};
 use crate::message::Message;
 use crate::replicator::Replicator;
-use crate::sync_policy::SyncPolicy;
 
 /// Connects a [`Leadership`] with a [`Replicator`]: passes the decisions of each to the other, and holds
 /// messages back until the records before them are durable.

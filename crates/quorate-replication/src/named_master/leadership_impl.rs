@@ -5,8 +5,8 @@ use quorate_core::{Ballot, CurrentTerm, Instant, MasterNomination, NodeId, Outbo
 use super::io::{MastershipInput, MastershipOutput};
 use super::mastership::Mastership;
 use super::message::MastershipMessage;
+use crate::consensus::leadership::{Leadership, LeadershipTask};
 use crate::io::{Input, Output};
-use crate::leadership::{Leadership, LeadershipTask};
 use crate::replicator::Replicator;
 
 impl Leadership for Mastership {

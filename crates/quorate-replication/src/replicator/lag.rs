@@ -7,8 +7,8 @@ use quorate_core::{
 };
 
 use crate::log::Log;
-use crate::peer::Peer;
 use crate::replicator::Replicator;
+use crate::replicator::peer::Peer;
 
 /// The append times of the entries after a peer's positions. They are kept because compaction
 /// removes the entries from the log.

@@ -11,11 +11,11 @@ use quorate_core::{
 
 use crate::io::{Output, ProposalId, ProposeRefused, ReadId};
 use crate::message::Message;
-use crate::peer::{Peer, SendContext};
-use crate::reads::Reads;
 use crate::replicator::Replicator;
-use crate::state_digests::DigestRound;
-use crate::witness::SyncMonitor;
+use crate::replicator::peer::{Peer, SendContext};
+use crate::replicator::read_index::Reads;
+use crate::replicator::state_digests::DigestRound;
+use crate::replicator::witness::SyncMonitor;
 
 #[derive(Debug)]
 pub(crate) struct LeaderState {

@@ -14,10 +14,10 @@ use quorate_core::{
     Configuration, Entry, Instant, LogIndex, LogView as _, MemberKind, NodeId, Payload, mutant,
 };
 
-use crate::leader::LeaderState;
 use crate::log::Log;
-use crate::peer::Peer;
 use crate::replicator::Replicator;
+use crate::replicator::leader::LeaderState;
+use crate::replicator::peer::Peer;
 
 /// The leader's record of which data voters keep up.
 #[derive(Debug, Default)]

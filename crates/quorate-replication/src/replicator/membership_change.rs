@@ -10,8 +10,8 @@ use quorate_core::{
 };
 
 use crate::io::{Output, ProposalId};
-use crate::peer::Peer;
 use crate::replicator::Replicator;
+use crate::replicator::peer::Peer;
 
 impl Replicator {
     pub(crate) fn change(&mut self, id: ProposalId, change: &Change, out: &mut Outbox<Output>) {

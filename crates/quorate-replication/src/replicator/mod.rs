@@ -1,5 +1,20 @@
-//! The replicated log of one node, as leader or follower: dispatches inputs, keeps the commit index
-//! and triggers compaction.
+//! [`Replicator`]: Raft log replication on one node, as leader or follower.
+//!
+//! This file dispatches inputs and timers, and persists the commit index. Each of the others
+//! implements one part of the protocol.
+
+pub(crate) mod consistency_level;
+mod follower;
+mod install_snapshot;
+mod lag;
+mod leader;
+mod leadership_transfer;
+mod lease;
+mod membership_change;
+pub(crate) mod peer;
+mod read_index;
+mod state_digests;
+mod witness;
 
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
@@ -11,13 +26,13 @@ use quorate_core::{
 };
 
 use crate::config::Config;
-use crate::install_snapshot::IncomingSnapshot;
 use crate::io::{Distrust, Input, Output};
-use crate::leader::LeaderState;
 use crate::log::Log;
 use crate::message::{Message, SnapshotHead};
-use crate::peer::{Peer, Progress};
-use crate::state_digests::OwnState;
+use crate::replicator::install_snapshot::IncomingSnapshot;
+use crate::replicator::leader::LeaderState;
+use crate::replicator::peer::{Peer, Progress};
+use crate::replicator::state_digests::OwnState;
 
 /// The replicated log of one node.
 ///

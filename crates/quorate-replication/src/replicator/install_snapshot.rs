@@ -4,10 +4,10 @@
 use bytes::{Bytes, BytesMut};
 use quorate_core::{Instant, LogId, LogView as _, NodeId, Outbox, Record, Snapshot, Term, mutant};
 
-use crate::checksum::RunningChecksum;
 use crate::io::{Distrust, Output};
 use crate::message::{Message, SnapshotHead};
 use crate::replicator::Replicator;
+use crate::snapshot_checksum::RunningChecksum;
 
 #[derive(Debug, Hash)]
 pub(crate) struct IncomingSnapshot {

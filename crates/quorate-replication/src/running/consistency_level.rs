@@ -11,9 +11,10 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 
 use super::{ProposeError, ReadError, Running};
+use crate::consensus::leadership::Leadership;
 use crate::io::ProposeRefused;
-use crate::leadership::Leadership;
-use crate::named_master::{Replicated, ReplicatedInput};
+use crate::replicated::Replicated;
+use crate::replicated::io::ReplicatedInput;
 
 /// A write that reached its level.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -29,8 +29,8 @@ use quorate_core::{
 
 use crate::config::Config;
 use crate::io::{Output, ReadId};
-use crate::leader::LeaderState;
 use crate::replicator::Replicator;
+use crate::replicator::leader::LeaderState;
 
 impl Config {
     /// The lease duration and drift bound of this configuration.

@@ -8,7 +8,7 @@ use quorate_core::{
 use crate::io::{Distrust, Output};
 use crate::message::Message;
 use crate::replicator::Replicator;
-use crate::witness::matches_kind;
+use crate::replicator::witness::matches_kind;
 
 impl Replicator {
     /// Processes an append. All checks come before the first change.

@@ -13,9 +13,9 @@ use quorate_core::{
 
 use crate::config::Config;
 use crate::io::Output;
-use crate::lag::AppendTimes;
 use crate::log::Log;
 use crate::message::{EpochTable, Message, SnapshotHead};
+use crate::replicator::lag::AppendTimes;
 
 /// The progress of a peer, as known to its leader.
 #[derive(Debug, Clone, PartialEq, Eq)]

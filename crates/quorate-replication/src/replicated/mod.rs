@@ -1,4 +1,9 @@
-//! A replicated state machine under a named master: combines master, log and state.
+//! [`Replicated`]: a replicated state machine that applies what [`Consensus`] commits.
+//!
+//! It works with any [`Leadership`]: the named master of this crate, or the election that
+//! `quorate-raft` plugs in.
+
+pub(crate) mod io;
 
 use std::collections::BTreeMap;
 use std::mem::take;
@@ -11,14 +16,13 @@ use quorate_core::{
     StateDigest,
 };
 
-use super::io::{ReplicatedInput, ReplicatedOutput};
-use super::mastership::Mastership;
-use super::message::ReplicatedMessage;
 use crate::config::Config;
+use crate::consensus::leadership::Leadership;
 use crate::consensus::{Consensus, ConsensusEffect, Unrestricted};
 use crate::io::{Input, Output, ProposalId, ReadId};
-use crate::leadership::Leadership;
 use crate::log::Log;
+use crate::named_master::Mastership;
+use crate::replicated::io::{ReplicatedInput, ReplicatedMessage, ReplicatedOutput};
 use crate::replicator::Replicator;
 
 /// The settings of a [`Replicated`] state.
