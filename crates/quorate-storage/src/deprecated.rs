@@ -2,10 +2,10 @@
 
 use quorate_core::LogId;
 
-use crate::cell_disk::CellDisk;
-use crate::data_dir_view::DataDirView;
+use crate::disk::cell_disk::CellDisk;
+use crate::disk::data_dir_view::DataDirView;
+use crate::disk::file_disk::DataDirError;
 use crate::error::WriteError;
-use crate::file_disk::DataDirError;
 use crate::journal::Journal;
 
 /// See [`DataDirError`].

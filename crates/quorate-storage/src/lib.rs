@@ -76,50 +76,24 @@
 //! - Alagappan et al. 2018, "Protocol-aware recovery for consensus-based storage": telling crashes from corruption.
 //! - Pillai et al. 2014, "All file systems are not created equal": which writes and file names a crash may lose.
 
-mod aside;
-mod background;
-mod background_snapshot;
-mod cell_disk;
-mod checkpoint;
-mod codec;
-mod compress;
-mod conformance;
-mod data_dir_view;
 mod deprecated;
+mod disk;
 mod error;
-mod examine;
-mod file_disk;
-mod flag;
 mod format;
-mod frame;
-mod free_space;
 mod journal;
-mod names;
-mod options;
-mod path_error;
-mod platform;
-mod recover;
-mod rejected;
-mod remains;
-mod replace;
-mod restore;
-mod segment;
-mod sim_disk;
-mod snapshot;
-mod terms;
 
-pub use aside::PutAside;
-pub use cell_disk::{Cell, CellDisk, CellError};
-pub use conformance::check_disk;
-pub use data_dir_view::DataDirView;
 #[doc(hidden)]
 pub use deprecated::*;
+pub use disk::cell_disk::{Cell, CellDisk, CellError};
+pub use disk::conformance::check_disk;
+pub use disk::data_dir_view::DataDirView;
+pub use disk::file_disk::{DataDirError, FileDisk};
+pub use disk::free_space::is_almost_full;
+pub use disk::sim_disk::{BitPlace, CrashMode, DiskCounters, DiskImage, Fault, SimDisk};
 pub use error::{Damage, OpenError, WriteError};
-pub use examine::Examined;
-pub use file_disk::{DataDirError, FileDisk};
-pub use free_space::is_almost_full;
 pub use journal::Journal;
-pub use options::Options;
-pub use recover::{Opened, Torn};
-pub use remains::Remains;
-pub use sim_disk::{BitPlace, CrashMode, DiskCounters, DiskImage, Fault, SimDisk};
+pub use journal::examine::Examined;
+pub use journal::options::Options;
+pub use journal::put_aside::PutAside;
+pub use journal::recovery::{Opened, Torn};
+pub use journal::remains::Remains;

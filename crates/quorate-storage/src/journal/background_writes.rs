@@ -4,9 +4,9 @@
 use quorate_core::{DiskFile, LogId};
 
 use crate::error::{WriteError, is_full};
+use crate::format::file_names::Name;
+use crate::format::segment;
 use crate::journal::Journal;
-use crate::names::Name;
-use crate::segment;
 
 /// The progress and pace of the background writes.
 pub(crate) struct BackgroundWork {

@@ -20,10 +20,10 @@ use parking_lot::Mutex;
 use quorate_core::{Disk, DiskFile};
 use serde::{Deserialize, Serialize};
 
-use crate::codec;
-use crate::compress::{compress, decompress};
-use crate::frame::{number, u32_at};
-use crate::names::Name;
+use crate::disk::cell_compression::{compress, decompress};
+use crate::format::codec;
+use crate::format::file_names::Name;
+use crate::format::frame::{number, u32_at};
 
 /// A remote value with a version, which other processes may change, too. For example a key of
 /// another cluster.

@@ -3,7 +3,7 @@
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
-use crate::platform::advice;
+use crate::disk::platform::advice;
 
 /// `error` with the path of the file `path`, which is the data directory `directory` or in it. If this user
 /// may not use the file, the text also has the command that helps.

@@ -13,14 +13,14 @@ use quorate_core::{
     Record,
 };
 
-use crate::checkpoint::Checkpoint;
 use crate::error::OpenError;
-use crate::examine::Examined;
+use crate::format::checkpoint::Checkpoint;
+use crate::format::file_names::Name;
+use crate::format::segment::{self, Head};
+use crate::format::{snapshot, version};
 use crate::journal::Journal;
-use crate::names::Name;
-use crate::recover::{Inventory, Segment};
-use crate::segment::{self, Head};
-use crate::{format, snapshot};
+use crate::journal::examine::Examined;
+use crate::journal::recovery::{Inventory, Segment};
 
 /// How many journals may be put aside in one data directory. More would fill the disk. A disk that
 /// is damaged again and again needs an operator.
@@ -48,7 +48,7 @@ pub(crate) fn start_new_journal(disk: &mut dyn Disk, identity: Identity) -> io::
     let inventory = Inventory::take(disk)?;
     let generation = inventory.segments.keys().next_back().map_or(1, |newest| newest + 1);
     let checkpoint = Checkpoint { identity: Some(identity), ..Checkpoint::default() };
-    let version = format::FIRST;
+    let version = version::FIRST;
     let head = Head { version, generation, previous: 0, base: 0, durable: 0, checkpoint };
     let fresh = Name::Fresh(generation).text();
     segment::create_first(disk, &head, inventory.next_spare(), &fresh)?;

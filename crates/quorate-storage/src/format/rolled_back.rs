@@ -12,11 +12,11 @@ use std::io;
 
 use quorate_core::{Disk, LogId, RolledBackEntries};
 
-use crate::codec;
 use crate::error::{WriteError, is_full};
-use crate::frame::u32_at;
-use crate::names::Name;
-use crate::segment::read_all;
+use crate::format::codec;
+use crate::format::file_names::Name;
+use crate::format::frame::u32_at;
+use crate::format::segment::read_all;
 
 const MAGIC: [u8; 8] = *b"quorrjct";
 const VERSION: u32 = 1;

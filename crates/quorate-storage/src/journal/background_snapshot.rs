@@ -6,9 +6,9 @@
 use quorate_core::{LogId, Record, Snapshot, SnapshotSource, mutant};
 
 use crate::error::WriteError;
-use crate::frame::Kind;
+use crate::format::frame::Kind;
+use crate::format::snapshot::SnapshotWriter;
 use crate::journal::Journal;
-use crate::snapshot::SnapshotWriter;
 
 /// The snapshots that are being written in the background.
 #[derive(Default)]

@@ -17,12 +17,12 @@ use quorate_core::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::codec;
 use crate::error::{OpenError, WriteError, is_full};
-use crate::format::reads;
-use crate::frame::{number, u32_at};
-use crate::names::Name;
-use crate::segment::read_all;
+use crate::format::codec;
+use crate::format::file_names::Name;
+use crate::format::frame::{number, u32_at};
+use crate::format::segment::read_all;
+use crate::format::version::reads;
 
 const MAGIC: [u8; 8] = *b"quorsnap";
 const FIXED: usize = 32;

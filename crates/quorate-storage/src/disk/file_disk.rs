@@ -8,8 +8,8 @@ use std::thread::{self, JoinHandle};
 
 use quorate_core::{Disk, DiskFile};
 
-use crate::path_error::with_path;
-use crate::platform::{self, FileExt as _, open_directory, private_directory, private_file};
+use crate::disk::path_error::with_path;
+use crate::disk::platform::{self, FileExt as _, open_directory, private_directory, private_file};
 
 /// Why a data directory cannot be used. Nothing in it was changed.
 #[derive(Debug, thiserror::Error)]

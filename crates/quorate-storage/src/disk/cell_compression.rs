@@ -64,7 +64,7 @@ mod tests {
     use quorate_core::{ClusterTime, Entry, LogId, Payload, Rng};
 
     use super::*;
-    use crate::codec;
+    use crate::format::codec;
 
     #[test]
     fn compressed_bytes_are_restored_and_invalid_input_is_refused() {

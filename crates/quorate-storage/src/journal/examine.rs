@@ -2,13 +2,13 @@
 
 use quorate_core::{Disk, Recovered};
 
-use crate::checkpoint::Replay;
 use crate::error::OpenError;
+use crate::format::checkpoint::Replay;
+use crate::format::file_names::Name;
+use crate::format::segment::read_head;
+use crate::format::snapshot;
 use crate::journal::Journal;
-use crate::names::Name;
-use crate::recover::{Inventory, Opened, Segment, read_all_records, valid_head};
-use crate::segment::read_head;
-use crate::snapshot;
+use crate::journal::recovery::{Inventory, Opened, Segment, read_all_records, valid_head};
 
 /// The readable content of a journal.
 #[derive(Debug, Default)]

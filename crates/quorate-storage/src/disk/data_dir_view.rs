@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 
 use quorate_core::{Disk, DiskFile};
 
-use crate::file_disk::{DataDirError, LOCK, RealFile, names, path_of};
-use crate::names::Name;
-use crate::path_error::with_path;
+use crate::disk::file_disk::{DataDirError, LOCK, RealFile, names, path_of};
+use crate::disk::path_error::with_path;
+use crate::format::file_names::Name;
 
 /// A [`Disk`] that only reads, even while a running node has locked the data directory. All changes
 /// fail with `PermissionDenied`.

@@ -16,12 +16,12 @@ use std::io;
 
 use quorate_core::{Disk, DiskFile, LogIndex};
 
-use crate::checkpoint::Checkpoint;
-use crate::codec;
 use crate::error::{WriteError, is_full};
-use crate::format::reads;
-use crate::frame::{number, padded, u32_at};
-use crate::names::Name;
+use crate::format::checkpoint::Checkpoint;
+use crate::format::codec;
+use crate::format::file_names::Name;
+use crate::format::frame::{number, padded, u32_at};
+use crate::format::version::reads;
 
 const MAGIC: [u8; 8] = *b"quorjrnl";
 const FIXED: usize = 56;

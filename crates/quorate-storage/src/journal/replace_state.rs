@@ -2,10 +2,10 @@
 
 use quorate_core::{Ballot, BootstrapPromise, Identity, Snapshot};
 
-use crate::checkpoint::Checkpoint;
 use crate::error::WriteError;
+use crate::format::checkpoint::Checkpoint;
+use crate::format::snapshot;
 use crate::journal::Journal;
-use crate::snapshot;
 
 impl Journal {
     /// Closes the journal, and keeps its disk locked.

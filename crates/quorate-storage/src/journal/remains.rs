@@ -5,11 +5,11 @@ use std::io;
 
 use quorate_core::{Disk, Entry, Identity, LogIndex, Record, Snapshot};
 
-use crate::aside::{self, View};
 use crate::error::OpenError;
+use crate::format::snapshot;
 use crate::journal::Journal;
-use crate::recover::{Inventory, Segment};
-use crate::snapshot;
+use crate::journal::put_aside::{self, View};
+use crate::journal::recovery::{Inventory, Segment};
 
 /// The readable content of a journal that was put aside. A replicated log must not continue from it,
 /// because records may be missing.
@@ -37,10 +37,13 @@ impl Journal {
         identity: Identity,
         damage: OpenError,
     ) -> Result<(), OpenError> {
-        if !aside::has_room(disk)? {
-            return Err(OpenError::Irreplaceable { why: aside::NO_ROOM, damage: Box::new(damage) });
+        if !put_aside::has_room(disk)? {
+            return Err(OpenError::Irreplaceable {
+                why: put_aside::NO_ROOM,
+                damage: Box::new(damage),
+            });
         }
-        aside::start_new_journal(disk, identity)?;
+        put_aside::start_new_journal(disk, identity)?;
         Ok(())
     }
 
@@ -50,7 +53,7 @@ impl Journal {
     ///
     /// An error of the file system if the file names cannot be listed.
     pub fn remains(&mut self) -> io::Result<Option<Remains>> {
-        let Some(prefix) = aside::prefixes(&*self.disk)?.pop_last() else { return Ok(None) };
+        let Some(prefix) = put_aside::prefixes(&*self.disk)?.pop_last() else { return Ok(None) };
         let mut disk = View { disk: &mut *self.disk, prefix: &prefix };
         let inventory = Inventory::take(&disk)?;
         let mut snapshots = inventory.snapshots.clone();

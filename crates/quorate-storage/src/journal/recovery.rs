@@ -10,18 +10,18 @@ use std::io;
 
 use quorate_core::{Disk, DiskId, LogId, LogIndex, Record, Recovered, RolledBackEntries, Snapshot};
 
-use crate::aside::{self, PutAside};
-use crate::background::BackgroundWork;
-use crate::background_snapshot::PendingSnapshots;
-use crate::checkpoint::{Checkpoint, InconsistentRecords, Replay, SnapshotMark};
 use crate::error::{Damage, OpenError, is_full};
-use crate::frame::{self, Kind, Position, TailState};
+use crate::format::checkpoint::{Checkpoint, InconsistentRecords, Replay, SnapshotMark};
+use crate::format::file_names::Name;
+use crate::format::frame::{self, Kind, Position, TailState};
+use crate::format::segment::{BadHead, Head, Sealed, Tail, fill, read_all, read_head};
+use crate::format::{codec, rolled_back, snapshot, version};
 use crate::journal::Journal;
-use crate::names::Name;
-use crate::options::Options;
-use crate::segment::{BadHead, Head, Sealed, Tail, fill, read_all, read_head};
-use crate::terms::Terms;
-use crate::{codec, format, rejected, snapshot};
+use crate::journal::background_snapshot::PendingSnapshots;
+use crate::journal::background_writes::BackgroundWork;
+use crate::journal::options::Options;
+use crate::journal::put_aside::{self, PutAside};
+use crate::journal::term_index::Terms;
 
 /// The report of an opening.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -95,7 +95,7 @@ pub(crate) fn open(
 ) -> Result<(Journal, Recovered), OpenError> {
     let mut inventory = Inventory::take(&*disk)?;
     if let Some(generation) = inventory.fresh {
-        aside::finish_putting_aside(&mut *disk, generation)?;
+        put_aside::finish_putting_aside(&mut *disk, generation)?;
         inventory = Inventory::take(&*disk)?;
     }
     // Everything is read and checked before anything is changed.
@@ -103,7 +103,7 @@ pub(crate) fn open(
     let (found, snapshot) = match (read_all_records(&mut *disk, &inventory), next) {
         (Err(damage), Some(next)) if damage.is_damage() => {
             put_aside =
-                Some(aside::put_aside_if_replaceable(&mut *disk, &inventory, next, damage)?);
+                Some(put_aside::put_aside_if_replaceable(&mut *disk, &inventory, next, damage)?);
             inventory = Inventory::take(&*disk)?;
             read_all_records(&mut *disk, &inventory)?
         }
@@ -173,7 +173,7 @@ impl Inventory {
         let mut all = Vec::new();
         let mut unreadable = Vec::new();
         for at in &self.rejected {
-            match rejected::read(disk, *at)? {
+            match rolled_back::read(disk, *at)? {
                 Some(rejected) => all.push(rejected),
                 None => unreadable.push(Name::Rejected(*at).text()),
             }
@@ -372,7 +372,7 @@ fn apply(replay: &mut Replay, kind: Kind, body: &[u8]) -> Result<bool, Inconsist
     match kind {
         Kind::Record => {
             let record = codec::decode::<Record>(body).ok_or(InconsistentRecords)?;
-            if !format::reads(record.format()) {
+            if !version::reads(record.format()) {
                 return Err(InconsistentRecords);
             }
             let entries = matches!(record, Record::Entries(_));
@@ -397,7 +397,7 @@ fn rewrite_tail(
     let newest = inventory.segments.keys().next_back().copied().unwrap_or(0);
     let head = found.as_ref().map_or_else(
         || Head {
-            version: format::FIRST,
+            version: version::FIRST,
             generation: newest + 1,
             previous: 0,
             base: 0,

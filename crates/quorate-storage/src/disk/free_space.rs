@@ -10,7 +10,7 @@ use std::path::Path;
 ///
 /// Those of the file system.
 pub fn is_almost_full(directory: &Path) -> io::Result<bool> {
-    let available = crate::platform::available_bytes(directory)?;
+    let available = crate::disk::platform::available_bytes(directory)?;
     let mut used = 0_u64;
     for file in std::fs::read_dir(directory)? {
         // A file may be gone since the list was made.

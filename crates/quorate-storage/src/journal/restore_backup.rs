@@ -5,12 +5,12 @@
 
 use quorate_core::{Ballot, BootstrapPromise, Disk, Identity, Snapshot};
 
-use crate::checkpoint::Checkpoint;
 use crate::error::WriteError;
+use crate::format::checkpoint::Checkpoint;
+use crate::format::file_names::Name;
+use crate::format::segment::{self, Head};
+use crate::format::{snapshot, version};
 use crate::journal::Journal;
-use crate::names::Name;
-use crate::segment::{self, Head};
-use crate::{format, snapshot};
 
 /// The generation of the first segment.
 const GENERATION: u64 = 1;
@@ -58,7 +58,7 @@ impl Journal {
     ) -> Result<(), WriteError> {
         snapshot::write(disk, snapshot)?;
         let head = Head {
-            version: format::FIRST.max(snapshot.format()),
+            version: version::FIRST.max(snapshot.format()),
             generation: GENERATION,
             previous: 0,
             base: 0,

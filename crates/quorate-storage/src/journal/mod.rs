@@ -1,4 +1,18 @@
-//! The write-ahead journal: appends records, syncs them in batches, switches and recycles segments.
+//! The write-ahead log. This file appends records, syncs them in batches, and switches and
+//! recycles segments. The others recover the journal at startup, write large files in the
+//! background, and serve the tools that inspect or repair a data directory.
+
+mod background_snapshot;
+mod background_writes;
+pub(crate) mod examine;
+mod flags;
+pub(crate) mod options;
+pub(crate) mod put_aside;
+pub(crate) mod recovery;
+pub(crate) mod remains;
+mod replace_state;
+mod restore_backup;
+mod term_index;
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -6,20 +20,22 @@ use std::io;
 
 use quorate_core::{
     Ballot, Disk, DiskFile, DiskId, LogId, Record, Recovered, Snapshot, buggify, mutant,
+    newest_format,
 };
 use serde::Serialize;
 
-use crate::background::BackgroundWork;
-use crate::background_snapshot::PendingSnapshots;
-use crate::checkpoint::{Checkpoint, SnapshotMark, first_of_consecutive};
 use crate::error::{OpenError, WriteError};
-use crate::frame::{self, Kind, Position};
-use crate::names::Name;
-use crate::options::Options;
-use crate::recover::{self, Opened};
-use crate::segment::{self, Head, Sealed, Tail};
-use crate::terms::Terms;
-use crate::{aside, codec, rejected, snapshot};
+use crate::format::checkpoint::{Checkpoint, SnapshotMark, first_of_consecutive};
+use crate::format::file_names::Name;
+use crate::format::frame::{self, Kind, Position};
+use crate::format::segment::{self, Head, Sealed, Tail};
+use crate::format::{codec, rolled_back, snapshot};
+use crate::journal::background_snapshot::PendingSnapshots;
+use crate::journal::background_writes::BackgroundWork;
+use crate::journal::options::Options;
+
+use crate::journal::recovery::Opened;
+use crate::journal::term_index::Terms;
 
 /// The largest batch that is collected before it is written without a sync, in bytes.
 const BATCH_MAX: usize = 1 << 20;
@@ -86,7 +102,7 @@ impl Journal {
     /// durable records cannot be read. Nothing is changed then, so that the data directory can
     /// still be examined. Other errors mean a full or failing disk, or an unknown format.
     pub fn open(disk: Box<dyn Disk>, options: Options) -> Result<(Self, Recovered), OpenError> {
-        recover::open(disk, options, None)
+        recovery::open(disk, options, None)
     }
 
     /// Opens the journal like [`Self::open`], but puts a damaged journal aside
@@ -102,7 +118,7 @@ impl Journal {
         options: Options,
         next: DiskId,
     ) -> Result<(Self, Recovered), OpenError> {
-        recover::open(disk, options, Some(next))
+        recovery::open(disk, options, Some(next))
     }
 
     /// The report of the last opening.
@@ -213,19 +229,19 @@ impl Journal {
             // first, so that a crash cannot lose them and keep the later change.
             Record::Rejected(rejected) => {
                 self.sync_guarded()?;
-                return rejected::write(&mut *self.disk, rejected);
+                return rolled_back::write(&mut *self.disk, rejected);
             }
             Record::Settled(at) => {
                 self.sync_guarded()?;
-                let removed = rejected::remove(&mut *self.disk, *at);
+                let removed = rolled_back::remove(&mut *self.disk, *at);
                 return removed.map_err(|source| WriteError::Disk { source });
             }
             Record::Anew(identity) => {
                 self.sync_guarded()?;
-                if !aside::has_room(&*self.disk)? {
+                if !put_aside::has_room(&*self.disk)? {
                     return Err(WriteError::NoMoreAside);
                 }
-                aside::start_new_journal(&mut *self.disk, identity.clone())?;
+                put_aside::start_new_journal(&mut *self.disk, identity.clone())?;
                 self.is_aside = true;
             }
             Record::Entries(entries) => {
@@ -241,6 +257,17 @@ impl Journal {
             }
         }
         Ok(())
+    }
+
+    /// Begins a segment of a newer format if `record` needs it.
+    fn switch_format(&mut self, record: &Record) -> Result<(), WriteError> {
+        let before = self.format;
+        let needed = record.format();
+        if needed <= before || needed > newest_format() || mutant!("journal-keeps-format") {
+            return Ok(());
+        }
+        self.format = needed;
+        self.change_segment(self.batch.len()).inspect_err(|_| self.format = before)
     }
 
     /// Refuses entries that leave a gap or overwrite committed entries.
