@@ -1,8 +1,8 @@
 //! Old names of public items, so that programs written for them still compile.
 
-use crate::boxed::BoxedFuture;
-use crate::drive::WithPermit;
+use crate::boxed_future::BoxedFuture;
 use crate::ended::Ended;
+use crate::event_loop::WithPermit;
 use crate::state_dir::StateDir;
 use crate::transport::{ClientGone, ClientStream, MemoryPermit};
 use quorate_storage::DataDirError;

@@ -75,25 +75,24 @@
 //! - Rebello et al. 2020: a failed fsync is final.
 
 mod blocking;
-mod boxed;
-mod clock;
+mod boot_epoch;
+mod boxed_future;
 mod deprecated;
-mod drive;
 #[doc(hidden)]
 pub mod driver;
 mod ended;
+mod event_loop;
 mod keyring;
 mod peer_events;
 mod platform;
 mod resolver;
-mod run;
 mod runtime_thread;
 #[cfg(feature = "simulated")]
 mod simulated;
-mod start;
 mod state_dir;
 mod stop_signals;
-mod storage;
+mod storage_thread;
+mod timers;
 mod transport;
 mod view_slots;
 
@@ -106,12 +105,12 @@ mod net {
 }
 
 pub use blocking::{blocking, simulated_disk};
-pub use boxed::BoxedFuture;
-pub use clock::sleep_until;
+pub use boot_epoch::boot_by_clock;
+pub use boxed_future::BoxedFuture;
 #[doc(hidden)]
 pub use deprecated::*;
-pub use drive::{DriveEnd, IDLE_MAX, Perform, Pulse, WithPermit, drive};
 pub use ended::Ended;
+pub use event_loop::{DriveEnd, IDLE_MAX, Perform, Pulse, WithPermit, drive, run};
 pub use keyring::{Key, KeyError, KeyId, Keyring, KeyringError, OpenError, Plain, SealError};
 pub use peer_events::{PeerEvent, PeerEvents};
 pub use quorate_core::{BootClock, Disk, entropy};
@@ -122,16 +121,15 @@ pub use quorate_wire::{
     DecodeError, EncodeError, Refusal, decode, decode_first, encode, encode_into,
 };
 pub use resolver::{ResolveError, Resolver};
-pub use run::run;
 pub use runtime_thread::RuntimeThread;
 #[cfg(feature = "simulated")]
 pub use simulated::{
     Heard, Sent, SimulatedHost, SimulatedListener, SimulatedStream, connect_simulated,
 };
-pub use start::boot_by_clock;
 pub use state_dir::{ReadError, StateDir};
 pub use stop_signals::StopSignals;
-pub use storage::{StorageEnded, StorageError, StorageStats, StorageThread};
+pub use storage_thread::{StorageEnded, StorageError, StorageStats, StorageThread};
+pub use timers::sleep_until;
 pub use transport::{
     BindError, ClientAccess, ClientGone, ClientMemory, ClientStream, MemoryPermit,
     PACKET_BYTES_MAX, SendError, Transport, TransportConfig, TransportEvent, TransportLimits,

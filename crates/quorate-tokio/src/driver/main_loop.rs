@@ -3,7 +3,7 @@
 use quorate_core::Machine;
 use tokio::sync::{mpsc, watch};
 
-use crate::drive::{Perform, Pulse};
+use crate::event_loop::{self, Perform, Pulse};
 
 /// Stops a [`MainLoop`] on request, or when the last clone is dropped.
 #[derive(Debug, Clone)]
@@ -51,7 +51,8 @@ impl<I, E> MainLoop<I, E> {
     {
         // An error means that the last handle was dropped.
         let stop = async { drop(self.stopped.wait_for(|stop| *stop).await) };
-        crate::run(machine, &mut self.inputs, perform, &Pulse::new(), stop, &mut self.failure).await
+        event_loop::run(machine, &mut self.inputs, perform, &Pulse::new(), stop, &mut self.failure)
+            .await
     }
 }
 

@@ -2,12 +2,12 @@
 //! public API.
 
 mod main_loop;
-mod waiting;
+mod waiters;
 
 use quorate_core::{BootEpoch, ClusterId, DiskId, Identity, LeaseTiming, NodeId, entropy};
 
 pub use main_loop::{EndGuard, MainLoop, StopHandle};
-pub use waiting::{Listeners, Requests};
+pub use waiters::{Listeners, Requests};
 
 /// The identity of the node `me` for this start. `known` is the identity in its journal.
 ///
@@ -23,7 +23,7 @@ pub fn next_identity(me: &NodeId, known: Option<&Identity>) -> Result<Identity, 
         cluster: ClusterId::NONE,
         boot: known
             .map_or(BootEpoch::ZERO, |known| known.boot.next())
-            .max(crate::start::boot_by_clock()),
+            .max(crate::boot_epoch::boot_by_clock()),
         // Zero stands for an unknown disk.
         disk: known.map_or_else(|| DiskId(entropy().max(1)), |known| known.disk),
         lease: LeaseTiming::NONE,

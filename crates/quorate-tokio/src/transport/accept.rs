@@ -17,10 +17,10 @@ use tokio::time::timeout;
 
 use super::clients::{self, ClientStream};
 use super::framing::{self, End, FrameReader, Handshake, Opening};
-use super::query::is_query;
-use super::registry::{NameTaken, RegistrationId};
+use super::gossip::tcp_streams::InboundStream;
+use super::peers::inbound_registry::{NameTaken, RegistrationId};
+use super::peers::query::is_query;
 use super::stats::{Live, count};
-use super::streams::InboundStream;
 use super::tls::send;
 use super::{Shared, TransportEvent, socket};
 use crate::net::{TcpListener, TcpStream};

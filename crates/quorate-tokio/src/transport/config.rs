@@ -7,7 +7,7 @@ use quorate_core::{BootEpoch, ClusterId, DiskId, LeaseTiming, NodeId};
 use quorate_tls::PeerTls;
 
 use super::clients::ClientAccess;
-use super::lanes::LANES;
+use super::peers::lanes::LANES;
 use crate::keyring::Keyring;
 
 /// The identity and the addresses of this node.

@@ -15,44 +15,36 @@ use tokio::sync::{Notify, Semaphore, mpsc, watch};
 use tokio::task::{AbortHandle, JoinSet};
 
 mod accept;
-mod backoff;
 mod clients;
 mod config;
-mod datagram;
-mod dial;
-mod duplicate_id;
 mod event;
 mod framing;
-mod joinable;
-mod lanes;
-mod packets;
-mod query;
-mod registry;
+mod gossip;
+mod peers;
 mod socket;
 mod stats;
-mod streams;
 mod tls;
 
 pub use clients::{ClientAccess, ClientGone, ClientMemory, ClientStream};
 pub use config::{TransportConfig, TransportLimits};
 pub use event::{MemoryPermit, TransportEvent};
-pub use joinable::Joinable;
-pub use packets::{decode_packet, encode_packet};
-pub use query::{QueryError, QueryResponse};
+pub use gossip::packets::{decode_packet, encode_packet};
+pub use peers::joinable::Joinable;
+pub use peers::query::{QueryError, QueryResponse};
 pub use socket::BindError;
 pub use stats::TransportStats;
 
 use clients::Clients;
-use dial::Target;
-use duplicate_id::{DuplicateChecks, ProcessIdentity};
-use lanes::Lanes;
-use packets::Packets;
-use query::Reporter;
-use registry::Registry;
+use gossip::packets::Packets;
+use gossip::tcp_streams::Streams;
+use peers::dial::{Dialer, Target};
+use peers::duplicate_id::{DuplicateChecks, ProcessIdentity};
+use peers::inbound_registry::Registry;
+use peers::lanes::Lanes;
+use peers::query::Reporter;
 use stats::{Counters, count};
-use streams::Streams;
 
-use crate::boxed::BoxedFuture;
+use crate::boxed_future::BoxedFuture;
 use crate::net::UdpSocket;
 use crate::resolver::Resolver;
 
@@ -153,7 +145,7 @@ impl Transport {
                 protocol: "UDP",
                 source,
             })?;
-            listening.spawn(datagram::receive(Arc::clone(&shared), Arc::clone(udp)));
+            listening.spawn(gossip::udp::receive(Arc::clone(&shared), Arc::clone(udp)));
         }
         let runtime = Handle::current();
         let udp = Mutex::new(udp);
@@ -205,7 +197,7 @@ impl Transport {
         let peer_alive = Arc::new(Notify::new());
         let answered = Arc::default();
         let (target, targets) = watch::channel(Target::Dial(address));
-        let dialer = dial::Dialer {
+        let dialer = Dialer {
             shared: Arc::clone(&self.shared),
             peer: peer.clone(),
             lanes: Arc::clone(&lanes),

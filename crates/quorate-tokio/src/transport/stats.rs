@@ -8,7 +8,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use quorate_core::{BootClock, Clock, Instant, Lane};
 
-use super::lanes::LANES;
+use super::peers::lanes::LANES;
 
 /// A snapshot of the transport's counters.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

@@ -9,8 +9,8 @@ use quorate_core::{BootEpoch, NodeId};
 use quorate_wire::{Hello, Refusal, Welcome};
 use tokio::time::timeout;
 
-use super::Shared;
 use crate::net::TcpStream;
+use crate::transport::Shared;
 
 /// A process that uses a node id, as known from its handshake.
 #[derive(Debug, Clone, PartialEq, Eq)]

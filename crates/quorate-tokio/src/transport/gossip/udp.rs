@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::stats::count;
-use super::{Shared, TransportEvent};
 use crate::net::UdpSocket;
+use crate::transport::stats::count;
+use crate::transport::{Shared, TransportEvent};
 
 /// Reads datagrams until the transport is dropped.
 pub(crate) async fn receive(shared: Arc<Shared>, socket: Arc<UdpSocket>) {

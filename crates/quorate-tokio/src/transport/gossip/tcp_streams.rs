@@ -20,11 +20,11 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
 
-use super::framing::{End, FrameReader};
-use super::stats::{Live, count};
-use super::tls::send;
-use super::{Shared, TransportEvent, socket};
 use crate::net::TcpStream;
+use crate::transport::framing::{End, FrameReader};
+use crate::transport::stats::{Live, count};
+use crate::transport::tls::send;
+use crate::transport::{Shared, TransportEvent, socket};
 
 /// All streams of a transport, by the address at the other end.
 #[derive(Debug)]

@@ -6,8 +6,8 @@ use quorate_wire::{DecodeError, EncodeError, Frame, FrameHeader, FrameKind, Limi
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::framing;
 use crate::keyring::{Keyring, SealError};
+use crate::transport::framing;
 
 /// Encodes a value as the content of a packet.
 ///

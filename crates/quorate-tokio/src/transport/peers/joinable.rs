@@ -2,7 +2,7 @@
 
 use quorate_core::ClusterId;
 
-use super::{Shared, Transport};
+use crate::transport::{Shared, Transport};
 
 /// The clusters whose nodes may connect to this one. Nodes without a cluster always may.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

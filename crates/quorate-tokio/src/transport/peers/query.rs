@@ -14,10 +14,10 @@ use quorate_wire::{Hello, Refusal, Welcome};
 use tokio::time::error::Elapsed;
 use tokio::time::timeout;
 
-use super::framing::{self, FrameReader, Handshake};
-use super::tls::send;
-use super::{Shared, Transport};
 use crate::net::TcpStream;
+use crate::transport::framing::{self, FrameReader, Handshake};
+use crate::transport::tls::send;
+use crate::transport::{Shared, Transport};
 
 /// The response of a node with our cluster name.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -16,12 +16,12 @@ use tokio::time::timeout;
 
 use super::backoff::Backoff;
 use super::duplicate_id::ProcessIdentity;
-use super::framing::{self, End, FrameReader, Handshake, WRONG_NODE};
 use super::lanes::Lanes;
-use super::stats::{Live, count};
-use super::tls::send;
-use super::{Shared, TransportEvent, socket};
 use crate::net::TcpStream;
+use crate::transport::framing::{self, End, FrameReader, Handshake, WRONG_NODE};
+use crate::transport::stats::{Live, count};
+use crate::transport::tls::send;
+use crate::transport::{Shared, TransportEvent, socket};
 
 /// The goal of a dialer.
 #[derive(Debug, Clone, PartialEq, Eq)]
