@@ -112,7 +112,7 @@ impl Log {
             base,
             base_time,
             entries: VecDeque::new(),
-            ends: (base != LogId::ZERO).then_some(base).into_iter().collect(),
+            ends: if base == LogId::ZERO { VecDeque::new() } else { [base].into() },
             disk: DiskId::NONE,
             is_witness: false,
             configurations: vec![(base.index, configuration)],
@@ -291,7 +291,10 @@ impl Log {
     /// While the members change: the newest committed configuration that is not joint.
     #[must_use]
     pub fn before_change(&self) -> Option<Configuration> {
-        let committed = self.configuration_at(self.commit).filter(|it| !it.is_empty())?;
+        let committed = self.configuration_at(self.commit)?;
+        if committed.is_empty() {
+            return None;
+        }
         match &committed.outgoing {
             Some(outgoing) => {
                 let removed = committed.removed.clone();
@@ -404,7 +407,9 @@ impl Log {
             self.configurations.push((entry.id.index, configuration.clone()));
             self.configuration_changes += 1;
         }
-        if let Some(format) = entry.payload.begins_format().filter(|it| *it > self.format()) {
+        if let Some(format) = entry.payload.begins_format()
+            && format > self.format()
+        {
             self.formats.push((entry.id.index, format));
         }
         let size = entry.size_bytes();
@@ -474,20 +479,21 @@ impl Log {
         let from = self.snapshot_index();
         let full = LogIndex(from.0.saturating_add(entries)).min(self.commit);
         let mut sum = 0;
-        let mut behind = self.entries(from.next()..=full);
-        let heavy = behind.find(|entry| {
+        for entry in self.entries(from.next()..=full) {
             sum += entry.size_bytes();
-            sum >= bytes
-        });
-        heavy.map_or(full, |entry| entry.id.index)
+            if sum >= bytes {
+                return entry.id.index;
+            }
+        }
+        full
     }
 
     /// Remembers the metadata of the newest snapshot, if `head` is that.
     pub(crate) fn describe_snapshot(&self, head: SnapshotHead) {
-        let is_of = |it: &SnapshotSource| {
-            it.last() == head.last && it.state_len() as u64 == head.state_bytes
-        };
-        if self.snapshot.as_ref().is_some_and(is_of) {
+        if let Some(snapshot) = &self.snapshot
+            && snapshot.last() == head.last
+            && snapshot.state_len() as u64 == head.state_bytes
+        {
             // Otherwise it is known already.
             let _ = self.snapshot_head.set(head);
         }
@@ -546,8 +552,12 @@ impl Log {
         self.entries.clear();
         self.ends = [snapshot.last].into();
         let newest = self.configurations.pop().map(|(_, configuration)| configuration);
-        let kept = newest.filter(|it| mutant!("configuration-lost-in-snapshot") && !it.is_empty());
-        let configuration = kept.unwrap_or_else(|| snapshot.configuration.clone());
+        let configuration = match newest {
+            Some(newest) if mutant!("configuration-lost-in-snapshot") && !newest.is_empty() => {
+                newest
+            }
+            _ => snapshot.configuration.clone(),
+        };
         self.configurations = vec![(snapshot.last.index, configuration)];
         self.configuration_changes += 1;
         self.formats = format_of(&snapshot).into_iter().collect();
@@ -590,7 +600,8 @@ impl Log {
 /// The format of a log that begins with `snapshot`, and the index from which it is known to apply; `None` for
 /// format 2.
 fn format_of(snapshot: &Snapshot) -> Option<(LogIndex, u32)> {
-    Some((snapshot.last.index, snapshot.format())).filter(|(_, format)| *format > 2)
+    let format = snapshot.format();
+    (format > 2).then_some((snapshot.last.index, format))
 }
 
 #[cfg(test)]

@@ -30,7 +30,8 @@ use crate::replicator::Replicator;
 /// ```
 /// # use quorate_core::{Instant, NodeId, Recovered, Rng, Ballot, Configuration};
 /// # use quorate_replication::{Config, Consensus, ConsensusEffect, Mastership, Replicator, Unrestricted};
-/// # let (me, now) = (NodeId::new("a").unwrap(), Instant::ZERO);
+/// # let me = NodeId::new("a").unwrap();
+/// # let now = Instant::ZERO;
 /// # let pace = std::time::Duration::from_millis(100);
 /// # let leadership = Mastership::new(me.clone(), pace, Ballot::default(), Rng::seeded(1), now);
 /// # let log = Replicator::new(me.clone(), Config::default(), &Recovered::default(), now);
@@ -339,8 +340,10 @@ impl<L: Leadership> Consensus<L> {
                 effect
             }
             LeadershipTask::Send { to, message, overtakes } => {
-                let may_send = permission.may_send_to(&to);
-                let send = may_send.then_some(ConsensusEffect::SendLeadership { to, message })?;
+                if !permission.may_send_to(&to) {
+                    return None;
+                }
+                let send = ConsensusEffect::SendLeadership { to, message };
                 pass_or_hold(&mut self.leadership_barrier, send, overtakes)
             }
             LeadershipTask::Lead(proof) => {
@@ -351,7 +354,8 @@ impl<L: Leadership> Consensus<L> {
                 let is_ignored = |input: &Input| {
                     matches!(input, Input::StepDown) && mutant!("step-down-ignored")
                 };
-                if let Some(input) = log.filter(|input| !is_ignored(input))
+                if let Some(input) = log
+                    && !is_ignored(&input)
                     && self.replicator.is_leading()
                 {
                     self.step_log(now, input);
@@ -373,8 +377,10 @@ impl<L: Leadership> Consensus<L> {
             }
             Output::Persist(record) => self.persist_before_log(record, permission),
             Output::Send { to, lane, message, overtakes } => {
-                let may_send = permission.may_send_to(&to);
-                let send = may_send.then_some(ConsensusEffect::SendLog { to, lane, message })?;
+                if !permission.may_send_to(&to) {
+                    return None;
+                }
+                let send = ConsensusEffect::SendLog { to, lane, message };
                 pass_or_hold(&mut self.log_barrier, send, overtakes)
             }
             Output::LeaderHeard { .. }

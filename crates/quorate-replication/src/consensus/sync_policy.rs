@@ -29,9 +29,10 @@ impl SyncPolicy {
             Record::Entries(entries) => {
                 // The number also changes when new entries replace a configuration entry.
                 let changes = log.configuration_changes();
-                let were = std::mem::replace(&mut self.changes, changes);
-                let names = |entry: &Entry| matches!(entry.payload, Payload::Configuration(_));
-                !tolerates_loss || changes != were || entries.iter().any(names)
+                let changes_before = std::mem::replace(&mut self.changes, changes);
+                let is_configuration =
+                    |entry: &Entry| matches!(entry.payload, Payload::Configuration(_));
+                !tolerates_loss || changes != changes_before || entries.iter().any(is_configuration)
             }
             Record::Commit(index) => {
                 self.marked = self.marked.max(*index);

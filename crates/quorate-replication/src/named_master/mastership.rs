@@ -512,9 +512,10 @@ impl Mastership {
         replicator: &Replicator,
         out: &mut Outbox<MastershipOutput>,
     ) -> Stance {
-        let Some(leading) = replicator.leading.as_ref().filter(|_| self.leads(replicator)) else {
+        let Some(leading) = &replicator.leading else { return Stance::Follows };
+        if !self.leads(replicator) {
             return Stance::Follows;
-        };
+        }
         let patience = self.patience();
         // Forget a transfer target that has become silent.
         self.target.take_if(|target| now >= target.heard_at + patience);
@@ -524,11 +525,8 @@ impl Mastership {
         if is_outranked || !replicator.log().configuration().may_lead(&nomination.owner) {
             return Stance::Leads;
         }
-        if self
-            .target
-            .take_if(|target| target.nomination != nomination)
-            .is_some_and(|target| target.until.is_some())
-        {
+        let replaced = self.target.take_if(|target| target.nomination != nomination);
+        if replaced.is_some_and(|target| target.until.is_some()) {
             out.push(MastershipOutput::CancelTransfer);
         }
         let to = nomination.owner.clone();

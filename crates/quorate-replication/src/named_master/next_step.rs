@@ -58,9 +58,8 @@ impl Answers {
         configuration: &Configuration,
     ) -> Advice {
         let newest = self.0.values().map(|answer| answer.term).fold(term, Term::max);
-        let tip_of = |id: &NodeId| match id == me {
-            true => Some(tip),
-            false => self.0.get(id).map(|answer| answer.tip),
+        let tip_of = |id: &NodeId| {
+            if id == me { Some(tip) } else { self.0.get(id).map(|answer| answer.tip) }
         };
         let wins = |candidate: LogId| {
             configuration.has_quorum(|id| tip_of(id).is_some_and(|theirs| theirs <= candidate))

@@ -70,10 +70,11 @@ impl Replicator {
             return own && self.log.durable().index >= index;
         }
         // A peer's reports count for the disk that the current configuration names.
-        let speaks = self.log.configuration().disk(&holder.id) == Some(holder.disk);
-        let Some(leading) = self.leading.as_ref().filter(|_| speaks) else { return false };
-        let at = leading.peers.binary_search_by(|peer| peer.id.cmp(&holder.id)).ok();
-        at.and_then(|at| leading.peers.get(at)).is_some_and(|peer| peer.matched() >= index)
+        if self.log.configuration().disk(&holder.id) != Some(holder.disk) {
+            return false;
+        }
+        let Some(leading) = &self.leading else { return false };
+        leading.find_peer(&holder.id).is_some_and(|peer| peer.matched() >= index)
     }
 
     /// The replicas that are known to hold the entry at `index` on disk, this node first.
@@ -85,7 +86,8 @@ impl Replicator {
         let peers = peers
             .filter(|peer| peer.matched() >= index && !peer.is_witness)
             .map(|peer| peer.id.clone());
-        own.then(|| self.me.clone()).into_iter().chain(peers).collect()
+        let itself = own.then(|| self.me.clone());
+        itself.into_iter().chain(peers).collect()
     }
 
     /// The outcome of the write at `log_id`, as known to this node. Only a leader knows the other
@@ -104,9 +106,10 @@ impl Replicator {
         let holders = self.strong_holders(index);
         let missing = holders.iter().flatten().filter(|holder| !self.is_held_by(holder, index));
         status.missing = missing.map(|holder| holder.id.clone()).collect();
-        let all = holders.is_some() && status.missing.is_empty() && !self.has_one_copy(index);
+        let is_held_by_all =
+            holders.is_some() && status.missing.is_empty() && !self.has_one_copy(index);
         status.reached = match state {
-            WriteState::Committed if all => Some(ConsistencyLevel::Strong),
+            WriteState::Committed if is_held_by_all => Some(ConsistencyLevel::Strong),
             WriteState::Committed => Some(ConsistencyLevel::Quorum),
             _ => status.acked.contains(&self.me).then_some(ConsistencyLevel::Eventual),
         };

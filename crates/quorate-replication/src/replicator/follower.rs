@@ -156,7 +156,9 @@ impl Replicator {
 
 /// Whether `entries` follow `prev` and each other, with no term above `term`.
 fn well_formed(prev: LogId, entries: &[Entry], term: Term) -> bool {
-    let Some(_room) = prev.index.0.checked_add(entries.len() as u64 + 1) else { return false };
+    if prev.index.0.checked_add(entries.len() as u64 + 1).is_none() {
+        return false;
+    }
     let mut before = prev;
     let mut time = entries.first().map_or_else(Default::default, |entry| entry.time);
     for entry in entries {

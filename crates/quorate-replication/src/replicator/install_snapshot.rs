@@ -56,8 +56,11 @@ impl Replicator {
             self.acknowledge(from, (term, attempt), last.index, out);
             return;
         }
-        let same = |it: &IncomingSnapshot| it.head == head || mutant!("resumes-another-snapshot");
-        if !self.incoming.as_ref().is_some_and(same) {
+        let resumes = self
+            .incoming
+            .as_ref()
+            .is_some_and(|incoming| incoming.head == head || mutant!("resumes-another-snapshot"));
+        if !resumes {
             let sum = RunningChecksum::new(total);
             self.incoming = Some(IncomingSnapshot { head, state: BytesMut::new(), sum });
         }

@@ -54,13 +54,13 @@ impl Replicator {
             durable: self.position(now, self.log.durable().index, tip, &none),
             applied: self.position(now, applied, commit, &none),
         };
-        let of = |peer: &Peer| {
+        let replica_of = |peer: &Peer| {
             let progress = peer.progress();
             let at = |index, target| self.position(now, index, target, peer.append_times());
             let counted = if mutant!("lag-counts-sent") { progress.sent } else { progress.durable };
             let durable = at(counted, tip);
             // Before the first answer `sent` is a guess.
-            let sent = progress.last_heard.map_or(progress.durable, |_| progress.sent);
+            let sent = if progress.last_heard.is_some() { progress.sent } else { progress.durable };
             Replica {
                 sent: at(sent.max(progress.durable), tip),
                 received: durable,
@@ -71,7 +71,7 @@ impl Replicator {
                 id: progress.id,
             }
         };
-        let mut replicas: Vec<Replica> = leading.peers.iter().map(of).collect();
+        let mut replicas: Vec<Replica> = leading.peers.iter().map(replica_of).collect();
         let place = replicas.partition_point(|replica| replica.id < itself.id);
         replicas.insert(place, itself);
         replicas
@@ -91,12 +91,13 @@ impl Replicator {
         if entries == 0 {
             return Position { index, lag: Lag::default() };
         }
-        let is_here = index >= log.base().index;
-        let snapshot = log.snapshot_source().filter(|_| !is_here);
+        let is_retained = index >= log.base().index;
+        let snapshot = if is_retained { None } else { log.snapshot_source() };
         let from = snapshot.map_or(index, |snapshot| snapshot.last().index);
         let state = snapshot.map_or(0, |snapshot| snapshot.state_len());
         let oldest = if mutant!("lag-age-of-newest") { target } else { index.next() };
-        let appended = if is_here { log.time_at(oldest) } else { append_times.time_behind(index) };
+        let appended =
+            if is_retained { log.time_at(oldest) } else { append_times.time_behind(index) };
         // If the time is unknown, the missing entry is at least as old as the last compacted entry.
         let appended = appended.or_else(|| log.time_at(log.base().index)).unwrap_or_default();
         let age = self.cluster_time(now).0.saturating_sub(appended.0);

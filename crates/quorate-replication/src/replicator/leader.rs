@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{
-    ClusterTime, CurrentTerm, Entry, Instant, Lane, LeadershipProof, LogId, LogIndex, LogView,
-    NodeId, Outbox, Payload, Term, buggify, mutant,
+    ClusterTime, CurrentTerm, Entry, Instant, LeadershipProof, LogId, LogIndex, LogView, NodeId,
+    Outbox, Payload, Term, buggify, mutant,
 };
 
-use crate::io::{Output, ProposalId, ProposeRefused, ReadId};
+use crate::io::{Output, ProposalId, ProposeRefused};
 use crate::message::Message;
 use crate::replicator::Replicator;
 use crate::replicator::peer::{Peer, SendContext};
@@ -60,6 +60,11 @@ impl LeaderState {
     pub(crate) fn peer(&mut self, id: &NodeId) -> Option<&mut Peer> {
         let at = self.peers.binary_search_by(|peer| peer.id.cmp(id)).ok()?;
         self.peers.get_mut(at)
+    }
+
+    pub(crate) fn find_peer(&self, id: &NodeId) -> Option<&Peer> {
+        let at = self.peers.binary_search_by(|peer| peer.id.cmp(id)).ok()?;
+        self.peers.get(at)
     }
 
     /// When an entry of this term was appended, on this node's clock; never too late.
@@ -182,10 +187,13 @@ impl Replicator {
     pub(crate) fn begin_format(&mut self, format: u32) {
         let Some(leading) = &self.leading else { return };
         let is_ready = self.log.commit() >= leading.first && leading.transfer_target.is_none();
-        match (self.log.format(), format) {
-            (2, 3) if is_ready => _ = self.append_own(Payload::Format3),
-            (3, 4) if is_ready => _ = self.append_own(Payload::Format4),
-            _ => {}
+        let payload = match (self.log.format(), format) {
+            (2, 3) => Payload::Format3,
+            (3, 4) => Payload::Format4,
+            _ => return,
+        };
+        if is_ready {
+            self.append_own(payload);
         }
     }
 
@@ -234,27 +242,9 @@ impl Replicator {
         let Some(leading) = &mut self.leading else { return };
         let newly = self.log.sizes(before, durable);
         // Entries that were compacted before they were written are no longer in the log.
-        let all = durable == self.log.tip().index;
+        let is_all_written = durable == self.log.tip().index;
         leading.unwritten_bytes =
-            if all { 0 } else { leading.unwritten_bytes.saturating_sub(newly) };
-    }
-
-    pub(crate) fn read(&mut self, id: ReadId, out: &mut Outbox<Output>) {
-        let limit = self.config.waiting_reads;
-        let commit = self.log.commit();
-        let has_room = |reads| reads < limit && !buggify("too many reads wait");
-        let Some(leading) = self.leading.as_mut().filter(|it| has_room(it.reads.len())) else {
-            out.push(Output::ReadRefused { id });
-            return;
-        };
-        let own_committed = commit >= leading.first || mutant!("read-before-own-commit");
-        let alone = self.log.configuration().has_quorum(|voter| *voter == self.me);
-        if own_committed && (alone || mutant!("read-without-probe")) {
-            out.push(Output::ReadAt { id, index: commit });
-            return;
-        }
-        leading.reads.wait(id);
-        self.flush_at = Some(self.now);
+            if is_all_written { 0 } else { leading.unwritten_bytes.saturating_sub(newly) };
     }
 
     /// The age of the oldest entry that the other members of a quorum do not hold yet. This node's
@@ -264,17 +254,25 @@ impl Replicator {
         let Some(leading) = &self.leading else { return Duration::ZERO };
         let tip = self.log.tip().index;
         let witness_limit = self.witness_limit();
-        let held = |id: &NodeId| match leading.peers.iter().find(|peer| peer.id == *id) {
-            _ if *id == self.me => tip,
-            // This witness waits for this node.
-            Some(peer) if peer.is_witness && peer.matched() >= witness_limit => tip,
-            peer => peer.map_or(LogIndex::ZERO, Peer::matched),
+        let held = |id: &NodeId| {
+            if *id == self.me {
+                return tip;
+            }
+            match leading.peers.iter().find(|peer| peer.id == *id) {
+                // This witness is waiting for this node.
+                Some(peer) if peer.is_witness && peer.matched() >= witness_limit => tip,
+                Some(peer) => peer.matched(),
+                None => LogIndex::ZERO,
+            }
         };
         let configuration = self.log.configuration();
         let held = configuration.committed(held).min(configuration.stored_by_data_voters(held));
-        // Of compacted entries only the last one's time is known.
+        if held >= tip {
+            return Duration::ZERO;
+        }
+        // The log keeps the time of the last compacted entry only.
         let next = held.next().max(self.log.base().index);
-        let oldest = self.log.time_at(next).filter(|_| held < tip);
+        let oldest = self.log.time_at(next);
         oldest.map_or(Duration::ZERO, |time| now.since(leading.appended_at(time)))
     }
 
@@ -355,15 +353,15 @@ impl Replicator {
         self.compare_states();
         self.persist_own(out);
         self.drop_removed_peers();
-        let is_over = self.is_removed();
-        if is_over && let Some(leading) = &mut self.leading {
+        let is_removed = self.is_removed();
+        if is_removed && let Some(leading) = &mut self.leading {
             // The remaining members learn of the commit now and not only from their next leader.
             leading.notice_at = Some(self.now);
         }
         self.send_to_peers(out);
         self.serve_reads(out);
         self.check_transfer_target(out);
-        if is_over {
+        if is_removed {
             self.depose(out);
             out.push(Output::Removed);
         }
@@ -387,8 +385,7 @@ impl Replicator {
             if *id == self.me {
                 return own;
             }
-            let at = leading.peers.binary_search_by(|peer| peer.id.cmp(id)).ok();
-            at.and_then(|at| leading.peers.get(at)).map_or(LogIndex::ZERO, Peer::matched)
+            leading.find_peer(id).map_or(LogIndex::ZERO, Peer::matched)
         };
         let reached = self.log.committable(self.log.configuration().committed(held), held);
         let own_term = reached >= leading.first || mutant!("commit-older-term-by-counting");
@@ -445,45 +442,6 @@ impl Replicator {
         }
     }
 
-    fn serve_reads(&mut self, out: &mut Outbox<Output>) {
-        let Some(leading) = &mut self.leading else { return };
-        let confirmed = leading.reads.round().is_some_and(|round| {
-            self.log.configuration().has_quorum(|id| {
-                let confirms = |peer: &Peer| peer.id == *id && peer.probed >= round.seq;
-                *id == self.me || leading.peers.iter().any(confirms)
-            })
-        });
-        if confirmed && let Some(round) = leading.reads.finish() {
-            for id in round.ids {
-                out.push(Output::ReadAt { id, index: round.index });
-            }
-        }
-        let own_committed = self.log.commit() >= leading.first || mutant!("read-before-own-commit");
-        let due = self.now + self.config.resend_after;
-        if leading.reads.wait_for_round() && own_committed {
-            if self.log.configuration().has_quorum(|id| *id == self.me) {
-                for id in leading.reads.take_all() {
-                    out.push(Output::ReadAt { id, index: self.log.commit() });
-                }
-                return;
-            }
-            leading.reads.begin(self.log.commit(), self.now);
-        }
-        let term = leading.proof.term();
-        let Some(round) = leading.reads.round_mut().filter(|round| round.ask_at <= self.now) else {
-            return;
-        };
-        round.ask_at = due;
-        for peer in &leading.peers {
-            if peer.probed < round.seq && self.log.configuration().votes(&peer.id) {
-                let message = Message::Probe { term, seq: round.seq };
-                let to = peer.id.clone();
-                let lane = Lane::Urgent;
-                out.push(Output::Send { to, lane, message, overtakes: true });
-            }
-        }
-    }
-
     /// Steps down. Unwritten entries are still written: the voter saw them in the log, and the
     /// clients were told their index.
     pub(crate) fn depose(&mut self, out: &mut Outbox<Output>) {
@@ -493,14 +451,5 @@ impl Replicator {
             out.push(Output::ReadRefused { id });
         }
         out.push(Output::Deposed);
-    }
-
-    /// The last entry that compaction may remove. Entries after a snapshot that is being sent stay,
-    /// unless the log is too large.
-    pub(crate) fn compaction_limit(&self, snapshot_index: LogIndex) -> LogIndex {
-        let transfers = self.leading.iter().flat_map(|leading| &leading.peers);
-        let least = transfers.filter_map(Peer::snapshot_in_transfer).min();
-        let room = self.log.bytes() < self.config.compact_log_bytes.saturating_mul(2);
-        least.filter(|_| room).unwrap_or(snapshot_index)
     }
 }

@@ -5,7 +5,6 @@ use quorate_core::{LogView as _, NodeId, Outbox, mutant};
 
 use crate::io::Output;
 use crate::replicator::Replicator;
-use crate::replicator::peer::Peer;
 
 impl Replicator {
     /// Whether a leadership transfer is under way. Meanwhile proposals are refused.
@@ -25,7 +24,9 @@ impl Replicator {
 
     /// The transfer failed: accepts proposals again and continues a delayed membership change.
     pub(crate) fn cancel_transfer(&mut self) {
-        if let Some(leading) = self.leading.as_mut().filter(|_| !mutant!("never-leads-on")) {
+        if let Some(leading) = &mut self.leading
+            && !mutant!("never-leads-on")
+        {
             leading.transfer_target = None;
             self.flush_at = Some(self.now);
         }
@@ -38,7 +39,7 @@ impl Replicator {
         let Some(leading) = &mut self.leading else { return };
         let Some((target, false)) = &leading.transfer_target else { return };
         let target = target.clone();
-        let has_all = leading.peer(&target).map(|peer| Peer::matched(peer)) == Some(tip);
+        let has_all = leading.find_peer(&target).is_some_and(|peer| peer.matched() == tip);
         if (has_all && commit == tip) || mutant!("hands-over-to-one-that-lags") {
             leading.transfer_target = Some((target.clone(), true));
             out.push(Output::CaughtUp { peer: target });

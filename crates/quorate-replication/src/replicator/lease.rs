@@ -48,7 +48,7 @@ impl Config {
 impl Replicator {
     /// When the leases of all earlier leaders have expired: a new leader commits nothing before.
     pub(crate) fn earlier_leases_end_at(&self) -> Instant {
-        let ended = self.log.entry(self.log.tip().index).is_some_and(is_end);
+        let ended = self.log.entry(self.log.tip().index).is_some_and(ends_lease);
         if self.config.lease.is_zero() || ended || mutant!("new-leader-does-not-wait") {
             return Instant::ZERO;
         }
@@ -119,8 +119,9 @@ impl Replicator {
         if self.config.lease.is_zero() || self.log.commit() < leading.first {
             return;
         }
-        let ended = self.append_own(Payload::LeaseEnded);
-        if let (Some(leading), Some(id)) = (&mut self.leading, ended) {
+        if let Some(id) = self.append_own(Payload::LeaseEnded)
+            && let Some(leading) = &mut self.leading
+        {
             leading.lease_ended = id.index;
         }
     }
@@ -135,6 +136,6 @@ impl LeaderState {
     }
 }
 
-fn is_end(entry: &Entry) -> bool {
+fn ends_lease(entry: &Entry) -> bool {
     entry.payload == Payload::LeaseEnded
 }

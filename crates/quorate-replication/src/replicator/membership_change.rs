@@ -60,21 +60,28 @@ impl Replicator {
         }
         let next = self.log.configuration().after(change)?;
         match change {
-            Change::Promote { ids } => ids.iter().try_for_each(|id| self.has_caught_up(id))?,
+            Change::Promote { ids } => {
+                for id in ids {
+                    self.has_caught_up(id)?;
+                }
+            }
             Change::Replace { new, .. } => self.has_caught_up(new)?,
             // The leader itself is on its present disk and cannot move to another one.
             Change::Rejoin { id, .. } if *id == self.me => {
                 return Err(ChangeRefused::SameDisk { id: id.clone(), disk: self.log.disk() });
             }
             Change::Recast { kinds } => {
-                let asks_more = |id: &NodeId, to: MemberKind| {
+                let gains_duties = |id: &NodeId, to: MemberKind| {
                     let from = self.log.configuration().kind(id);
                     let did = |what: fn(MemberKind) -> bool| from.is_some_and(what);
                     (to.votes() && !did(MemberKind::votes))
                         || (to.counts_for_strong() && !did(MemberKind::counts_for_strong))
                 };
-                let more = kinds.iter().filter(|(id, to)| asks_more(id, **to));
-                more.map(|(id, _)| id).try_for_each(|id| self.has_caught_up(id))?;
+                for (id, to) in kinds {
+                    if gains_duties(id, *to) {
+                        self.has_caught_up(id)?;
+                    }
+                }
             }
             Change::Add { .. }
             | Change::Remove { .. }
@@ -91,10 +98,11 @@ impl Replicator {
     /// [`ChangeRefused::NotCaughtUp`].
     pub fn has_caught_up(&self, id: &NodeId) -> Result<(), ChangeRefused> {
         let commit = self.log.commit();
-        let leading = self.leading.iter();
-        let mut peers = leading.flat_map(|it| it.peers.iter().map(|peer| (it.first, peer)));
-        let peer = peers.find(|(_, peer)| peer.id == *id);
-        let peer = peer.filter(|(first, peer)| peer.matched() >= *first).map(|(_, peer)| peer);
+        // A peer without an entry of this term counts as having none at all.
+        let peer = self.leading.as_ref().and_then(|leading| {
+            let peer = leading.peers.iter().find(|peer| peer.id == *id)?;
+            (peer.matched() >= leading.first).then_some(peer)
+        });
         let behind = commit.0.saturating_sub(peer.map_or(0, |peer| peer.matched().0));
         let is_near = peer.is_some_and(|peer| {
             behind <= self.config.caught_up_entries
@@ -128,8 +136,10 @@ impl Replicator {
         }
         let settled = self.log.configuration().without_outgoing();
         let at = self.append_configuration(settled);
-        let waits = self.leading.as_mut().and_then(|leading| leading.pending_change.take());
-        if let (Some(id), Some(at)) = (waits, at) {
+        let pending = self.leading.as_mut().and_then(|leading| leading.pending_change.take());
+        if let Some(id) = pending
+            && let Some(at) = at
+        {
             out.push(Output::Proposed { id, at });
         }
     }

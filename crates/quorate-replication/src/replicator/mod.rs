@@ -3,6 +3,7 @@
 //! This file dispatches inputs and timers, and persists the commit index. Each of the others
 //! implements one part of the protocol.
 
+mod compaction;
 pub(crate) mod consistency_level;
 mod follower;
 mod install_snapshot;
@@ -22,13 +23,13 @@ use std::time::Duration;
 
 use quorate_core::{
     ClusterTime, Configuration, CurrentTerm, DiskId, Entry, Instant, Lane, LogId, LogIndex,
-    LogView, NodeId, Outbox, Payload, Record, Recovered, Snapshot, SnapshotSource, buggify, mutant,
+    LogView, NodeId, Outbox, Payload, Record, Recovered, mutant,
 };
 
 use crate::config::Config;
 use crate::io::{Distrust, Input, Output};
 use crate::log::Log;
-use crate::message::{Message, SnapshotHead};
+use crate::message::Message;
 use crate::replicator::install_snapshot::IncomingSnapshot;
 use crate::replicator::leader::LeaderState;
 use crate::replicator::peer::{Peer, Progress};
@@ -226,10 +227,14 @@ impl Replicator {
         if !config.lease.is_zero() {
             now.since(*marker_seen).hash(hasher);
             let markers = leading.iter().flat_map(|leading| leading.markers);
-            markers.for_each(|(index, appended)| (index, now.since(appended)).hash(hasher));
+            for (index, appended) in markers {
+                (index, now.since(appended)).hash(hasher);
+            }
         }
         if log.configuration().tracks_in_sync() {
-            lost_connections.iter().for_each(|(id, since)| (id, now.since(*since)).hash(hasher));
+            for (id, since) in lost_connections {
+                (id, now.since(*since)).hash(hasher);
+            }
         }
         log.fingerprint(hasher);
         leading.is_some().hash(hasher);
@@ -255,7 +260,9 @@ impl Replicator {
             Input::Received { from, message } => self.receive(&from, message, current_term, out),
             Input::Persisted { tip } => {
                 self.written(tip);
-                self.flush_at = self.leading.as_ref().map(|_| self.now).or(self.flush_at);
+                if self.leading.is_some() {
+                    self.flush_at = Some(self.now);
+                }
             }
             Input::Propose { id, command } => self.propose(id, command, out),
             Input::Change { id, change } => self.change(id, &change, out),
@@ -373,8 +380,8 @@ impl Replicator {
     }
 
     fn mark(&mut self, out: &mut Outbox<Output>) {
-        let mark = self.log.commit();
-        let mark = if mutant!("mark-ahead-of-commit") { self.log.tip().index } else { mark };
+        let mark =
+            if mutant!("mark-ahead-of-commit") { self.log.tip().index } else { self.log.commit() };
         out.push(Output::Persist(Record::Commit(mark)));
         self.commit_persisted(self.log.commit());
     }
@@ -397,53 +404,5 @@ impl Replicator {
             out.push(Output::SnapshotWanted { at });
         }
         out.push(Output::Committed(index));
-    }
-
-    /// The index at which the entries after the newest snapshot exceed the compaction limits;
-    /// `None` if they do not. All nodes with the same snapshot get the same index, so their next
-    /// snapshots match, too.
-    fn snapshot_due(&self) -> Option<LogIndex> {
-        // Wait until the log has grown in proportion to the newest snapshot. So the bytes of all
-        // snapshots are bounded by those of the log, however large the state is.
-        let newest = self.log.snapshot_source().map_or(0, |it| it.state_len() / it.pace());
-        let bytes_max = self.config.compact_log_bytes.max(newest);
-        let (entries, bytes) = self.log.compactable();
-        if entries >= self.config.compact_log_entries || bytes >= bytes_max {
-            return Some(self.log.compaction_index(self.config.compact_log_entries, bytes_max));
-        }
-        (entries > 0 && buggify("compact at once")).then_some(self.log.commit())
-    }
-
-    /// Compacts the log with a snapshot of this node's state machine. An outdated snapshot is
-    /// dropped.
-    fn compact(&mut self, snapshot: Snapshot, out: &mut Outbox<Output>) {
-        if snapshot.last.index <= self.log.snapshot_index() {
-            return;
-        }
-        self.compact_log(snapshot.clone().into());
-        self.commit_persisted(snapshot.last.index);
-        out.push(Output::Persist(Record::Snapshot(snapshot)));
-    }
-
-    /// Compacts the log with a snapshot that is encoded on demand, and whose metadata is `head`. It also replaces
-    /// the newest snapshot if both end with the same entry, which frees the encoded state.
-    ///
-    /// No record is emitted. The owner passes [`Log::snapshot_source`] to the journal, which keeps the entries until
-    /// it has written the snapshot.
-    #[doc(hidden)]
-    pub fn compact_lazily(&mut self, snapshot: SnapshotSource, head: SnapshotHead) {
-        if snapshot.last().index >= self.log.snapshot_index() {
-            self.compact_log(snapshot);
-            self.log.describe_snapshot(head);
-        }
-    }
-
-    fn compact_log(&mut self, snapshot: SnapshotSource) {
-        let index = snapshot.last().index;
-        self.snapshot_asked &= index == self.log.snapshot_index();
-        for peer in self.leading.iter_mut().flat_map(|leading| &mut leading.peers) {
-            peer.keep_append_times(&self.log);
-        }
-        self.log.compact(snapshot, self.config.keep_log_bytes, self.compaction_limit(index));
     }
 }

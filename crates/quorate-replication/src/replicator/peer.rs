@@ -377,22 +377,24 @@ impl Peer {
         last: LogId,
         received: u64,
     ) {
-        let current = attempt == self.attempt && self.mode == Mode::Snapshot;
-        let Some(transfer) =
-            self.transfer.as_mut().filter(|it| current && it.snapshot.last() == last)
-        else {
+        if attempt != self.attempt || self.mode != Mode::Snapshot {
             return;
-        };
+        }
+        let Some(transfer) = &mut self.transfer else { return };
+        if transfer.snapshot.last() != last {
+            return;
+        }
         let total = transfer.snapshot.state_len();
         let received = usize::try_from(received).unwrap_or(usize::MAX).min(total);
         if transfer.answered && received <= transfer.received {
             return;
         }
         let lost = received < transfer.received;
-        transfer.next = match transfer.next {
-            _ if lost || (transfer.is_asked && !transfer.answered) => Some(received),
-            next => next.map(|next| next.max(received)),
-        };
+        if lost || (transfer.is_asked && !transfer.answered) {
+            transfer.next = Some(received);
+        } else if let Some(next) = &mut transfer.next {
+            *next = received.max(*next);
+        }
         transfer.answered = true;
         transfer.received = received;
         self.adapt_timeout(context);
@@ -548,7 +550,8 @@ impl Peer {
         let log = context.log;
         let Some((newest, head)) = log.snapshot_source().zip(log.snapshot_head()) else { return };
         // Finish a transfer in progress if the log still holds the entries after that snapshot.
-        let usable = |it: &SnapshotTransfer| it.snapshot.last().index >= log.base().index;
+        let usable =
+            |transfer: &SnapshotTransfer| transfer.snapshot.last().index >= log.base().index;
         let mut transfer =
             self.transfer.take().filter(usable).unwrap_or_else(|| SnapshotTransfer {
                 snapshot: if self.is_witness { newest.without_state() } else { newest.clone() },
@@ -601,18 +604,20 @@ fn batch(
     batch_bytes: usize,
     for_witness: bool,
 ) -> (Vec<Entry>, usize) {
-    let told = |entry: &Entry| match for_witness {
-        true => Entry { payload: entry.payload.for_witness(), ..*entry },
-        false => entry.clone(),
-    };
+    let mut entries = Vec::new();
     let mut size = 0;
-    let entries = log.entries(range).map(told).take_while(|entry| {
-        let first = size == 0;
-        let fits = first || size + entry.size_bytes() <= batch_bytes;
-        size += if fits { entry.size_bytes() } else { 0 };
-        fits
-    });
-    let entries: Vec<Entry> = entries.collect();
+    for entry in log.entries(range) {
+        let entry = if for_witness {
+            Entry { payload: entry.payload.for_witness(), ..*entry }
+        } else {
+            entry.clone()
+        };
+        if size > 0 && size + entry.size_bytes() > batch_bytes {
+            break;
+        }
+        size += entry.size_bytes();
+        entries.push(entry);
+    }
     (entries, size)
 }
 

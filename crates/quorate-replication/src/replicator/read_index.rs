@@ -5,9 +5,12 @@
 
 use std::hash::{Hash, Hasher};
 
-use quorate_core::{Instant, LogIndex, mutant};
+use quorate_core::{Instant, Lane, LogIndex, LogView as _, Outbox, buggify, mutant};
 
-use crate::io::ReadId;
+use crate::io::{Output, ReadId};
+use crate::message::Message;
+use crate::replicator::Replicator;
+use crate::replicator::peer::Peer;
 
 #[derive(Debug, Default)]
 pub(crate) struct Reads {
@@ -86,5 +89,67 @@ impl Reads {
         let mut ids = self.round.take().map_or_else(Vec::new, |round| round.ids);
         ids.append(&mut self.waiting);
         ids
+    }
+}
+
+impl Replicator {
+    /// Serves a read at once if this node alone is a quorum. Otherwise queues it for a round.
+    pub(crate) fn read(&mut self, id: ReadId, out: &mut Outbox<Output>) {
+        let limit = self.config.waiting_reads;
+        let commit = self.log.commit();
+        let has_room = |reads| reads < limit && !buggify("too many reads wait");
+        let Some(leading) = self.leading.as_mut().filter(|leading| has_room(leading.reads.len()))
+        else {
+            out.push(Output::ReadRefused { id });
+            return;
+        };
+        let own_committed = commit >= leading.first || mutant!("read-before-own-commit");
+        let alone = self.log.configuration().has_quorum(|voter| *voter == self.me);
+        if own_committed && (alone || mutant!("read-without-probe")) {
+            out.push(Output::ReadAt { id, index: commit });
+            return;
+        }
+        leading.reads.wait(id);
+        self.flush_at = Some(self.now);
+    }
+
+    /// Answers the reads that a quorum has confirmed, begins the next round, and sends its probes.
+    pub(crate) fn serve_reads(&mut self, out: &mut Outbox<Output>) {
+        let Some(leading) = &mut self.leading else { return };
+        let confirmed = leading.reads.round().is_some_and(|round| {
+            self.log.configuration().has_quorum(|id| {
+                let confirms = |peer: &Peer| peer.id == *id && peer.probed >= round.seq;
+                *id == self.me || leading.peers.iter().any(confirms)
+            })
+        });
+        if confirmed && let Some(round) = leading.reads.finish() {
+            for id in round.ids {
+                out.push(Output::ReadAt { id, index: round.index });
+            }
+        }
+        let own_committed = self.log.commit() >= leading.first || mutant!("read-before-own-commit");
+        let due = self.now + self.config.resend_after;
+        if leading.reads.wait_for_round() && own_committed {
+            if self.log.configuration().has_quorum(|id| *id == self.me) {
+                for id in leading.reads.take_all() {
+                    out.push(Output::ReadAt { id, index: self.log.commit() });
+                }
+                return;
+            }
+            leading.reads.begin(self.log.commit(), self.now);
+        }
+        let term = leading.proof.term();
+        let Some(round) = leading.reads.round_mut().filter(|round| round.ask_at <= self.now) else {
+            return;
+        };
+        round.ask_at = due;
+        for peer in &leading.peers {
+            if peer.probed < round.seq && self.log.configuration().votes(&peer.id) {
+                let message = Message::Probe { term, seq: round.seq };
+                let to = peer.id.clone();
+                let lane = Lane::Urgent;
+                out.push(Output::Send { to, lane, message, overtakes: true });
+            }
+        }
     }
 }

@@ -104,9 +104,10 @@ impl Replicator {
     ) {
         let asked = self.log.entry(taken.index).map(|entry| &entry.payload);
         let Some(Payload::Compare(agreed)) = asked else { return };
-        let agreed = agreed.filter(|_| !mutant!("another-state-ignored"));
         let before = self.own_state.taken.replace(taken);
-        if let (Some(agreed), Some(before)) = (agreed, before)
+        if let Some(agreed) = *agreed
+            && !mutant!("another-state-ignored")
+            && let Some(before) = before
             && agreed.index == before.index
             && agreed.digest != before.digest
         {
@@ -126,11 +127,11 @@ impl Replicator {
         taken: StateDigest,
         out: &mut Outbox<Output>,
     ) {
-        let Some(leading) = self.leading.as_mut().filter(|it| it.digest_round.at == taken.index)
-        else {
-            return;
-        };
+        let Some(leading) = &mut self.leading else { return };
         let digest_round = &mut leading.digest_round;
+        if digest_round.at != taken.index {
+            return;
+        }
         let own = if from == self.me {
             Some(taken.digest)
         } else {
@@ -138,11 +139,12 @@ impl Replicator {
         };
         let is_first = digest_round.digests.insert(from.clone(), taken.digest).is_none();
         // The leader reports differences, too: if no quorum agrees, the log never shows a result.
-        if let Some(own) = own.filter(|_| is_first) {
-            let digests =
-                digest_round.digests.iter().filter(|(id, _)| from == self.me || **id == from);
-            for (peer, _) in digests.filter(|(_, digest)| **digest != own) {
-                out.push(Output::StatesDiffer { peer: peer.clone(), at: taken.index });
+        if is_first && let Some(own) = own {
+            for (peer, digest) in &digest_round.digests {
+                let is_new_pair = from == self.me || *peer == from;
+                if is_new_pair && *digest != own {
+                    out.push(Output::StatesDiffer { peer: peer.clone(), at: taken.index });
+                }
             }
         }
         let has_it = |id: &NodeId| digest_round.digests.get(id) == Some(&taken.digest);

@@ -129,16 +129,18 @@ impl Replicator {
             return self.log.commit();
         }
         let peers = || self.leading.iter().flat_map(|leading| &leading.peers);
-        let held = |id: &NodeId| match peers().find(|peer| peer.id == *id) {
-            _ if *id == self.me => self.log.durable().index,
-            peer => peer.map_or(LogIndex::ZERO, Peer::matched),
+        let held = |id: &NodeId| {
+            if *id == self.me {
+                return self.log.durable().index;
+            }
+            peers().find(|peer| peer.id == *id).map_or(LogIndex::ZERO, Peer::matched)
         };
         let configuration = self.log.configuration();
-        let with_its_word = configuration.committed(|id| match configuration.kind(id) {
+        let with_witness_vote = configuration.committed(|id| match configuration.kind(id) {
             Some(MemberKind::Witness) => tip,
             _ => held(id),
         });
-        self.log.committable(with_its_word, held).max(self.log.commit())
+        self.log.committable(with_witness_vote, held).max(self.log.commit())
     }
 
     /// Whether the witness would vote for `id`: `id` holds all entries that the witness may have
@@ -182,14 +184,14 @@ impl Replicator {
         self.log.configuration().tracks_in_sync().then_some(leading.sync_monitor.next_check_at)
     }
 
-    /// Records that the connection to `id` is lost; `for_good` if its process has ended.
-    pub(crate) fn note_lost(&mut self, id: &NodeId, for_good: bool) {
+    /// Records that the connection to `id` is lost; `has_exited` if its process has ended.
+    pub(crate) fn note_lost(&mut self, id: &NodeId, has_exited: bool) {
         if self.log.configuration().member(id).is_some() {
-            let since = if for_good { Instant::ZERO } else { self.now };
+            let since = if has_exited { Instant::ZERO } else { self.now };
             let known = self.lost_connections.entry(id.clone()).or_insert(since);
             *known = since.min(*known);
         }
-        if let Some(leading) = self.leading.as_mut().filter(|_| for_good) {
+        if has_exited && let Some(leading) = &mut self.leading {
             leading.sync_monitor.next_check_at = self.now;
         }
     }
@@ -231,10 +233,12 @@ impl Replicator {
         let in_sync = |id: &NodeId| {
             keeps_up(id) || !configuration.has_witness() || (is_enough && was_in_sync(id))
         };
-        let next =
-            configuration.with_in_sync(in_sync).filter(|_| leading.transfer_target.is_none());
+        let next = configuration.with_in_sync(in_sync);
         sync_monitor.durable_before = log.durable().index;
         let Some(next) = next else { return };
+        if leading.transfer_target.is_some() {
+            return;
+        }
         for (id, history) in &mut sync_monitor.history {
             if !was_in_sync(id) && next.kind(id) == Some(MemberKind::Voter) {
                 history.returns = (history.returns + 1).min(RETURNS_MAX);

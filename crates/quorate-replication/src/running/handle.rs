@@ -156,8 +156,8 @@ impl<S: 'static, L: Leadership> Running<S, L> {
         within: Duration,
     ) -> Result<Bytes, ProposeError> {
         let command = command.into();
-        let (_, answer) =
-            self.ask(within, None, |id| ReplicatedInput::Propose { id, command }).await?;
+        let input = |id| ReplicatedInput::Propose { id, command };
+        let (_, answer) = self.ask(within, None, input).await?;
         Ok(answer)
     }
 
@@ -259,13 +259,12 @@ impl<S: 'static, L: Leadership> Running<S, L> {
         let (reply, answer) = oneshot::channel();
         let mut reply = Some(reply);
         let watch: Watch<S, L> = Box::new(move |machine, now| {
-            let seen = look(machine, now);
-            let is_over = seen.is_some();
-            if let Some((seen, reply)) = seen.zip(reply.take_if(|_| is_over)) {
+            let Some(seen) = look(machine, now) else { return false };
+            if let Some(reply) = reply.take() {
                 // An error means that the caller no longer waits.
                 let _ = reply.send(seen);
             }
-            is_over
+            true
         });
         let _waiting = self.shared.watches.insert(id, watch)?;
         // An error means that the node has ended, and the answer tells so.

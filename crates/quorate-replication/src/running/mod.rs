@@ -13,6 +13,7 @@ use quorate_tokio::{
 };
 use tokio::sync::mpsc;
 
+use crate::config::Config;
 use crate::consensus::leadership::Leadership;
 use crate::named_master::Mastership;
 use crate::replicated::Replicated;
@@ -85,17 +86,13 @@ impl<S: RawStateMachine + 'static, L: Leadership> Running<S, L> {
         state: S,
         lead: impl FnOnce(&NodeId, Ballot, Rng, Instant) -> L,
     ) -> Result<Self, StartError> {
-        options.config.validate()?;
-        let bytes = options.config.command_bytes.max(options.config.batch_bytes);
-        if bytes > APPEND_BYTES_MAX {
-            return Err(StartError::AppendTooLarge { bytes });
-        }
-        let (opened, options) = tokio::task::spawn_blocking(move || (open(&options), options))
-            .await
-            .map_err(|error| StartError::Disk(error.to_string()))?;
+        check_config(&options.config)?;
+        let opening = tokio::task::spawn_blocking(move || (open_journal(&options), options));
+        let (opened, options) =
+            opening.await.map_err(|error| StartError::Disk(error.to_string()))?;
         let (journal, recovered, identity) = opened?;
         let first_members = options.first_configuration();
-        let (transport, heard) = Transport::bind(TransportConfig {
+        let (transport, events) = Transport::bind(TransportConfig {
             boot: identity.boot,
             disk: identity.disk,
             datagrams: false,
@@ -125,11 +122,9 @@ impl<S: RawStateMachine + 'static, L: Leadership> Running<S, L> {
         })
         .map_err(|error| StartError::Disk(error.to_string()))?;
         let local = transport.local_addr();
-        let node = identity.node;
-        let disk = identity.disk;
-        let shared = Arc::new(Shared::new(node, disk, inputs, failed, local));
-        let hearing =
-            tokio::spawn(receive_events(PeerEvents::new(heard), shared.clone())).abort_handle();
+        let shared = Arc::new(Shared::new(identity.node, identity.disk, inputs, failed, local));
+        let receiving =
+            tokio::spawn(receive_events(PeerEvents::new(events), shared.clone())).abort_handle();
         for (id, address) in options.members.into_iter().filter(|(id, _)| *id != shared.me) {
             transport.set_peer(id, address);
         }
@@ -143,14 +138,24 @@ impl<S: RawStateMachine + 'static, L: Leadership> Running<S, L> {
         tokio::spawn(async move {
             // An error is a panic, for example in the state machine.
             let _ = running.await;
-            hearing.abort();
+            receiving.abort();
         });
         Ok(Self { shared, stop })
     }
 }
 
+/// Checks that the limits are consistent, and that the largest append fits into a message.
+fn check_config(config: &Config) -> Result<(), StartError> {
+    config.validate()?;
+    let bytes = config.command_bytes.max(config.batch_bytes);
+    if bytes > APPEND_BYTES_MAX {
+        return Err(StartError::AppendTooLarge { bytes });
+    }
+    Ok(())
+}
+
 /// Opens the journal and writes this node's identity and the number of this start.
-fn open(options: &Options) -> Result<(Journal, Recovered, Identity), StartError> {
+fn open_journal(options: &Options) -> Result<(Journal, Recovered, Identity), StartError> {
     let disk = Box::new(FileDisk::open(&options.data_dir)?);
     let (mut journal, recovered) = Journal::open(disk, JournalOptions::default())?;
     let identity = next_identity(&options.me, recovered.identity.as_ref())
@@ -166,13 +171,13 @@ async fn follow<S: RawStateMachine + 'static>(
     shared: Arc<Shared<S, Mastership>>,
 ) {
     let inputs = shared.inputs.clone();
-    let mut hearing = tokio::spawn(forward_named_masters(source, inputs));
+    let mut forwarding = tokio::spawn(forward_named_masters(source, inputs));
     tokio::select! {
         biased;
-        _ = shared.ended.wait() => hearing.abort(),
-        heard = &mut hearing => {
+        _ = shared.ended.wait() => forwarding.abort(),
+        ended = &mut forwarding => {
             // Without the source the last named master would stay for ever.
-            if heard.is_err_and(|error| error.is_panic()) {
+            if ended.is_err_and(|error| error.is_panic()) {
                 let _ = shared.failed.try_send(End::Panicked);
             }
         }
@@ -184,9 +189,9 @@ async fn forward_named_masters(
     inputs: mpsc::Sender<HeldInput<Mastership>>,
 ) {
     loop {
-        let word = source.named().await;
-        tracing::info!(epoch = word.epoch.0, owner = %word.owner, "the source named a master");
-        if inputs.send(ReplicatedInput::Named(word).into()).await.is_err() {
+        let nomination = source.named().await;
+        tracing::info!(epoch = nomination.epoch.0, owner = %nomination.owner, "the source named a master");
+        if inputs.send(ReplicatedInput::Named(nomination).into()).await.is_err() {
             return;
         }
     }
@@ -233,8 +238,7 @@ async fn run<S: RawStateMachine, L: Leadership>(
     mut first: Outbox<ReplicatedOutput<L::Message>>,
     mut main: MainLoop<HeldInput<L>, End>,
 ) {
-    let begun = first.drain().try_for_each(|output| performer.perform(Instant::ZERO, output));
-    let ended = match begun {
+    let ended = match perform_bootstrap(&mut performer, &mut first) {
         Err(end) => Err(end),
         Ok(()) => main.run(&mut machine, &mut performer).await,
     };
@@ -247,6 +251,17 @@ async fn run<S: RawStateMachine, L: Leadership>(
         (End::Asked, Ok(why @ End::Disk(_))) => why,
         (end, _) => end,
     });
+}
+
+/// Performs the outputs of the bootstrap, which precede the first iteration of the main loop.
+fn perform_bootstrap<S: RawStateMachine, L: Leadership>(
+    performer: &mut Performer<S, L>,
+    outputs: &mut Outbox<ReplicatedOutput<L::Message>>,
+) -> Result<(), End> {
+    for output in outputs.drain() {
+        performer.perform(Instant::ZERO, output)?;
+    }
+    Ok(())
 }
 
 impl<N, M> From<WithPermit<Self>> for ReplicatedInput<N, M> {

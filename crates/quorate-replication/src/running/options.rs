@@ -78,8 +78,13 @@ impl Options {
             address: address.clone(),
             disk: DiskId::NONE,
         };
-        let first_members = self.members.iter().filter(|_| self.bootstraps);
-        Configuration::of_members(first_members.map(|(id, at)| (id.clone(), voter(at))).collect())
+        let mut voters = BTreeMap::new();
+        if self.bootstraps {
+            for (id, address) in &self.members {
+                voters.insert(id.clone(), voter(address));
+            }
+        }
+        Configuration::of_members(voters)
     }
 
     /// The limits of the log. Default [`Config::default`], with a comparison of all states every 10

@@ -93,7 +93,9 @@ impl<S: RawStateMachine, L: Leadership> Perform<Replicated<S, L>> for Performer<
                 self.reply(id, Err(unknown));
             }
             ReplicatedOutput::Readable { id } => {
-                self.ready_reads.extend(self.shared.pending_reads.remove(id));
+                if let Some(read) = self.shared.pending_reads.remove(id) {
+                    self.ready_reads.push(read);
+                }
             }
             ReplicatedOutput::ReadRefused { id } => drop(self.shared.pending_reads.remove(id)),
             ReplicatedOutput::Distrusted { peer, why } => {

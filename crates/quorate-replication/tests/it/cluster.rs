@@ -24,7 +24,9 @@ pub(crate) fn run(seeds: Range<u64>, faults: impl Fn(u64) -> Faults) -> Marks {
     seeds.fold(Marks::default(), |marks, seed| {
         eprintln!("seed {seed}");
         let mut cluster = Cluster { marks, ..Cluster::new(seed, faults(seed)) };
-        (0..4_000).for_each(|_| assert!(cluster.run_next(Instant::FAR)));
+        for _ in 0..4_000 {
+            assert!(cluster.run_next(Instant::FAR));
+        }
         cluster.settle();
         cluster.marks
     })
@@ -110,10 +112,14 @@ impl Cluster {
         };
         cluster.net.links = links;
         cluster.net.timer_slack = Duration::from_micros(300);
-        cluster.all().for_each(|node| cluster.start(node));
+        for node in cluster.all() {
+            cluster.start(node);
+        }
         let members = Configuration::of_voters((0..cluster.faults.voters).map(node_id));
         for node in 0..cluster.faults.voters {
-            cluster.step(node, |it, now, out| assert!(it.bootstrap(now, members.clone(), out)));
+            cluster.step(node, |machine, now, out| {
+                assert!(machine.bootstrap(now, members.clone(), out));
+            });
         }
         // A first member that loses its first record would have to bootstrap again.
         cluster.run(1_000);
@@ -163,7 +169,9 @@ impl Cluster {
             self.net.links.delay = self.faults.delay_max..=self.faults.delay_max;
         }
         self.net.cut.clear();
-        self.all().for_each(|node| self.start(node));
+        for node in self.all() {
+            self.start(node);
+        }
         let owner = self.net.rng.index(self.faults.voters);
         let epoch = self.net.rng.below(3);
         self.tell(self.all(), epoch, owner);
@@ -190,7 +198,9 @@ impl Cluster {
         for (command, at) in &self.acked {
             assert!(commands.contains(command), "R4: the write at {at} was lost");
         }
-        self.nodes.iter().for_each(|node| drop(replay(&node.journal)));
+        for node in &self.nodes {
+            drop(replay(&node.journal));
+        }
     }
 
     /// The state of each node, for a failed test.
@@ -288,7 +298,9 @@ impl Cluster {
         if self.net.rng.chance(self.faults.partition) {
             if let Some(leader) = self.net.rng.pick(&self.leaders()).copied() {
                 // The isolated node still considers itself leader.
-                self.all().for_each(|other| self.net.disconnect(leader, other));
+                for other in self.all() {
+                    self.net.disconnect(leader, other);
+                }
             }
             self.net.cut.insert((node, self.net.rng.index(self.nodes.len())));
         } else if self.net.rng.chance(60_000) {

@@ -225,11 +225,15 @@ fn a_lagging_voter_that_keeps_up_is_in_sync_again() {
     harness.tell(Input::PeerConnected(id("b")));
     let attempt = 9;
     harness.receive("b", appended(1, attempt, 3, 3));
-    let looks = (0..40).take_while(|_| {
+    let mut lagging_checks = 0;
+    while lagging_checks < 40 {
         harness.after(50);
-        kind(&harness, "b") == Some(MemberKind::Lagging)
-    });
-    assert!((4..40).contains(&looks.count()), "after some checks");
+        if kind(&harness, "b") != Some(MemberKind::Lagging) {
+            break;
+        }
+        lagging_checks += 1;
+    }
+    assert!((4..40).contains(&lagging_checks), "after some checks");
     // From then on nothing commits without `b`. Earlier entries may be on one disk until the next
     // commit.
     assert!(harness.replicator.has_single_copy());
