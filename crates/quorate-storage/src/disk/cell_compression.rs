@@ -31,8 +31,10 @@ pub(crate) fn compress(bytes: &[u8]) -> Vec<u8> {
 pub(crate) fn decompress(compressed: &[u8], length: usize) -> Option<Vec<u8>> {
     let (distance, mut rest) = compressed.split_first()?;
     // Every 8 bytes leave at least one mask byte.
-    let is_possible = *distance > 0 && length.div_ceil(8) <= rest.len();
-    let mut bytes = Vec::with_capacity(if is_possible { length } else { return None });
+    if *distance == 0 || length.div_ceil(8) > rest.len() {
+        return None;
+    }
+    let mut bytes = Vec::with_capacity(length);
     let mut mask = 0;
     while bytes.len() < length {
         let bit = bytes.len() % 8;
@@ -40,7 +42,8 @@ pub(crate) fn decompress(compressed: &[u8], length: usize) -> Option<Vec<u8>> {
             mask = take(&mut rest)?;
         }
         let differs = mask & (1 << bit) != 0;
-        bytes.push(if differs { take(&mut rest)? } else { before(&bytes, bytes.len(), *distance) });
+        let byte = if differs { take(&mut rest)? } else { before(&bytes, bytes.len(), *distance) };
+        bytes.push(byte);
     }
     rest.is_empty().then_some(bytes)
 }

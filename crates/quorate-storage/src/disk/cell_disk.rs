@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize};
 use crate::disk::cell_compression::{compress, decompress};
 use crate::format::codec;
 use crate::format::file_names::Name;
-use crate::format::frame::{number, u32_at};
+use crate::format::frame::{u32_at, u64_at};
 
 /// A remote value with a version, which other processes may change, too. For example a key of
 /// another cluster.
@@ -206,17 +206,18 @@ impl Store {
             self.version = version;
             self.load(&value)?;
         }
-        self.encode()
-            .and_then(|files| {
-                self.saved = files;
-                self.put(self.saved.clone())?;
-                // A quarter stays free for the next start, which writes a new segment before it
-                // removes the old one.
-                let least = CellDisk::BYTES_MAX / 4 * 3;
-                self.room = (self.saved.len() + CellDisk::BYTES_MAX / 4).max(least);
-                Ok(())
-            })
-            .map_err(|source| CellError::Untaken { place: self.cell.place(), source })
+        self.write_back().map_err(|source| CellError::Untaken { place: self.cell.place(), source })
+    }
+
+    /// Writes the loaded files to the cell, and sets how far they may grow.
+    fn write_back(&mut self) -> io::Result<()> {
+        self.saved = self.encode()?;
+        self.put(self.saved.clone())?;
+        // A quarter stays free for the next start, which writes a new segment before it
+        // removes the old one.
+        let least = CellDisk::BYTES_MAX / 4 * 3;
+        self.room = (self.saved.len() + CellDisk::BYTES_MAX / 4).max(least);
+        Ok(())
     }
 
     fn load(&mut self, value: &[u8]) -> Result<(), CellError> {
@@ -232,7 +233,7 @@ impl Store {
             return Err(damaged());
         }
         let files: Vec<StoredFile> = codec::decode(&value[FIXED..]).ok_or_else(damaged)?;
-        self.count = number(fixed, 24);
+        self.count = u64_at(fixed, 24);
         for file in files {
             let content = file.content().ok_or_else(damaged)?;
             self.files.insert(file.name, Arc::new(Mutex::new(content)));

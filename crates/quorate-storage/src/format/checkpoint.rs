@@ -144,7 +144,10 @@ impl Replay {
     /// Whether snapshot and entries together form the whole log.
     pub(crate) fn is_whole(&self) -> bool {
         self.unseen <= self.state.covered()
-            && self.entries.first().is_none_or(|e| e.id.index == self.state.covered().next())
+            && self
+                .entries
+                .first()
+                .is_none_or(|entry| entry.id.index == self.state.covered().next())
     }
 }
 

@@ -85,7 +85,7 @@ pub(crate) fn seal(frame: &mut [u8], kind: Kind, body: usize, position: Position
 pub(crate) fn read(bytes: &[u8], position: Position) -> Option<Frame<'_>> {
     let header = bytes.get(..HEADER)?;
     // The cheapest check comes first, because a scan tries every eighth byte.
-    if number(header, 8) != position.counter {
+    if u64_at(header, 8) != position.counter {
         return None;
     }
     let length = u32_at(header, 4) as usize;
@@ -119,7 +119,7 @@ pub(crate) enum TailState {
 /// Parts of an unsynced batch can reach the disk in any order, so a valid frame after a gap alone
 /// is no damage. It is damage if that frame says that the bytes of the gap were durable.
 pub(crate) fn check_tail(bytes: &[u8], position: Position) -> TailState {
-    let here = bytes.get(8..16).is_some_and(|at| number(at, 0) == position.counter);
+    let here = bytes.get(8..16).is_some_and(|at| u64_at(at, 0) == position.counter);
     let mut rest = if here { TailState::Torn } else { TailState::Clean };
     let starts = (8..bytes.len().saturating_sub(HEADER - 1)).step_by(8);
     for start in starts {
@@ -139,7 +139,7 @@ fn checksum(generation: u64, covered: &[u8]) -> u32 {
 }
 
 /// The little-endian number at `at`, which must be within `bytes`.
-pub(crate) fn number(bytes: &[u8], at: usize) -> u64 {
+pub(crate) fn u64_at(bytes: &[u8], at: usize) -> u64 {
     let mut raw = [0; 8];
     raw.copy_from_slice(&bytes[at..at + 8]);
     u64::from_le_bytes(raw)

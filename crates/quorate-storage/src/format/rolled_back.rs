@@ -37,13 +37,7 @@ pub(crate) fn write(disk: &mut dyn Disk, rejected: &RolledBackEntries) -> Result
     let crc = checksum(&bytes);
     bytes[12..16].copy_from_slice(&crc.to_le_bytes());
     let unfinished = Name::Rejecting(rejected.at).text();
-    let written = (|| -> io::Result<()> {
-        let mut file = disk.open(&unfinished)?;
-        file.write_at(0, &bytes)?;
-        file.sync()?;
-        disk.rename(&unfinished, &name)
-    })();
-    if let Err(error) = written {
+    if let Err(error) = write_and_rename(disk, &bytes, &unfinished, &name) {
         if is_full(&error) {
             // A failure is harmless: the next start removes the file.
             let _ = disk.remove(&unfinished);
@@ -52,6 +46,13 @@ pub(crate) fn write(disk: &mut dyn Disk, rejected: &RolledBackEntries) -> Result
     }
     // A full disk is final here, as for snapshots.
     disk.sync_names().map_err(|source| WriteError::Disk { source })
+}
+
+fn write_and_rename(disk: &mut dyn Disk, bytes: &[u8], from: &str, to: &str) -> io::Result<()> {
+    let mut file = disk.open(from)?;
+    file.write_at(0, bytes)?;
+    file.sync()?;
+    disk.rename(from, to)
 }
 
 /// Removes the file of the rolled-back entries `at`, if there is one.

@@ -20,7 +20,7 @@ use crate::error::{WriteError, is_full};
 use crate::format::checkpoint::Checkpoint;
 use crate::format::codec;
 use crate::format::file_names::Name;
-use crate::format::frame::{number, padded, u32_at};
+use crate::format::frame::{padded, u32_at, u64_at};
 use crate::format::version::reads;
 
 const MAGIC: [u8; 8] = *b"quorjrnl";
@@ -49,6 +49,9 @@ pub(crate) enum BadHead {
 }
 
 impl Head {
+    /// The `previous` generation of a segment that has no predecessor. Generations count from 1.
+    pub(crate) const NO_PREVIOUS: u64 = 0;
+
     /// The encoded head; the first frame follows it.
     pub(crate) fn encode(&self) -> Result<Vec<u8>, WriteError> {
         let mut bytes = vec![0; FIXED];
@@ -88,10 +91,10 @@ impl Head {
         let checkpoint = codec::decode(&covered[FIXED..]).ok_or(BadHead::Damaged)?;
         let head = Self {
             version,
-            generation: number(fixed, 16),
-            previous: number(fixed, 24),
-            base: number(fixed, 32),
-            durable: number(fixed, 40),
+            generation: u64_at(fixed, 16),
+            previous: u64_at(fixed, 24),
+            base: u64_at(fixed, 32),
+            durable: u64_at(fixed, 40),
             checkpoint,
         };
         Ok((head, padded(end)))
@@ -147,13 +150,13 @@ pub(crate) fn create_first(
 /// Creates a file full of zeros. Its content is durable on return, its name is not. If the disk is
 /// full, the file is removed.
 pub(crate) fn create(disk: &mut dyn Disk, name: &str, size: u64) -> io::Result<Box<dyn DiskFile>> {
-    let fill = |disk: &mut dyn Disk| {
+    let create = |disk: &mut dyn Disk| {
         let mut file = disk.open(name)?;
         fill(&mut *file, 0, size)?;
         file.sync()?;
         Ok(file)
     };
-    fill(disk).inspect_err(|error| {
+    create(disk).inspect_err(|error| {
         if is_full(error) {
             // A failure is harmless: the next start removes the file.
             let _ = disk.remove(name);

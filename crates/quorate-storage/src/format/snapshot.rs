@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::{OpenError, WriteError, is_full};
 use crate::format::codec;
 use crate::format::file_names::Name;
-use crate::format::frame::{number, u32_at};
+use crate::format::frame::{u32_at, u64_at};
 use crate::format::segment::read_all;
 use crate::format::version::reads;
 
@@ -52,8 +52,8 @@ pub(crate) struct SnapshotWriter {
 pub(crate) fn write(disk: &mut dyn Disk, snapshot: &Snapshot) -> Result<(), WriteError> {
     let mut writer = SnapshotWriter::begin(disk, snapshot.clone().into())?;
     let length = snapshot.state.len();
-    let written = writer.write(length).and_then(|()| writer.name(disk));
-    writer.done(disk, written)
+    let written = writer.write(length).and_then(|()| writer.seal_and_rename(disk));
+    writer.sync_name(disk, written)
 }
 
 impl SnapshotWriter {
@@ -96,14 +96,14 @@ impl SnapshotWriter {
         bytes: usize,
     ) -> Result<(), WriteError> {
         let written = self.write(bytes).and_then(|()| self.file.sync());
-        self.kept(disk, written)
+        self.remove_if_full(disk, written)
     }
 
     /// Completes and renames the file after the whole state is written. Content and name are
     /// durable on return.
     pub(crate) fn finish(mut self, disk: &mut dyn Disk) -> Result<(), WriteError> {
-        let named = self.name(disk);
-        self.done(disk, named)
+        let named = self.seal_and_rename(disk);
+        self.sync_name(disk, named)
     }
 
     fn write(&mut self, bytes: usize) -> io::Result<()> {
@@ -112,16 +112,19 @@ impl SnapshotWriter {
         let end = length.min(self.written.saturating_add(bytes));
         while self.written < end {
             let begun = self.written % CHUNK;
-            let piece = &self.snapshot.read(self.written..end.min(self.written - begun + CHUNK));
+            let chunk_end = self.written - begun + CHUNK;
+            let piece = &self.snapshot.read(self.written..end.min(chunk_end));
             self.file.write_at((state_at + self.written) as u64, piece)?;
-            let sum = self.sums.pop_if(|_| begun > 0).unwrap_or(0);
+            // A piece that continues a chunk also continues its checksum.
+            let sum = if begun > 0 { self.sums.pop().unwrap_or(0) } else { 0 };
             self.sums.push(crc32c::crc32c_append(sum, piece));
             self.written += piece.len();
         }
         Ok(())
     }
 
-    fn name(&mut self, disk: &mut dyn Disk) -> io::Result<()> {
+    /// Writes the head with all checksums, syncs the file, and gives it its final name.
+    fn seal_and_rename(&mut self, disk: &mut dyn Disk) -> io::Result<()> {
         self.head.extend(self.sums.iter().flat_map(|sum| sum.to_le_bytes()));
         let crc = checksum(&self.head);
         self.head[24..28].copy_from_slice(&crc.to_le_bytes());
@@ -133,15 +136,20 @@ impl SnapshotWriter {
         disk.rename(&Name::Unfinished(index).text(), &Name::Snapshot(index).text())
     }
 
-    fn done(&self, disk: &mut dyn Disk, named: io::Result<()>) -> Result<(), WriteError> {
-        self.kept(disk, named)?;
+    /// Makes the final name durable, unless `named` is an error.
+    fn sync_name(&self, disk: &mut dyn Disk, named: io::Result<()>) -> Result<(), WriteError> {
+        self.remove_if_full(disk, named)?;
         // A full disk is final here, too: it is unknown which names are durable, and a later sync
         // of the directory would not tell.
         disk.sync_names().map_err(|source| WriteError::Disk { source })
     }
 
     /// Removes the file if the disk is too full for the rest of it.
-    fn kept(&self, disk: &mut dyn Disk, written: io::Result<()>) -> Result<(), WriteError> {
+    fn remove_if_full(
+        &self,
+        disk: &mut dyn Disk,
+        written: io::Result<()>,
+    ) -> Result<(), WriteError> {
         written.map_err(|error| {
             if is_full(&error) {
                 self.remove_unfinished(disk);
@@ -165,9 +173,11 @@ pub(crate) fn read(disk: &mut dyn Disk, last: LogId) -> Result<Snapshot, OpenErr
         return Err(damaged());
     }
     let bytes = read_all(&*disk.open(&name)?)?;
-    if bytes.get(..8).is_some_and(|magic| magic == MAGIC) {
-        let version = bytes.get(8..12).map(|version| u32_at(version, 0));
-        if let Some(version) = version.filter(|version| !reads(*version)) {
+    if bytes.starts_with(&MAGIC)
+        && let Some(version) = bytes.get(8..12)
+    {
+        let version = u32_at(version, 0);
+        if !reads(version) {
             return Err(OpenError::UnknownFormat { name, version });
         }
     }
@@ -191,22 +201,23 @@ pub(crate) fn read_intact(disk: &mut dyn Disk, index: u64) -> Option<Snapshot> {
 struct Decoded<'a> {
     description: Description,
     sums: &'a [u8],
-    /// Position and length of the state, in bytes.
-    state: (usize, usize),
+    /// The position of the state in the file, in bytes.
+    state_at: usize,
+    state_len: usize,
 }
 
 fn decode_head(bytes: &[u8]) -> Option<Decoded<'_>> {
     let fixed = bytes.get(..FIXED)?;
     let meta = u32_at(fixed, 12) as usize;
-    let state = usize::try_from(number(fixed, 16)).ok()?;
+    let state_len = usize::try_from(u64_at(fixed, 16)).ok()?;
     let sums_at = FIXED.checked_add(meta)?;
-    let state_at = sums_at.checked_add(state.div_ceil(CHUNK).checked_mul(4)?)?;
+    let state_at = sums_at.checked_add(state_len.div_ceil(CHUNK).checked_mul(4)?)?;
     let head = bytes.get(..state_at)?;
     if fixed[..8] != MAGIC || checksum(head) != u32_at(fixed, 24) {
         return None;
     }
     let description = codec::decode(&head[FIXED..sums_at])?;
-    Some(Decoded { description, sums: &head[sums_at..], state: (state_at, state) })
+    Some(Decoded { description, sums: &head[sums_at..], state_at, state_len })
 }
 
 fn decode(bytes: Vec<u8>) -> Option<Snapshot> {
@@ -215,14 +226,14 @@ fn decode(bytes: Vec<u8>) -> Option<Snapshot> {
 
 /// The snapshot with its state up to the first damaged part, and whether that is the whole state.
 fn decode_intact(bytes: Vec<u8>) -> Option<(Snapshot, bool)> {
-    let Decoded { description, sums, state: (from, length) } = decode_head(&bytes)?;
-    let content = &bytes[from..bytes.len().min(from.checked_add(length)?)];
+    let Decoded { description, sums, state_at, state_len } = decode_head(&bytes)?;
+    let content = &bytes[state_at..bytes.len().min(state_at.checked_add(state_len)?)];
     let summed = content.chunks(CHUNK).zip(sums.chunks_exact(4));
     let intact = summed.take_while(|(chunk, sum)| crc32c::crc32c(chunk) == u32_at(sum, 0));
     let intact = intact.map(|(chunk, _)| chunk.len()).sum::<usize>();
     let Description { last, time, configuration } = description;
-    let state = Bytes::from(bytes).slice(from..from + intact);
-    Some((Snapshot { last, time, configuration, state }, intact == length))
+    let state = Bytes::from(bytes).slice(state_at..state_at + intact);
+    Some((Snapshot { last, time, configuration, state }, intact == state_len))
 }
 
 fn checksum(head: &[u8]) -> u32 {

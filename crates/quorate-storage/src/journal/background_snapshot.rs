@@ -42,8 +42,8 @@ impl Journal {
 
     /// Discards the unfinished snapshots.
     pub(crate) fn cancel_snapshots(&mut self) {
-        if let Some(draft) = std::mem::take(&mut self.pending_snapshots).current {
-            draft.remove_unfinished(&mut *self.disk);
+        if let Some(writer) = std::mem::take(&mut self.pending_snapshots).current {
+            writer.remove_unfinished(&mut *self.disk);
         }
     }
 
@@ -62,12 +62,8 @@ impl Journal {
             self.push(Kind::Record, &commit)?;
             self.state.apply(&commit);
         }
-        if self
-            .pending_snapshots
-            .next
-            .as_ref()
-            .is_none_or(|next| next.last().index < snapshot.last().index)
-        {
+        let queued = self.pending_snapshots.next.as_ref();
+        if queued.is_none_or(|queued| queued.last().index < snapshot.last().index) {
             self.pending_snapshots.next = Some(snapshot.clone());
         }
         Ok(())
@@ -76,8 +72,8 @@ impl Journal {
     /// Writes the next `bytes` of a snapshot. If all of them are written, gives the file its final
     /// name and returns the last entry.
     pub(crate) fn continue_snapshot(&mut self, bytes: usize) -> Result<Option<LogId>, WriteError> {
-        let mut draft = match self.pending_snapshots.current.take() {
-            Some(draft) => draft,
+        let mut writer = match self.pending_snapshots.current.take() {
+            Some(writer) => writer,
             None => match self.pending_snapshots.next.take() {
                 Some(next) if next.last().index > self.terms.base().index => {
                     SnapshotWriter::begin(&mut *self.disk, next)?
@@ -85,14 +81,14 @@ impl Journal {
                 _ => return Ok(None),
             },
         };
-        if draft.is_written() {
-            let last = draft.last();
-            draft.finish(&mut *self.disk)?;
+        if writer.is_written() {
+            let last = writer.last();
+            writer.finish(&mut *self.disk)?;
             self.mark_snapshot(last)?;
             return Ok(Some(last));
         }
-        draft.write_and_sync(&mut *self.disk, bytes.saturating_mul(draft.pace()))?;
-        self.pending_snapshots.current = Some(draft);
+        writer.write_and_sync(&mut *self.disk, bytes.saturating_mul(writer.pace()))?;
+        self.pending_snapshots.current = Some(writer);
         Ok(None)
     }
 }

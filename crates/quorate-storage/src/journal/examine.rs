@@ -33,17 +33,17 @@ impl Journal {
             Ok(inventory) => inventory,
             Err(error) => return Examined { damage: Some(error.into()), ..Examined::default() },
         };
-        let sound = match inventory.fresh {
+        let intact = match inventory.fresh {
             Some(generation) => read_fresh(disk, generation),
-            None => read_all_records(disk, &inventory).map(|(found, snapshot)| {
-                found.map_or_else(Examined::default, |found| Examined {
-                    recovered: found.replay.into_recovered(snapshot),
-                    opened: found.opened,
+            None => read_all_records(disk, &inventory).map(|(live, snapshot)| {
+                live.map_or_else(Examined::default, |live| Examined {
+                    recovered: live.replay.into_recovered(snapshot),
+                    opened: live.opened,
                     damage: None,
                 })
             }),
         };
-        let mut examined = match sound {
+        let mut examined = match intact {
             Ok(examined) => examined,
             Err(damage) => Examined {
                 recovered: read_damaged(disk, &inventory),
@@ -76,7 +76,8 @@ fn read_fresh(disk: &mut dyn Disk, generation: u64) -> Result<Examined, OpenErro
 /// invalid record.
 fn read_damaged(disk: &mut dyn Disk, inventory: &Inventory) -> Recovered {
     let mut newest_first = inventory.segments.keys().rev();
-    let Some(segment) = newest_first.find_map(|it| Segment::read(disk, *it).ok()) else {
+    let Some(segment) = newest_first.find_map(|generation| Segment::read(disk, *generation).ok())
+    else {
         return Recovered::default();
     };
     let mut replay = Replay::new(segment.head.checkpoint.clone());

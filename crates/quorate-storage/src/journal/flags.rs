@@ -9,7 +9,7 @@ impl Journal {
     #[doc(hidden)]
     #[must_use]
     pub fn has_flag(&self, name: &str) -> bool {
-        self.disk.names().is_ok_and(|names| names.iter().any(|it| it == name))
+        self.disk.names().is_ok_and(|names| names.iter().any(|file| file == name))
     }
 
     /// Sets the flag `name` durably.

@@ -78,6 +78,14 @@ pub struct Journal {
     pub(crate) is_aside: bool,
 }
 
+/// An open file that is about to become a segment.
+struct Spare {
+    number: u64,
+    file: Box<dyn DiskFile>,
+    /// Its size in bytes.
+    capacity: u64,
+}
+
 impl fmt::Debug for Journal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Journal")
@@ -396,7 +404,8 @@ impl Journal {
         self.begin_segment(self.tail.sealed.generation, size)
     }
 
-    /// As [`Self::next_segment`], for a segment that follows `previous`; 0 if it is the first.
+    /// As [`Self::next_segment`], for a segment that follows the generation `previous`, which may be
+    /// [`Head::NO_PREVIOUS`].
     pub(crate) fn begin_segment(&mut self, previous: u64, size: usize) -> Result<(), WriteError> {
         let mut head = Head {
             version: self.format,
@@ -410,9 +419,9 @@ impl Journal {
             head.checkpoint.ballot = Ballot::default();
         }
         let bytes = head.encode()?;
-        let (spare, mut file, capacity) = self.take_spare((bytes.len() + size) as u64)?;
+        let Spare { number, mut file, capacity } = self.take_spare((bytes.len() + size) as u64)?;
         let segment = Name::Segment(head.generation).text();
-        let name = Name::Spare(spare).text();
+        let name = Name::Spare(number).text();
         let begin = || -> io::Result<_> {
             file.write_at(0, &bytes)?;
             file.sync()?;
@@ -431,17 +440,17 @@ impl Journal {
         Ok(())
     }
 
-    /// A file with space for `size` bytes: its number, the file and its size.
-    fn take_spare(&mut self, size: u64) -> Result<(u64, Box<dyn DiskFile>, u64), WriteError> {
+    /// Takes or creates a spare with space for `size` bytes.
+    fn take_spare(&mut self, size: u64) -> Result<Spare, WriteError> {
         if size > self.options.segment_bytes {
             let (number, file) = self.create_spare(size)?;
-            return Ok((number, file, size));
+            return Ok(Spare { number, file, capacity: size });
         }
         self.ensure_spares()?;
         let number = self.spares.pop_front().ok_or(WriteError::Poisoned)?;
         let file = self.disk.open(&Name::Spare(number).text());
         let file = file.map_err(|source| WriteError::Disk { source })?;
-        Ok((number, file, self.options.segment_bytes))
+        Ok(Spare { number, file, capacity: self.options.segment_bytes })
     }
 
     pub(crate) fn create_spare(&mut self, size: u64) -> io::Result<(u64, Box<dyn DiskFile>)> {
@@ -453,8 +462,9 @@ impl Journal {
 
     fn has_covered(&self) -> bool {
         let covered = self.state.covered();
-        let over = |s: &Sealed| s.highest <= covered || mutant!("journal-recycles-too-early");
-        self.sealed.front().is_some_and(over)
+        let is_covered =
+            |sealed: &Sealed| sealed.highest <= covered || mutant!("journal-recycles-too-early");
+        self.sealed.front().is_some_and(is_covered)
     }
 
     /// Recycles the segments and removes the snapshots that the newest snapshot replaces. The mark
@@ -464,7 +474,9 @@ impl Journal {
         while self.has_covered()
             && let Some(sealed) = self.sealed.pop_front()
         {
-            freed.extend(self.release(&sealed, freed.len())?);
+            if let Some(spare) = self.release(&sealed, freed.len())? {
+                freed.push(spare);
+            }
         }
         let newest = self.state.covered().0;
         for index in self.snapshots.extract_if(.., |index| *index != newest) {

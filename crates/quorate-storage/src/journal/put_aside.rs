@@ -49,7 +49,8 @@ pub(crate) fn start_new_journal(disk: &mut dyn Disk, identity: Identity) -> io::
     let generation = inventory.segments.keys().next_back().map_or(1, |newest| newest + 1);
     let checkpoint = Checkpoint { identity: Some(identity), ..Checkpoint::default() };
     let version = version::FIRST;
-    let head = Head { version, generation, previous: 0, base: 0, durable: 0, checkpoint };
+    let head =
+        Head { version, generation, previous: Head::NO_PREVIOUS, base: 0, durable: 0, checkpoint };
     let fresh = Name::Fresh(generation).text();
     segment::create_first(disk, &head, inventory.next_spare(), &fresh)?;
     // From here on the next opening always continues, so a full disk is final, too.
@@ -132,7 +133,9 @@ impl ReadableParts {
                     Record::Identity(identity) => remains.identity = Some(identity),
                     Record::Commit(commit) => remains.commit = remains.commit.max(commit),
                     Record::Entries(entries) => {
-                        remains.drop_from(entries.first().map(|entry| entry.id.index));
+                        if let Some(first) = entries.first() {
+                            remains.drop_from(first.id.index);
+                        }
                         for entry in entries {
                             if let Payload::Configuration(configuration) = entry.payload {
                                 remains.configured(entry.id.index, configuration);
@@ -153,8 +156,8 @@ impl ReadableParts {
     }
 
     /// Removes configurations of entries that were overwritten from index `first` on.
-    fn drop_from(&mut self, first: Option<LogIndex>) {
-        if let Some(first) = first.filter(|first| *first > self.commit) {
+    fn drop_from(&mut self, first: LogIndex) {
+        if first > self.commit {
             self.configurations.split_off(&first);
         }
     }
@@ -173,12 +176,12 @@ impl ReadableParts {
 
 /// The file name prefixes of all journals that were put aside.
 pub(crate) fn prefixes(disk: &dyn Disk) -> io::Result<BTreeSet<String>> {
-    let of = |name: &String| {
+    let prefix_of = |name: &String| {
         let (generation, _) = name.strip_prefix("aside-")?.split_once('-')?;
         let prefix = prefix(u64::from_str_radix(generation, 16).ok()?);
         name.starts_with(&prefix).then_some(prefix)
     };
-    Ok(disk.names()?.iter().filter_map(of).collect())
+    Ok(disk.names()?.iter().filter_map(prefix_of).collect())
 }
 
 impl Journal {

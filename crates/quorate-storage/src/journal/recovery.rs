@@ -8,7 +8,9 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 
-use quorate_core::{Disk, DiskId, LogId, LogIndex, Record, Recovered, RolledBackEntries, Snapshot};
+use quorate_core::{
+    Disk, DiskFile, DiskId, LogId, LogIndex, Record, Recovered, RolledBackEntries, Snapshot,
+};
 
 use crate::error::{Damage, OpenError, is_full};
 use crate::format::checkpoint::{Checkpoint, InconsistentRecords, Replay, SnapshotMark};
@@ -81,10 +83,18 @@ pub(crate) struct LiveSegments {
     pub(crate) opened: Opened,
     sealed: VecDeque<Sealed>,
     last: Segment,
-    /// The position after the last valid frame of `last`, the counter there, and the highest index
-    /// in `last`.
-    end: usize,
+    /// Where the valid frames of `last` end.
+    end: SegmentEnd,
+}
+
+/// The end of the valid frames in a segment.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct SegmentEnd {
+    /// The position after the last valid frame, in bytes from the start of the file.
+    offset: usize,
+    /// The journal's counter at that position.
     counter: u64,
+    /// The highest index of the entries in the segment.
     highest: LogIndex,
 }
 
@@ -100,19 +110,19 @@ pub(crate) fn open(
     }
     // Everything is read and checked before anything is changed.
     let mut put_aside = None;
-    let (found, snapshot) = match (read_all_records(&mut *disk, &inventory), next) {
+    let (live, snapshot) = match (read_all_records(&mut *disk, &inventory), next) {
         (Err(damage), Some(next)) if damage.is_damage() => {
             put_aside =
                 Some(put_aside::put_aside_if_replaceable(&mut *disk, &inventory, next, damage)?);
             inventory = Inventory::take(&*disk)?;
             read_all_records(&mut *disk, &inventory)?
         }
-        (judged, _) => judged?,
+        (result, _) => result?,
     };
     let (rejected, unreadable) = inventory.read_rejected(&mut *disk)?;
-    inventory.free_superseded(&mut *disk, found.as_ref())?;
+    inventory.free_superseded(&mut *disk, live.as_ref())?;
     inventory.tidy(&mut *disk, &options)?;
-    let (mut journal, replay) = rewrite_tail(disk, options, &mut inventory, found)?;
+    let (mut journal, replay) = rewrite_tail(disk, options, &mut inventory, live)?;
     journal.opened.unreadable = unreadable;
     journal.opened.put_aside = put_aside;
     journal.forget_superseded(&inventory)?;
@@ -127,16 +137,16 @@ pub(crate) fn read_all_records(
     if inventory.restoring {
         return Err(OpenError::RestoreUnfinished);
     }
-    let found = match inventory.segments.keys().next_back().copied() {
+    let live = match inventory.segments.keys().next_back().copied() {
         Some(newest) => Some(read_segments(disk, inventory, newest)?),
         None if inventory.snapshots.is_empty() => None,
         None => return Err(OpenError::JournalMissing),
     };
-    let snapshot = match found.as_ref().and_then(|found| found.replay.state.snapshot) {
+    let snapshot = match live.as_ref().and_then(|live| live.replay.state.snapshot) {
         Some(last) => Some(snapshot::read(disk, last)?),
         None => None,
     };
-    Ok((found, snapshot))
+    Ok((live, snapshot))
 }
 
 impl Inventory {
@@ -187,17 +197,21 @@ impl Inventory {
     fn free_superseded(
         &mut self,
         disk: &mut dyn Disk,
-        found: Option<&LiveSegments>,
+        live: Option<&LiveSegments>,
     ) -> io::Result<()> {
-        let counts = |generation: &u64| found.is_some_and(|found| found.is_live(*generation));
-        let superseded: BTreeMap<_, _>;
-        (self.segments, superseded) =
-            std::mem::take(&mut self.segments).into_iter().partition(|(it, _)| counts(it));
+        let mut superseded = Vec::new();
+        for (generation, name) in std::mem::take(&mut self.segments) {
+            if live.is_some_and(|live| live.is_live(generation)) {
+                self.segments.insert(generation, name);
+            } else {
+                superseded.push(name);
+            }
+        }
         if !superseded.is_empty() {
             // The rename is safe only after the name of the segment that replaced them is durable.
             disk.sync_names()?;
         }
-        for (_, name) in superseded {
+        for name in superseded {
             let number = self.next_spare();
             disk.rename(&name, &Name::Spare(number).text())?;
             self.spares.push_back(number);
@@ -253,22 +267,21 @@ fn read_segments(
     while let Some((generation, _)) = chain.pop_front() {
         let segment = Segment::read(disk, generation)?;
         let replay = replay.get_or_insert_with(|| Replay::new(segment.head.checkpoint.clone()));
-        let (end, counter, highest) = segment.replay(replay, &mut opened.records)?;
+        let end = segment.replay(replay, &mut opened.records)?;
         let capacity = segment.bytes.len() as u64;
         match chain.front() {
             // The next segment began only after this one was durable to its end.
-            Some((_, base)) if *base != counter => {
-                return Err(segment.damaged(end, Damage::Record));
+            Some((_, base)) if *base != end.counter => {
+                return Err(segment.damaged(end.offset, Damage::Record));
             }
-            Some(_) => sealed.push_back(Sealed { generation, highest, capacity }),
+            Some(_) => sealed.push_back(Sealed { generation, highest: end.highest, capacity }),
             None => {
-                opened.torn = segment.check_tail(end, counter)?;
+                opened.torn = segment.check_tail(end.offset, end.counter)?;
                 if !replay.is_whole() {
                     return Err(segment.damaged(segment.start, Damage::EntriesMissing));
                 }
                 let replay = std::mem::replace(replay, Replay::new(Checkpoint::default()));
-                let last = segment;
-                return Ok(LiveSegments { replay, opened, sealed, last, end, counter, highest });
+                return Ok(LiveSegments { replay, opened, sealed, last: segment, end });
             }
         }
     }
@@ -292,29 +305,28 @@ impl Segment {
         Position { generation: self.head.generation, counter }
     }
 
-    /// Replays the frames up to the first invalid one. Returns the position there, its counter, and
-    /// the highest index of the replayed entries.
+    /// Replays the frames up to the first invalid one.
     pub(crate) fn replay(
         &self,
         replay: &mut Replay,
         records: &mut u64,
-    ) -> Result<(usize, u64, LogIndex), OpenError> {
+    ) -> Result<SegmentEnd, OpenError> {
         let mut at = self.start;
         let mut counter = self.head.base;
         let mut highest = LogIndex::ZERO;
         while let Some(frame) =
             frame::read(self.bytes.get(at..).unwrap_or(&[]), self.position(counter))
         {
-            let entries = apply(replay, frame.kind, frame.body)
+            let has_entries = apply(replay, frame.kind, frame.body)
                 .map_err(|InconsistentRecords| self.damaged(at, Damage::Meaning))?;
-            if entries {
+            if has_entries {
                 highest = highest.max(replay.state.tip);
             }
             at += frame.size();
             counter += frame.size() as u64;
             *records += u64::from(frame.kind != Kind::DurableMark);
         }
-        Ok((at, counter, highest))
+        Ok(SegmentEnd { offset: at, counter, highest })
     }
 
     /// All readable records in order, including those after damaged ones. A node must not continue
@@ -375,9 +387,9 @@ fn apply(replay: &mut Replay, kind: Kind, body: &[u8]) -> Result<bool, Inconsist
             if !version::reads(record.format()) {
                 return Err(InconsistentRecords);
             }
-            let entries = matches!(record, Record::Entries(_));
+            let has_entries = matches!(record, Record::Entries(_));
             replay.record(record)?;
-            Ok(entries)
+            Ok(has_entries)
         }
         Kind::SnapshotMark => {
             replay.mark(codec::decode::<SnapshotMark>(body).ok_or(InconsistentRecords)?)?;
@@ -392,30 +404,13 @@ fn rewrite_tail(
     mut disk: Box<dyn Disk>,
     options: Options,
     inventory: &mut Inventory,
-    found: Option<LiveSegments>,
+    live: Option<LiveSegments>,
 ) -> Result<(Journal, Replay), OpenError> {
     let newest = inventory.segments.keys().next_back().copied().unwrap_or(0);
-    let head = found.as_ref().map_or_else(
-        || Head {
-            version: version::FIRST,
-            generation: newest + 1,
-            previous: 0,
-            base: 0,
-            durable: 0,
-            checkpoint: Checkpoint::default(),
-        },
-        |found| Head {
-            version: found.last.head.version,
-            generation: newest + 1,
-            previous: found.last.head.previous,
-            base: found.last.head.base,
-            durable: found.counter,
-            checkpoint: found.last.head.checkpoint.clone(),
-        },
-    );
+    let head = head_of_copy(live.as_ref(), newest + 1);
     let mut content = head.encode().map_err(io::Error::other)?;
-    if let Some(found) = &found {
-        found.copy_frames(head.generation, &mut content);
+    if let Some(live) = &live {
+        live.copy_frames(head.generation, &mut content);
     }
     let size = options.segment_bytes.max(content.len() as u64);
     // A spare of the right size is the reserve for a full disk. All its bytes are overwritten.
@@ -426,27 +421,18 @@ fn rewrite_tail(
         disk.await_room();
     }
     let name = Name::Spare(number).text();
-    let begun = (|| {
-        let mut file = disk.open(&name)?;
-        file.write_at(0, &content)?;
-        fill(&mut *file, content.len() as u64, size)?;
-        file.sync()?;
-        disk.rename(&name, &Name::Segment(head.generation).text())?;
-        disk.sync_names()?;
-        io::Result::Ok(file)
-    })();
-    let file = begun.inspect_err(|source| {
+    let written = write_segment(&mut *disk, &name, head.generation, &content, size);
+    let file = written.inspect_err(|source| {
         if is_full(source) && reserve.is_none() {
             // A failure is harmless: the next start removes the file.
             let _ = disk.remove(&name);
         }
     })?;
-    let (replay, opened, sealed, counter, highest) = match found {
-        Some(found) => (found.replay, found.opened, found.sealed, found.counter, found.highest),
-        None => {
-            let replay = Replay::new(Checkpoint::default());
-            (replay, Opened::default(), VecDeque::new(), 0, LogIndex::ZERO)
-        }
+    let SegmentEnd { counter, highest, .. } =
+        live.as_ref().map(|live| live.end).unwrap_or_default();
+    let (replay, opened, sealed) = match live {
+        Some(live) => (live.replay, live.opened, live.sealed),
+        None => (Replay::new(Checkpoint::default()), Opened::default(), VecDeque::new()),
     };
     let tail = Tail {
         sealed: Sealed { generation: head.generation, highest, capacity: size },
@@ -478,6 +464,46 @@ fn rewrite_tail(
     Ok((journal, replay))
 }
 
+/// The head of the segment `generation`, which replaces the last live segment or begins the journal.
+fn head_of_copy(live: Option<&LiveSegments>, generation: u64) -> Head {
+    match live {
+        Some(live) => Head {
+            version: live.last.head.version,
+            generation,
+            previous: live.last.head.previous,
+            base: live.last.head.base,
+            durable: live.end.counter,
+            checkpoint: live.last.head.checkpoint.clone(),
+        },
+        None => Head {
+            version: version::FIRST,
+            generation,
+            previous: Head::NO_PREVIOUS,
+            base: 0,
+            durable: 0,
+            checkpoint: Checkpoint::default(),
+        },
+    }
+}
+
+/// Writes `content` to the file `spare`, fills it with zeros up to `size`, and renames it to the
+/// segment `generation`. Content and name are durable on return.
+fn write_segment(
+    disk: &mut dyn Disk,
+    spare: &str,
+    generation: u64,
+    content: &[u8],
+    size: u64,
+) -> io::Result<Box<dyn DiskFile>> {
+    let mut file = disk.open(spare)?;
+    file.write_at(0, content)?;
+    fill(&mut *file, content.len() as u64, size)?;
+    file.sync()?;
+    disk.rename(spare, &Name::Segment(generation).text())?;
+    disk.sync_names()?;
+    Ok(file)
+}
+
 impl LiveSegments {
     fn is_live(&self, generation: u64) -> bool {
         generation == self.last.head.generation
@@ -488,7 +514,7 @@ impl LiveSegments {
     fn copy_frames(&self, generation: u64, content: &mut Vec<u8>) {
         let mut at = self.last.start;
         let mut counter = self.last.head.base;
-        while at < self.end
+        while at < self.end.offset
             && let Some(frame) = frame::read(&self.last.bytes[at..], self.last.position(counter))
         {
             let kind = frame.kind;

@@ -4,6 +4,7 @@ use quorate_core::{Ballot, BootstrapPromise, Identity, Snapshot};
 
 use crate::error::WriteError;
 use crate::format::checkpoint::Checkpoint;
+use crate::format::segment::Head;
 use crate::format::snapshot;
 use crate::journal::Journal;
 
@@ -49,6 +50,6 @@ impl Journal {
         self.state = Checkpoint::of_snapshot(identity, ballot, pledge, last);
         // The newest segment becomes valid with its name. Its head holds the complete state and
         // names no predecessor.
-        self.begin_segment(0, 0)
+        self.begin_segment(Head::NO_PREVIOUS, 0)
     }
 }

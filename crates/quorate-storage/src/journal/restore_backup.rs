@@ -60,7 +60,7 @@ impl Journal {
         let head = Head {
             version: version::FIRST.max(snapshot.format()),
             generation: GENERATION,
-            previous: 0,
+            previous: Head::NO_PREVIOUS,
             base: 0,
             durable: 0,
             checkpoint: Checkpoint::of_snapshot(identity, ballot, pledge, snapshot.last),

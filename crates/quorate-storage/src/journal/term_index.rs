@@ -72,8 +72,11 @@ impl Terms {
         if index == self.base.index {
             return Some(self.base.term);
         }
-        let behind = self.runs.partition_point(|run| run.index <= index);
-        (index <= self.tip).then(|| Some(self.runs.get(behind.checked_sub(1)?)?.term)).flatten()
+        if index > self.tip {
+            return None;
+        }
+        let begun = self.runs.partition_point(|run| run.index <= index);
+        self.runs[..begun].last().map(|run| run.term)
     }
 }
 
@@ -105,7 +108,10 @@ mod tests {
                 } else {
                     let index = rng.between(base.index.0 + 1, terms.tip().0 + 2);
                     let known = naive.iter().find(|id| id.index.0 == index).copied();
-                    let last = known.filter(|_| rng.chance(700_000)).unwrap_or_else(|| LogId::new(term, index));
+                    let last = match known {
+                        Some(known) if rng.chance(700_000) => known,
+                        _ => LogId::new(term, index),
+                    };
                     let kept = naive.contains(&last);
                     prop_assert_eq!(terms.contains(last), kept);
                     terms.cover(last);

@@ -80,7 +80,10 @@ pub(crate) fn random_record(rng: &mut Rng, sum: &Recovered, serial: u64) -> Reco
             // The snapshot ends in the log, after the log, or conflicts with it.
             let known = rng.pick(&sum.entries).map(|entry| entry.id);
             let ahead = LogId::new(serial, base.index.0 + 1 + rng.below(6));
-            let last = known.filter(|_| rng.chance(800_000)).unwrap_or(ahead);
+            let last = match known {
+                Some(known) if rng.chance(800_000) => known,
+                _ => ahead,
+            };
             snapshot(last, rng.below(700) as usize, serial)
         }
         _ => {

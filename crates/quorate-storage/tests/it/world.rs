@@ -207,7 +207,9 @@ impl World {
             Err(WriteError::Full { .. }) => {}
             // The record may be on the disk.
             Err(WriteError::Disk { .. }) => {
-                record.into_iter().for_each(|record| self.note_accepted(record));
+                if let Some(record) = record {
+                    self.note_accepted(record);
+                }
                 assert!(self.journal().is_poisoned());
                 self.restart();
             }

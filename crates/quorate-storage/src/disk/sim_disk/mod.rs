@@ -195,8 +195,11 @@ impl SimDisk {
         let names: Vec<(String, u64)> =
             state.names().into_iter().map(|name| (name.clone(), size(&name))).collect();
         let total: u64 = names.iter().map(|(_, size)| size).sum();
+        if total == 0 {
+            return None;
+        }
         let mut place = None;
-        for _ in 0..if total == 0 { 0 } else { 64 } {
+        for _ in 0..64 {
             let mut offset = rng.below(total);
             for (name, size) in &names {
                 if offset < *size {

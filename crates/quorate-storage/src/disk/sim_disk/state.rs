@@ -172,11 +172,21 @@ impl State {
         match mode {
             // The kernel keeps running and still has every page and name.
             CrashMode::LoseNone => return,
-            CrashMode::LoseAll => self.inodes.values_mut().for_each(Inode::lose_all),
-            CrashMode::LoseSubset => {
-                self.inodes.values_mut().for_each(|inode| inode.lose_subset(rng));
+            CrashMode::LoseAll => {
+                for inode in self.inodes.values_mut() {
+                    inode.lose_all();
+                }
             }
-            CrashMode::Torn => self.inodes.values_mut().for_each(|inode| inode.tear(rng)),
+            CrashMode::LoseSubset => {
+                for inode in self.inodes.values_mut() {
+                    inode.lose_subset(rng);
+                }
+            }
+            CrashMode::Torn => {
+                for inode in self.inodes.values_mut() {
+                    inode.tear(rng);
+                }
+            }
         }
         for change in std::mem::take(&mut self.changes) {
             if mode != CrashMode::LoseAll && rng.chance(500_000) {
