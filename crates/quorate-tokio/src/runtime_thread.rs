@@ -39,8 +39,8 @@ impl RuntimeThread {
             Err(error) => drop(started.send(Err(error))),
         };
         // The caller's subscriber may be local to its thread, as in tests.
-        let subscriber =
-            Some(dispatcher::get_default(Clone::clone)).filter(|it| !it.is::<NoSubscriber>());
+        let current = dispatcher::get_default(Clone::clone);
+        let subscriber = if current.is::<NoSubscriber>() { None } else { Some(current) };
         let run = move || {
             let _logging = subscriber.as_ref().map(dispatcher::set_default);
             run();

@@ -122,7 +122,7 @@ impl StorageThread {
         #[cfg(feature = "simulated")]
         if let Some(host) = SimulatedHost::current() {
             let index =
-                host.attach_journal(Box::new(SimulatedWorker { worker, jobs, batch: None }));
+                host.attach_journal(Box::new(SimulatedWorker { worker, jobs, unreported: None }));
             return Ok(Self { queue, thread: Thread::Simulated(host, index), gauges });
         }
         let thread = thread::Builder::new()
@@ -264,13 +264,13 @@ impl<F: Fn(Result<Token, StorageError>)> Worker<F> {
 
     fn run(mut self, jobs: &Receiver<Job>) -> Journal {
         let mut is_marked = true;
-        let mut pauses = false;
+        let mut is_idle = false;
         loop {
-            let late = self.journal.is_unsynced();
-            let busy = self.journal.has_background_work();
-            let next = if busy {
-                jobs.recv_timeout(if pauses { Duration::ZERO } else { PAUSE })
-            } else if late {
+            let is_unsynced = self.journal.is_unsynced();
+            let has_background_work = self.journal.has_background_work();
+            let next = if has_background_work {
+                jobs.recv_timeout(if is_idle { Duration::ZERO } else { PAUSE })
+            } else if is_unsynced {
                 jobs.recv_timeout(SYNC_EVERY)
             } else if is_marked {
                 jobs.recv().map_err(|_| RecvTimeoutError::Disconnected)
@@ -278,15 +278,15 @@ impl<F: Fn(Result<Token, StorageError>)> Worker<F> {
                 jobs.recv_timeout(MARK_DURABLE_AFTER)
             };
             let stopping = matches!(next, Err(RecvTimeoutError::Disconnected));
-            pauses = next.is_err();
-            is_marked = pauses && (stopping || !(late || busy));
+            is_idle = next.is_err();
+            is_marked = is_idle && (stopping || !(is_unsynced || has_background_work));
             let result = match next {
                 Ok(first) => self.batch(first, jobs),
                 Err(_) if is_marked => self.mark_durable(),
                 Err(_) => Ok(()),
             };
-            let result =
-                result.and_then(|()| if stopping { Ok(()) } else { self.do_deferred_work(pauses) });
+            let result = result
+                .and_then(|()| if stopping { Ok(()) } else { self.do_deferred_work(is_idle) });
             if let Err(error) = result {
                 // Entries that were reported before their sync must survive a later power failure.
                 // After a disk failure the journal refuses this sync.
@@ -323,16 +323,16 @@ impl<F: Fn(Result<Token, StorageError>)> Worker<F> {
     /// Writes `first` and the waiting records, up to [`BATCH_BYTES`], and syncs once.
     fn batch(&mut self, first: Job, jobs: &Receiver<Job>) -> Result<(), WriteError> {
         let began = self.gauges.begin();
-        let done = self.write(first, jobs, ENTRIES_AFTER_COMMIT);
-        let synced = self.sync_batch(&done);
-        self.report_batch(began, done, synced)
+        let batch = self.write(first, jobs, ENTRIES_AFTER_COMMIT);
+        let synced = self.sync_batch(&batch);
+        self.report_batch(began, batch, synced)
     }
 
     /// Writes `first` and the waiting records, up to [`BATCH_BYTES`]. If `first` is a commit index, it waits up to
     /// `patience` for the next record.
     fn write(&mut self, first: Job, jobs: &Receiver<Job>, patience: Duration) -> Batch {
         let on_disk = self.durability == Durability::Fsync;
-        let mut done = Batch { on_disk, ..Batch::default() };
+        let mut batch = Batch { on_disk, ..Batch::default() };
         let mut next = Some(first);
         while let Some(job) = next {
             let written = match &job.work {
@@ -340,31 +340,32 @@ impl<F: Fn(Result<Token, StorageError>)> Worker<F> {
                 Work::Compact(snapshot) => self.journal.compact(snapshot),
             };
             if let Err(error) = written {
-                done.failed = Some(error);
+                batch.failed = Some(error);
                 break;
             }
-            done.add(&job);
+            batch.add(&job);
             // The sync after a snapshot frees the segments that it replaces, so it must not be
             // delayed.
-            let goes_on = done.bytes < BATCH_BYTES
-                && !matches!(job.work, Work::Write(_, Record::Snapshot(_)));
+            let is_snapshot = matches!(job.work, Work::Write(_, Record::Snapshot(_)));
+            if is_snapshot || batch.bytes >= BATCH_BYTES {
+                break;
+            }
             next = match job.work {
-                _ if !goes_on => None,
-                Work::Write(_, Record::Commit(_)) if done.records == 1 && !patience.is_zero() => {
+                Work::Write(_, Record::Commit(_)) if batch.records == 1 && !patience.is_zero() => {
                     jobs.recv_timeout(patience).ok()
                 }
                 _ => jobs.try_recv().ok(),
             };
         }
-        done
+        batch
     }
 
     /// Even if a record was refused, those before it must be synced. After a disk failure the
     /// journal refuses the sync, so no uncertain record is reported.
-    fn sync_batch(&mut self, done: &Batch) -> Result<(), WriteError> {
-        match done.last {
+    fn sync_batch(&mut self, batch: &Batch) -> Result<(), WriteError> {
+        match batch.last {
             None => Ok(()),
-            Some(_) if done.on_disk => self.sync(),
+            Some(_) if batch.on_disk => self.sync(),
             Some(_) => self.journal.flush(),
         }
     }
@@ -373,14 +374,16 @@ impl<F: Fn(Result<Token, StorageError>)> Worker<F> {
     fn report_batch(
         &self,
         began: Instant,
-        done: Batch,
+        batch: Batch,
         synced: Result<(), WriteError>,
     ) -> Result<(), WriteError> {
-        self.gauges.end(began, &done, synced.is_ok());
-        if let (Some(last), Ok(())) = (done.last, &synced) {
+        self.gauges.end(began, &batch, synced.is_ok());
+        if synced.is_ok()
+            && let Some(last) = batch.last
+        {
             (self.report.0)(Ok(last));
         }
-        match (synced, done.failed) {
+        match (synced, batch.failed) {
             // The error of the record is the cause. The other one only says that the journal is
             // closed.
             (Err(WriteError::Poisoned) | Ok(()), Some(why)) => Err(why),
@@ -389,24 +392,25 @@ impl<F: Fn(Result<Token, StorageError>)> Worker<F> {
     }
 
     /// Work after the report of a batch: a delayed sync, or the next piece of background work.
-    fn do_deferred_work(&mut self, pauses: bool) -> Result<(), WriteError> {
-        let is_late = self.journal.is_unsynced() && BootClock.now() - self.synced >= SYNC_EVERY;
+    fn do_deferred_work(&mut self, is_idle: bool) -> Result<(), WriteError> {
+        let is_sync_due = self.journal.is_unsynced() && BootClock.now() - self.synced >= SYNC_EVERY;
         let is_due = || {
-            pauses
+            is_idle
                 || self.journal.is_background_work_due()
                 || BootClock.now() - self.background_work_at >= BACKGROUND_WORK_EVERY
         };
-        let has_chore = self.journal.has_background_work() && is_due();
-        if !is_late && !has_chore {
+        let has_due_work = self.journal.has_background_work() && is_due();
+        if !is_sync_due && !has_due_work {
             return Ok(());
         }
         let began = self.gauges.begin();
-        let done = if has_chore { self.do_background_work() } else { Ok(false) };
-        if has_chore {
+        let mut worked = Ok(false);
+        if has_due_work {
+            worked = self.do_background_work();
             self.background_work_at = BootClock.now();
         }
-        let synced =
-            done.and_then(|wants_sync| if is_late || wants_sync { self.sync() } else { Ok(()) });
+        let synced = worked
+            .and_then(|wants_sync| if is_sync_due || wants_sync { self.sync() } else { Ok(()) });
         self.gauges.end(began, &Batch::default(), false);
         synced
     }
@@ -422,7 +426,7 @@ impl<F: Fn(Result<Token, StorageError>)> Worker<F> {
                 );
                 Ok(false)
             }
-            done => done.map(|last| last.is_some()),
+            result => result.map(|last| last.is_some()),
         }
     }
 }
@@ -432,8 +436,16 @@ impl<F: Fn(Result<Token, StorageError>)> Worker<F> {
 struct SimulatedWorker<F: Fn(Result<Token, StorageError>)> {
     worker: Worker<F>,
     jobs: Receiver<Job>,
-    /// The batch that is not reported yet, with the result of its sync.
-    batch: Option<(Instant, Batch, Result<(), WriteError>)>,
+    unreported: Option<UnreportedBatch>,
+}
+
+/// A batch that a [`SimulatedWorker`] has written, but not reported yet.
+#[cfg(feature = "simulated")]
+struct UnreportedBatch {
+    began: Instant,
+    batch: Batch,
+    /// The result of its flush and sync so far.
+    synced: Result<(), WriteError>,
 }
 
 #[cfg(feature = "simulated")]
@@ -443,11 +455,12 @@ impl<F: Fn(Result<Token, StorageError>) + Send> DiskWork for SimulatedWorker<F> 
         let began = self.worker.gauges.begin();
         let batch = self.worker.write(first, &self.jobs, Duration::ZERO);
         // The bytes reach the disk now, so that a power failure before the sync can lose or tear them.
-        self.batch = Some((began, batch, self.worker.journal.flush()));
+        let synced = self.worker.journal.flush();
+        self.unreported = Some(UnreportedBatch { began, batch, synced });
     }
 
     fn sync(&mut self) {
-        let Some((_, batch, synced)) = &mut self.batch else { return };
+        let Some(UnreportedBatch { batch, synced, .. }) = &mut self.unreported else { return };
         if synced.is_ok() {
             *synced =
                 self.worker.sync_batch(batch).and_then(|()| self.worker.do_deferred_work(true));
@@ -458,7 +471,9 @@ impl<F: Fn(Result<Token, StorageError>) + Send> DiskWork for SimulatedWorker<F> 
     }
 
     fn report(&mut self) -> bool {
-        let Some((began, batch, synced)) = self.batch.take() else { return false };
+        let Some(UnreportedBatch { began, batch, synced }) = self.unreported.take() else {
+            return false;
+        };
         if let Err(error) = self.worker.report_batch(began, batch, synced) {
             (self.worker.report.0)(Err(explain(error)));
             // Nothing is written any more.
@@ -470,7 +485,7 @@ impl<F: Fn(Result<Token, StorageError>) + Send> DiskWork for SimulatedWorker<F> 
     fn stop(mut self: Box<Self>) -> Journal {
         loop {
             self.sync();
-            if self.batch.is_none() && self.jobs.is_empty() {
+            if self.unreported.is_none() && self.jobs.is_empty() {
                 // After an error, the journal stays unsynced.
                 let _ = self.worker.sync();
                 return self.worker.journal;

@@ -66,7 +66,10 @@ impl<T: Clone> Listeners<T> {
 
     /// Sends `event` to the subscribers, if there are any.
     pub fn send(&self, event: T) {
-        lock(&self.0).as_ref().map(|sender| sender.send(event));
+        if let Some(sender) = lock(&self.0).as_ref() {
+            // An error means that there is no subscriber.
+            let _ = sender.send(event);
+        }
     }
 
     /// Ends all streams.

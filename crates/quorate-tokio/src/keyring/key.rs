@@ -125,9 +125,12 @@ impl FromStr for KeyId {
     type Err = KeyError;
 
     fn from_str(text: &str) -> Result<Self, KeyError> {
-        let digits = text.len() == 2 * Self::BYTES && text.bytes().all(|b| b.is_ascii_hexdigit());
-        let number = u32::from_str_radix(text, 16).ok().filter(|_| digits);
-        number.map(|number| Self(number.to_be_bytes())).ok_or(KeyError::NoId)
+        let is_hex = text.len() == 2 * Self::BYTES && text.bytes().all(|b| b.is_ascii_hexdigit());
+        if !is_hex {
+            return Err(KeyError::NoId);
+        }
+        let number = u32::from_str_radix(text, 16).map_err(|_| KeyError::NoId)?;
+        Ok(Self(number.to_be_bytes()))
     }
 }
 

@@ -81,7 +81,9 @@ impl Keyring {
     pub fn of<'a>(keys: impl IntoIterator<Item = &'a Key>) -> Result<Self, KeyringError> {
         let mut keys = keys.into_iter();
         let ring = Self::new(keys.next().ok_or(KeyringError::Empty)?);
-        keys.try_for_each(|key| ring.install(key).map(drop))?;
+        for key in keys {
+            ring.install(key)?;
+        }
         Ok(ring)
     }
 
@@ -211,9 +213,8 @@ impl Keyring {
         }
         let id = KeyId([head[1], head[2], head[3], head[4]]);
         let ring = self.0.read();
-        let (_, cipher) = (ring.keys.iter())
-            .find(|(known, _)| *known == id)
-            .ok_or(OpenError::UnknownKey { id })?;
+        let key = ring.keys.iter().find(|(known, _)| *known == id);
+        let (_, cipher) = key.ok_or(OpenError::UnknownKey { id })?;
         let payload = Payload { msg: sealed, aad: &associated(*head, purpose) };
         cipher.decrypt(&XNonce::from(*nonce), payload).map_err(|_| OpenError::Forged)
     }

@@ -79,11 +79,12 @@ impl Resolver {
     /// Whether `name` is a DNS SRV name: `_service._tcp.domain` or `_service._udp.domain`.
     #[must_use]
     pub fn is_srv(name: &str) -> bool {
-        let service = name.strip_prefix('_').and_then(|rest| rest.split_once('.'));
-        service.is_some_and(|(service, rest)| {
-            let domain = rest.strip_prefix("_tcp.").or_else(|| rest.strip_prefix("_udp."));
-            !service.is_empty() && domain.is_some_and(|domain| !domain.is_empty())
-        }) && !name.contains(':')
+        let Some(rest) = name.strip_prefix('_') else { return false };
+        let Some((service, rest)) = rest.split_once('.') else { return false };
+        let domain = rest.strip_prefix("_tcp.").or_else(|| rest.strip_prefix("_udp."));
+        !service.is_empty()
+            && domain.is_some_and(|domain| !domain.is_empty())
+            && !name.contains(':')
     }
 
     /// Whether this build can resolve DNS SRV names.
@@ -115,7 +116,9 @@ impl Resolver {
 
     async fn ask(&self, name: &str) -> Result<Vec<SocketAddr>, ResolveError> {
         let late = self.late.lock().remove(name);
-        if let Some((_, found)) = late.filter(|(at, _)| BootClock.now().since(*at) < LATE_MAX) {
+        if let Some((at, found)) = late
+            && BootClock.now().since(at) < LATE_MAX
+        {
             return Ok(found);
         }
         let permit = Arc::clone(&self.under_way).try_acquire_owned();

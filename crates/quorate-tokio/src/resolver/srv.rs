@@ -92,7 +92,10 @@ async fn hosts(resolver: &TokioResolver, name: &str) -> Result<Vec<SocketAddr>, 
             Err(why) => error = Some(failed(why)),
         }
     }
-    error.filter(|_| addresses.is_empty()).map_or(Ok(addresses), Err)
+    match error {
+        Some(error) if addresses.is_empty() => Err(error),
+        _ => Ok(addresses),
+    }
 }
 
 fn failed(error: impl ToString) -> ResolveError {

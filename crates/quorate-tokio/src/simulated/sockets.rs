@@ -106,6 +106,12 @@ impl Peer {
     pub(super) const fn is_awaited(&self) -> bool {
         !self.waiting.is_empty()
     }
+
+    fn wake_waiting(&mut self) {
+        for waker in self.waiting.drain(..) {
+            waker.wake();
+        }
+    }
 }
 
 fn wake(waker: &mut Option<Waker>) {
@@ -132,7 +138,7 @@ impl State {
         let peer = self.peers.entry(from).or_default();
         peer.is_reachable = true;
         peer.refuses = false;
-        peer.waiting.drain(..).for_each(Waker::wake);
+        peer.wake_waiting();
         if std::mem::take(&mut peer.is_outdated) {
             self.segment_to(from, &Segment::Forget);
         }
@@ -142,7 +148,7 @@ impl State {
         let peer = self.peers.entry(from).or_default();
         peer.is_reachable = false;
         peer.refuses = refused;
-        peer.waiting.drain(..).for_each(Waker::wake);
+        peer.wake_waiting();
         self.forget(from);
     }
 
@@ -151,7 +157,9 @@ impl State {
         let of_peer = |connection: &Connection| connection.peer == peer;
         let lost: Vec<_> = self.connections.keys().copied().filter(of_peer).collect();
         self.peers.entry(peer).or_default().is_outdated |= !lost.is_empty();
-        lost.into_iter().for_each(|connection| self.break_off(connection));
+        for connection in lost {
+            self.break_off(connection);
+        }
     }
 
     pub(super) fn end_process(&mut self) {
@@ -222,10 +230,13 @@ impl State {
             peer.waiting.push(cx.waker().clone());
             return Poll::Pending;
         }
-        let mut connection = Connection { peer: to.ip(), port: 0, is_opener: true };
-        while connection.port == 0 || self.connections.contains_key(&connection) {
-            connection.port = PORT_MIN + (entropy() % u64::from(PORT_MIN)) as u16;
-        }
+        let connection = loop {
+            let port = PORT_MIN + (entropy() % u64::from(PORT_MIN)) as u16;
+            let connection = Connection { peer: to.ip(), port, is_opener: true };
+            if !self.connections.contains_key(&connection) {
+                break connection;
+            }
+        };
         self.connections.insert(connection, Inbox::default());
         self.part(connection, Part::Open { to: to.port() });
         Poll::Ready(Ok(connection))
@@ -277,14 +288,18 @@ impl Port {
         let mut state = host.lock();
         let address = SocketAddr::new(state.address, wanted.port());
         let port = wanted.port();
-        match is_tcp {
-            true if !state.listening.contains_key(&port) => {
-                drop(state.listening.insert(port, Accepting::default()));
-            }
-            false if !state.receiving.contains_key(&port) => {
-                drop(state.receiving.insert(port, Receiving::default()));
-            }
-            _ => return Err(ErrorKind::AddrInUse.into()),
+        let is_taken = if is_tcp {
+            state.listening.contains_key(&port)
+        } else {
+            state.receiving.contains_key(&port)
+        };
+        if is_taken {
+            return Err(ErrorKind::AddrInUse.into());
+        }
+        if is_tcp {
+            state.listening.insert(port, Accepting::default());
+        } else {
+            state.receiving.insert(port, Receiving::default());
         }
         drop(state);
         Ok(Self { host, address, is_tcp })
@@ -316,7 +331,8 @@ impl Drop for Port {
         let mut state = self.host.lock();
         let port = self.address.port();
         if self.is_tcp {
-            for unaccepted in state.listening.remove(&port).into_iter().flat_map(|it| it.waiting) {
+            let waiting = state.listening.remove(&port).map(|accepting| accepting.waiting);
+            for unaccepted in waiting.unwrap_or_default() {
                 state.break_off(unaccepted);
                 state.part(unaccepted, Part::Refused);
             }

@@ -488,7 +488,10 @@ impl Shared {
         let caller = self.inbound.lock().process(peer);
         if let Some(known) = self.peers.lock().get(peer) {
             let answered = known.answered.lock().as_ref().map(|process| process.boot);
-            if answered.zip(caller).is_some_and(|(answered, caller)| answered < caller.boot) {
+            if let Some(answered) = answered
+                && let Some(caller) = caller
+                && answered < caller.boot
+            {
                 known.target.send_modify(|_| ());
             }
             known.peer_alive.notify_one();

@@ -187,7 +187,9 @@ async fn the_error_of_a_task_counts_before_that_of_an_output() {
         let (failed, mut failure) = mpsc::channel(1);
         inputs.send(Input::Add(1)).await.unwrap();
         let mut perform = |_, _: Output| {
-            of_task.into_iter().for_each(|why| failed.try_send(why).unwrap());
+            if let Some(why) = of_task {
+                failed.try_send(why).unwrap();
+            }
             of_output
         };
         let mut machine = Batching::default();

@@ -53,6 +53,13 @@ struct Stream {
     task: Option<AbortHandle>,
 }
 
+/// A stream that was just registered, with both ends of its queue.
+struct NewStream {
+    ticket: u64,
+    queue: mpsc::Sender<StreamCommand>,
+    commands: mpsc::Receiver<StreamCommand>,
+}
+
 /// A command for the task of a stream.
 #[derive(Debug)]
 enum StreamCommand {
@@ -90,7 +97,7 @@ impl Streams {
             }
         }
         let Ok(permit) = Arc::clone(&self.dials).try_acquire_owned() else { return false };
-        let (ticket, queue, commands) = open.add(to, true, shared.limits.streams_max);
+        let NewStream { ticket, queue, commands } = open.add(to, true, shared.limits.streams_max);
         let queued = queue.try_send(command).is_ok();
         let dial = dial(Arc::clone(shared), to, ticket, commands, permit);
         let task = runtime.spawn(dial).abort_handle();
@@ -102,7 +109,7 @@ impl Streams {
 
     /// Registers a connection that another node dialled, after its first valid packet.
     fn accept(&self, from: SocketAddr, streams_max: usize) -> (u64, mpsc::Receiver<StreamCommand>) {
-        let (ticket, _, commands) = self.open.lock().add(from, false, streams_max);
+        let NewStream { ticket, commands, .. } = self.open.lock().add(from, false, streams_max);
         (ticket, commands)
     }
 
@@ -146,12 +153,7 @@ impl Streams {
 impl Open {
     /// Registers a stream to `at`. If there are too many streams of the same direction, closes the
     /// one that was idle for longest.
-    fn add(
-        &mut self,
-        at: SocketAddr,
-        dialled: bool,
-        streams_max: usize,
-    ) -> (u64, mpsc::Sender<StreamCommand>, mpsc::Receiver<StreamCommand>) {
+    fn add(&mut self, at: SocketAddr, dialled: bool, streams_max: usize) -> NewStream {
         let same = self.streams.iter().filter(|(_, stream)| stream.dialled == dialled);
         if same.clone().count() >= streams_max.max(1)
             && let Some(idle) = same.min_by_key(|(_, stream)| stream.used).map(|(at, _)| *at)
@@ -164,7 +166,7 @@ impl Open {
         let used = BootClock.now();
         let stream = Stream { ticket, queue: queue.clone(), used, dialled, task: None };
         self.streams.insert(at, stream);
-        (ticket, queue, commands)
+        NewStream { ticket, queue, commands }
     }
 }
 

@@ -44,7 +44,7 @@ pub(crate) struct Dialer {
 }
 
 /// Why a connection could not be made.
-enum Failed {
+enum DialError {
     /// The peer's host refused the connection: no process listens there.
     NobodyListens,
     /// The node at this address refused us in the handshake.
@@ -57,7 +57,7 @@ enum Failed {
 
 /// What earlier attempts to connect have found.
 #[derive(Default)]
-struct Found {
+struct DialHistory {
     /// Where the peer was reached last.
     reached: Option<SocketAddr>,
     /// Where another node, of an older release, has welcomed us. Such a node ignores whom a hello
@@ -87,13 +87,13 @@ impl Dialer {
         let limits = &self.shared.limits;
         let mut backoff = Backoff::new(self.rng.clone(), limits.backoff_min, limits.backoff_max);
         let mut reported = Reported::Nothing;
-        let mut found = Found::default();
+        let mut history = DialHistory::default();
         let mut patience = ATTEMPT_LEAST;
         loop {
             let Target::Dial(address) = targets.borrow_and_update().clone() else { return Ok(()) };
             let attempt = tokio::select! {
                 biased;
-                attempt = self.connect(&address, &mut found) => attempt,
+                attempt = self.connect(&address, &mut history) => attempt,
                 Ok(()) = targets.changed() => continue,
                 // The peer is known to be alive, so a new attempt is faster than waiting for the
                 // kernel to send a lost packet again.
@@ -107,11 +107,8 @@ impl Dialer {
             patience = ATTEMPT_LEAST;
             let news = match attempt {
                 Ok(connection) => {
-                    self.report(
-                        &mut reported,
-                        Reported::Connected(connection.boot, connection.disk),
-                    )
-                    .await?;
+                    let connected = Reported::Connected(connection.boot, connection.disk);
+                    self.report(&mut reported, connected).await?;
                     let began = BootClock.now();
                     *self.answered.lock() = Some(ProcessIdentity {
                         boot: connection.boot,
@@ -129,9 +126,9 @@ impl Dialer {
                     }
                     Reported::Lost { refused: false }
                 }
-                Err(Failed::NobodyListens) => Reported::Lost { refused: true },
-                Err(Failed::Other | Failed::OlderNode) => Reported::Lost { refused: false },
-                Err(Failed::Refused(at, refusal)) => {
+                Err(DialError::NobodyListens) => Reported::Lost { refused: true },
+                Err(DialError::Other | DialError::OlderNode) => Reported::Lost { refused: false },
+                Err(DialError::Refused(at, refusal)) => {
                     backoff.exhaust();
                     Reported::Refused(at, refusal)
                 }
@@ -190,9 +187,13 @@ impl Dialer {
     /// Dials every address of `address` until a handshake succeeds, first the one that was
     /// reached last. If the name cannot be resolved, dials only that one. So connected nodes keep
     /// working without a name server.
-    async fn connect(&self, address: &str, found: &mut Found) -> Result<Connection, Failed> {
+    async fn connect(
+        &self,
+        address: &str,
+        history: &mut DialHistory,
+    ) -> Result<Connection, DialError> {
         let limits = &self.shared.limits;
-        let Found { reached, older_node } = found;
+        let DialHistory { reached, older_node } = history;
         // A later answer is used for the next attempt.
         let patience = if reached.is_some() { limits.dial_max / 8 } else { limits.dial_max };
         let resolved = timeout(patience, self.shared.resolver.resolve(address)).await;
@@ -223,8 +224,8 @@ impl Dialer {
                     *older_node = None;
                     return Ok(connection);
                 }
-                Ok(Err(refused @ Failed::Refused(..))) => return Err(refused),
-                Ok(Err(Failed::OlderNode)) => *older_node = Some(candidate),
+                Ok(Err(refused @ DialError::Refused(..))) => return Err(refused),
+                Ok(Err(DialError::OlderNode)) => *older_node = Some(candidate),
                 Ok(Err(_)) => {}
                 Err(_) => self.shared.reject(candidate, "handshake_timeout"),
             }
@@ -232,7 +233,7 @@ impl Dialer {
         // The process is reported as gone only if all its addresses refused. An address without an
         // answer, or a late name lookup, leaves it open.
         let is_gone = tried > 0 && refused == tried && !is_late;
-        Err(if is_gone { Failed::NobodyListens } else { Failed::Other })
+        Err(if is_gone { DialError::NobodyListens } else { DialError::Other })
     }
 
     async fn is_another_node_at(&self, address: SocketAddr) -> bool {
@@ -241,16 +242,16 @@ impl Dialer {
             && !mutant!("address-taken-for-identity")
     }
 
-    async fn handshake(&self, stream: TcpStream, at: SocketAddr) -> Result<Connection, Failed> {
-        let broken = |_| Failed::Other;
+    async fn handshake(&self, stream: TcpStream, at: SocketAddr) -> Result<Connection, DialError> {
+        let broken = |_| DialError::Other;
         socket::tune_outbound(&stream, self.shared.limits.write_max).map_err(broken)?;
-        let stream = self.shared.secure_dialled(stream, at).await.ok_or(Failed::Other)?;
+        let stream = self.shared.secure_dialled(stream, at).await.ok_or(DialError::Other)?;
         let (read, mut write) = tokio::io::split(stream);
         let mut ours = framing::hello(&self.shared);
         if !mutant!("address-taken-for-identity") {
             ours = ours.wanting(&self.peer);
         }
-        let frame = Handshake::Hello(&ours).frame(ours.cluster).ok_or(Failed::Other)?;
+        let frame = Handshake::Hello(&ours).frame(ours.cluster).ok_or(DialError::Other)?;
         send(&mut write, &frame).await.map_err(broken)?;
         let mut reader = FrameReader::new(read);
         let why = match reader.next_answer(&self.shared).await {
@@ -258,7 +259,7 @@ impl Dialer {
             Ok(Err(Refusal::WrongNode { .. })) => WRONG_NODE,
             Ok(Ok(welcome)) if welcome.node != self.peer => {
                 self.shared.reject(at, WRONG_NODE);
-                return Err(Failed::OlderNode);
+                return Err(DialError::OlderNode);
             }
             Ok(Ok(welcome)) if !self.shared.joinable().allows(welcome.cluster) => "foreign_cluster",
             Ok(Ok(welcome)) => match confirm(&ours, &welcome) {
@@ -269,12 +270,12 @@ impl Dialer {
                 }
                 Err(refusal) => framing::reason(&refusal),
             },
-            Ok(Err(refusal)) => return Err(Failed::Refused(at, refusal)),
+            Ok(Err(refusal)) => return Err(DialError::Refused(at, refusal)),
             Err(End::Broken(why)) => why,
-            Err(End::Closed) => return Err(Failed::Other),
+            Err(End::Closed) => return Err(DialError::Other),
         };
         self.shared.reject(at, why);
-        Err(Failed::Other)
+        Err(DialError::Other)
     }
 
     /// Sends messages until the connection ends or the target changes. Returns the reason.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate_core::{BootEpoch, NodeId};
-use quorate_wire::{Hello, Refusal, Welcome};
+use quorate_wire::{Hello, Refusal};
 use tokio::time::timeout;
 
 use crate::net::TcpStream;
@@ -76,9 +76,7 @@ impl Shared {
         let outbound = self.peers.lock().get(node).and_then(|peer| peer.answered.lock().clone());
         let mut known_processes: Vec<ProcessIdentity> =
             inbound.into_iter().chain(outbound).collect();
-        known_processes.dedup_by(|one, other| {
-            (one.boot, one.instance, &one.address) == (other.boot, other.instance, &other.address)
-        });
+        known_processes.dedup();
         known_processes
     }
 
@@ -93,14 +91,12 @@ impl Shared {
             let Ok(Ok(stream)) = timeout(CONNECT_MAX, TcpStream::connect(candidate)).await else {
                 continue;
             };
-            let answer =
-                self.send_query(stream, candidate).await.ok().flatten().and_then(Result::ok);
-            let same = |answer: &Welcome| {
-                answer.node == *node
-                    && answer.boot == process.boot
-                    && answer.instance == process.instance
-            };
-            if answer.as_ref().is_some_and(same) {
+            let response = self.send_query(stream, candidate).await;
+            if let Ok(Some(Ok(welcome))) = response
+                && welcome.node == *node
+                && welcome.boot == process.boot
+                && welcome.instance == process.instance
+            {
                 return true;
             }
         }
