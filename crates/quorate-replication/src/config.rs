@@ -11,26 +11,28 @@ pub struct Config {
     /// The largest command that is accepted, in bytes. Default 4 MiB.
     pub command_bytes: usize,
     /// The largest size of the entries in one append, or in one journal record, in bytes. A larger
-    /// entry is sent alone. More: better throughput. Less: a slow link is blocked for a shorter
-    /// time, and heartbeats with it. Default 256 KiB: some 20 ms at 100 Mbit/s.
+    /// entry is sent alone. Larger batches improve throughput; smaller ones block a slow link, and
+    /// the heartbeats on it, for less time. Default 256 KiB, which takes about 20 ms at 100 Mbit/s.
     pub batch_bytes: usize,
-    /// The most unanswered appends per peer. Default 64.
+    /// The maximum number of unacknowledged appends per peer. Default 64.
     pub inflight_messages: usize,
-    /// The most unanswered bytes of entries per peer. Default 8 MiB.
+    /// The maximum size of unacknowledged entries per peer, in bytes. Default 8 MiB.
     pub inflight_bytes: usize,
-    /// The most bytes of entries that may wait for their commit, or for the leader's own disk.
-    /// Beyond that proposals are refused as overload. Default 64 MiB.
+    /// The maximum size of the entries that wait to be committed or written to the leader's disk,
+    /// in bytes. Above it, proposals are refused because of overload. Default 64 MiB.
     pub uncommitted_bytes: usize,
-    /// The most entries that may wait for their commit, or for the leader's own disk. Beyond that
-    /// proposals are refused as overload. Default 65,536.
+    /// The maximum number of entries that wait to be committed or written to the leader's disk.
+    /// Above it, proposals are refused because of overload. Default 65,536.
     pub uncommitted_entries: u64,
     /// A learner that lacks more committed entries than this does not become a voter, since commits
     /// would wait for it. Default 1,024.
     pub caught_up_entries: u64,
-    /// The most reads that may wait for a quorum. Further reads are refused. Default 65,536.
+    /// The maximum number of reads that may wait for a quorum. Further reads are refused. Default
+    /// 65,536.
     pub waiting_reads: usize,
-    /// The leader probes a peer's log when an answer takes longer than this. A silent peer gets one
-    /// small message per this time. Set it well above a round trip plus an fsync. Default 200 ms.
+    /// The leader probes a peer's log when a response takes longer than this. A silent peer gets
+    /// one small message per interval. Set it well above a round trip plus an fsync. Default 200
+    /// ms.
     pub resend_after: Duration,
     /// The longest delay until followers learn of a commit when no other message goes to them. Zero
     /// sends one message per commit at once. Default 1 ms.
@@ -44,17 +46,19 @@ pub struct Config {
     /// The log is compacted when it has this many entries after the last snapshot. Default 262,144.
     pub compact_log_entries: u64,
     /// The bytes of entries before the snapshot that stay in memory, for followers that are
-    /// slightly behind. More: fewer snapshots are sent. Less: less memory. Default 4 MiB.
+    /// slightly behind. A higher value uses more memory, but fewer snapshots have to be sent.
+    /// Default 4 MiB.
     pub keep_log_bytes: usize,
-    /// Where a witness votes: how long a data voter may lag or be unreachable before the leader
-    /// commits without it. Longer: writes wait longer when a data voter fails. Shorter: a data
-    /// voter that is slow for a moment is left out, and until it has caught up the loss of the
-    /// other data voter stops the cluster. Set it to an election timeout. Default 300 ms.
+    /// In a cluster with a witness, how long a data voter may lag or be unreachable before the
+    /// leader commits without it. With a longer time, writes stall for longer when a data voter
+    /// fails. With a shorter time, a data voter that is briefly slow is left out, and until it has
+    /// caught up, the loss of the other data voter stops the cluster. Set it to an election
+    /// timeout. Default 300 ms.
     pub single_copy_after: Duration,
     /// The size of a snapshot chunk, in bytes, at most 1 MiB. Default 256 KiB.
     pub snapshot_chunk_bytes: usize,
-    /// The most unanswered snapshot chunks per peer. This much is sent per round trip, and this
-    /// much again after an interruption. Default 3.
+    /// The maximum number of unacknowledged snapshot chunks per peer. This many are sent per round
+    /// trip, and this many are resent after an interruption. Default 3.
     pub snapshot_chunks: usize,
     /// The largest snapshot that is accepted from a leader, in bytes. Default 1 GiB.
     pub snapshot_bytes: u64,
@@ -65,11 +69,13 @@ pub struct Config {
     pub compare_every: Duration,
     /// How long a leader may serve reads without a quorum after it appended the newest committed
     /// marker of its term, on its own clock. Zero, the default, turns lease reads off. Must be the
-    /// same on all nodes and no longer than the shortest election timeout. The clocks must count
-    /// suspend. A new leader commits nothing before this time is over.
+    /// same on all nodes and no longer than the shortest election timeout. The clocks must keep
+    /// running while a machine is suspended. A new leader commits nothing until this time has
+    /// passed.
     pub lease: Duration,
-    /// How much faster one node's clock may run than another's, in millionths. Default 10,000 (1
-    /// %). More: a new leader waits longer. Less than the real drift: stale lease reads.
+    /// How much faster one node's clock may run than another's, in millionths. Default 10,000 (1%).
+    /// A higher value makes a new leader wait longer. A value below the real drift allows stale
+    /// lease reads.
     pub drift_millionths: u32,
 }
 

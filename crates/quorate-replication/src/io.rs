@@ -43,7 +43,7 @@ pub enum Input {
         /// The command, encoded.
         command: Bytes,
     },
-    /// Change the members.
+    /// Change the cluster membership.
     Change {
         /// Identifies the request in its answer.
         id: ProposalId,
@@ -51,8 +51,8 @@ pub enum Input {
         change: Change,
     },
     /// All members can read this format. The leader appends the entry that begins it, such as
-    /// [`Payload::Format3`](quorate_core::Payload::Format3), if its log has the format before, and if it has
-    /// committed an entry of its term.
+    /// [`Payload::Format3`](quorate_core::Payload::Format3), if its log is in the preceding format
+    /// and it has committed an entry of its term.
     BeginFormat(u32),
     /// A linearizable read. The answer is the index that must be applied first.
     Read {
@@ -67,8 +67,9 @@ pub enum Input {
     },
     /// A snapshot of this node's state machine, made by [`crate::Log::snapshot_of`].
     Snapshotted(Snapshot),
-    /// [`SnapshotHead::of`] the snapshot before, computed elsewhere. Without it the replicator computes it when
-    /// it first sends the snapshot, which takes some 0.2 ms for each MB.
+    /// The result of [`SnapshotHead::of`] for the preceding snapshot, computed elsewhere. Without
+    /// it the replicator computes it when it first sends the snapshot, which takes about 0.2 ms per
+    /// MB.
     Described(SnapshotHead),
     /// The digest of this node's state machine, taken right after
     /// [`Payload::Compare`](quorate_core::Payload::Compare) was applied. A node that sends no
@@ -88,7 +89,7 @@ pub enum Input {
     PeerConnected(NodeId),
     /// The connection to the peer is lost, and with it the messages in flight.
     PeerLost(NodeId),
-    /// The connection to the peer is lost, and the peer's host reports that its process has ended.
+    /// The connection to the peer is lost, and the peer's host reports that its process has exited.
     PeerGone(NodeId),
 }
 
@@ -122,7 +123,7 @@ pub enum Output {
         overtakes: bool,
     },
     /// The command was appended and is not committed yet. It took effect if `at` is still the entry
-    /// at its index when that index commits. For a change of the members `at` is the entry that
+    /// at its index when that index commits. For a membership change, `at` is the entry that
     /// completes the change: after a joint configuration the one that leaves it.
     Proposed {
         /// The proposal.
@@ -137,7 +138,7 @@ pub enum Output {
         /// The reason.
         why: ProposeRefused,
     },
-    /// The change of the members was not appended. It had no effect and will have none.
+    /// The membership change was not appended. It had no effect and will have none.
     ChangeRefused {
         /// The proposal.
         id: ProposalId,

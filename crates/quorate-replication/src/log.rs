@@ -25,7 +25,7 @@ pub struct Log {
     base: LogId,
     /// The cluster time of the entry at the base.
     base_time: ClusterTime,
-    /// Invariant: consecutive from `base` on, their terms never fall.
+    /// Invariant: consecutive from `base` on, and their terms never decrease.
     entries: VecDeque<Entry>,
     /// The last entry of each term, beginning with the term of the base. Invariant: ascending.
     ends: VecDeque<LogId>,
@@ -33,8 +33,8 @@ pub struct Log {
     disk: DiskId,
     /// Whether this node is a witness, which never leads.
     is_witness: bool,
-    /// Each configuration with the index from which it counts. Invariant: ascending, never empty;
-    /// the first one is in force at the base.
+    /// Each configuration with the index at which it takes effect. Invariant: ascending, never
+    /// empty; the first one is in force at the base.
     configurations: Vec<(LogIndex, Configuration)>,
     /// The number of configuration changes since the start.
     configuration_changes: u64,
@@ -137,7 +137,8 @@ impl Log {
         }
         log.durable = log.tip().index;
         log.set_commit(recovered.commit.min(log.tip().index));
-        // A start may take time; the first transfer of the snapshot must not.
+        // Compute the checksum now: startup may be slow, but the first snapshot transfer must not
+        // be.
         log.snapshot_head();
         log
     }
@@ -239,7 +240,7 @@ impl Log {
         }
     }
 
-    /// The newest snapshot, also if it is [lazy](crate::Replicator::compact_lazily).
+    /// The newest snapshot, even if it is [lazy](crate::Replicator::compact_lazily).
     #[doc(hidden)]
     #[must_use]
     pub const fn snapshot_source(&self) -> Option<&SnapshotSource> {
@@ -275,7 +276,7 @@ impl Log {
         }
     }
 
-    /// The index of the newest configuration, from which it counts.
+    /// The index at which the newest configuration took effect.
     #[must_use]
     pub fn configured_at(&self) -> LogIndex {
         self.configurations.last().map_or(LogIndex::ZERO, |(from, _)| *from)
@@ -288,7 +289,7 @@ impl Log {
         newest_first.find(|(from, _)| *from <= index).map(|(_, configuration)| configuration)
     }
 
-    /// While the members change: the newest committed configuration that is not joint.
+    /// During a membership change, the newest committed configuration that is not joint.
     #[must_use]
     pub fn before_change(&self) -> Option<Configuration> {
         let committed = self.configuration_at(self.commit)?;
@@ -488,13 +489,13 @@ impl Log {
         full
     }
 
-    /// Remembers the metadata of the newest snapshot, if `head` is that.
+    /// Caches `head` if it describes the newest snapshot.
     pub(crate) fn describe_snapshot(&self, head: SnapshotHead) {
         if let Some(snapshot) = &self.snapshot
             && snapshot.last() == head.last
             && snapshot.state_len() as u64 == head.state_bytes
         {
-            // Otherwise it is known already.
+            // An error means that it is cached already.
             let _ = self.snapshot_head.set(head);
         }
     }

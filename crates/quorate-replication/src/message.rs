@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::snapshot_checksum::checksum;
 
-/// A message between replicas. Each message carries a term. Before anything else the receiver shows
-/// [`Message::term`] to its voter.
+/// A message between replicas. Each message carries a term. The receiver must pass
+/// [`Message::term`] to its voter before it does anything else.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Message {
     /// The leader's entries after `prev`. Without entries it probes whether the receiver holds
@@ -21,7 +21,7 @@ pub enum Message {
         prev: LogId,
         /// The leader's commit index.
         commit: LogIndex,
-        /// Rises each time the leader starts to send anew. Refusals of an older attempt are
+        /// Increases each time the leader restarts sending. Rejections of an older attempt are
         /// ignored.
         attempt: u64,
         /// The entries after `prev`, without a gap.
@@ -169,7 +169,7 @@ impl SnapshotHead {
         }
     }
 
-    /// Stands for the length of a state that is not sent.
+    /// The `state_bytes` of a snapshot whose state is not sent.
     pub const WITHHELD: u64 = u64::MAX;
 
     /// The metadata that a witness gets: without the length of the state.

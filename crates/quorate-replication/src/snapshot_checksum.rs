@@ -4,8 +4,8 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
-/// A 64-bit checksum that detects a state put together from two different snapshots. It does not
-/// resist deliberate collisions: only a leader could create them. `O(bytes)`, some 5 GB/s.
+/// A 64-bit checksum that detects a state assembled from two different snapshots. It does not
+/// resist deliberate collisions: only a leader could create them. `O(bytes)`, about 5 GB/s.
 ///
 /// `read` returns a range of the state, which has `length` bytes.
 pub(crate) fn checksum(length: usize, read: impl Fn(Range<usize>) -> Bytes) -> u64 {

@@ -13,15 +13,15 @@ use crate::replicator::Replicator;
 ///
 /// It is a part of [`Consensus`](crate::Consensus), which connects it with the log.
 pub trait Leadership: Debug + Send + 'static {
-    /// An event for it.
+    /// The events that it handles.
     type Input;
-    /// An action that it asks for.
+    /// The actions that it requests.
     type Output: Debug + Send;
     /// A message between the nodes.
     type Message: Debug + Serialize + DeserializeOwned + Send + 'static;
-    /// News for the owner.
+    /// A notification for the owner.
     type News: Debug + Send;
-    /// The owner's wish about which node leads.
+    /// The owner's request for a particular node to lead.
     type Nomination: Debug + Send + 'static;
 
     /// The current term. The log borrows it.
@@ -57,11 +57,11 @@ pub trait Leadership: Debug + Send + 'static {
     /// The input for an output of the log that concerns the leadership; `None` if it does not matter.
     fn heard(output: Output) -> Option<Self::Input>;
 
-    /// The input for a message. `counts` is `false` if the sender runs on another disk than the
-    /// configuration names: then its vote does not count.
+    /// The input for a message. `counts` is `false` if the sender's disk is not the one in the
+    /// configuration, in which case its vote does not count.
     fn received(from: NodeId, message: Self::Message, counts: bool) -> Option<Self::Input>;
 
-    /// The input for a wish of the owner.
+    /// The input for a nomination by the owner.
     fn nominated(wish: Self::Nomination) -> Self::Input;
 
     /// What an output asks for.
@@ -84,7 +84,7 @@ pub enum LeadershipTask<M, N> {
     },
     /// This node leads from now on.
     Lead(LeadershipProof),
-    /// The log, if this node leads it, needs an input, or the owner gets news, or both.
+    /// Pass an input to the log if this node leads, notify the owner, or both.
     Tell {
         /// The input for the log.
         log: Option<Input>,

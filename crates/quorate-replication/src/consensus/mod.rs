@@ -54,7 +54,7 @@ pub struct Consensus<L: Leadership> {
     log_out: Outbox<Output>,
     /// The buffers of the last turn.
     spare: ConsensusTurn<L>,
-    /// Holds back the messages of the leadership until the ballots that they rest on are durable.
+    /// Holds back the messages of the leadership until the ballots that they depend on are durable.
     leadership_barrier: PersistBarrier<ConsensusEffect<L>>,
     /// Holds back the messages of the log until their records, and the ballots before them, are
     /// durable.
@@ -83,7 +83,7 @@ pub enum ConsensusEffect<L: Leadership> {
         token: Token,
         /// The record.
         record: Record,
-        /// Whether it counts only when it is on the disk, also with
+        /// Whether it must be synced before it counts, even with
         /// [`Durability::Memory`](quorate_core::Durability::Memory).
         on_disk: bool,
     },
@@ -105,12 +105,13 @@ pub enum ConsensusEffect<L: Leadership> {
     },
     /// This node leads from now on.
     Led,
-    /// News of the leadership.
+    /// A notification from the leadership.
     News(L::News),
-    /// Before the log drops these entries: write those that matter with
+    /// The log is about to truncate these entries. Save the ones that matter with
     /// [`Consensus::persist_before_log`].
     RolledBack(RolledBackEntries),
-    /// Another output of the log: no record, no message, and no event for the leadership.
+    /// Any other output of the log, that is, not a record, a message or an event for the
+    /// leadership.
     Log(Output),
 }
 
@@ -128,11 +129,11 @@ impl<L: Leadership> Default for ConsensusTurn<L> {
     }
 }
 
-/// The permission of a node to write and to send. A node that distrusts its disk has less.
+/// What a node may write and send. A node that distrusts its disk is restricted in both.
 pub trait Permission {
     /// Whether records are still written.
     fn may_write(&self) -> bool;
-    /// Whether `peer` gets messages that rest on the disk.
+    /// Whether `peer` gets messages that depend on the contents of the disk.
     fn may_send_to(&self, peer: &NodeId) -> bool;
 }
 
@@ -286,8 +287,8 @@ impl<L: Leadership> Consensus<L> {
         self.leadership_out.is_empty() && self.log_out.is_empty()
     }
 
-    /// Begins to take the present effects with [`next`](Self::next). Take all of them. Effects that these
-    /// cause come in the next turn.
+    /// Begins a turn, in which the owner must take all pending effects with [`next`](Self::next).
+    /// Any effects that these cause belong to the next turn.
     pub fn begin_turn(&mut self) -> ConsensusTurn<L> {
         let mut turn = take(&mut self.spare);
         turn.leadership.extend(self.leadership_out.drain());
@@ -394,7 +395,8 @@ impl<L: Leadership> Consensus<L> {
         }
     }
 
-    /// Writes a record on which later messages of the log rest. `None` if nothing is written any more.
+    /// Writes a record that later messages of the log must wait for. Returns `None` if the node may
+    /// no longer write.
     pub fn persist_before_log(
         &mut self,
         record: Record,
@@ -467,8 +469,8 @@ impl<L: Leadership> Consensus<L> {
     }
 }
 
-/// Returns `effect` if it `overtakes` or the records that it rests on are durable. Otherwise holds it
-/// back.
+/// Returns `effect` if it `overtakes` or the records that it depends on are durable. Otherwise
+/// holds it back.
 fn pass_or_hold<E>(barrier: &mut PersistBarrier<E>, effect: E, overtakes: bool) -> Option<E> {
     if overtakes {
         return Some(effect);

@@ -15,14 +15,14 @@ pub(super) struct SyncPolicy {
 }
 
 impl SyncPolicy {
-    /// The journal's state at the start.
+    /// The journal's state at startup.
     pub(super) fn of(log: &Log) -> Self {
         Self { marked: log.commit(), changes: log.configuration_changes() }
     }
 
-    /// Whether `record` counts only once it is on the disk. Any other record may be lost with the
-    /// machine's power: the node then finds on its disk that entries may be missing, and other
-    /// nodes hold them. See [`Log::tolerates_lost_tail`].
+    /// Whether `record` counts only once it is on the disk. Any other record may be lost in a power
+    /// failure. The node can then tell from its disk that entries may be missing, and other nodes
+    /// still hold them. See [`Log::tolerates_lost_tail`].
     pub(super) fn wants_disk(&mut self, record: &Record, log: &Log) -> bool {
         let tolerates_loss = log.tolerates_lost_tail(self.marked);
         match record {

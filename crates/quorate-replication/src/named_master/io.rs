@@ -46,7 +46,8 @@ pub enum MastershipOutput {
         to: NodeId,
         /// The message.
         message: MastershipMessage,
-        /// Whether the message may be sent before earlier records are durable: it binds no node.
+        /// Whether the message may be sent before earlier records are durable, because it promises
+        /// nothing.
         overtakes: bool,
     },
     /// A quorum has promised the term: pass this to [`Input::Lead`](crate::Input::Lead).

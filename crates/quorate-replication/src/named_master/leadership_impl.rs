@@ -60,8 +60,8 @@ impl Leadership for Mastership {
                 Some(MastershipInput::LeaderHeard { leader, term })
             }
             Output::CaughtUp { peer } => Some(MastershipInput::CaughtUp { peer }),
-            // The master is named and not chosen by its health. A removed leader has stepped down
-            // already.
+            // The master is named, so the health of peers does not matter. A removed leader has
+            // stepped down already.
             _ => None,
         }
     }

@@ -97,8 +97,8 @@ impl Mastership {
     ///
     /// `pace` is the time that an answer may take. Set it well above a round trip plus an fsync,
     /// 100 ms in a local network. A named node asks the voters every one to two paces until it
-    /// leads, and replaces a dead master after about that time. Too low a value costs time, never
-    /// safety. Limited to between 1 ms and 1 h.
+    /// leads, and replaces a dead master after about that time. A value that is too low causes
+    /// delays, but is still safe. It is clamped to between 1 ms and 1 h.
     #[must_use]
     pub fn new(me: NodeId, pace: Duration, ballot: Ballot, rng: Rng, now: Instant) -> Self {
         Self {
@@ -238,7 +238,7 @@ impl Mastership {
         self.pace * PATIENCE_FACTOR
     }
 
-    /// A random delay, so that one of two competing nodes is faster in the end.
+    /// A random delay, so that one of two competing nodes eventually wins.
     fn jittered(&mut self, now: Instant) -> Instant {
         now + self.rng.duration(self.pace, self.pace * 2)
     }
@@ -415,8 +415,8 @@ impl Mastership {
 
     // Claims of this node.
 
-    /// Promises a new highest term to itself and asks the other voters for their promises. Not
-    /// while the disk is busy with the last ballot, since claims would pile up.
+    /// Promises a new highest term to itself and asks the other voters for their promises. Does
+    /// nothing while the last ballot is still being written, since claims would pile up.
     fn claim(
         &mut self,
         now: Instant,
@@ -575,17 +575,17 @@ fn tip_of(replicator: &Replicator) -> LogId {
 /// The time to wait for a transfer or for its target, in paces.
 const PATIENCE_FACTOR: u32 = 20;
 
-/// The longest duration of the first transfer, in paces. It doubles with each further transfer, up
-/// to this often.
+/// The timeout of the first transfer, in paces. It doubles with each further transfer, at most
+/// [`TRIES_MAX`] times.
 const HAND_OVER_FACTOR: u32 = 5;
 const TRIES_MAX: u32 = 4;
 
-/// A deposed node waits up to two to the power of this times as long before it asks again. The
-/// factor is reset after this many paces without a claim.
+/// How many times the delay before a deposed node asks again may double. The backoff is reset after
+/// [`BACKOFF_RESET_FACTOR`] paces without a claim.
 const BACKOFF_MAX: u32 = 5;
 const BACKOFF_RESET_FACTOR: u32 = 200;
 
-/// A claim is repeated this often to voters that do not answer.
+/// How many times a claim is resent to voters that do not respond.
 const CLAIM_REPEATS: u8 = 3;
 
 const PACE_MIN: Duration = Duration::from_millis(1);

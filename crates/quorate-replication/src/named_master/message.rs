@@ -6,12 +6,13 @@ use serde::{Deserialize, Serialize};
 /// A message about the master. The transport identifies the sender.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MastershipMessage {
-    /// The sender was named as master and asks for the state of the voters. Binds no node.
+    /// The sender was named as master and asks for the state of the voters. It commits no node to
+    /// anything.
     Ask {
         /// The nomination; its owner is the sender.
         word: MasterNomination,
     },
-    /// The answer to an `Ask`. Binds no node.
+    /// The response to an `Ask`. It commits no node to anything.
     Answer {
         /// The highest term that the sender has promised.
         term: Term,

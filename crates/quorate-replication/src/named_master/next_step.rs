@@ -14,15 +14,16 @@ pub(super) struct Answer {
     pub(super) stance: Stance,
 }
 
-/// The next step. A wrong step costs time, never safety: only a quorum of promises makes a master.
+/// The next step. A wrong step causes a delay, but is still safe: only a quorum of promises makes a
+/// master.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Advice {
     /// Claim a term: a quorum would grant it now.
     Claim,
     /// Do nothing: the leader stays, since a higher nomination names it, or another node.
     KeepLeader,
-    /// Wait for the leader to transfer its leadership. A claim now would interrupt writes. `wins`:
-    /// a quorum would grant it nevertheless.
+    /// Wait for the leader to transfer its leadership. A claim now would interrupt writes. `wins`
+    /// says whether a quorum would grant it anyway.
     AwaitTransfer { wins: bool },
     /// Ask one of these nodes to lead first: this node's log is too short, and theirs are long
     /// enough.

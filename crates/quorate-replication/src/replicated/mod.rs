@@ -38,7 +38,7 @@ pub struct ReplicatedSetup {
     pub config: Config,
     /// The time that an answer about the master may take: see [`Mastership::new`]. Default 100 ms.
     pub pace: Duration,
-    /// The seed of the timers' jitter. Use another seed for each node and start.
+    /// The seed of the timers' jitter. Use a different seed for each node and each start.
     pub seed: u64,
 }
 
@@ -102,12 +102,8 @@ impl<S: RawStateMachine> Replicated<S> {
 }
 
 impl<S: RawStateMachine, L: Leadership> Replicated<S, L> {
-    /// As [`new`](Replicated::new), with any `leadership`, which has recovered from the same disk. `node`
-    /// is this node and its disk.
-    ///
-    /// # Errors
-    ///
-    /// As `new`.
+    /// Works and fails like [`new`](Replicated::new), but takes any `leadership` that has recovered
+    /// from the same disk. `node` is this node and its disk.
     pub fn led_by(
         leadership: L,
         node: (NodeId, DiskId),
@@ -186,7 +182,7 @@ impl<S: RawStateMachine, L: Leadership> Replicated<S, L> {
         self.consensus.replicator()
     }
 
-    /// What decides which node leads.
+    /// The election or the named master, which decides who leads.
     pub const fn leadership(&self) -> &L {
         self.consensus.leadership()
     }
@@ -199,7 +195,7 @@ impl<S: RawStateMachine, L: Leadership> Replicated<S, L> {
         message: ReplicatedMessage<L::Message>,
         out: &mut Outbox<ReplicatedOutput<L::Message>>,
     ) {
-        // A message from another disk than the member's does not count towards a quorum. Its term
+        // A message from a disk other than the member's does not count towards a quorum. Its term
         // counts in any case.
         let counts = self.log().configuration().accepts_disk(&from, disk);
         match message {
@@ -287,7 +283,7 @@ impl<S: RawStateMachine, L: Leadership> Replicated<S, L> {
             Output::Distrusted { peer, why } => {
                 out.push(ReplicatedOutput::Distrusted { peer, why });
             }
-            // Of two different states the wrong one is reported by its own replica.
+            // If two states differ, the replica with the wrong one reports it.
             Output::StatesDiffer { .. }
             // `Consensus` handles the others.
             | Output::Persist(_)

@@ -12,8 +12,8 @@ impl Replicator {
     /// `None` if they do not. All nodes with the same snapshot get the same index, so their next
     /// snapshots match, too.
     pub(crate) fn snapshot_due(&self) -> Option<LogIndex> {
-        // Wait until the log has grown in proportion to the newest snapshot. So the bytes of all
-        // snapshots are bounded by those of the log, however large the state is.
+        // Wait until the log has grown in proportion to the newest snapshot. That way, the total
+        // size of all snapshots is bounded by the size of the log, however large the state is.
         let newest =
             self.log.snapshot_source().map_or(0, |snapshot| snapshot.state_len() / snapshot.pace());
         let bytes_max = self.config.compact_log_bytes.max(newest);
@@ -38,8 +38,8 @@ impl Replicator {
     /// Compacts the log with a snapshot that is encoded on demand, and whose metadata is `head`. It also replaces
     /// the newest snapshot if both end with the same entry, which frees the encoded state.
     ///
-    /// No record is emitted. The owner passes [`Log::snapshot_source`] to the journal, which keeps the entries until
-    /// it has written the snapshot.
+    /// No record is emitted. The owner passes [`Log::snapshot_source`](crate::Log::snapshot_source)
+    /// to the journal, which keeps the entries until it has written the snapshot.
     #[doc(hidden)]
     pub fn compact_lazily(&mut self, snapshot: SnapshotSource, head: SnapshotHead) {
         if snapshot.last().index >= self.log.snapshot_index() {

@@ -1,4 +1,4 @@
-//! Which replicas hold a write, and its outcome.
+//! Consistency levels: which replicas hold a write, and whether it is committed or overwritten.
 
 use std::collections::BTreeSet;
 
@@ -35,7 +35,7 @@ impl Log {
                     WriteState::Committed
                 }
                 Some(_) => WriteState::Overwritten,
-                // Terms never fall along a log, so the compacted entry is not of a later term.
+                // Terms never decrease along a log, so the compacted entry is not of a later term.
                 None if id.term > self.base().term => WriteState::Overwritten,
                 None => WriteState::Unknown,
             };

@@ -11,7 +11,7 @@ use crate::replicator::Replicator;
 use crate::replicator::witness::matches_kind;
 
 impl Replicator {
-    /// Processes an append. All checks come before the first change.
+    /// Processes an append. The log is not changed until all checks have passed.
     pub(crate) fn receive_append(
         &mut self,
         from: &NodeId,
@@ -129,7 +129,7 @@ impl Replicator {
     }
 
     /// Acknowledges that the log equals the leader's up to `last`, and up to this node's commit
-    /// index, which every leader's log includes. The message leaves when all earlier records are
+    /// index, which every leader's log includes. The message is sent once all earlier records are
     /// durable.
     pub(crate) fn acknowledge(
         &self,

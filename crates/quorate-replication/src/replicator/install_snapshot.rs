@@ -68,7 +68,8 @@ impl Replicator {
         let fits = offset == incoming.state.len() as u64 && data.len() as u64 <= total - offset;
         if fits {
             if offset == 0 {
-                // A growing buffer is copied each time. The system provides the memory when it is written.
+                // Reserve everything at once, because a growing buffer would be copied repeatedly.
+                // The operating system commits the memory only as it is written.
                 incoming.state.reserve(usize::try_from(total).unwrap_or_default());
             }
             incoming.state.extend_from_slice(data);

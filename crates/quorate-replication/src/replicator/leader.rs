@@ -47,12 +47,12 @@ pub(crate) struct LeaderState {
     /// The last two lease markers with their append times, the newest last. The older one is
     /// committed before the newer one is appended.
     pub(crate) markers: [(LogIndex, Instant); 2],
-    /// Higher than every attempt number used with removed peers.
+    /// An attempt number higher than all that were used with removed peers.
     pub(crate) next_attempt: u64,
     pub(crate) digest_round: DigestRound,
     /// When the next comparison of states may begin.
     pub(crate) compare_at: Instant,
-    /// Tracks which data voters keep up, where a witness votes.
+    /// Tracks which data voters keep up, in a cluster with a witness.
     pub(crate) sync_monitor: SyncMonitor,
 }
 
@@ -67,7 +67,8 @@ impl LeaderState {
         self.peers.get(at)
     }
 
-    /// When an entry of this term was appended, on this node's clock; never too late.
+    /// When an entry of this term was appended, on this node's clock. The result is never later
+    /// than the actual time.
     pub(crate) fn appended_at(&self, time: ClusterTime) -> Instant {
         let (since, from) = self.anchor;
         since + Duration::from_micros(time.0.saturating_sub(from.0))
@@ -116,7 +117,8 @@ impl LeaderState {
 }
 
 impl Replicator {
-    /// Begins to lead. The leader's own log may hold any entries; a leader never truncates its log.
+    /// Makes this node the leader. The leader's own log may hold any entries; a leader never
+    /// truncates its log.
     pub(crate) fn lead(
         &mut self,
         proof: LeadershipProof,
@@ -182,8 +184,9 @@ impl Replicator {
         Some(id)
     }
 
-    /// Appends the entry that begins `format`, if it follows that of the log. Requires a committed entry of this
-    /// term: until then an earlier leader of a release that reads only format 2 may hold a lease by any entry.
+    /// Appends the entry that begins `format`, if it follows that of the log. The leader must have
+    /// committed an entry of its term. Until then, an earlier leader whose release reads only
+    /// format 2 may hold a lease based on any entry.
     pub(crate) fn begin_format(&mut self, format: u32) {
         let Some(leading) = &self.leading else { return };
         let is_ready = self.log.commit() >= leading.first && leading.transfer_target.is_none();
@@ -355,7 +358,8 @@ impl Replicator {
         self.drop_removed_peers();
         let is_removed = self.is_removed();
         if is_removed && let Some(leading) = &mut self.leading {
-            // The remaining members learn of the commit now and not only from their next leader.
+            // Tell the remaining members of the commit now, rather than leaving it to the next
+            // leader.
             leading.notice_at = Some(self.now);
         }
         self.send_to_peers(out);
@@ -398,7 +402,8 @@ impl Replicator {
         self.raise_commit(reached, out);
     }
 
-    /// Writes the entries since the last flush, the commit index before them.
+    /// Writes the entries appended since the last flush, preceded by the commit index if it has
+    /// advanced.
     pub(crate) fn persist_own(&mut self, out: &mut Outbox<Output>) {
         let Some(leading) = &mut self.leading else { return };
         let tip = self.log.tip().index;

@@ -1,5 +1,5 @@
-//! Leadership transfer, the log's part: the leader appends nothing new until the transfer target
-//! has the whole log.
+//! The log's part of a leadership transfer: the leader appends nothing new until the transfer
+//! target has the whole log.
 
 use quorate_core::{LogView as _, NodeId, Outbox, mutant};
 

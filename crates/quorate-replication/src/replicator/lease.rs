@@ -58,7 +58,7 @@ impl Replicator {
         since + self.config.lease_terms().expires_after()
     }
 
-    /// When this leader's lease ends; `None` if it holds none.
+    /// When this leader's lease expires; `None` if it holds none.
     #[must_use]
     pub fn lease_until(&self) -> Option<Instant> {
         let leading = self.leading.as_ref()?;
@@ -78,15 +78,16 @@ impl Replicator {
         Some(from + self.config.used_lease())
     }
 
-    /// Until when a read can rely on this leader's lease without the replicator's knowledge. Later reads must come here, so
-    /// that the lease is renewed.
+    /// Until when a read may rely on this leader's lease without going through the replicator.
+    /// Later reads must go through it, so that it renews the lease.
     #[must_use]
     pub fn lease_renews_at(&self) -> Option<Instant> {
         let early = u64::try_from(self.config.used_lease().as_nanos() / 2).ok()?;
         Some(Instant::from_nanos(self.lease_until()?.as_nanos().checked_sub(early)?))
     }
 
-    /// Serves a read by the lease. Without a lease a quorum must confirm it, as any other read.
+    /// Serves a read under the lease. Without a lease, a quorum must confirm it like any other
+    /// read.
     pub(crate) fn lease_read(&mut self, id: ReadId, out: &mut Outbox<Output>) {
         let until = self.lease_until();
         if self.wants_renewal(until) {

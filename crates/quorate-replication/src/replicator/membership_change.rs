@@ -35,16 +35,13 @@ impl Replicator {
         }
     }
 
-    /// The configuration with which `change` begins, if it may begin now.
+    /// The configuration with which `change` begins, or an error that says why it cannot begin now
+    /// and what to do.
     ///
     /// The leader must have committed an entry of its term: before that, an earlier leader's change
     /// may still be undecided. The previous change must be committed, since two overlapping changes
     /// need not share a voter. No leadership transfer may be under way, since the target would lack
     /// the entry and lose the election.
-    ///
-    /// # Errors
-    ///
-    /// [`ChangeRefused`], which names the fix.
     pub fn may_change(&self, change: &Change) -> Result<Configuration, ChangeRefused> {
         let Some(leading) = &self.leading else { return Err(ChangeRefused::NotReady) };
         let commit = self.log.commit();
@@ -91,11 +88,8 @@ impl Replicator {
         Ok(next)
     }
 
-    /// Checks that the learner `id` holds nearly all committed entries, some of them of this term.
-    ///
-    /// # Errors
-    ///
-    /// [`ChangeRefused::NotCaughtUp`].
+    /// Checks that the learner `id` holds nearly all committed entries, including some of this
+    /// term. Fails with [`ChangeRefused::NotCaughtUp`] otherwise.
     pub fn has_caught_up(&self, id: &NodeId) -> Result<(), ChangeRefused> {
         let commit = self.log.commit();
         // A peer without an entry of this term counts as having none at all.

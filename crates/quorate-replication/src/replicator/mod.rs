@@ -75,8 +75,8 @@ impl Replicator {
     /// A follower with the log that `recovered` describes.
     ///
     /// Entries up to `log().commit()` are committed already. The owner restores the snapshot and
-    /// applies these entries before it processes the first output. A [`Config`] that does not
-    /// [validate](Config::validate) costs speed or liveness, never safety.
+    /// applies these entries before it processes the first output. A [`Config`] that fails
+    /// [validation](Config::validate) can hurt performance or liveness, but never safety.
     #[must_use]
     pub fn new(me: NodeId, config: Config, recovered: &Recovered, now: Instant) -> Self {
         let log = Log::recover(recovered);
@@ -100,7 +100,7 @@ impl Replicator {
         }
     }
 
-    /// Names the disk with the data directory of this log. Without it the node may lead only if its
+    /// Sets the ID of the disk that holds this log. Without it, the node may lead only if its
     /// member in the configuration names no disk.
     #[must_use]
     pub const fn on_disk(mut self, disk: DiskId) -> Self {
@@ -199,7 +199,7 @@ impl Replicator {
     /// Adds the state that decides this replicator's behaviour to `hasher`, for model checkers that
     /// compare states. `now` is the time of its last call.
     ///
-    /// Moments are hashed relative to `now`. Constants and the adapted answer timeouts are left
+    /// Instants are hashed relative to `now`. Constants and the adapted answer timeouts are left
     /// out.
     pub fn fingerprint(&self, now: Instant, hasher: &mut impl Hasher) {
         let Self {
@@ -386,7 +386,7 @@ impl Replicator {
         self.commit_persisted(self.log.commit());
     }
 
-    /// The disk was sent a record that shows that `index` is committed.
+    /// Notes that a record on its way to the disk shows `index` as committed.
     pub(crate) fn commit_persisted(&mut self, index: LogIndex) {
         self.marked = self.marked.max(index);
         if self.marked >= self.log.commit() {

@@ -48,13 +48,13 @@ pub(crate) struct Peer {
     fruitless: u32,
     /// The last entry that the peer was allowed to see at the last flush. Entries after it are new.
     end_at_last_flush: LogIndex,
-    /// The peer's disk equals this log up to here. Invariant: never falls within a term.
+    /// The peer's disk equals this log up to here. Invariant: never decreases within a term.
     matched: LogIndex,
     /// The highest commit index that was sent to the peer.
     commit_sent: LogIndex,
     /// The highest commit index that the peer has confirmed.
     commit_known: LogIndex,
-    /// Rises whenever sending starts anew. Refusals of an earlier attempt are ignored.
+    /// Increases whenever sending restarts. Rejections of an earlier attempt are ignored.
     attempt: u64,
     /// The first attempt since the peer was added. Answers to earlier attempts are ignored: they
     /// date from an earlier membership and say nothing about the peer's log now.
@@ -109,7 +109,7 @@ struct SnapshotTransfer {
     head: SnapshotHead,
 }
 
-/// The leader's state that sending needs.
+/// The parts of the leader's state that are needed for sending.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct SendContext<'a> {
     pub(crate) now: Instant,
@@ -256,7 +256,8 @@ impl Peer {
         self.last_heard = Some(now);
     }
 
-    /// Marks the peer as removed by the configuration at this index; `None`: it is a member.
+    /// Marks the peer as removed by the configuration at the given index, or with `None` as a
+    /// member.
     pub(crate) const fn leave(&mut self, leaves: Option<(LogIndex, Instant)>) {
         self.leaves = leaves;
     }
@@ -265,8 +266,8 @@ impl Peer {
         self.leaves.is_some()
     }
 
-    /// Whether the leader can forget a removed peer: the peer knows of its removal, or was silent
-    /// for long.
+    /// Whether the leader can forget a removed peer: the peer knows of its removal, or has been
+    /// silent for a long time.
     pub(crate) fn can_be_dropped(&self, now: Instant, config: &Config) -> bool {
         self.leaves.is_some_and(|(index, since)| {
             let silent = now >= since + config.resend_after * REMOVED_FACTOR_MAX;
@@ -483,7 +484,7 @@ impl Peer {
     /// A peer without a vote gets committed entries only. With an uncommitted entry it could block
     /// the next election: candidates with a configuration in which it is a voter need its vote, it
     /// refuses every shorter log, and its own log does not allow it to campaign (sim seed 1126739).
-    /// Next to a single voter no election can be blocked.
+    /// If there is only one voter, no election can be blocked.
     fn send_limit(&self, context: SendContext<'_>) -> LogIndex {
         let log = context.log;
         let end = if self.is_witness { context.witness_limit } else { log.tip().index };
@@ -625,7 +626,8 @@ fn batch(
 /// few messages, and a peer that returns without a new connection is found soon enough.
 const TIMEOUT_FACTOR_MAX: u32 = 8;
 
-/// So many attempts in a row fail only if the peer cannot read the entries, and not because messages are lost.
+/// If this many attempts fail in a row, the cause is not message loss: the peer cannot read the
+/// entries.
 const FRUITLESS_MAX: u32 = 8;
 
 /// The pause between refused attempts doubles this often: from 0.4 s to 51 s with the default

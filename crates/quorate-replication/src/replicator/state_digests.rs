@@ -1,10 +1,10 @@
-//! Detects replicas with different states in spite of equal logs.
+//! Detects replicas whose states have diverged although their logs are equal.
 //!
 //! Equal logs lead to equal states, unless memory is damaged or the state machine is not
 //! deterministic. So the leader regularly appends an entry at which each replica takes a digest of
 //! its state and sends it to the leader. A digest that a quorum shares is right, and the next such
-//! entry contains it. Every replica with another digest, the leader included, finds its error
-//! there, even if it was away before.
+//! entry contains it. Every replica with another digest, the leader included, detects its
+//! divergence when it applies that entry, even if it was offline before.
 
 use std::collections::BTreeMap;
 
@@ -33,8 +33,8 @@ pub(crate) struct DigestRound {
     /// The entry at which the digests were taken.
     at: LogIndex,
     digests: BTreeMap<NodeId, u64>,
-    /// Whether commands were proposed between the last two comparisons. Without them there is no
-    /// news to publish, and an idle log stays silent.
+    /// Whether commands were proposed between the last two comparisons. If none were, there is
+    /// nothing new to publish, and an idle log does not grow.
     has_new_commands: bool,
     /// Whether commands were proposed since the last comparison.
     has_changed: bool,

@@ -1,5 +1,6 @@
-//! Witnesses: voters without data. Commit rule, the entries a witness may see, and data voters that
-//! lag. `docs/internals/protocols.md` explains why no write is lost.
+//! Witnesses are voters without data. This module has their commit rule, limits the entries that
+//! they see, and marks data voters that lag. `docs/internals/protocols.md` explains why no write is
+//! lost.
 //!
 //! - An entry is committed when a quorum has its id on disk *and* a majority of the data voters in
 //!   sync has its content ([`Configuration::stored_by_data_voters`]).
@@ -34,8 +35,8 @@ pub(crate) struct SyncMonitor {
 /// The results of the checks of one data voter.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Hash)]
 struct SyncHistory {
-    /// The number of checks in a row at which the data voter kept up, or, below zero, at which it
-    /// did not. The number stays within the limits that matter.
+    /// The number of consecutive checks that the data voter has passed or, if negative, failed. It
+    /// is clamped to the range that affects any decision.
     streak: i32,
     /// How often the data voter returned from lagging, up to [`RETURNS_MAX`]. After each return it
     /// must keep up for longer.
@@ -184,7 +185,8 @@ impl Replicator {
         self.log.configuration().tracks_in_sync().then_some(leading.sync_monitor.next_check_at)
     }
 
-    /// Records that the connection to `id` is lost; `has_exited` if its process has ended.
+    /// Records that the connection to `id` is lost; `has_exited` says whether its process has
+    /// exited.
     pub(crate) fn note_lost(&mut self, id: &NodeId, has_exited: bool) {
         if self.log.configuration().member(id).is_some() {
             let since = if has_exited { Instant::ZERO } else { self.now };
@@ -227,7 +229,8 @@ impl Replicator {
             // The leader holds the whole log.
             *id == self.me || (history.is_waited_for_next(was_in_sync(id)) && !is_lost)
         };
-        // A lagging data voter is marked only if the data voters that keep up are no majority.
+        // A lagging data voter is marked only if the data voters that keep up do not form a
+        // majority.
         let is_enough = configuration.stored_by_data_voters(|id| LogIndex(keeps_up(id).into()))
             > LogIndex::ZERO;
         let in_sync = |id: &NodeId| {

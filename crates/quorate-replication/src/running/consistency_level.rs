@@ -93,10 +93,6 @@ impl<S: RawStateMachine + 'static, L: Leadership> Running<S, L> {
     ///
     /// [`Indeterminate`](ProposeError::Indeterminate) if the level is not reached in time: call
     /// again. [`Unknown`](ProposeError::Unknown) if another node leads: ask that node.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
     pub async fn await_level(
         &self,
         at: LogId,
@@ -138,14 +134,6 @@ impl<S: RawStateMachine + 'static, L: Leadership> Running<S, L> {
 
     /// The progress of each replica, this leader included. Only the leader knows it. While nothing
     /// is written, [`silent_for`](Replica::silent_for) grows.
-    ///
-    /// # Errors
-    ///
-    /// [`ReadError`].
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
     pub async fn replicas(&self, within: Duration) -> Result<Vec<Replica>, ReadError> {
         let told = self.watch(|machine, now| {
             Some(machine.is_leading().then(|| machine.replicator().replicas(now)))

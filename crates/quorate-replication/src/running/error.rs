@@ -1,4 +1,4 @@
-//! Errors of a running replicated state: start, propose, read, and the reason of its end.
+//! Errors of a running replicated state: start, propose, read, and why it stopped.
 
 use quorate_core::{
     ChangeRefused, ConsistencyLevel, LogId, LogIndex, NodeId, RestoreError, WriteStatus,
@@ -51,7 +51,7 @@ pub enum StartError {
     Bind(#[from] BindError),
 }
 
-/// Why a command or a membership change was not confirmed, and whether it may still take effect.
+/// Why a command or a membership change was not acknowledged, and whether it may still take effect.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ProposeError {
@@ -85,7 +85,7 @@ pub enum ProposeError {
         /// The present state of the write.
         status: WriteStatus,
     },
-    /// Unknown outcome: the command was not confirmed in time and may still take effect.
+    /// Unknown outcome: the command was not acknowledged in time and may still take effect.
     #[error("not acknowledged in time: it may still take effect")]
     Late,
     /// Unknown outcome: this node has ended, and the command may have taken effect.
@@ -116,14 +116,14 @@ pub enum ReadError {
     Ended,
 }
 
-/// Why a replicated state ended.
+/// Why a replicated state stopped.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum End {
     /// It was stopped, or its last handle was dropped.
     Asked,
-    /// The disk failed or is full. Confirmed writes are on other disks. Repair the disk and start
-    /// the node again.
+    /// The disk failed or is full. Acknowledged writes are on other disks. Repair the disk and
+    /// start the node again.
     Disk(String),
     /// The leader's snapshot could not be restored: the nodes run different state machines.
     Snapshot(String),
@@ -136,9 +136,10 @@ pub enum End {
     },
     /// Another process uses the same node name.
     DuplicateId,
-    /// The state machine or the source of masters panicked, or quorate has a bug. The log names the
-    /// place. Port and data directory are free soon.
+    /// The state machine or the source of masters panicked, or quorate has a bug. The log shows
+    /// where. The port and the data directory are released shortly.
     Panicked,
-    /// The tokio runtime on which it was started has ended. Port and data directory are free soon.
+    /// The tokio runtime on which it was started has shut down. The port and the data directory are
+    /// released shortly.
     RuntimeEnded,
 }

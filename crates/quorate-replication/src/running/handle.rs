@@ -23,9 +23,11 @@ use crate::named_master::Mastership;
 use crate::replicated::Replicated;
 use crate::replicated::io::ReplicatedInput;
 
-/// The handle of a running replicated state. Clones refer to the same state; dropping the last one
-/// ends it. Calls with a time limit need a tokio runtime with time, not necessarily the one that
-/// runs the state.
+/// The handle of a running replicated state machine. Clones refer to the same node, and dropping
+/// the last one stops it. Calls with a timeout need a tokio runtime with time, not necessarily the
+/// one that runs the state.
+///
+/// All methods are cancel safe unless they say otherwise.
 pub struct Running<S, L: Leadership = Mastership> {
     pub(super) shared: Arc<Shared<S, L>>,
     pub(super) stop: StopHandle,
@@ -112,8 +114,8 @@ impl<S: 'static, L: Leadership> Running<S, L> {
         self.shared.local
     }
 
-    /// The disk with its data directory. Use it for the [`Member`](quorate_core::Member) when you
-    /// add this node.
+    /// The ID of the disk that holds this node's data directory. Use it for the
+    /// [`Member`](quorate_core::Member) when you add this node.
     #[must_use]
     pub fn disk(&self) -> DiskId {
         self.shared.disk
@@ -126,10 +128,6 @@ impl<S: 'static, L: Leadership> Running<S, L> {
     }
 
     /// Waits until this node knows `node` as the leader; `false` if this node ends first.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe: nothing is lost.
     pub async fn wait_for_leader(&self, node: &NodeId) -> bool {
         let mut leader = self.shared.leader.subscribe();
         let leads = leader.wait_for(|leader| leader.as_ref() == Some(node));
@@ -189,20 +187,16 @@ impl<S: 'static, L: Leadership> Running<S, L> {
         let _waiting = self.shared.replies.insert(id, reply).ok_or(ProposeError::Ended)?;
         let input = input(id);
         let asked = async {
-            // An error means that the node has ended, and the answer tells so.
+            // An error means that the node has stopped, which `answer` reports.
             let _ = self.shared.inputs.send(input.into()).await;
             answer.await.unwrap_or(Err(ProposeError::Ended))
         };
         timeout(within, asked).await.unwrap_or(Err(ProposeError::Late))
     }
 
-    /// Reads the current state: it contains every command that was confirmed anywhere before this
-    /// call. Only the leader can serve it. `look` runs on the task that applies commands, so it
-    /// must be short.
-    ///
-    /// # Errors
-    ///
-    /// [`ReadError`].
+    /// Reads the current state: it contains every command that was acknowledged by any node before
+    /// this call. Only the leader can serve it. `look` runs on the task that applies commands, so
+    /// it must be short.
     ///
     /// # Panics
     ///
@@ -225,7 +219,7 @@ impl<S: 'static, L: Leadership> Running<S, L> {
         let _waiting = self.shared.pending_reads.insert(id, look).ok_or(ReadError::Ended)?;
         let asked = async {
             let _ = self.shared.inputs.send(ReplicatedInput::Read { id }.into()).await;
-            // The look was dropped: the read was refused, or the node has ended.
+            // The closure was dropped, because the read was refused or the node has stopped.
             let refused = || self.shared.pending_reads.with(|_| ReadError::Refused);
             let seen = answer.await.map_err(|_| refused().unwrap_or(ReadError::Ended))?;
             // Only the caller of this `look` sees the panic.
@@ -234,12 +228,9 @@ impl<S: 'static, L: Leadership> Running<S, L> {
         timeout(within, asked).await.unwrap_or(Err(ReadError::Late))
     }
 
-    /// Passes a wish about which node leads to the machine: see
-    /// [`ReplicatedInput::Named`](crate::ReplicatedInput::Named). Returns `false` if the node has ended.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
+    /// Nominates a node as the leader: see
+    /// [`ReplicatedInput::Named`](crate::ReplicatedInput::Named). Returns `false` if the node has
+    /// ended.
     pub async fn nominate(&self, wish: L::Nomination) -> bool {
         self.shared.inputs.send(ReplicatedInput::Named(wish).into()).await.is_ok()
     }
@@ -247,10 +238,6 @@ impl<S: 'static, L: Leadership> Running<S, L> {
     /// Inspects the machine after each turn until `look` returns a value; `None` if the node ends
     /// first. `look` runs on the task that applies commands, so it must be short, and a panic in it ends the
     /// node.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
     pub async fn watch<T: Send + 'static>(
         &self,
         mut look: impl FnMut(&Replicated<S, L>, Instant) -> Option<T> + Send + 'static,
@@ -267,7 +254,7 @@ impl<S: 'static, L: Leadership> Running<S, L> {
             true
         });
         let _waiting = self.shared.watches.insert(id, watch)?;
-        // An error means that the node has ended, and the answer tells so.
+        // An error means that the node has stopped, which `answer` reports.
         let _ = self.shared.inputs.send(ReplicatedInput::Look.into()).await;
         answer.await.ok()
     }
@@ -284,10 +271,6 @@ impl<S: 'static, L: Leadership> Running<S, L> {
     }
 
     /// Waits until the node has ended and returns the reason.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe: nothing is lost.
     pub async fn ended(&self) -> End {
         self.shared.ended.wait().await
     }

@@ -1,4 +1,5 @@
-//! The tokio driver of a replicated state: sockets, clock and journal around the machine.
+//! The tokio driver of [`Replicated`]: it connects the state machine to sockets, a clock and a
+//! journal, and returns a [`Running`] handle.
 
 use std::sync::Arc;
 
@@ -35,8 +36,8 @@ use perform::Performer;
 
 impl<S: RawStateMachine + 'static> Replicated<S> {
     /// Opens the data directory and the port and replicates `state` on the current tokio runtime,
-    /// under the master that `source` names. It ends with [`stop`](Running::stop), or when the last
-    /// handle is dropped.
+    /// under the master that `source` names. It runs until [`stop`](Running::stop) is called or the
+    /// last handle is dropped.
     ///
     /// `state` is the state before the first command. The commands in the data directory are
     /// applied to it.
@@ -176,7 +177,7 @@ async fn follow<S: RawStateMachine + 'static>(
         biased;
         _ = shared.ended.wait() => forwarding.abort(),
         ended = &mut forwarding => {
-            // Without the source the last named master would stay for ever.
+            // Without the source the last named master would stay forever.
             if ended.is_err_and(|error| error.is_panic()) {
                 let _ = shared.failed.try_send(End::Panicked);
             }
@@ -218,7 +219,7 @@ async fn receive_events<S, L: Leadership>(
                 ReplicatedInput::PeerLost(peer)
             }
             PeerEvent::DuplicateId => {
-                // An error means that the node is ending already.
+                // An error means that the node is stopping already.
                 let _ = shared.failed.try_send(End::DuplicateId);
                 continue;
             }
@@ -246,7 +247,7 @@ async fn run<S: RawStateMachine, L: Leadership>(
     // No further request can arrive, and the storage thread does not wait for this loop.
     drop(main.inputs);
     performer.finish().await;
-    // The disk may have failed with the last promises.
+    // The disk may have failed while it wrote the last promises.
     ending.set(match (end, main.failure.try_recv()) {
         (End::Asked, Ok(why @ End::Disk(_))) => why,
         (end, _) => end,

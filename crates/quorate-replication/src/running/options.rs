@@ -41,8 +41,8 @@ impl Options {
         }
     }
 
-    /// The address to listen on. Messages are neither encrypted nor authenticated: keep strangers
-    /// out of the network, since any host that reaches the port can forge messages.
+    /// The address to listen on. Messages are neither encrypted nor authenticated: use a trusted
+    /// network, since any host that reaches the port can forge messages.
     pub const fn bind(mut self, address: SocketAddr) -> Self {
         self.bind = address;
         self
