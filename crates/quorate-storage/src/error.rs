@@ -10,7 +10,7 @@ use quorate_core::LogIndex;
 pub enum OpenError {
     /// Durable records cannot be read. The node must not vote with the remaining records, nor with
     /// an older copy of the data directory. Keep the directory: it may hold the only copy of some
-    /// confirmed writes. See [`Journal::open_or_put_aside`](crate::Journal::open_or_put_aside).
+    /// acknowledged writes. See [`Journal::open_or_put_aside`](crate::Journal::open_or_put_aside).
     #[error("{segment} is damaged at byte {offset}: {damage}")]
     Damaged {
         /// The damaged file.
@@ -30,8 +30,9 @@ pub enum OpenError {
     /// There are snapshots but no journal: its files were removed. Treat it like [`Self::Damaged`].
     #[error("there are snapshots but no journal: its files were removed")]
     JournalMissing,
-    /// A backup was not restored to its end ([`Journal::begin_restore`](crate::Journal::begin_restore)).
-    /// A node that started here would begin without the data.
+    /// The restore of a backup is incomplete
+    /// ([`Journal::begin_restore`](crate::Journal::begin_restore)). A node that started here would
+    /// begin without the data.
     #[error("a backup was not restored to its end: restore it again, or empty the data directory")]
     RestoreUnfinished,
     /// The journal is damaged, and no other node can replace the lost records. Nothing was changed.

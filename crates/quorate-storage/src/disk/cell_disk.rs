@@ -1,5 +1,5 @@
-//! A disk for a node without a disk: all files are in memory and in one remote value, which is
-//! changed by compare-and-swap.
+//! Storage for a diskless node: all files are kept in memory and in one remote value, which is
+//! updated by compare-and-swap.
 //!
 //! ```text
 //!  0  magic    8 bytes
@@ -28,17 +28,13 @@ use crate::format::frame::{u32_at, u64_at};
 /// A remote value with a version, which other processes may change, too. For example a key of
 /// another cluster.
 ///
-/// Each call must have a time limit of its own, because every sync waits for it.
+/// Each call must have a timeout of its own, because every sync waits for it.
 pub trait Cell: Send {
-    /// Where the value is, for error texts.
+    /// Where the value is stored, for error messages.
     fn place(&self) -> String;
 
     /// The version and the value; `None` if there is no value. The result includes every swap that
     /// returned before this call.
-    ///
-    /// # Errors
-    ///
-    /// Any error that prevented the read.
     fn read(&mut self) -> io::Result<Option<(u64, Bytes)>>;
 
     /// Writes `value` if the current value has the version `expected`, or if there is no value and
@@ -53,8 +49,8 @@ pub trait Cell: Send {
 
 /// A [`Disk`] with all files in memory. Each sync writes them to one [`Cell`].
 ///
-/// A sync writes all files with one swap, if any of them changed. Therefore they must be small: it
-/// is made for the journal of a witness with segments of 8 KiB
+/// A sync writes all files with one swap, if any of them changed. They must therefore be small:
+/// this disk is meant for the journal of a witness with segments of 8 KiB
 /// ([`Options::segment_bytes`](crate::Options::segment_bytes)). With the default of 8 MiB no
 /// segment would ever be complete and recycled, and the cell would stay full.
 ///
@@ -71,7 +67,7 @@ impl CellDisk {
     ///
     /// # Errors
     ///
-    /// [`CellError`]. A value that is no valid state of a disk is not changed.
+    /// [`CellError`]. A value that is not a valid disk state is left unchanged.
     pub fn open(cell: Box<dyn Cell>, owner: u64) -> Result<Self, CellError> {
         let mut store = Store {
             cell,

@@ -33,10 +33,6 @@ impl DataDirView {
     }
 
     /// Whether the directory contains a journal, or an unfinished one of a backup.
-    ///
-    /// # Errors
-    ///
-    /// An error of the file system.
     pub fn has_journal(&self) -> io::Result<bool> {
         // While a journal is being put aside, there is only the first segment of the new one.
         let is_one = |name: &String| {
@@ -47,10 +43,6 @@ impl DataDirView {
     }
 
     /// Whether a process has locked the data directory. Takes the lock for a moment to find out.
-    ///
-    /// # Errors
-    ///
-    /// An error of the file system.
     pub fn is_in_use(&self) -> io::Result<bool> {
         let lock = match File::open(self.0.join(LOCK)) {
             Ok(lock) => lock,

@@ -39,8 +39,8 @@ pub enum DataDirError {
 
 /// A [`Disk`] in a directory of its own, which stays locked until this is dropped.
 ///
-/// The lock is an advisory lock of the operating system on the file `lock`. It ends with the
-/// process, even after a crash. Network file systems may ignore it.
+/// The lock is an advisory lock of the operating system on the file `lock`. It is released when the
+/// process exits, even after a crash. Network file systems may ignore it.
 #[derive(Debug)]
 pub struct FileDisk {
     path: PathBuf,

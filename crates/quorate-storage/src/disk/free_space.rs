@@ -1,14 +1,10 @@
-//! Notices a disk that will soon be full: a node stops when it cannot write.
+//! Detects a disk that is almost full, because a node stops when it cannot write.
 
 use std::io;
 use std::path::Path;
 
 /// Whether a data directory lacks the room for another copy of its files, which the next snapshot may need, and
 /// for 100 MB of new entries. `docs/operations/deploy.md` names the space to provide.
-///
-/// # Errors
-///
-/// Those of the file system.
 pub fn is_almost_full(directory: &Path) -> io::Result<bool> {
     let available = crate::disk::platform::available_bytes(directory)?;
     let mut used = 0_u64;

@@ -1,12 +1,12 @@
-//! Errors of the file system, with the path that they concern.
+//! Adds the affected path to file system errors.
 
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
 use crate::disk::platform::advice;
 
-/// `error` with the path of the file `path`, which is the data directory `directory` or in it. If this user
-/// may not use the file, the text also has the command that helps.
+/// Prefixes `error` with `path`, which is the data directory `directory` or a file in it. If
+/// permission was denied, the message also suggests a command that fixes it.
 pub(crate) fn with_path(error: io::Error, directory: &Path, path: &Path) -> io::Error {
     let kind = error.kind();
     let mut text = format!("{}: {error}", path.display());

@@ -116,8 +116,9 @@ pub(crate) enum TailState {
 
 /// Tells a torn write from damage. `bytes` begin where the next frame should be.
 ///
-/// Parts of an unsynced batch can reach the disk in any order, so a valid frame after a gap alone
-/// is no damage. It is damage if that frame says that the bytes of the gap were durable.
+/// Parts of an unsynced batch can reach the disk in any order, so a valid frame after a gap does
+/// not prove damage by itself. The gap is damage if that frame says that the bytes of the gap were
+/// durable.
 pub(crate) fn check_tail(bytes: &[u8], position: Position) -> TailState {
     let here = bytes.get(8..16).is_some_and(|at| u64_at(at, 0) == position.counter);
     let mut rest = if here { TailState::Torn } else { TailState::Clean };

@@ -44,7 +44,7 @@ pub(crate) fn write(disk: &mut dyn Disk, rejected: &RolledBackEntries) -> Result
         }
         return Err(error.into());
     }
-    // A full disk is final here, as for snapshots.
+    // Even a full disk is a fatal error here, as it is for snapshots.
     disk.sync_names().map_err(|source| WriteError::Disk { source })
 }
 

@@ -32,7 +32,7 @@ const CHUNK: usize = 256 << 10;
 #[derive(Debug)]
 pub(crate) struct Head {
     /// At least the format of every record in this segment and before it. An older release then
-    /// refuses the journal as an unknown format and does not take it for damaged.
+    /// refuses the journal as an unknown format instead of mistaking it for a damaged one.
     pub(crate) version: u32,
     pub(crate) generation: u64,
     pub(crate) previous: u64,

@@ -139,8 +139,8 @@ impl SnapshotWriter {
     /// Makes the final name durable, unless `named` is an error.
     fn sync_name(&self, disk: &mut dyn Disk, named: io::Result<()>) -> Result<(), WriteError> {
         self.remove_if_full(disk, named)?;
-        // A full disk is final here, too: it is unknown which names are durable, and a later sync
-        // of the directory would not tell.
+        // Even a full disk is a fatal error here: it is unknown which names are durable, and a
+        // later sync of the directory would not tell.
         disk.sync_names().map_err(|source| WriteError::Disk { source })
     }
 

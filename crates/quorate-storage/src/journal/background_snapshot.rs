@@ -22,11 +22,8 @@ pub(crate) struct PendingSnapshots {
 
 impl Journal {
     /// Writes `snapshot` as background work, which takes no memory for a lazy state. It is ignored unless the
-    /// journal has its last entry and no newer snapshot, so it never replaces anything but its own entries.
-    ///
-    /// # Errors
-    ///
-    /// As [`Self::write`].
+    /// journal has its last entry and no newer snapshot, so it never replaces anything but its own
+    /// entries. Fails as [`Self::write`] does.
     #[doc(hidden)]
     pub fn compact(&mut self, snapshot: &SnapshotSource) -> Result<(), WriteError> {
         let last = snapshot.last();

@@ -69,7 +69,7 @@ impl Journal {
             journal.background.counter = journal.counter;
             let bytes = grown.max(journal.options.piece_bytes as u64);
             if journal.needs_spare() {
-                // The spare is begun when half of the segment is used, so it must grow twice as
+                // The spare is started when half of the segment is used, so it must grow twice as
                 // fast.
                 match journal.fill_spare(2 * bytes) {
                     // The snapshot continues: when it is complete, it frees space.

@@ -13,12 +13,12 @@ use crate::journal::recovery::{Inventory, Opened, Segment, read_all_records, val
 /// The readable content of a journal.
 #[derive(Debug, Default)]
 pub struct Examined {
-    /// The state that an opening would return. If the journal is damaged, the state before the
-    /// damage in the newest readable segment: use it for reports only.
+    /// The state that [`Journal::open`] would return. If the journal is damaged, the state before
+    /// the damage in the newest readable segment: use it for reports only.
     pub recovered: Recovered,
-    /// The report that an opening would return; empty if the journal is damaged.
+    /// The report that opening the journal would produce; empty if the journal is damaged.
     pub opened: Opened,
-    /// The error that an opening would return.
+    /// The error that opening the journal would return.
     pub damage: Option<OpenError>,
 }
 
@@ -64,7 +64,7 @@ impl Journal {
     }
 }
 
-/// The state after the next opening, which finishes putting the old journal aside.
+/// The state after the next [`Journal::open`], which finishes putting the old journal aside.
 fn read_fresh(disk: &mut dyn Disk, generation: u64) -> Result<Examined, OpenError> {
     let head = read_head(&*disk.open(&Name::Fresh(generation).text())?)?;
     let (head, _) = valid_head(&head, generation)?;

@@ -40,8 +40,8 @@ use crate::journal::term_index::Terms;
 /// The largest batch that is collected before it is written without a sync, in bytes.
 const BATCH_MAX: usize = 1 << 20;
 
-/// The write-ahead journal of a node: identity, ballots, log entries and snapshots, in the order of
-/// their writing.
+/// The write-ahead journal of a node: identity, ballots, log entries and snapshots, in the order in
+/// which they were written.
 ///
 /// It keeps no entries in memory, only the state that the next record needs.
 pub struct Journal {
@@ -100,7 +100,7 @@ impl fmt::Debug for Journal {
 impl Journal {
     /// Opens the journal on `disk`, or creates one if the disk is empty.
     ///
-    /// Records that a crash left incomplete at the end are cut off and reported in
+    /// Records that a crash left incomplete at the end are truncated and reported in
     /// [`Self::opened`]. The returned state is durable, even if a sync failed before the restart.
     /// Reads all segments and writes one.
     ///
@@ -129,7 +129,7 @@ impl Journal {
         recovery::open(disk, options, Some(next))
     }
 
-    /// The report of the last opening.
+    /// What was found when this journal was opened.
     #[must_use]
     pub const fn opened(&self) -> &Opened {
         &self.opened
@@ -182,11 +182,7 @@ impl Journal {
     }
 
     /// Writes all records so far to the operating system. They survive a crash of the process, but
-    /// not of the machine; for that call [`Self::sync`].
-    ///
-    /// # Errors
-    ///
-    /// As [`Self::sync`].
+    /// not of the machine; for that, call [`Self::sync`]. Both methods have the same errors.
     pub fn flush(&mut self) -> Result<(), WriteError> {
         self.guarded(|journal| journal.write_batch(journal.batch.len()))
     }
@@ -194,12 +190,8 @@ impl Journal {
     /// Syncs all records so far and then writes a durable mark, which proves that they were synced.
     ///
     /// Without the mark, damage to the very last batch looks like a torn write, and the next start
-    /// cuts the batch off. Call this when idle and before a clean stop. Costs nothing if nothing
-    /// was written since the last mark, otherwise up to two syncs.
-    ///
-    /// # Errors
-    ///
-    /// As [`Self::write`].
+    /// truncates the batch. Call this when idle and before a clean stop. Costs nothing if nothing
+    /// was written since the last mark, otherwise up to two syncs. Fails as [`Self::write`] does.
     pub fn mark_durable(&mut self) -> Result<(), WriteError> {
         self.guarded(|journal| {
             journal.sync_guarded()?;
@@ -365,8 +357,8 @@ impl Journal {
     fn write_batch(&mut self, length: usize) -> Result<(), WriteError> {
         if length > 0 {
             let written = self.tail.file.write_at(self.tail.offset, &self.batch[..length]);
-            // An error for a full disk is final here, too: the file has its full size already, and
-            // it is unknown which part of the batch was written.
+            // Even a full disk is a fatal error here: the file has its full size already, and it is
+            // unknown which part of the batch was written.
             written.map_err(|source| WriteError::Disk { source })?;
             self.tail.offset += length as u64;
             self.batch.drain(..length);

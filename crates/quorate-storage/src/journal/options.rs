@@ -10,7 +10,7 @@ pub struct Options {
 
 impl Options {
     /// The size of a segment, in bytes: 512 B to 2 GiB, rounded up to a multiple of 512. Default 8
-    /// MiB. Larger segments are changed less often, but a start takes longer, because it rewrites
+    /// MiB. Larger segments are switched less often, but startup takes longer, because it rewrites
     /// the last one. The journal uses at least two segments. A record that does not fit gets a
     /// segment of its own.
     #[must_use]

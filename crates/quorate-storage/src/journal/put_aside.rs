@@ -2,8 +2,8 @@
 //!
 //! The old files get the prefix `aside-G-`, where `G` is the generation of the new journal. The
 //! first segment of the new journal is created before the renaming, as `fresh-G`. While that file
-//! exists, every opening continues the renaming. A crash therefore never leaves half a journal that
-//! looks complete, nor a data directory that looks unused.
+//! exists, opening the journal resumes the renaming. A crash therefore never leaves half a journal
+//! that looks complete, nor a data directory that looks unused.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -43,7 +43,7 @@ fn prefix(generation: u64) -> String {
 }
 
 /// Puts the old journal aside and begins one that holds only `identity`. After a crash at any
-/// moment the next opening finds one of the two.
+/// moment recovery finds one of the two.
 pub(crate) fn start_new_journal(disk: &mut dyn Disk, identity: Identity) -> io::Result<String> {
     let inventory = Inventory::take(disk)?;
     let generation = inventory.segments.keys().next_back().map_or(1, |newest| newest + 1);
@@ -53,7 +53,7 @@ pub(crate) fn start_new_journal(disk: &mut dyn Disk, identity: Identity) -> io::
         Head { version, generation, previous: Head::NO_PREVIOUS, base: 0, durable: 0, checkpoint };
     let fresh = Name::Fresh(generation).text();
     segment::create_first(disk, &head, inventory.next_spare(), &fresh)?;
-    // From here on the next opening always continues, so a full disk is final, too.
+    // From here on, the next start always resumes the renaming, so even a full disk is fatal.
     let renamed = disk.sync_names().and_then(|()| finish_putting_aside(disk, generation));
     renamed.map_err(io::Error::other)?;
     Ok(prefix(generation))
@@ -186,11 +186,7 @@ pub(crate) fn prefixes(disk: &dyn Disk) -> io::Result<BTreeSet<String>> {
 
 impl Journal {
     /// Reads the journals that were put aside on `disk`, oldest first, each with the prefix of its
-    /// file names. Changes nothing.
-    ///
-    /// # Errors
-    ///
-    /// An error of the file system if the file names cannot be listed.
+    /// file names. Changes nothing, and fails only if the files cannot be listed.
     pub fn examine_aside(disk: &mut dyn Disk) -> io::Result<Vec<(String, Examined)>> {
         let prefixes = prefixes(disk)?.into_iter();
         let examined = prefixes.map(|prefix| {

@@ -1,6 +1,7 @@
-//! Recovery: reads the journal at a start, cuts off a torn tail and refuses damage.
+//! Crash recovery: reads the journal at startup, truncates a torn tail, and refuses to open a
+//! damaged journal.
 //!
-//! The last segment is copied to a new file and synced before the node uses it. Reason: if an fsync
+//! The last segment is copied to a new file and synced before the node uses it, because if an fsync
 //! failed before the restart, the page cache may show records that are not on the disk. The new
 //! segment has a new generation and zeros after its records, so no old record can be read as part
 //! of it.
@@ -25,11 +26,11 @@ use crate::journal::options::Options;
 use crate::journal::put_aside::{self, PutAside};
 use crate::journal::term_index::Terms;
 
-/// The report of an opening.
+/// What [`Journal::open`] found.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub struct Opened {
-    /// The records that were cut off because a crash left them incomplete; `None` if there were
+    /// The records that were truncated because a crash left them incomplete; `None` if there were
     /// none.
     pub torn: Option<Torn>,
     /// The number of records that were read.
@@ -44,7 +45,7 @@ pub struct Opened {
     pub put_aside: Option<PutAside>,
 }
 
-/// The first of the records that were never durable and were cut off.
+/// The first of the records that were never durable and were truncated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Torn {
     /// The file.
@@ -61,7 +62,7 @@ pub(crate) struct Inventory {
     pub(crate) snapshots: Vec<u64>,
     /// The first segment of a new journal, if putting the old one aside was interrupted.
     pub(crate) fresh: Option<u64>,
-    /// Whether a backup was not restored to its end.
+    /// Whether the restore of a backup is incomplete.
     restoring: bool,
     unfinished: Vec<u64>,
     rejected: Vec<LogId>,
@@ -270,7 +271,7 @@ fn read_segments(
         let end = segment.replay(replay, &mut opened.records)?;
         let capacity = segment.bytes.len() as u64;
         match chain.front() {
-            // The next segment began only after this one was durable to its end.
+            // The next segment began only after all of this one was durable.
             Some((_, base)) if *base != end.counter => {
                 return Err(segment.damaged(end.offset, Damage::Record));
             }

@@ -24,8 +24,8 @@ pub struct Remains {
 }
 
 impl Journal {
-    /// Puts the damaged journal on `disk` aside, whatever it holds. The next opening finds an empty
-    /// journal of `identity`. For data that is no replicated log; otherwise use
+    /// Puts the damaged journal on `disk` aside, whatever it holds. The next start finds an empty
+    /// journal for `identity`. Use this only for data that is not a replicated log; otherwise use
     /// [`Self::open_or_put_aside`].
     ///
     /// # Errors
@@ -47,11 +47,8 @@ impl Journal {
         Ok(())
     }
 
-    /// Reads the journal that was put aside last; `None` if there is none. Changes nothing.
-    ///
-    /// # Errors
-    ///
-    /// An error of the file system if the file names cannot be listed.
+    /// Reads the journal that was put aside last; `None` if there is none. Changes nothing, and
+    /// fails only if the files cannot be listed.
     pub fn remains(&mut self) -> io::Result<Option<Remains>> {
         let Some(prefix) = put_aside::prefixes(&*self.disk)?.pop_last() else { return Ok(None) };
         let mut disk = View { disk: &mut *self.disk, prefix: &prefix };

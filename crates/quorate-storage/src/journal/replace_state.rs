@@ -19,14 +19,15 @@ impl Journal {
     /// Replaces the whole state of the journal and closes it. For tools that repair a data
     /// directory while its node is stopped.
     ///
-    /// After a crash at any moment the next opening finds either the old state, or exactly this
-    /// identity, ballot, bootstrap promise and snapshot. The files of the old state are kept until
-    /// that opening.
+    /// After a crash at any moment recovery finds either the old state, or exactly this identity,
+    /// ballot, bootstrap promise and snapshot. The files of the old state are kept until the
+    /// journal is opened again.
     ///
     /// # Errors
     ///
     /// [`WriteError::Misplaced`] unless the snapshot ends after the log. After [`WriteError::Disk`]
-    /// only the next opening tells which state is valid. After any other error it is the old one.
+    /// only opening the journal again shows which state is valid. After any other error it is the
+    /// old one.
     pub fn replace(
         mut self,
         identity: Identity,

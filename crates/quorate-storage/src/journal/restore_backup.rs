@@ -1,7 +1,8 @@
 //! Begins a journal with the state of a backup, on a disk without a journal.
 //!
-//! The file `restoring-1` is created first, and every opening refuses a disk with this file. The last step
-//! renames it to the first segment of the journal. So a node starts with the whole state, or not at all.
+//! The file `restoring-1` is created first, and a journal never opens on a disk that has this file.
+//! The last step renames it to the first segment of the journal. So a node starts with the whole
+//! state, or not at all.
 
 use quorate_core::{Ballot, BootstrapPromise, Disk, Identity, Snapshot};
 
@@ -17,7 +18,7 @@ const GENERATION: u64 = 1;
 
 impl Journal {
     /// Marks `disk` as not restored yet, durably, and removes the journal files on it. Until
-    /// [`Self::finish_restore`] succeeds, every opening fails with
+    /// [`Self::finish_restore`] succeeds, opening the journal fails with
     /// [`OpenError::RestoreUnfinished`](crate::OpenError::RestoreUnfinished).
     ///
     /// Call it only on a disk without an identity, or after that error.

@@ -49,7 +49,7 @@ impl Inode {
         self.visible.clone_from(&self.durable);
     }
 
-    /// For each sector some first part of its writes survives, chosen at random.
+    /// For each sector, a random prefix of its writes survives.
     pub(super) fn lose_subset(&mut self, rng: &mut Rng) {
         let writes = std::mem::take(&mut self.unsynced);
         let end = writes.iter().map(|(offset, bytes)| offset + bytes.len() as u64).max();

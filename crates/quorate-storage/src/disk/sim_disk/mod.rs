@@ -18,7 +18,7 @@ use state::State;
 pub enum CrashMode {
     /// Power failure: none survives.
     LoseAll,
-    /// The process ends, the machine keeps running: all survive in the page cache.
+    /// The process exits, but the machine keeps running: all survive in the page cache.
     LoseNone,
     /// Power failure: some survive, chosen for each 512-byte sector and each name.
     LoseSubset,
@@ -217,8 +217,8 @@ impl SimDisk {
         Some(place)
     }
 
-    /// Whether the last sync of the file wrote only behind `place`. Then a journal must notice damage
-    /// there: no crash can have caused it.
+    /// Whether the last sync of the file wrote only at offsets after `place`. If so, a journal must
+    /// detect damage at `place`, because no crash can have caused it.
     #[must_use]
     pub fn has_synced_behind(&self, place: &BitPlace) -> bool {
         self.0.lock().has_synced_behind(place)

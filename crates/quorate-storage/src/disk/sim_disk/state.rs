@@ -202,7 +202,7 @@ impl State {
         inode.is_some_and(|inode| inode.flip(offset, bit))
     }
 
-    /// Whether the last sync of the file wrote only behind `place`.
+    /// Whether the last sync of the file wrote only at offsets after `place`.
     pub(super) fn has_synced_behind(&self, place: &BitPlace) -> bool {
         let inode = self.names.get(&place.name).and_then(|inode| self.inodes.get(inode));
         inode.is_some_and(|inode| inode.last_synced > place.offset)
