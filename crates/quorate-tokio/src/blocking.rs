@@ -2,16 +2,16 @@
 
 use std::io;
 
-/// Runs `work`, which may block on a disk or compute for long, outside of the runtime's threads. A simulated
-/// process runs it at once, because it has one thread.
+/// Runs `work`, which may block on a disk or compute for a long time, outside of the runtime's
+/// threads. A simulated process runs it at once, because it has one thread.
 ///
 /// # Errors
 ///
-/// `work` panicked, or the runtime has ended.
+/// `work` panicked, or the runtime has shut down.
 ///
 /// # Cancel safety
 ///
-/// `work` goes on.
+/// `work` keeps running if the future is dropped.
 pub async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> io::Result<T> {

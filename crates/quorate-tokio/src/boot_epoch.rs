@@ -1,4 +1,4 @@
-//! [`boot_by_clock`]: a boot epoch without stored state.
+//! Derives a boot epoch from the wall clock, so that it needs no stored state.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;

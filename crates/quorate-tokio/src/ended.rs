@@ -41,11 +41,7 @@ impl<E: Clone> Ended<E> {
         self.0.subscribe()
     }
 
-    /// Waits until the task has ended, and returns the reason.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe: nothing is lost.
+    /// Waits until the task has ended, and returns the reason. Cancel safe.
     pub async fn wait(&self) -> E {
         loop {
             let set = self.1.notified();

@@ -50,11 +50,7 @@ impl<M: DeserializeOwned> PeerEvents<M> {
         Self { events, _message: PhantomData }
     }
 
-    /// Waits for the next event; `None` once the transport is closed.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe: nothing is lost.
+    /// Waits for the next event; `None` once the transport is closed. Cancel safe.
     pub async fn next(&mut self) -> Option<PeerEvent<M>> {
         loop {
             match self.events.recv().await? {

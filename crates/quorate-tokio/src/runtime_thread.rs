@@ -18,10 +18,6 @@ pub struct RuntimeThread {
 
 impl RuntimeThread {
     /// Starts the thread. Returns `None` in a simulated process, which has only one.
-    ///
-    /// # Errors
-    ///
-    /// Those of the operating system.
     pub fn start(name: &str) -> io::Result<Option<Self>> {
         #[cfg(feature = "simulated")]
         if crate::simulated::SimulatedHost::current().is_some() {

@@ -4,8 +4,8 @@ use std::io;
 
 use crate::platform::{self, Hangup, Interrupt, Terminate};
 
-/// SIGTERM, SIGINT (Ctrl-C) and SIGHUP (a closed terminal). While this exists, they do not end the process
-/// by themselves.
+/// SIGTERM, SIGINT (Ctrl-C) and SIGHUP (a closed terminal). While this exists, they do not
+/// terminate the process by themselves.
 ///
 /// A process that was started with `nohup` continues to ignore SIGHUP. On Windows the signals are Ctrl-C and
 /// Ctrl-Break.
@@ -26,10 +26,6 @@ enum Signals {
 impl StopSignals {
     /// Installs the handlers.
     ///
-    /// # Errors
-    ///
-    /// Those of the operating system.
-    ///
     /// # Panics
     ///
     /// Outside of a tokio runtime with I/O enabled.
@@ -38,10 +34,6 @@ impl StopSignals {
     }
 
     /// As [`new`](Self::new), but leaves SIGHUP to the program.
-    ///
-    /// # Errors
-    ///
-    /// Those of the operating system.
     pub fn without_hangup() -> io::Result<Self> {
         Self::install(false)
     }
@@ -83,8 +75,8 @@ impl StopSignals {
         }
     }
 
-    /// Whether the process ignores SIGHUP already, as after `nohup`. Systems without `/proc` do not tell;
-    /// there SIGHUP keeps the action that the process was started with.
+    /// Whether the process ignores SIGHUP already, as after `nohup`. Without `/proc` this cannot be
+    /// determined, and SIGHUP keeps the action that the process was started with.
     #[must_use]
     pub fn ignores_hangup() -> bool {
         Self::ignored().is_none_or(|ignored| ignored.contains(&1))

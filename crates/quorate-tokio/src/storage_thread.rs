@@ -1,4 +1,5 @@
-//! The storage thread: writes records to the journal and reports them when they are durable.
+//! The storage thread: writes records to the journal with group commit, and reports them when they
+//! are durable.
 
 use std::error::Error;
 use std::io::{self, ErrorKind};
@@ -35,8 +36,9 @@ use crate::simulated::{DiskWork, SimulatedHost};
 /// # Failure
 ///
 /// An error is the last report. After it nothing is written, and queued records are dropped without
-/// a report. The node must stop. The thread cannot be restarted on the same journal, because the
-/// content of the disk is unknown after a failed sync.
+/// a report. Later submissions fail with [`StorageEnded`], and the node must stop. The thread
+/// cannot be restarted on the same journal, because the content of the disk is unknown after a
+/// failed sync.
 #[derive(Debug)]
 pub struct StorageThread {
     /// Dropping the sender ends the thread after all submitted records.
@@ -64,7 +66,7 @@ pub enum StorageError {
         /// The error of the journal.
         source: WriteError,
     },
-    /// The journal or its disk failed. Stop the node. The next opening of the journal finds the
+    /// The journal or its disk failed. Stop the node. Opening the journal again recovers the
     /// durable records.
     #[error("the storage thread stopped")]
     Failed {
@@ -132,30 +134,18 @@ impl StorageThread {
     }
 
     /// Submits a record. Each token must be higher than the one before. Never waits.
-    ///
-    /// # Errors
-    ///
-    /// [`StorageEnded`] if the thread has ended.
     pub fn submit(&self, token: Token, record: Record) -> Result<(), StorageEnded> {
         let on_disk = !matches!(record, Record::Entries(_) | Record::Commit(_));
         self.enqueue(Work::Write(token, record), on_disk)
     }
 
     /// As [`submit`](Self::submit), but the record and all before it are reported only when they
-    /// are durable, also with [`Durability::Memory`].
-    ///
-    /// # Errors
-    ///
-    /// As [`submit`](Self::submit).
+    /// are durable, even with [`Durability::Memory`].
     pub fn submit_to_disk(&self, token: Token, record: Record) -> Result<(), StorageEnded> {
         self.enqueue(Work::Write(token, record), true)
     }
 
     /// Submits a snapshot for [`Journal::compact`]. Nothing is reported for it.
-    ///
-    /// # Errors
-    ///
-    /// As [`submit`](Self::submit).
     #[doc(hidden)]
     pub fn compact(&self, snapshot: SnapshotSource) -> Result<(), StorageEnded> {
         self.enqueue(Work::Compact(snapshot), false)
@@ -476,7 +466,7 @@ impl<F: Fn(Result<Token, StorageError>) + Send> DiskWork for SimulatedWorker<F> 
         };
         if let Err(error) = self.worker.report_batch(began, batch, synced) {
             (self.worker.report.0)(Err(explain(error)));
-            // Nothing is written any more.
+            // Ignore all later records.
             self.jobs = crossbeam_channel::never();
         }
         !self.jobs.is_empty()

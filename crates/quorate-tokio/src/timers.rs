@@ -6,14 +6,10 @@ use std::time::Duration;
 use quorate_core::{Clock, Instant};
 use tokio::time::Sleep;
 
-/// Sleeps until `due` on `clock`; returns at once if `due` is past.
+/// Sleeps until `due` on `clock`; returns at once if `due` is past. Cancel safe.
 ///
-/// Tokio's timers stop in suspend. Therefore this sleeps at most 0.5 s at a time, and returns at
-/// most 0.5 s late after a resume.
-///
-/// # Cancel safety
-///
-/// Safe: nothing is lost when it is dropped.
+/// Tokio's timers stop while the machine is suspended. This function therefore sleeps at most 0.5 s
+/// at a time, and returns at most 0.5 s late after a resume.
 pub async fn sleep_until(clock: &impl Clock, due: Instant) {
     loop {
         let left = due.since(clock.now());

@@ -1,4 +1,4 @@
-//! How the task of a machine runs, is stopped, and reports its end.
+//! Runs the task of a machine, stops it, and reports why it ended.
 
 use quorate_core::Machine;
 use tokio::sync::{mpsc, watch};
@@ -38,11 +38,7 @@ impl<I, E> MainLoop<I, E> {
         (Self { inputs, failed, failure, stopped }, sender, StopHandle(stop))
     }
 
-    /// Runs `machine` until it is stopped. Not cancel safe.
-    ///
-    /// # Errors
-    ///
-    /// As [`run`](crate::run()).
+    /// Runs `machine` until it is stopped, or fails as [`run`](crate::run()) does. Not cancel safe.
     pub async fn run<M, P>(&mut self, machine: &mut M, perform: &mut P) -> Result<(), E>
     where
         M: Machine,

@@ -1,4 +1,5 @@
-//! The callers that wait for a machine. Closing their collection at its end wakes all of them.
+//! Pending requests and event subscribers of a machine. When the machine stops, closing these
+//! collections wakes all callers.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -33,10 +33,10 @@ pub use key::{Key, KeyError, KeyId};
 ///
 /// # Limits
 ///
-/// An attacker can record a sealed packet and send it again. That changes nothing: membership
-/// claims are totally ordered and a view accepts only newer ones, and each answer must match an
-/// open request. There is no forward secrecy: a stolen key opens all packets that were recorded
-/// under it.
+/// An attacker can record a sealed packet and replay it. That changes nothing: membership claims
+/// are totally ordered and a view accepts only newer ones, and each answer must match an open
+/// request. There is no forward secrecy: a stolen key opens all packets that were recorded under
+/// it.
 #[derive(Clone)]
 pub struct Keyring(Arc<RwLock<Ring>>);
 

@@ -18,7 +18,7 @@ mod srv;
 
 /// A name resolver. Clones share their limits.
 ///
-/// It knows two forms of names:
+/// It accepts two forms of names:
 ///
 /// - `host:port`: all IPv4 and IPv6 addresses of the host. The operating system resolves them, so
 ///   `/etc/hosts` is used, too.
@@ -27,8 +27,8 @@ mod srv;
 ///
 /// A lookup by the operating system cannot be cancelled and may take a minute. It counts as running
 /// until it really ends, so a dead name server blocks at most [`LOOKUPS_MAX`](Self::LOOKUPS_MAX)
-/// threads. A late answer is kept for the next request of the same name: if the first name server
-/// is dead, every lookup is slow.
+/// threads. A late response is cached for the next lookup of the same name: if the first name
+/// server is dead, every lookup is slow.
 #[derive(Clone)]
 pub struct Resolver {
     own: SocketAddr,
@@ -60,7 +60,7 @@ impl Resolver {
         }
     }
 
-    /// Sets the time limit of a lookup. Default 5 s.
+    /// Sets the timeout of a lookup. Default 5 s.
     #[must_use]
     pub const fn within(mut self, limit: Duration) -> Self {
         self.limit = limit;

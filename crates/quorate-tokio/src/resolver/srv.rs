@@ -51,7 +51,8 @@ impl Srv {
         };
         let options = builder.options_mut();
         options.ip_strategy = LookupIpStrategy::Ipv4AndIpv6;
-        // The name of a new node may appear a moment later, but servers let it be missing for a day.
+        // The name of a new node may appear a moment later, but name servers allow negative caching
+        // for up to a day.
         options.negative_max_ttl = Some(MISSING_MAX);
         builder.build().map_err(failed)
     }

@@ -46,7 +46,8 @@ struct State {
 /// Something that a process sends.
 #[derive(Debug)]
 pub enum Sent {
-    /// A part of a stream to a machine. It arrives in order, or the machines lose each other.
+    /// A part of a stream to a machine. It arrives in order, unless the machines lose their
+    /// connection.
     Segment {
         /// The receiver.
         to: IpAddr,
@@ -64,7 +65,7 @@ pub enum Sent {
     Records,
 }
 
-/// Something that a process hears from its network.
+/// Something that a process receives from its network.
 #[derive(Debug)]
 pub enum Heard<'a> {
     /// A machine can be reached from now on.
@@ -125,9 +126,10 @@ impl SimulatedHost {
         self.lock().disk.clone()
     }
 
-    /// Runs `process` on this machine: sockets and storage in this thread are its own meanwhile.
+    /// Runs `process` on this machine. During the call, all sockets and storage on this thread
+    /// belong to the machine.
     pub fn run<T>(&self, process: impl FnOnce() -> T) -> T {
-        /// Leaves the machine, also after a panic.
+        /// Leaves the machine, even after a panic.
         struct Running;
         impl Drop for Running {
             fn drop(&mut self) {
@@ -206,7 +208,7 @@ impl SimulatedHost {
         });
     }
 
-    /// The storage calls the node, so the state is not locked meanwhile.
+    /// The state is not locked during `work`, because the storage calls back into the node.
     fn each_journal(&self, work: impl Fn(&mut dyn DiskWork)) {
         let count = self.lock().journals.len();
         for index in 0..count {

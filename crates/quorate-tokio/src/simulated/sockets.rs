@@ -1,5 +1,5 @@
-//! Sockets of the machine, or of a simulated machine if this thread runs one. They have the names and the
-//! functions of tokio's sockets, as far as this crate uses them.
+//! Sockets that are real, or simulated if this thread runs a simulated machine. They mirror the
+//! names and methods of tokio's sockets, as far as this crate uses them.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future::poll_fn;

@@ -27,9 +27,9 @@ use crate::net::{TcpListener, TcpStream};
 
 /// Accepts connections until the transport is dropped. Dropping this future closes all of them.
 ///
-/// Connections in their handshake have a limit of their own and take no place from established
-/// ones. At the limit the oldest handshake is cancelled. A real peer completes its handshake within
-/// one round trip, so it is not affected.
+/// Connections in their handshake have a separate limit, so they cannot displace established ones.
+/// At the limit the oldest handshake is cancelled. A real peer completes its handshake within one
+/// round trip, so it is not affected.
 pub(crate) async fn listen(shared: Arc<Shared>, listener: TcpListener) {
     // A small share of the open files, because established connections have their own.
     let handshakes_max = HANDSHAKES_MAX.min(socket::files_max() / 12);

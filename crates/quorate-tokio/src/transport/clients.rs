@@ -143,7 +143,7 @@ fn admit(
         return Err(ClientRefusal::Other { text });
     };
     if shared.tls.is_some() && access.token.is_none() {
-        // A client shows no certificate, so without a token every host could be one.
+        // Clients present no certificate, so without a token any host could connect as one.
         let text =
             "a cluster port with TLS accepts clients only by token: set cluster.client_token";
         return Err(ClientRefusal::Other { text: text.to_owned() });
@@ -303,7 +303,7 @@ impl ClientStream {
         Ok(())
     }
 
-    /// Counts a broken rule of the protocol.
+    /// Counts a protocol violation by this client.
     pub fn count_violation(&self, why: &'static str) -> ClientGone {
         self.shared.reject(self.from, why);
         ClientGone

@@ -20,7 +20,7 @@ pub struct TransportConfig {
     pub advertise: String,
     /// The id of this node.
     pub me: NodeId,
-    /// How often the data directory was started.
+    /// The boot epoch, which increases each time a node starts on this data directory.
     pub boot: BootEpoch,
     /// The id of the data directory; [`DiskId::NONE`] if the node stores no promises.
     pub disk: DiskId,
@@ -97,9 +97,9 @@ pub struct TransportLimits {
     /// The memory for all clients together, in bytes: incomplete and running requests, and unread
     /// answers. Default 128 MiB.
     pub clients_bytes_max: usize,
-    /// The time limit of a handshake. Default 5 s.
+    /// The handshake timeout. Default 5 s.
     pub handshake_max: Duration,
-    /// The time limit of one attempt to connect. Default 2 s.
+    /// The timeout of one connection attempt. Default 2 s.
     pub dial_max: Duration,
     /// How long a peer may accept no bytes before its connection is closed. Default 5 s.
     pub write_max: Duration,
@@ -112,10 +112,10 @@ pub struct TransportLimits {
     /// the limit the stream that was idle for longest is closed. At most an eighth of the process's
     /// limit of open files. Default 512.
     pub streams_max: usize,
-    /// The time limit of one attempt to open a stream. Default 1 s.
+    /// The timeout of one attempt to open a stream. Default 1 s.
     pub stream_dial_max: Duration,
-    /// How long an idle stream stays open. Streams that the other node dialled stay open half as
-    /// long again. Default 30 s.
+    /// How long an idle stream stays open. Streams that the other node dialled stay open 1.5 times
+    /// as long. Default 30 s.
     pub stream_idle: Duration,
 }
 

@@ -28,7 +28,7 @@ pub enum TransportEvent {
     Connected {
         /// The peer.
         peer: NodeId,
-        /// How often the data directory of the peer was started. It increases with each restart.
+        /// The peer's boot epoch, which increases with each restart.
         boot: BootEpoch,
         /// The id of the peer's data directory. It changes if the peer lost its disk.
         disk: DiskId,
@@ -38,7 +38,7 @@ pub enum TransportEvent {
     Lost {
         /// The peer.
         peer: NodeId,
-        /// `true` if the peer's host refused the connection: the process has ended. A lost
+        /// `true` if the peer's host refused the connection: the process has exited. A lost
         /// connection is dialled again at once, so this follows a crash within one round trip.
         refused: bool,
     },
@@ -60,7 +60,7 @@ pub enum TransportEvent {
         bytes: Bytes,
     },
     /// A stream could not be opened, because the host refused the connection: the process has
-    /// ended. Reported for each attempt. Waiting packets were dropped.
+    /// exited. Reported for each attempt. Waiting packets were dropped.
     StreamRefused {
         /// The address that refused.
         address: SocketAddr,
@@ -80,7 +80,7 @@ pub enum TransportEvent {
     DuplicateOfUs {
         /// The address that it advertises.
         address: String,
-        /// How often its data directory was started.
+        /// Its boot epoch.
         boot: BootEpoch,
     },
     /// A connection or packet was refused because it broke a rule. Reported at most once per second

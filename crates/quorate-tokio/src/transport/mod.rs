@@ -1,4 +1,6 @@
-//! The network transport of a node: messages over TCP and gossip packets over UDP, on one port.
+//! The network transport of a node: messages over TCP and gossip packets over UDP, on one port. The
+//! listener in `accept` hands each connection to `peers`, `gossip` or `clients`, depending on its
+//! first frame.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -434,8 +436,8 @@ impl Shared {
         BootEpoch(self.boot.load(Ordering::Relaxed))
     }
 
-    /// Counts a broken rule. The node is notified at most once per second and rule, and only if it
-    /// keeps up, so that invalid data cannot displace messages.
+    /// Counts a protocol violation. The node is notified at most once per second and rule, and only
+    /// if it keeps up, so that invalid data cannot displace messages.
     fn reject(&self, from: SocketAddr, why: &'static str) {
         if self.counters.rejected(&from, why) {
             let _ = self.events.try_send(TransportEvent::Rejected { from, why });
@@ -481,9 +483,9 @@ impl Shared {
             .map_or_else(|_| MemoryPermit::default(), MemoryPermit::new)
     }
 
-    /// Handles the news that `peer` is alive. A pause between two dials ends. If our connection
-    /// leads to an earlier process of the peer, it is made again; otherwise the next message would
-    /// be lost in it.
+    /// Called when `peer` is known to be alive. Cuts the backoff between two dials short. If our
+    /// connection leads to an earlier process of the peer, it reconnects, because the next message
+    /// would otherwise be lost.
     fn notify_peer_alive(&self, peer: &NodeId) {
         let caller = self.inbound.lock().process(peer);
         if let Some(known) = self.peers.lock().get(peer) {

@@ -47,12 +47,13 @@ impl Shared {
     }
 }
 
-/// Why a connection ended: TLS names its reason, every other error is a lost connection.
+/// Why a connection ended. A TLS error has a specific reason; any other error counts as a closed
+/// connection.
 pub(crate) fn ended(error: &io::Error) -> End {
     reason(error).map_or(End::Closed, End::Broken)
 }
 
-/// Sends all `bytes`. With TLS a write alone may leave some of them in memory.
+/// Sends all `bytes`. With TLS, a write without a flush may leave some of them buffered.
 pub(crate) async fn send(to: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> io::Result<()> {
     to.write_all(bytes).await?;
     to.flush().await

@@ -25,8 +25,8 @@ impl Backoff {
         pause
     }
 
-    /// Starts again without a pause, after a connection that lasted for a while. If the process of
-    /// the peer has ended, its host refuses the connection at once, which is the fastest sign of a
+    /// Starts again without a pause, after a connection that lasted for a while. If the peer's
+    /// process has exited, its host refuses the connection at once, which is the fastest sign of a
     /// crash.
     pub(crate) const fn restart(&mut self) {
         self.next = Duration::ZERO;

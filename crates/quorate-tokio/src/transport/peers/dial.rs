@@ -1,4 +1,5 @@
-//! The outgoing connection to one peer: dials, sends messages, and dials again after a loss.
+//! The outgoing connection to one peer: dials, sends messages, and reconnects when the connection
+//! is lost.
 
 use std::io;
 use std::net::SocketAddr;
@@ -194,7 +195,7 @@ impl Dialer {
     ) -> Result<Connection, DialError> {
         let limits = &self.shared.limits;
         let DialHistory { reached, older_node } = history;
-        // A later answer is used for the next attempt.
+        // If the lookup times out, its late response is used for the next attempt.
         let patience = if reached.is_some() { limits.dial_max / 8 } else { limits.dial_max };
         let resolved = timeout(patience, self.shared.resolver.resolve(address)).await;
         let is_late = resolved.is_err();
@@ -231,7 +232,7 @@ impl Dialer {
             }
         }
         // The process is reported as gone only if all its addresses refused. An address without an
-        // answer, or a late name lookup, leaves it open.
+        // answer, or a late name lookup, is inconclusive.
         let is_gone = tried > 0 && refused == tried && !is_late;
         Err(if is_gone { DialError::NobodyListens } else { DialError::Other })
     }

@@ -21,7 +21,7 @@ pub(crate) struct ProcessIdentity {
     pub(crate) address: String,
 }
 
-/// The nodes with a running check of their earlier process.
+/// The nodes whose earlier process is currently being checked.
 #[derive(Debug, Default)]
 pub(crate) struct DuplicateChecks(Mutex<BTreeSet<NodeId>>);
 

@@ -47,15 +47,7 @@ pub enum QueryError {
 }
 
 impl Transport {
-    /// Asks which node has `address`. Returns `None` if nothing responds.
-    ///
-    /// # Errors
-    ///
-    /// [`QueryError`].
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
+    /// Asks which node has `address`. Returns `None` if nothing responds. Cancel safe.
     #[doc(hidden)]
     pub async fn query(&self, address: SocketAddr) -> Result<Option<QueryResponse>, QueryError> {
         self.shared.query(address).await
