@@ -89,8 +89,8 @@ impl<S: RawStateMachine + 'static, L: Leadership> Running<S, L> {
     ) -> Result<Self, StartError> {
         check_config(&options.config)?;
         let opening = tokio::task::spawn_blocking(move || (open_journal(&options), options));
-        let (opened, options) =
-            opening.await.map_err(|error| StartError::Disk(error.to_string()))?;
+        let joined = opening.await.map_err(|error| StartError::Disk(error.to_string()));
+        let (opened, options) = joined?;
         let (journal, recovered, identity) = opened?;
         let first_members = options.first_configuration();
         let (transport, events) = Transport::bind(TransportConfig {
