@@ -22,7 +22,7 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::connection::{CallResult, ConnectionState};
 use crate::error::{ReadError, Unreachable, WriteError};
-use crate::failover::{Failover, pause};
+use crate::reconnect::{Failover, pause};
 use crate::watch::Watch;
 
 /// A handle to the shared state of a cluster. It is cheap to clone, and all clones share one

@@ -78,9 +78,9 @@ mod client;
 mod connection;
 mod deprecated;
 mod error;
-mod failover;
 mod locks;
 mod platform;
+mod reconnect;
 mod watch;
 
 pub use client::{Client, ClientBuilder, Collection, Remote, Runner, Session};

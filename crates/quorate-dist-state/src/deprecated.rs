@@ -2,13 +2,13 @@
 
 use quorate_core::LogId;
 
-use crate::applied_commands::CommandOutcome;
-use crate::command::{Op, SessionId, Tag};
-use crate::failure::{Failure, UnknownOutcome};
-use crate::item::Revision;
-use crate::limits::Limits;
-use crate::reply::{LimitKind, Rejection, Reply};
+use crate::protocol::command::{Op, SessionId, Tag};
+use crate::protocol::failure::{Failure, UnknownOutcome};
+use crate::protocol::item::Revision;
+use crate::protocol::limits::Limits;
+use crate::protocol::reply::{LimitKind, Rejection, Reply};
 use crate::store::Store;
+use crate::store::applied_commands::CommandOutcome;
 
 /// Renamed to [`CommandOutcome`].
 #[deprecated(note = "renamed to `CommandOutcome`")]
@@ -20,7 +20,7 @@ pub type Bounded = LimitKind;
 
 /// Renamed to [`SEQ_WINDOW`](crate::SEQ_WINDOW).
 #[deprecated(note = "renamed to `SEQ_WINDOW`")]
-pub const WINDOW: u64 = crate::deduplication::SEQ_WINDOW;
+pub const WINDOW: u64 = crate::store::deduplication::SEQ_WINDOW;
 
 #[allow(non_upper_case_globals, reason = "the old names of enum variants")]
 #[doc(hidden)]

@@ -109,71 +109,49 @@
 //! - Lee et al. 2015 (RIFL): discarding acknowledged responses.
 //! - The etcd 3 data model: revision, create and mod revision, and version.
 
-mod answer;
-mod applied_commands;
-mod client;
-mod command;
-mod commands;
-mod deduplication;
+mod caller;
 mod deprecated;
 mod digest;
-mod failure;
-mod image;
-mod into_key;
-mod item;
-mod key;
-mod key_change;
-mod keys;
-mod limits;
-mod lock_error;
-mod lock_op;
-mod locks;
-mod outcome;
-mod reply;
-mod request;
+mod protocol;
 #[cfg(feature = "tokio")]
 pub mod running;
-mod sequence_numbers;
-mod session_keys;
-mod sessions;
-mod sorted;
-mod state_machine;
 mod store;
-mod ticket_calls;
 
-pub use answer::{Answer, Found, LockInfo, NotDone};
-pub use applied_commands::CommandOutcome;
-#[doc(hidden)]
-pub use client::WAITS_MAX;
-pub use client::{ClientCall, ClientMessage, ClientRequest, NodeMessage, WaitCall};
-pub use command::{Command, Condition, Expected, KeyWrite, Op, SessionId, Tag};
-pub use commands::{Commands, Committed, Transaction, lock_calls};
-pub use deduplication::SEQ_WINDOW;
+pub use caller::into_key::{BorrowedKey, IntoKey, OwnedKey};
+pub use caller::sequence_numbers::SequenceNumbers;
+pub use caller::{Commands, Committed, Transaction, lock_calls};
 #[doc(hidden)]
 pub use deprecated::*;
-pub use failure::{Failure, OtherStateMachine, UnknownOutcome};
-pub use image::{Image, ImageParts, RestoreError};
-pub use into_key::{BorrowedKey, IntoKey, OwnedKey};
-pub use item::{Item, Listing, Page, Revision};
-pub use key::is_reserved;
-pub use key_change::{KeyChange, Seen, Watched};
+pub use protocol::answer::{Answer, Found, LockInfo, NotDone};
 #[doc(hidden)]
-pub use keys::KeysView;
-pub use limits::{EXPIRE_MAX, Limits, TXN_BYTES_MAX, TXN_MAX};
-pub use lock_error::LockError;
-pub use lock_op::LockOp;
-pub use locks::{
-    CALLS_MAX, CLAIM, LOCK_TTL_MS_MAX, LOCK_TTL_MS_MIN, LockImage, Place, TICKETS_MAX, TicketState,
+pub use protocol::client_messages::WAITS_MAX;
+pub use protocol::client_messages::{
+    ClientCall, ClientMessage, ClientRequest, NodeMessage, WaitCall,
 };
-pub use outcome::{Ran, Swapped, Written};
+pub use protocol::command::{Command, Condition, Expected, KeyWrite, Op, SessionId, Tag};
+pub use protocol::failure::{Failure, OtherStateMachine, UnknownOutcome};
+pub use protocol::item::{Item, Listing, Page, Revision};
+pub use protocol::key_change::{KeyChange, Seen, Watched};
+pub use protocol::limits::{EXPIRE_MAX, Limits, TXN_BYTES_MAX, TXN_MAX};
+pub use protocol::lock_error::LockError;
+pub use protocol::lock_op::LockOp;
+pub use protocol::reply::{LimitKind, LockReply, Rejection, Reply};
+pub use protocol::request::{Query, ReadLevel, Request, Staleness};
+pub use protocol::state_machine::{RunStateMachine, StateMachineOp, StateMachineRecord};
+pub use protocol::write_result::{Ran, Swapped, Written};
 pub use quorate_core::FencingToken;
 #[doc(hidden)]
 pub use quorate_core::Ticket;
-pub use reply::{LimitKind, LockReply, Rejection, Reply};
-pub use request::{Query, ReadLevel, Request, Staleness};
-pub use sequence_numbers::SequenceNumbers;
-pub use session_keys::{SESSION_KEYS_MAX, SessionKeysImage};
-pub use sessions::Session;
-pub use state_machine::{RunStateMachine, StateMachineOp, StateMachineRecord};
+pub use store::applied_commands::CommandOutcome;
+pub use store::deduplication::SEQ_WINDOW;
+pub use store::inline_key::is_reserved;
+#[doc(hidden)]
+pub use store::keys::KeysView;
+pub use store::locks::ticket_calls::CallImage;
+pub use store::locks::{
+    CALLS_MAX, CLAIM, LOCK_TTL_MS_MAX, LOCK_TTL_MS_MIN, LockImage, Place, TICKETS_MAX, TicketState,
+};
+pub use store::session_keys::{SESSION_KEYS_MAX, SessionKeysImage};
+pub use store::sessions::Session;
+pub use store::snapshot::{Image, ImageParts, RestoreError};
 pub use store::{Rows, SessionRow, Store};
-pub use ticket_calls::CallImage;

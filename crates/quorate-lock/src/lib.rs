@@ -65,26 +65,25 @@
 //! - Burrows 2006: Chubby's sequencers, which are fencing tokens.
 
 mod conformance;
+mod guard;
 mod job;
-mod lock;
-mod lock_master;
+mod leader_nomination;
 mod memory;
-mod registry;
+mod node_discovery;
 mod renewal;
-mod source_conformance;
 mod store_id;
 
-pub use conformance::{check_lock_service, check_lock_service_pair};
+pub use conformance::lock_service::{check_lock_service, check_lock_service_pair};
+pub use conformance::sources::{check_master_source, check_peer_source};
+pub use guard::{Keeper, Lock, hold, keep};
 pub use job::{
     CurrentRun, Job, JobError, JobState, JobStatus, Jobs, LastSuccess, Outcome, PastRun, RunError,
 };
 #[cfg(feature = "cron")]
 pub use job::{Missed, Run, Scheduled, check_schedule};
-pub use lock::{Keeper, Lock, hold, keep};
-pub use lock_master::LockMaster;
+pub use leader_nomination::LockMaster;
 pub use memory::MemoryLocks;
+pub use node_discovery::Registry;
 pub use quorate_core::{Lease, certain};
-pub use registry::Registry;
 pub use renewal::{reached, refresh, renew, repeat};
-pub use source_conformance::{check_master_source, check_peer_source};
 pub use store_id::{STORE_ID, STORE_ID_PREFIX, store_id};

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use quorate_core::Unanswered;
 
-use crate::answer::NotDone;
-use crate::failure::Failure;
-use crate::lock_error::LockError;
-use crate::reply::Rejection;
+use crate::protocol::answer::NotDone;
+use crate::protocol::failure::Failure;
+use crate::protocol::lock_error::LockError;
+use crate::protocol::reply::Rejection;
 
 /// Why a call did not succeed. Only after [`ErrorKind::Unknown`] may a write have taken effect.
 ///
@@ -208,7 +208,7 @@ mod tests {
     use axum_core::response::IntoResponse as _;
 
     use super::*;
-    use crate::failure::UnknownOutcome;
+    use crate::protocol::failure::UnknownOutcome;
 
     #[test]
     fn each_error_has_its_http_status_and_only_an_outage_asks_for_a_retry() {

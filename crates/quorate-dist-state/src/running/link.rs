@@ -11,16 +11,18 @@ use quorate_core::{
     WriteStatus,
 };
 
-use super::error::without_effect;
-use super::{Changes, Error, ErrorKind, Pools, State, platform};
-use crate::answer::NotDone;
-use crate::command::Command;
-use crate::failure::{Failure, UnknownOutcome};
-use crate::item::Revision;
-use crate::key_change::Seen;
-use crate::lock_error::LockError;
-use crate::outcome::Ran;
-use crate::request::{Query, ReadLevel};
+use super::error::{Error, ErrorKind, without_effect};
+use super::sessions::pools::Pools;
+use super::watch::Changes;
+use super::{State, platform};
+use crate::protocol::answer::NotDone;
+use crate::protocol::command::Command;
+use crate::protocol::failure::{Failure, UnknownOutcome};
+use crate::protocol::item::Revision;
+use crate::protocol::key_change::Seen;
+use crate::protocol::lock_error::LockError;
+use crate::protocol::request::{Query, ReadLevel};
+use crate::protocol::write_result::Ran;
 
 /// The way to the cluster: through a node in this process, or over the network. Each call ends by its deadline.
 ///
@@ -51,7 +53,7 @@ pub trait Link: Clone + fmt::Debug + Send + Sync + 'static {
         query: Query,
         level: ReadLevel,
         wait: Duration,
-    ) -> impl Future<Output = Result<(crate::answer::Found, Revision), Self::ReadError>> + Send;
+    ) -> impl Future<Output = Result<(crate::protocol::answer::Found, Revision), Self::ReadError>> + Send;
 
     /// Waits for a lock. If the future is dropped, the place in the queue is given back. [`take_lock`](super::take_lock)
     /// implements this.

@@ -3,21 +3,15 @@
 //! `quorate::State` calls the node in the same process, and `quorate_client::Client` calls the nodes over the
 //! network.
 
-mod changes;
 mod collection;
 mod conformance;
-mod entry;
 mod error;
 mod link;
 mod locks;
-mod outside;
 mod platform;
-mod pools;
-mod queue;
-mod retries;
 mod runner;
-mod session;
-mod waiter;
+mod sessions;
+mod watch;
 
 use std::fmt;
 use std::sync::Arc;
@@ -30,28 +24,28 @@ use quorate_core::{
 use tracing::Instrument as _;
 use tracing::field::Empty;
 
-pub use self::changes::{ChangeSource, Changes};
 pub use self::collection::{Collection, Event, Events, Mirror};
 pub use self::conformance::check_link;
-pub use self::entry::Entry;
 pub use self::error::{Error, ErrorKind};
 pub use self::link::{CopyState, Dial, Link, TakeLock, TakenLock, WriteFailure};
+use self::locks::external_store::OutsideStore;
 pub use self::locks::new_call;
-use self::outside::OutsideStore;
-pub use self::pools::Pools;
-pub use self::queue::{LockQueue, QueuePlace, Turn, poll_turn, take_lock, take_lock_for};
+pub use self::locks::queue::{LockQueue, QueuePlace, Turn, poll_turn, take_lock, take_lock_for};
 pub use self::runner::{BoxError, Runner, RunnerError, Shutdown};
-pub use self::session::Session;
-use crate::answer::{Found, NotDone};
-use crate::command::{Command, Expected, Op};
-use crate::failure::{Failure, UnknownOutcome};
-use crate::into_key::IntoKey;
-use crate::item::{Item, Listing, Page, Revision};
-use crate::key_change::Seen;
-use crate::lock_op::LockOp;
-use crate::outcome::{Ran, Swapped, Written};
-use crate::reply::Reply;
-use crate::request::{Query, ReadLevel, Staleness};
+pub use self::sessions::Session;
+pub use self::sessions::ephemeral_keys::Entry;
+pub use self::sessions::pools::Pools;
+pub use self::watch::{ChangeSource, Changes};
+use crate::caller::into_key::IntoKey;
+use crate::protocol::answer::{Found, NotDone};
+use crate::protocol::command::{Command, Expected, Op};
+use crate::protocol::failure::{Failure, UnknownOutcome};
+use crate::protocol::item::{Item, Listing, Page, Revision};
+use crate::protocol::key_change::Seen;
+use crate::protocol::lock_op::LockOp;
+use crate::protocol::reply::Reply;
+use crate::protocol::request::{Query, ReadLevel, Staleness};
+use crate::protocol::write_result::{Ran, Swapped, Written};
 
 /// A handle to the shared state; cheap to clone.
 ///

@@ -13,7 +13,8 @@ use tokio::task::{Id, JoinSet};
 use tokio::time::{sleep, timeout};
 use tracing::Instrument as _;
 
-use super::{Link, State};
+use super::State;
+use super::link::Link;
 
 /// Any error of a task.
 pub type BoxError = Box<dyn std::error::Error + Send + Sync>;

@@ -1,6 +1,18 @@
-//! The key-value store: applies commands, answers reads, creates and restores images.
+//! [`Store`]: the deterministic state machine that every replica runs. It applies commands, serves reads, and creates
+//! and restores snapshots.
+//!
+//! Keys, sessions and locks each have their own module and keep their own share of the digest. This file combines them.
 
+pub(crate) mod applied_commands;
+pub(crate) mod deduplication;
+pub(crate) mod inline_key;
+pub(crate) mod keys;
+pub(crate) mod locks;
 mod rows;
+pub(crate) mod session_keys;
+pub(crate) mod sessions;
+pub(crate) mod snapshot;
+mod sorted;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,21 +21,21 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_core::{Applied, ClusterTime, FencingToken, LogId, mutant};
 
+use self::applied_commands::{AppliedCommands, CommandOutcome};
+use self::deduplication::AnswerMap;
+use self::keys::{Keys, KeysView, NUMBERS_BYTES, size};
+use self::locks::ticket_calls::CallImage;
+use self::locks::{LockImage, Locks, Place};
 pub use self::rows::{Rows, SessionRow};
-use crate::applied_commands::{AppliedCommands, CommandOutcome};
-use crate::command::{Command, Condition, Expected, Op, SessionId};
-use crate::deduplication::AnswerMap;
+use self::session_keys::{SESSION_KEYS_MAX, SessionKeys, SessionKeysImage};
+use self::sessions::{Session, Sessions};
+use self::snapshot::{Image, ImageParts, RestoreError};
 use crate::digest::Digest;
-use crate::image::{Image, ImageParts, RestoreError};
-use crate::item::{Item, Page, Revision};
-use crate::keys::{Keys, KeysView, NUMBERS_BYTES, size};
-use crate::limits::{EXPIRE_MAX, Limits};
-use crate::locks::{LockImage, Locks, Place};
-use crate::reply::{Rejection, Reply};
-use crate::session_keys::{SESSION_KEYS_MAX, SessionKeys, SessionKeysImage};
-use crate::sessions::{Session, Sessions};
-use crate::state_machine::{RunStateMachine, StateMachineOp, StateMachineRecord};
-use crate::ticket_calls::CallImage;
+use crate::protocol::command::{Command, Condition, Expected, Op, SessionId};
+use crate::protocol::item::{Item, Page, Revision};
+use crate::protocol::limits::{EXPIRE_MAX, Limits};
+use crate::protocol::reply::{Rejection, Reply};
+use crate::protocol::state_machine::{RunStateMachine, StateMachineOp, StateMachineRecord};
 
 /// A deterministic key-value store. Cloning is O(1), because clones share their memory until they
 /// differ.
@@ -522,7 +534,7 @@ impl Store {
 
     /// Whether the store has an answer for a retry of the command with `tag`.
     #[must_use]
-    pub fn is_answered(&self, tag: &crate::command::Tag) -> bool {
+    pub fn is_answered(&self, tag: &crate::protocol::command::Tag) -> bool {
         self.sessions.answers().map().contains_key(&(tag.session, tag.seq))
     }
 

@@ -9,15 +9,15 @@ use quorate_core::{Applied, ClusterTime, FencingToken, LogId};
 use serde::{Deserialize, Serialize};
 
 use super::Store;
-use crate::command::SessionId;
-use crate::deduplication::{AnswerMap, StoredAnswer};
-use crate::item::{Item, Revision};
-use crate::key::Key;
-use crate::keys::Keys;
-use crate::limits::Limits;
-use crate::lock_op::LockOp;
-use crate::locks::LOCK_TTL_MS_MAX;
-use crate::sessions::{Session, Sessions};
+use super::deduplication::{AnswerMap, StoredAnswer};
+use super::inline_key::Key;
+use super::keys::Keys;
+use super::locks::LOCK_TTL_MS_MAX;
+use super::sessions::{Session, Sessions};
+use crate::protocol::command::SessionId;
+use crate::protocol::item::{Item, Revision};
+use crate::protocol::limits::Limits;
+use crate::protocol::lock_op::LockOp;
 
 /// The part of a state that some commands depend on. Whatever is missing counts as absent.
 #[derive(Debug, Clone, Default)]

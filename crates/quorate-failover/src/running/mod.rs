@@ -1,7 +1,7 @@
 //! Runs an agent over a lock service.
 
-mod calls;
-mod orders;
+mod lock_service_calls;
+mod switchover;
 mod task;
 
 use std::fmt;
@@ -14,14 +14,13 @@ use quorate_core::{
 use quorate_lock::Lock;
 use tokio::sync::{mpsc, oneshot};
 
-use calls::Group;
-pub use orders::MoveError;
-use task::{Command, Granted, Task};
-
+use self::lock_service_calls::Group;
+pub use self::switchover::MoveError;
 use crate::agent::Agent;
 use crate::config::{AgentConfig, FailoverPolicy, FailoverRole, PolicyError};
 use crate::status::FailoverStatus;
 use crate::view::View;
+use task::{Command, Granted, Task};
 
 /// Failover on this node, over any lock service. Cheap to clone.
 ///

@@ -11,7 +11,7 @@ use quorate_lock::{Keeper, Lock as Guard};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::{JoinError, JoinSet};
 
-use super::calls::Group;
+use super::lock_service_calls::Group;
 use crate::agent::Agent;
 use crate::io::{Input, Lock, Output};
 use crate::status::FailoverStatus;

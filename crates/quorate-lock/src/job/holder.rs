@@ -14,12 +14,12 @@ use super::Job;
 use super::clocks::Clocks;
 use super::failures::{backoff, catch};
 use super::ledger::{Ledger, LedgerError, Stored};
-use super::owner::owner_name;
+use super::owner_name::owner_name;
 use super::record::{Commands, OpenRun, Outcome, Record};
 use super::rules::{Ending, Found, Rules, Schedule, Step};
 use super::store::{Store, edit};
 use super::tenancy::Tenancy;
-use crate::lock::Lock;
+use crate::guard::Lock;
 
 /// What the work gets.
 #[cfg_attr(not(feature = "cron"), expect(dead_code))]

@@ -3,22 +3,16 @@
 //! All kinds of job share one `record` and one loop, the `holder`. The decisions of that loop are the pure functions in
 //! `rules`. Operators read the record and write commands through `operator`.
 
-#[cfg(feature = "cron")]
-mod calendar;
 mod clocks;
 #[cfg(feature = "cron")]
-mod due_times;
+mod cron;
 mod failures;
 mod holder;
 mod ledger;
 mod operator;
-mod owner;
+mod owner_name;
 mod record;
 mod rules;
-#[cfg(feature = "cron")]
-mod run;
-#[cfg(feature = "cron")]
-mod scheduled;
 mod status;
 mod store;
 mod tenancy;
@@ -29,18 +23,18 @@ use std::time::Duration;
 
 use quorate_core::{BoxFuture, LockService, Unanswered};
 
+#[cfg(feature = "cron")]
+pub use self::cron::due_times::Missed;
+#[cfg(feature = "cron")]
+pub use self::cron::scheduled::{Scheduled, check_schedule};
+#[cfg(feature = "cron")]
+pub use self::cron::steps::Run;
 use self::holder::Attempt;
 pub use self::operator::{JobError, Jobs};
 pub use self::record::{Outcome, PastRun};
 use self::rules::{Rules, Schedule};
 pub use self::status::{CurrentRun, JobState, JobStatus, LastSuccess};
-#[cfg(feature = "cron")]
-pub use self::{
-    due_times::Missed,
-    run::Run,
-    scheduled::{Scheduled, check_schedule},
-};
-use crate::lock::Lock;
+use crate::guard::Lock;
 
 /// The error of a run or of a step: any error, also text.
 pub type RunError = Box<dyn std::error::Error + Send + Sync>;

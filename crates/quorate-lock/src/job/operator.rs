@@ -6,10 +6,10 @@ use std::time::Duration;
 use futures_util::future::try_join_all;
 use quorate_core::{LockService, Unanswered, entropy, reserved_names};
 
-use super::JobStatus;
 use super::clocks::wall_clock;
-use super::owner::owner_name;
+use super::owner_name::owner_name;
 use super::record::{Commands, Record};
+use super::status::JobStatus;
 use super::store::edit;
 
 /// Lists and controls the jobs in a lock service, from any process.

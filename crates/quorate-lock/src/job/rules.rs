@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_core::millis;
 
 #[cfg(feature = "cron")]
-use super::due_times::Cron;
+use super::cron::due_times::Cron;
 use super::failures::backoff;
 use super::record::{Commands, OpenRun, Outcome, Record, Success};
 

@@ -3,7 +3,7 @@
 use quorate_core::FencingToken;
 use serde::Serialize;
 
-use super::owner::node_of;
+use super::owner_name::node_of;
 use super::record::{Commands, PastRun, Record};
 
 /// The status of a job. Times are in milliseconds since 1970.

@@ -11,7 +11,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
 use super::store::Store;
-use crate::lock::{Lock, RELEASE_WITHIN, keep_until};
+use crate::guard::{Lock, RELEASE_WITHIN, keep_until};
 use crate::renewal::refresh;
 
 /// The held lock of a job. Dropping it releases the lock once the work has dropped its guards, too.

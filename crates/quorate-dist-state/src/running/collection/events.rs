@@ -13,10 +13,11 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::{Collection, decode};
-use crate::item::Revision;
-use crate::key_change::{KeyChange, Watched};
-use crate::running::changes::{POLL, RETRY};
-use crate::running::{Changes, Error, ErrorKind, Link};
+use crate::protocol::item::Revision;
+use crate::protocol::key_change::{KeyChange, Watched};
+use crate::running::error::{Error, ErrorKind};
+use crate::running::link::Link;
+use crate::running::watch::{Changes, POLL, RETRY};
 
 /// What has happened in a collection.
 #[derive(Debug, Clone, PartialEq, Eq)]

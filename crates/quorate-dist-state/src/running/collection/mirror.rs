@@ -11,7 +11,8 @@ use tokio::time::timeout;
 
 use super::Collection;
 use super::events::{Event, Follower};
-use crate::running::{Error, ErrorKind, Link};
+use crate::running::error::{Error, ErrorKind};
+use crate::running::link::Link;
 
 /// A local cache of a collection, which a background task keeps up to date: see [`Collection::mirror`]. Clones share
 /// the cache, and the task ends with the last one.

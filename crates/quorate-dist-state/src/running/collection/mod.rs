@@ -2,7 +2,7 @@
 
 mod events;
 mod mirror;
-mod register;
+pub(crate) mod service_registration;
 mod update;
 
 use std::collections::BTreeMap;
@@ -16,7 +16,9 @@ use serde::de::DeserializeOwned;
 
 pub use self::events::{Event, Events};
 pub use self::mirror::Mirror;
-use super::{Error, ErrorKind, Link, State};
+use super::State;
+use super::error::{Error, ErrorKind};
+use super::link::Link;
 
 /// A map from text keys to values of type `T`, in the shared state. It is cheap to clone.
 ///

@@ -12,12 +12,14 @@ use tracing::Instrument as _;
 use tracing::field::Empty;
 
 use super::{Collection, decode, encode};
-use crate::command::{Expected, Op};
-use crate::item::{Item, Revision};
-use crate::reply::Reply;
-use crate::running::pools::Place;
-use crate::running::retries::has_session_ended;
-use crate::running::{Error, ErrorKind, Link, State, unexpected};
+use crate::protocol::command::{Expected, Op};
+use crate::protocol::item::{Item, Revision};
+use crate::protocol::reply::Reply;
+use crate::running::error::{Error, ErrorKind};
+use crate::running::link::Link;
+use crate::running::sessions::pools::Place;
+use crate::running::sessions::retries::has_session_ended;
+use crate::running::{State, unexpected};
 
 impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collection<T, L> {
     /// Changes the value of `key` atomically, and returns the new value.

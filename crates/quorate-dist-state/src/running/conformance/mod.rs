@@ -8,10 +8,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::timeout;
 
-use super::{Link, State, WriteFailure as _};
-use crate::command::Op;
-use crate::item::Revision;
-use crate::key_change::Watched;
+use super::State;
+use super::link::{Link, WriteFailure as _};
+use crate::protocol::command::Op;
+use crate::protocol::item::Revision;
+use crate::protocol::key_change::Watched;
 
 /// Checks an implementation of [`Link`] in about ten seconds, through two independent handles to the same state. It
 /// uses keys and locks that begin with `prefix`, which must be unused.

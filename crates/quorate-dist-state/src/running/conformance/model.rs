@@ -4,13 +4,14 @@ use bytes::Bytes;
 use quorate_core::{Applied, ClusterTime, LogId, Rng};
 
 use super::{expect, ok};
-use crate::command::{Command, Condition, Expected, Op};
-use crate::failure::Failure;
-use crate::item::Revision;
-use crate::key_change::{KeyChange, Watched};
-use crate::limits::Limits;
-use crate::reply::Reply;
-use crate::running::{Link, State, WriteFailure as _};
+use crate::protocol::command::{Command, Condition, Expected, Op};
+use crate::protocol::failure::Failure;
+use crate::protocol::item::Revision;
+use crate::protocol::key_change::{KeyChange, Watched};
+use crate::protocol::limits::Limits;
+use crate::protocol::reply::Reply;
+use crate::running::State;
+use crate::running::link::{Link, WriteFailure as _};
 use crate::store::Store;
 
 pub(super) async fn compare<L: Link>(

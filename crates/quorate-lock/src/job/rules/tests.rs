@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use proptest::prelude::*;
 
-use super::super::calendar::Calendar;
-use super::super::due_times::Missed;
 use super::*;
+use crate::job::cron::due_times::Missed;
+use crate::job::cron::parser::Calendar;
 
 const MINUTE: u64 = 60_000;
 const HOUR: u64 = 60 * MINUTE;

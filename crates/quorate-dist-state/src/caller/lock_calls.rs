@@ -1,0 +1,150 @@
+//! The calls of a [`LockService`](quorate_core::LockService) as commands of the shared state.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_core::{FencingToken, Unanswered, millis};
+
+use super::Commands;
+use crate::protocol::answer::Found;
+use crate::protocol::command::{Expected, Op};
+use crate::protocol::item::Revision;
+use crate::protocol::lock_op::LockOp;
+use crate::protocol::reply::{LockReply, Reply};
+use crate::protocol::request::Query;
+use crate::store::locks::TicketState;
+
+/// As [`LockService::try_lock`](quorate_core::LockService::try_lock).
+///
+/// # Errors
+///
+/// [`Unanswered`].
+pub async fn try_lock(
+    state: &impl Commands,
+    name: &str,
+    owner: &str,
+    ttl: Duration,
+) -> Result<Option<FencingToken>, Unanswered> {
+    loop {
+        let name = bytes(name);
+        let owner = bytes(owner);
+        let ttl_ms = millis(ttl);
+        let op = LockOp::Acquire { name: name.clone(), owner, ttl_ms, wait_ms: 0 };
+        let ticket = match run(state, op).await? {
+            LockReply::Acquired { ticket, holds: true } => return Ok(Some(ticket)),
+            LockReply::Acquired { ticket, .. } => ticket,
+            _ => return Ok(None),
+        };
+        // The owner has this ticket since an earlier call.
+        match state.find(Query::Ticket { name, ticket }).await? {
+            Found::Ticket(TicketState::Holds) => return Ok(Some(ticket)),
+            // It has expired meanwhile.
+            Found::Ticket(TicketState::Gone) => {}
+            _ => return Ok(None),
+        }
+    }
+}
+
+/// As [`LockService::extend`](quorate_core::LockService::extend).
+///
+/// # Errors
+///
+/// [`Unanswered`].
+pub async fn extend(
+    state: &impl Commands,
+    name: &str,
+    ticket: FencingToken,
+) -> Result<bool, Unanswered> {
+    extend_call(state, name, ticket, 0).await
+}
+
+/// As [`extend`], for one call of the holder.
+pub(crate) async fn extend_call(
+    state: &impl Commands,
+    name: &str,
+    ticket: FencingToken,
+    call: u64,
+) -> Result<bool, Unanswered> {
+    let reply = run(state, LockOp::extend(bytes(name), ticket, call)).await?;
+    Ok(reply == LockReply::Extended { extended: true })
+}
+
+/// As [`LockService::release`](quorate_core::LockService::release).
+///
+/// # Errors
+///
+/// [`Unanswered`].
+pub async fn release(
+    state: &impl Commands,
+    name: &str,
+    ticket: FencingToken,
+) -> Result<(), Unanswered> {
+    release_call(state, name, ticket, 0).await
+}
+
+/// As [`release`], for one call of the holder.
+pub(crate) async fn release_call(
+    state: &impl Commands,
+    name: &str,
+    ticket: FencingToken,
+    call: u64,
+) -> Result<(), Unanswered> {
+    run(state, LockOp::release(bytes(name), ticket, call)).await.map(drop)
+}
+
+/// As [`LockService::holder`](quorate_core::LockService::holder).
+///
+/// # Errors
+///
+/// [`Unanswered`].
+pub async fn holder(
+    state: &impl Commands,
+    name: &str,
+) -> Result<Option<(String, FencingToken)>, Unanswered> {
+    let query = Query::Locks { prefix: bytes(name), after: None };
+    let Found::Locks { locks, .. } = state.find(query).await? else { return Ok(None) };
+    let lock = locks.first().filter(|lock| lock.name == name.as_bytes());
+    Ok(lock.map(|lock| (String::from_utf8_lossy(&lock.owner).into_owned(), lock.ticket)))
+}
+
+/// As [`LockService::get`](quorate_core::LockService::get).
+///
+/// # Errors
+///
+/// [`Unanswered`].
+pub async fn get(state: &impl Commands, key: &str) -> Result<Option<(Vec<u8>, u64)>, Unanswered> {
+    match state.find(Query::Get { key: bytes(key) }).await? {
+        Found::Item(item) => Ok(item.map(|item| (item.value.into(), item.mod_revision.0))),
+        _ => Ok(None),
+    }
+}
+
+/// As [`LockService::compare_and_swap`](quorate_core::LockService::compare_and_swap).
+///
+/// # Errors
+///
+/// [`Unanswered`].
+pub async fn compare_and_swap<S: Commands>(
+    state: &S,
+    key: &str,
+    version: u64,
+    value: Vec<u8>,
+) -> Result<bool, Unanswered> {
+    let expected = Expected::Revision(Revision(version));
+    let op = Op::CompareAndSwap { key: bytes(key), expected, new: Some(value.into()) };
+    match state.execute(op).await.map_err(Into::into)? {
+        Reply::Swapped { swapped, .. } => Ok(swapped),
+        other => Err(S::unexpected(&other).into()),
+    }
+}
+
+async fn run<S: Commands>(state: &S, op: LockOp) -> Result<LockReply, Unanswered> {
+    match state.execute(Op::Lock(op)).await.map_err(Into::into)? {
+        Reply::Lock(reply) => Ok(reply),
+        other => Err(S::unexpected(&other).into()),
+    }
+}
+
+fn bytes(text: &str) -> Bytes {
+    Bytes::copy_from_slice(text.as_bytes())
+}

@@ -1,0 +1,253 @@
+//! The client protocol on the cluster port: messages between clients and nodes after the handshake.
+
+use bytes::Bytes;
+use quorate_core::{ConsistencyLevel, FencingToken, LogId};
+use serde::{Deserialize, Serialize};
+
+use super::answer::Answer;
+use super::command::{Command, Op};
+use super::key_change::Seen;
+use super::lock_op::LockOp;
+use super::request::{Query, ReadLevel, Request};
+
+/// How many watches and waits for locks one connection may have open.
+pub const WAITS_MAX: usize = 768;
+
+/// A message from a client to a node, up to version 3 of the protocol. See [`ClientRequest`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ClientMessage {
+    /// A request. Each is answered once; answers may come in any order.
+    Ask {
+        /// Identifies the answer. The client chooses it, and should use each number once per
+        /// connection.
+        number: u64,
+        /// How long the client waits for the answer, in milliseconds. The node waits at most 60 s.
+        wait_ms: u32,
+        /// The request itself.
+        call: ClientCall,
+    },
+    /// Asks whether the node is alive and can serve requests.
+    Ping,
+}
+
+/// A message from a client to a node. It extends [`ClientMessage`], whose variants have the same encoding here.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum ClientRequest {
+    /// As [`ClientMessage::Ask`].
+    Ask {
+        /// Identifies the response.
+        number: u64,
+        /// How long the client waits for the response, in milliseconds.
+        wait_ms: u32,
+        /// The request itself.
+        call: ClientCall,
+    },
+    /// As [`ClientMessage::Ping`].
+    Ping,
+    /// Ends a [`ClientCall::Wait`] or an [`AwaitTurn`](Self::AwaitTurn) early. The node still responds to that
+    /// request once. Needs version 4.
+    Cancel {
+        /// The number of the request.
+        number: u64,
+    },
+    /// Waits until a ticket holds its lock. The response is [`Found::Ticket`](crate::Found::Ticket), with `Waits`
+    /// in every case but `Holds`. If call 0 holds the lock, the node may instead respond with the TTL of the ticket in
+    /// milliseconds, as [`Found::Changed`](crate::Found::Changed). Needs version 4.
+    ///
+    /// If the request is cancelled or its connection closes, the node assumes that the client is gone and releases
+    /// `call` soon afterwards. A client that gets no response must therefore continue under a new call number.
+    AwaitTurn {
+        /// Identifies the response.
+        number: u64,
+        /// How long to wait for the turn, in milliseconds. The node waits at most 60 s.
+        wait_ms: u32,
+        /// The name of the lock.
+        name: String,
+        /// The ticket from [`LockOp::AcquireCall`].
+        ticket: FencingToken,
+        /// The number of the call; 0 if the node must not release it.
+        call: u64,
+    },
+}
+
+/// A message from a node to a client.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum NodeMessage {
+    /// The answer to [`ClientMessage::Ask`].
+    Answer {
+        /// The number of the request.
+        number: u64,
+        /// The outcome.
+        answer: Answer,
+    },
+    /// The answer to [`ClientMessage::Ping`], sent at once.
+    Pong {
+        /// Whether the node knows a leader, or lost one only a moment ago. If not, the node may be
+        /// partitioned: ask another one.
+        serves: bool,
+    },
+}
+
+/// The requests that clients may send. All others are for nodes and operators.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ClientCall {
+    /// As [`Request::Write`].
+    Write {
+        /// The command.
+        command: Command,
+        /// The required copies; `None` for the node's default.
+        level: Option<ConsistencyLevel>,
+    },
+    /// As [`Request::Read`].
+    Read {
+        /// The query.
+        query: Query,
+        /// The required freshness.
+        level: ReadLevel,
+    },
+    /// As [`Request::AwaitLevel`].
+    AwaitLevel {
+        /// The write's entry.
+        log_id: LogId,
+        /// The required copies.
+        level: ConsistencyLevel,
+    },
+    /// As [`Request::WriteStatus`].
+    WriteStatus {
+        /// The write's entry.
+        log_id: LogId,
+    },
+    /// A call that waits for other clients. Needs version 2.
+    Wait(WaitCall),
+}
+
+/// Calls that wait for other clients. The asked node answers them from its own state.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum WaitCall {
+    /// Waits for a lock. The answer is [`Found::Lock`](crate::Found::Lock).
+    Lock {
+        /// The name of the lock.
+        name: String,
+        /// The owner. The same owner gets the same ticket again.
+        owner: String,
+        /// The TTL of the lock, in milliseconds.
+        ttl_ms: u64,
+        /// How long to wait for the lock, in milliseconds.
+        wait_ms: u64,
+    },
+    /// Waits for a change of a key or of the holder of a lock. The answer is
+    /// [`Found::Changed`](crate::Found::Changed).
+    Change {
+        /// The common prefix of the keys and names.
+        prefix: String,
+        /// The number in the last answer; 0 for none.
+        seen: u64,
+    },
+    /// Waits for changes of keys. The answer is [`Found::Watched`](crate::Found::Watched).
+    Watch {
+        /// The common prefix of the keys.
+        prefix: Bytes,
+        /// The client has seen all changes up to here.
+        seen: Seen,
+    },
+    /// As [`Lock`](Self::Lock), for one of several calls of the owner. The answer is
+    /// [`Found::LockCall`](crate::Found::LockCall), or an error as for `Lock`. Needs version 3.
+    LockCall {
+        /// The name of the lock.
+        name: String,
+        /// The owner.
+        owner: String,
+        /// The number of the call. Each try has the next one. 0 for calls that get only a ticket.
+        call: u64,
+        /// The TTL of the lock, in milliseconds.
+        ttl_ms: u64,
+        /// How long to wait for the lock, in milliseconds.
+        wait_ms: u64,
+    },
+}
+
+impl ClientCall {
+    /// The lowest version of the protocol that has the call.
+    #[must_use]
+    pub fn version(&self) -> u8 {
+        match self {
+            // Each format of the log that added commands added a version.
+            Self::Write { command, .. } => u8::try_from(command.op.format() - 1).unwrap_or(u8::MAX),
+            Self::Wait(WaitCall::LockCall { .. }) => 3,
+            Self::Read { query: Query::Ticket { .. } | Query::Locks { .. }, .. }
+            | Self::Wait(_) => 2,
+            Self::Read { .. } | Self::AwaitLevel { .. } | Self::WriteStatus { .. } => 1,
+        }
+    }
+
+    /// Prepares the call to be sent again, while an earlier try may be under way.
+    pub const fn next_try(&mut self) {
+        if let Self::Wait(WaitCall::LockCall { call: call @ 1.., .. }) = self {
+            *call += 1;
+        }
+    }
+
+    /// Converts to a request of the node, with `level` as the default for writes. `None` if clients
+    /// may not send the command.
+    #[must_use]
+    pub fn into_request(self, level: ConsistencyLevel) -> Option<Request> {
+        Some(match self {
+            Self::Write { command, .. } if !is_for_clients(&command) => return None,
+            Self::Write { command, level: own } => {
+                Request::Write { command, level: own.unwrap_or(level) }
+            }
+            Self::Read { query, level } => Request::Read { query, level },
+            Self::AwaitLevel { log_id, level } => Request::AwaitLevel { log_id, level },
+            Self::WriteStatus { log_id } => Request::WriteStatus { log_id },
+            // The node answers these calls without a request.
+            Self::Wait(_) => return None,
+        })
+    }
+}
+
+/// Whether clients may send the command. An allowlist, so that new commands are forbidden by
+/// default.
+fn is_for_clients(Command { tag, op }: &Command) -> bool {
+    // Only a node can write its rolled-back writes again.
+    let is_regained = tag.is_some_and(|tag| tag.rolled_back().is_some());
+    !is_regained
+        && op.state_machine_op().is_none()
+        && matches!(
+            op,
+            Op::Set { .. }
+                | Op::Delete { .. }
+                | Op::CompareAndSwap { .. }
+                | Op::OpenSession { .. }
+                | Op::KeepAlive { .. }
+                | Op::CloseSession { .. }
+                | Op::Lock(
+                    LockOp::Acquire { .. }
+                        | LockOp::Extend { .. }
+                        | LockOp::Release { .. }
+                        | LockOp::AcquireCall { .. }
+                        | LockOp::ExtendCall { .. }
+                        | LockOp::ReleaseCall { .. }
+                )
+                | Op::Txn { .. }
+                | Op::Keep { .. }
+        )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::state_machine::StateMachineOp;
+
+    #[test]
+    fn clients_cannot_command_the_state_machine_of_the_program() {
+        let name = "stock".to_owned();
+        let command = Bytes::new();
+        let op = Op::StateMachine(StateMachineOp::Apply { name, command });
+        let txn = Op::Txn { conditions: vec![], then: vec![op.clone()], otherwise: vec![] };
+        for op in [op, txn] {
+            let call = ClientCall::Write { command: Command { tag: None, op }, level: None };
+            assert_eq!(call.into_request(ConsistencyLevel::Quorum), None);
+        }
+    }
+}

@@ -1,0 +1,191 @@
+//! Service registration: a key that exists while its process is alive and healthy.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_core::mutant;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::sync::oneshot;
+use tokio::time::sleep;
+
+use super::{Collection, encode};
+use crate::protocol::answer::Found;
+use crate::protocol::failure::Failure;
+use crate::protocol::key_change::{KeyChange, Watched};
+use crate::protocol::reply::Rejection;
+use crate::protocol::request::{Query, ReadLevel};
+use crate::running::State;
+use crate::running::error::{Error, ErrorKind};
+use crate::running::link::{Link, WriteFailure as _};
+use crate::running::sessions::Session;
+use crate::running::sessions::retries::has_session_ended;
+use crate::running::watch::{POLL, RETRY};
+
+impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collection<T, L> {
+    /// Keeps `key` at `value` while this process is alive and healthy, so that others can discover it with a
+    /// [mirror](Self::mirror). Give the future to a [`Runner`](crate::running::Runner), or spawn it.
+    ///
+    /// The key disappears 10 s after the process has died. It is withdrawn at once while a critical health check
+    /// fails, when a shutdown begins, and when the future is dropped. It is restored if it expires or is deleted, and
+    /// it outlasts elections. Writing it with [`set`](Self::set) or [`update`](Self::update) makes it permanent.
+    ///
+    /// Returns `Ok` after a requested shutdown.
+    ///
+    /// # Errors
+    ///
+    /// [`Rejected`](ErrorKind::Rejected), also if the node in this process has failed, and
+    /// [`LockLost`](ErrorKind::LockLost) in a fenced collection. Outages are retried and logged.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future withdraws the key.
+    pub fn register(
+        &self,
+        key: &str,
+        value: &T,
+    ) -> impl Future<Output = Result<(), Error>> + Send + use<T, L> {
+        let mut state = self.state.clone().within(CALL_TIMEOUT);
+        let key = self.full(key);
+        let value = encode(&key, value);
+        async move {
+            // A stopping node waits a moment for the withdrawal.
+            state.link = state.link.delaying_stop(true);
+            let (caller, result) = oneshot::channel();
+            // The task outlives this future, so that it can still withdraw.
+            state.link.clone().spawn(
+                Registration { state, key, value: value?, session: None, has_written: false }
+                    .run(caller),
+            );
+            result.await.unwrap_or_else(|_| {
+                Err(Error::new(ErrorKind::Unavailable, "the runtime of the node has shut down"))
+            })
+        }
+    }
+}
+
+struct Registration<L> {
+    state: State<L>,
+    key: Bytes,
+    value: Bytes,
+    session: Option<Session<L>>,
+    /// After its first write, a registration only restores a missing key, so that it does not replace a successor.
+    has_written: bool,
+}
+
+impl<L: Link> Registration<L> {
+    async fn run(mut self, mut caller: oneshot::Sender<Result<(), Error>>) {
+        let link = self.state.link.clone();
+        let result = tokio::select! {
+            biased;
+            () = caller.closed() => Ok(()),
+            () = link.stopping() => link.stopped().await.map_err(Error::from),
+            error = self.while_healthy() => Err(error),
+        };
+        self.withdraw().await;
+        // An error means that the caller has gone.
+        let _ = caller.send(result.map_err(|error| error.at(&self.key)));
+    }
+
+    async fn while_healthy(&mut self) -> Error {
+        let link = self.state.link.clone();
+        let becomes = async |is_healthy| {
+            while link.is_healthy() != is_healthy {
+                sleep(CHECK_EVERY).await;
+            }
+        };
+        loop {
+            becomes(true).await;
+            tokio::select! {
+                biased;
+                () = becomes(false) => tracing::info!(key = ?self.key, "withdrawing a registration: this process is unhealthy"),
+                error = self.keep_registered() => return error,
+            }
+            self.withdraw().await;
+        }
+    }
+
+    /// Returns only an error that a retry cannot fix.
+    async fn keep_registered(&mut self) -> Error {
+        let mut has_warned = false;
+        loop {
+            match self.register().await {
+                Ok(()) => has_warned = false,
+                Err(error) if matches!(error.kind(), ErrorKind::Rejected | ErrorKind::LockLost) => {
+                    return error;
+                }
+                Err(error) if has_warned => {
+                    tracing::debug!(key = ?self.key, %error, "could not register; retrying");
+                }
+                Err(error) => {
+                    tracing::warn!(key = ?self.key, %error, "could not register; retrying");
+                    has_warned = true;
+                }
+            }
+            sleep(RETRY).await;
+        }
+    }
+
+    /// Writes the key when that is due.
+    async fn register(&mut self) -> Result<(), Error> {
+        if self.has_written {
+            self.deleted().await?;
+        }
+        let session = match &mut self.session {
+            Some(session) => &*session,
+            none => none.insert(self.state.session(TTL).await.map_err(L::write_error)?),
+        };
+        // The session is renewed from now on. If it expires anyway, the key is deleted.
+        match session.keep(&self.key, self.value.clone()).await {
+            Ok(_) => self.has_written = true,
+            Err(error)
+                if has_session_ended::<L>(&error)
+                    || error.failure() == Some(&Failure::Rejected(Rejection::SessionExpired)) =>
+            {
+                self.session = None;
+            }
+            Err(error) => return Err(L::write_error(error)),
+        }
+        Ok(())
+    }
+
+    /// Returns when the key does not exist.
+    async fn deleted(&self) -> Result<(), Error> {
+        if mutant!("registration-not-restored") {
+            return std::future::pending().await;
+        }
+        loop {
+            let read = self
+                .state
+                .read_at(Query::Get { key: self.key.clone() }, ReadLevel::Linearizable)
+                .await;
+            let (Found::Item(Some(_)), revision) = read.map_err(L::read_error)? else {
+                return Ok(());
+            };
+            let mut changes = self.state.changes(&self.key, revision);
+            loop {
+                match changes.next().await.ok_or(ErrorKind::Unavailable)? {
+                    Ok(Watched::Changed(KeyChange { key, value, .. }))
+                        if key != self.key || value.is_some() => {}
+                    Ok(_) => break,
+                    // For example on a witness, which cannot watch.
+                    Err(_) => break sleep(POLL).await,
+                }
+            }
+        }
+    }
+
+    /// Closes the session. Deleting the key instead could remove that of a successor.
+    async fn withdraw(&mut self) {
+        let Some(session) = &self.session else { return };
+        let close = || async { session.close().await.map_err(Into::into) };
+        if let Err(error) = quorate_lock::repeat(CALL_TIMEOUT, close).await {
+            tracing::warn!(key = ?self.key, %error, "could not withdraw a registration; it expires instead");
+        }
+        self.session = None;
+    }
+}
+
+const TTL: Duration = Duration::from_secs(10);
+const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+const CHECK_EVERY: Duration = Duration::from_millis(100);

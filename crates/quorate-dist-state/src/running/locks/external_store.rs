@@ -1,0 +1,215 @@
+//! [`OutsideStore`]: the locks of a failover group in another store, and how they fence the shared state.
+//!
+//! The shared state cannot check a lock in another store. The holder therefore also takes the lock of the same name in
+//! the cluster, its *proxy*, and its writes depend on that. It does so before its first read or write, so nothing that
+//! an earlier holder writes can take effect after the new one has looked at the state.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use quorate_core::{
+    Asked, BootClock, Clock as _, FencingToken, Instant, LockService, Unanswered, entropy,
+};
+
+use quorate_lock::{STORE_ID, STORE_ID_PREFIX as STORE, store_id};
+
+use crate::caller::lock_calls;
+use crate::protocol::answer::{Found, NotDone};
+use crate::protocol::failure::Failure;
+use crate::protocol::request::{Query, ReadLevel};
+use crate::running::State;
+use crate::running::link::Link;
+use crate::store::locks::LOCK_TTL_MS_MAX;
+
+pub(in crate::running) struct OutsideStore {
+    store: Arc<dyn LockService>,
+    /// The key in the shared state that binds the group to one store.
+    binding: String,
+    /// The ID of the store, while the group is known to be bound to it.
+    bound_id: Mutex<Option<Vec<u8>>>,
+    /// Distinguishes this process, even if a store that has lost data repeats a token.
+    instance: u64,
+    proxy: Mutex<Option<Proxy>>,
+    /// Lets one caller at a time take the proxy.
+    taking: tokio::sync::Mutex<()>,
+}
+
+/// The lock in the cluster that stands for a lock in the outside store.
+#[derive(Debug, Clone, Copy)]
+struct Proxy {
+    outside: FencingToken,
+    ticket: FencingToken,
+    renew_at: Instant,
+}
+
+impl<L: Link> State<L> {
+    /// A handle that, as a [`LockService`], keeps its locks and records in `store`. Guards of these locks still fence
+    /// writes to the shared state. It serves one held lock at a time, which is what failover needs.
+    ///
+    /// The first handle writes the ID of its store to the key `binding`. If that key holds anything else, every call
+    /// is refused, so that processes with different stores can never hold the same lock.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn locks_in(self, store: Arc<dyn LockService>, binding: String) -> Self {
+        let outside = OutsideStore {
+            store,
+            binding,
+            bound_id: Mutex::new(None),
+            instance: entropy(),
+            proxy: Mutex::new(None),
+            taking: tokio::sync::Mutex::new(()),
+        };
+        Self { outside: Some(Arc::new(outside)), ..self }
+    }
+}
+
+// Keeps `State` unwind-safe. A panic leaves nothing half-changed here, because each field is replaced as a whole.
+impl std::panic::RefUnwindSafe for OutsideStore {}
+
+impl OutsideStore {
+    pub(super) fn election_max(&self) -> Duration {
+        self.store.election_max()
+    }
+
+    /// The store, once it is known to be the one that the group uses.
+    pub(super) async fn bound<L: Link>(&self, link: &L) -> Result<&dyn LockService, Unanswered> {
+        if self.bound_id.lock().is_none() {
+            let id = store_id(&*self.store).await?;
+            let binding = self.read_binding(&State::over(link.clone()), &id).await?;
+            if binding != id {
+                return Err(mismatch(&binding));
+            }
+            *self.bound_id.lock() = Some(id);
+        }
+        Ok(&*self.store)
+    }
+
+    /// Passes on the result of a call that grants a lock, if it came from the right store. The address of a store may lead
+    /// to another one after a reconnect, and a store may lose its data.
+    pub(super) async fn confirm<T>(&self, granted: Asked<'_, T>) -> Result<T, Unanswered> {
+        let granted = granted.await?;
+        let id = self.store.get(STORE_ID).await?.map(|(id, _)| id);
+        let mut bound_id = self.bound_id.lock();
+        bound_id.take_if(|bound| Some(&*bound) != id.as_ref());
+        if bound_id.is_some() { Ok(granted) } else { Err(mismatch(STORE.as_bytes())) }
+    }
+
+    /// The value of the binding, which becomes `id` if there is none yet.
+    async fn read_binding<L: Link>(
+        &self,
+        state: &State<L>,
+        id: &[u8],
+    ) -> Result<Vec<u8>, Unanswered> {
+        // A binding never changes, so the local replica will do. A node can then restart without a quorum.
+        let query = Query::Get { key: self.binding.clone().into() };
+        if let Ok(Found::Item(Some(item))) = state.read(query, ReadLevel::Local).await {
+            return Ok(item.value.into());
+        }
+        loop {
+            if let Some((binding, _)) = lock_calls::get(state, &self.binding).await? {
+                return Ok(binding);
+            }
+            lock_calls::compare_and_swap(state, &self.binding, 0, id.to_vec()).await?;
+        }
+    }
+
+    /// Makes later calls under `outside` check the store again, which fails once that lock is released.
+    pub(super) fn forget(&self, outside: FencingToken) {
+        self.proxy.lock().take_if(|proxy| proxy.outside == outside);
+    }
+
+    /// The ticket on which writes under the lock `outside` depend. If that lock is lost, it is one that holds nothing.
+    pub(in crate::running) async fn proxy_ticket<L: Link>(
+        &self,
+        link: &L,
+        (name, outside): (&Bytes, FencingToken),
+        wait: Duration,
+    ) -> Result<FencingToken, NotDone> {
+        if let Some(ticket) = self.known(outside) {
+            return Ok(ticket);
+        }
+        let taking = self.take_proxy_alone(State::over(link.clone()).within(wait), name, outside);
+        let late = |_| Err(Unanswered::Unknown(format!("no response within {wait:?}")));
+        match tokio::time::timeout(wait, taking).await.unwrap_or_else(late) {
+            Ok(ticket) => Ok(ticket.unwrap_or_default()),
+            Err(Unanswered::Stopped) => Err(NotDone::Failed(Failure::Stopping)),
+            Err(error) => {
+                tracing::warn!(%error, "the primary cannot use the shared state before it has fenced off its predecessor");
+                Err(NotDone::Failed(Failure::NoQuorum))
+            }
+        }
+    }
+
+    fn known(&self, outside: FencingToken) -> Option<FencingToken> {
+        let is_valid = |proxy: &Proxy| proxy.outside == outside && BootClock.now() < proxy.renew_at;
+        self.proxy.lock().filter(is_valid).map(|proxy| proxy.ticket)
+    }
+
+    /// Boxed, because it reads and writes, and is itself part of every read and write.
+    fn take_proxy_alone<'a, L: Link>(
+        &'a self,
+        state: State<L>,
+        name: &'a Bytes,
+        outside: FencingToken,
+    ) -> Asked<'a, Option<FencingToken>> {
+        Box::pin(async move {
+            let _alone = self.taking.lock().await;
+            match self.known(outside) {
+                Some(ticket) => Ok(Some(ticket)),
+                None => self.take_proxy(&state, &String::from_utf8_lossy(name), outside).await,
+            }
+        })
+    }
+
+    /// Takes or renews the proxy. Returns `None` if `outside` no longer holds its lock.
+    async fn take_proxy<L: Link>(
+        &self,
+        state: &State<L>,
+        name: &str,
+        outside: FencingToken,
+    ) -> Result<Option<FencingToken>, Unanswered> {
+        let me = format!("{:x}/{outside}", self.instance);
+        let renew_at = BootClock.now() + PROXY_TTL / 3;
+        let holds = async || {
+            let holder = self.store.holder(name).await?;
+            Ok::<_, Unanswered>(holder.is_some_and(|(_, ticket)| ticket == outside))
+        };
+        let ticket = loop {
+            // In this order, the proxy that we release can only be that of an earlier holder.
+            let before = lock_calls::holder(state, name).await?;
+            if !holds().await? {
+                return Ok(None);
+            }
+            if let Some((owner, ticket)) = before {
+                if owner == me && lock_calls::extend(state, name, ticket).await? {
+                    break ticket;
+                }
+                lock_calls::release(state, name, ticket).await?;
+            }
+            if let Some(ticket) = lock_calls::try_lock(state, name, &me, PROXY_TTL).await? {
+                break ticket;
+            }
+        };
+        // After a long pause, the proxy may have been free only because that of a later holder had expired.
+        if !holds().await? {
+            return Ok(None);
+        }
+        *self.proxy.lock() = Some(Proxy { outside, ticket, renew_at });
+        Ok(Some(ticket))
+    }
+}
+
+fn mismatch(binding: &[u8]) -> Unanswered {
+    let used =
+        if binding.starts_with(STORE.as_bytes()) { "another store" } else { "the cluster itself" };
+    Unanswered::Refused(format!(
+        "this failover group keeps its role in {used}, so this node will not become primary. Give all nodes the same \
+         store. To change the store, first restart the nodes one by one with failover off, and then with the new store \
+         and a new `failover.group`"
+    ))
+}
+
+/// The proxy is renewed only when it is used, so it lasts as long as a lock can.
+const PROXY_TTL: Duration = Duration::from_millis(LOCK_TTL_MS_MAX);

@@ -1,0 +1,425 @@
+//! Distributed locks for the users of a [`State`], and its entry points for jobs and transactions.
+//!
+//! `queue` starts a `waiter` for each call, which takes a place in the lock's queue and claims its turn. From then on,
+//! `quorate-lock` renews the lock through the `LockService` implementation of [`State`].
+
+pub(super) mod external_store;
+pub(super) mod queue;
+mod waiter;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_core::{
+    Asked, BootClock, BoxFuture, Clock as _, Fenced, FencingToken, Lease, LockService, Unanswered,
+    entropy, millis,
+};
+use quorate_lock::{Job, Jobs, Lock};
+use tracing::Instrument as _;
+use tracing::field::Empty;
+
+use self::waiter::ANSWER_WITHIN;
+use super::link::{Link, TakeLock, TakenLock};
+use super::{State, Under, unexpected};
+use crate::caller::transaction::Transaction;
+use crate::caller::{Commands, lock_calls};
+use crate::protocol::answer::Found;
+use crate::protocol::command::{Command, Op};
+use crate::protocol::lock_error::LockError;
+use crate::protocol::lock_op::LockOp;
+use crate::protocol::reply::{LockReply, Reply};
+use crate::protocol::request::{Query, ReadLevel};
+
+impl<L: Link> State<L> {
+    /// The same handle with a name for its caller. Locks that are acquired through handles with one
+    /// name belong to one owner, and a deadlock of owners is refused. Without it each call is an
+    /// owner.
+    ///
+    /// One owner does not exclude itself: it gets a lock that it holds again, and others get the lock after the last
+    /// of its guards. Give tasks that must exclude one another different names.
+    #[must_use]
+    pub fn owner(mut self, name: impl Into<String>) -> Self {
+        self.owner = Some(Arc::from(name.into()));
+        self
+    }
+
+    /// Waits for the lock `name`, as long as [`within`](Self::within) says, and holds it until the
+    /// guard is released or dropped. Waiters get the lock in the order of their calls. If the process
+    /// dies, the lock is free after `ttl`, which is 100 ms to 24 h.
+    ///
+    /// # Errors
+    ///
+    /// [`LockError`].
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future gives the place in the queue back.
+    pub async fn lock(
+        &self,
+        name: impl Into<String> + Send,
+        ttl: Duration,
+    ) -> Result<Lock<Self>, LockError> {
+        let name = name.into();
+        let taken = self.take_lock(name.clone(), ttl, self.wait, new_call()).await?;
+        let TakenLock { ticket, call, since, ttl } = taken;
+        let state = Self { call, ..self.for_lock() };
+        let (lock, keeper) =
+            Lock::new(state.clone(), name.clone(), ticket, Lease::new(ttl, since).until());
+        // Before format 4, all guards of a named owner are one call.
+        let keeper = if call == 0 && self.owner.is_some() { keeper.shared() } else { keeper };
+        self.link.spawn(quorate_lock::keep(state, (name, ticket), ttl, keeper));
+        Ok(lock)
+    }
+
+    /// Runs `work` while the lock `name` is held. If the lock is lost, the work is dropped. Tasks and
+    /// threads that the work started go on; only their writes through [`Lock::state`] fail.
+    ///
+    /// # Errors
+    ///
+    /// [`LockError`]; [`LockError::Lost`] if the lock was lost before the work had ended.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future drops the work and releases the lock.
+    pub async fn exclusively<T, F>(
+        &self,
+        name: impl Into<String> + Send,
+        work: impl FnOnce(Arc<Lock<Self>>) -> F + Send,
+    ) -> Result<T, LockError>
+    where
+        F: Future<Output = T> + Send,
+    {
+        let lock = self.lock(name, EXCLUSIVE_TTL).await?;
+        lock.run(work).await.ok_or(LockError::Lost)
+    }
+
+    /// Acquires the lock `name` for `ttl`, and waits for it up to `timeout`. Returns its id, or `None`
+    /// if others held it all the time, or if the [`owner`](Self::owner) of this handle holds it for a
+    /// shorter TTL. It does not extend the lock: prefer [`lock`](Self::lock).
+    ///
+    /// # Errors
+    ///
+    /// [`LockError`].
+    ///
+    /// # Cancel safety
+    ///
+    /// As [`lock`](Self::lock). With an owner, the lock may stay taken for its `ttl`, because another call of the owner
+    /// may have it.
+    pub async fn acquire_lock(
+        &self,
+        name: impl Into<String> + Send,
+        ttl: Duration,
+        timeout: Duration,
+    ) -> Result<Option<FencingToken>, LockError> {
+        let taken =
+            unless_held(self.take_lock(name.into(), ttl, timeout, self.call_of_ticket()).await)?;
+        // Locks have whole milliseconds.
+        Ok(taken.filter(|taken| millis(taken.ttl) >= millis(ttl)).map(|taken| taken.ticket))
+    }
+
+    /// As [`acquire_lock`](Self::acquire_lock), but an [`owner`](Self::owner) that holds the lock for a
+    /// shorter TTL gets it, too. Returns the id, and how long the lock lasts.
+    ///
+    /// # Errors
+    ///
+    /// [`LockError`].
+    ///
+    /// # Cancel safety
+    ///
+    /// As [`acquire_lock`](Self::acquire_lock).
+    pub async fn acquire_lock_up_to(
+        &self,
+        name: impl Into<String> + Send,
+        ttl: Duration,
+        timeout: Duration,
+    ) -> Result<Option<(FencingToken, Duration)>, LockError> {
+        let taken =
+            unless_held(self.take_lock(name.into(), ttl, timeout, self.call_of_ticket()).await)?;
+        let left = |TakenLock { since, ttl, .. }| (since + ttl).since(BootClock.now());
+        Ok(taken.map(|taken| (taken.ticket, left(taken))))
+    }
+
+    /// The number of a call that returns only a ticket. With an owner, all such calls are one call. Otherwise no
+    /// other call has the ticket, and an operation without a number concerns this one.
+    fn call_of_ticket(&self) -> u64 {
+        if self.owner.is_some() { 0 } else { new_call() }
+    }
+
+    async fn take_lock(
+        &self,
+        name: String,
+        ttl: Duration,
+        wait: Duration,
+        call: u64,
+    ) -> Result<TakenLock, LockError> {
+        let span = tracing::debug_span!("quorate.lock", key = name, outcome = Empty, token = Empty);
+        let call = TakeLock { name, owner: self.owner.clone(), ttl, wait, call };
+        let taken = self.link.take_lock(call).instrument(span.clone()).await;
+        match &taken {
+            Ok(taken) => span.record("outcome", "ok").record("token", taken.ticket.0),
+            Err(LockError::Unknown { .. }) => span.record("outcome", "unknown"),
+            Err(_) => span.record("outcome", "failed"),
+        };
+        taken
+    }
+
+    /// Extends the lock `name`. Returns whether `id` still held it.
+    ///
+    /// # Errors
+    ///
+    /// As [`set`](Self::set).
+    ///
+    /// # Cancel safety
+    ///
+    /// As [`set`](Self::set).
+    pub async fn extend_lock(
+        &self,
+        name: impl AsRef<str> + Send,
+        id: FencingToken,
+    ) -> Result<bool, L::WriteError> {
+        let op = LockOp::extend(bytes(name.as_ref()), id, self.call);
+        Ok(self.run_on_lock(op).await? == LockReply::Extended { extended: true })
+    }
+
+    /// Releases the lock `name`. If `id` does not hold it, nothing changes.
+    ///
+    /// # Errors
+    ///
+    /// As [`set`](Self::set).
+    ///
+    /// # Cancel safety
+    ///
+    /// As [`set`](Self::set).
+    pub async fn release_lock(
+        &self,
+        name: impl AsRef<str> + Send,
+        id: FencingToken,
+    ) -> L::Released {
+        let op = LockOp::release(bytes(name.as_ref()), id, self.call);
+        let reply = self.run_on_lock(op).await;
+        L::released(reply.map(|reply| reply == LockReply::Released { released: true }))
+    }
+
+    /// Executes a single operation on a lock.
+    ///
+    /// # Errors
+    ///
+    /// As [`set`](Self::set).
+    ///
+    /// # Cancel safety
+    ///
+    /// As [`set`](Self::set).
+    pub async fn run_on_lock(&self, op: LockOp) -> Result<LockReply, L::WriteError> {
+        match self.run(Op::Lock(op)).await? {
+            Reply::Lock(reply) => Ok(reply),
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    /// A job that runs in one process only. Call it in each process that may run the job. `docs/guides/jobs.md` has
+    /// examples.
+    pub fn job(&self, name: impl AsRef<str>) -> Job<Self> {
+        let job = Job::new(self.for_lock(), name);
+        match self.link.node_here() {
+            Some(node) => job.on(node.as_str()),
+            None => job,
+        }
+    }
+
+    /// Lists and controls the jobs of the cluster.
+    pub fn jobs(&self) -> Jobs<Self> {
+        Jobs::new(Self { under: None, ..self.clone() })
+    }
+
+    /// As [`jobs`](Self::jobs), but it reads the local replica, so that metrics work without a leader.
+    #[doc(hidden)]
+    pub fn jobs_as_known_here(&self) -> Jobs<Self> {
+        Self { finds_locally: true, ..self.clone() }.jobs()
+    }
+
+    /// The handle for the calls of a lock, which need time for answers also if the caller does not wait for
+    /// locks.
+    fn for_lock(&self) -> Self {
+        let wait = self.wait.max(ANSWER_WITHIN);
+        Self { link: self.link.delaying_stop(true), under: None, wait, ..self.clone() }
+    }
+
+    /// Begins a transaction: up to 128 conditions and changes, 2 MiB in all, and each key changed at most
+    /// once. All changes have one revision.
+    pub fn transaction(&self) -> Transaction<Self> {
+        Transaction::new(self.clone())
+    }
+}
+
+/// A lock that others hold is no error for callers that try again.
+fn unless_held<T>(taken: Result<T, LockError>) -> Result<Option<T>, LockError> {
+    match taken {
+        Ok(taken) => Ok(Some(taken)),
+        Err(LockError::Held { .. } | LockError::TimedOut) => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+impl<L: Link> Commands for State<L> {
+    type Error = L::WriteError;
+
+    async fn execute(&self, op: Op) -> Result<Reply, L::WriteError> {
+        let command = Command { tag: None, op };
+        let ran = match command.op {
+            Op::Txn { .. } => self.write(command).await,
+            // Jobs and failover write reserved keys.
+            _ => self.write_any(command).await,
+        };
+        ran.map(|ran| ran.reply)
+    }
+
+    async fn find(&self, query: Query) -> Result<Found, Unanswered> {
+        let level = if self.finds_locally { ReadLevel::Local } else { ReadLevel::Linearizable };
+        self.read(query, level).await.map_err(Into::into)
+    }
+
+    fn unexpected(reply: &Reply) -> L::WriteError {
+        unexpected(reply)
+    }
+}
+
+impl<L: Link> State<L> {
+    /// The store that serves the calls of [`LockService`] in place of the shared state, if there is one.
+    async fn outside(&self) -> Result<Option<&dyn LockService>, Unanswered> {
+        match &self.outside {
+            Some(outside) => Box::pin(outside.bound(&self.link)).await.map(Some),
+            None => Ok(None),
+        }
+    }
+
+    async fn confirmed<T>(&self, granted: Asked<'_, T>) -> Result<T, Unanswered> {
+        match &self.outside {
+            Some(outside) => outside.confirm(granted).await,
+            None => granted.await,
+        }
+    }
+}
+
+impl<L: Link> LockService for State<L> {
+    fn try_lock<'a>(
+        &'a self,
+        name: &'a str,
+        owner: &'a str,
+        ttl: Duration,
+    ) -> Asked<'a, Option<FencingToken>> {
+        Box::pin(async move {
+            if self.link.is_stopping() {
+                return Err(Unanswered::Stopped);
+            }
+            match self.outside().await? {
+                Some(store) => self.confirmed(store.try_lock(name, owner, ttl)).await,
+                None => lock_calls::try_lock(self, name, owner, ttl).await,
+            }
+        })
+    }
+
+    fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, bool> {
+        Box::pin(async move {
+            match self.outside().await? {
+                // The role must not outlive its node.
+                Some(_) if self.link.has_stopped() => Err(Unanswered::Stopped),
+                Some(store) => self.confirmed(store.extend(name, ticket)).await,
+                None => lock_calls::extend_call(self, name, ticket, self.call).await,
+            }
+        })
+    }
+
+    fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, ()> {
+        Box::pin(async move {
+            let released = match self.outside().await? {
+                Some(store) => store.release(name, ticket).await,
+                None => lock_calls::release_call(self, name, ticket, self.call).await,
+            };
+            self.outside.iter().for_each(|outside| outside.forget(ticket));
+            released
+        })
+    }
+
+    fn holder<'a>(&'a self, name: &'a str) -> Asked<'a, Option<(String, FencingToken)>> {
+        Box::pin(async move {
+            match self.outside().await? {
+                Some(store) => store.holder(name).await,
+                None => lock_calls::holder(self, name).await,
+            }
+        })
+    }
+
+    fn get<'a>(&'a self, key: &'a str) -> Asked<'a, Option<(Vec<u8>, u64)>> {
+        Box::pin(async move {
+            match self.outside().await? {
+                Some(store) => store.get(key).await,
+                None => lock_calls::get(self, key).await,
+            }
+        })
+    }
+
+    fn compare_and_swap<'a>(
+        &'a self,
+        key: &'a str,
+        version: u64,
+        value: Vec<u8>,
+    ) -> Asked<'a, bool> {
+        Box::pin(async move {
+            match self.outside().await? {
+                Some(store) => store.compare_and_swap(key, version, value).await,
+                None => lock_calls::compare_and_swap(self, key, version, value).await,
+            }
+        })
+    }
+
+    fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> Asked<'a, u64> {
+        Box::pin(async move {
+            match self.outside().await? {
+                Some(store) => store.changed(prefix, seen, wait).await,
+                None => self.link.changed(prefix, seen, wait).await,
+            }
+        })
+    }
+
+    fn election_max(&self) -> Duration {
+        self.outside
+            .as_ref()
+            .map_or_else(|| self.link.election_max(), |outside| outside.election_max())
+    }
+
+    fn stopping(&self) -> BoxFuture<'_, ()> {
+        self.link.stopping()
+    }
+
+    fn stopped(&self) -> Asked<'_, ()> {
+        self.link.stopped()
+    }
+
+    fn delay_stop(&self, max: Duration) -> Box<dyn Send> {
+        self.link.delay_stop(max)
+    }
+}
+
+impl<L: Link> Fenced for State<L> {
+    fn under_lock(&self, name: &str, ticket: FencingToken) -> Self {
+        let under = Under { name: bytes(name), ticket, outside: self.outside.clone() };
+        // The program may keep this handle for longer than the lock.
+        let link = self.link.delaying_stop(false);
+        Self { link, under: Some(under), outside: None, call: 0, ..self.clone() }
+    }
+}
+
+fn bytes(text: &str) -> Bytes {
+    Bytes::copy_from_slice(text.as_bytes())
+}
+
+/// A number for a new call. The last 8 bits are free for [`ClientCall::next_try`](crate::ClientCall::next_try).
+#[must_use]
+pub fn new_call() -> u64 {
+    // 0 is the number of all calls without one.
+    (entropy() << 8).max(1 << 8)
+}
+
+/// The TTL of the lock in [`State::exclusively`].
+const EXCLUSIVE_TTL: Duration = Duration::from_secs(10);

@@ -1,0 +1,144 @@
+//! Taking a lock over any link: [`take_lock`], and what it needs from the link.
+
+use std::time::Duration;
+
+use quorate_core::{BootClock, BoxFuture, Clock as _, FencingToken, Instant};
+use tokio::sync::oneshot;
+
+use super::waiter::Waiter;
+use crate::protocol::answer::Found;
+use crate::protocol::failure::Failure;
+use crate::protocol::lock_error::LockError;
+use crate::protocol::request::{Query, ReadLevel};
+use crate::running::link::{Link, TakeLock, TakenLock};
+use crate::store::inline_key::is_reserved;
+use crate::store::locks::TicketState;
+
+/// A [`Link`] that tells a waiter when its turn has come.
+pub trait LockQueue: Link {
+    /// Waits until `place` holds its lock or is gone, for about `wait` at most.
+    fn turn(
+        &self,
+        place: &QueuePlace,
+        wait: Duration,
+    ) -> impl Future<Output = Result<Turn, LockError>> + Send;
+
+    /// The error of [`State::lock`](super::State::lock) for a write that certainly had no effect.
+    fn lock_error(error: Self::WriteError) -> LockError;
+}
+
+/// The place of one call in the queue of a lock.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct QueuePlace {
+    /// The name of the lock.
+    pub name: String,
+    /// The ticket, which all calls of one owner share.
+    pub ticket: FencingToken,
+    /// The number of the call.
+    pub call: u64,
+}
+
+/// The result of waiting for a turn.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Turn {
+    /// The ticket holds the lock.
+    Holds {
+        /// A moment before the turn began, if the link knows a recent one.
+        since: Option<Instant>,
+        /// The TTL of the ticket, if the link knows it.
+        ttl: Option<Duration>,
+    },
+    /// The ticket still waits, or is gone.
+    NotYet,
+    /// There was no response. The node may release the call at any time, so the waiter needs a new call number.
+    Interrupted,
+}
+
+/// Implements [`Link::take_lock`].
+///
+/// The caller's own process keeps its place in the queue alive and claims its turn. A waiter that dies therefore
+/// loses its place, while one that moves to another node keeps it.
+///
+/// # Errors
+///
+/// [`LockError`].
+///
+/// # Cancel safety
+///
+/// Dropping the future gives the place in the queue back, or the lock if it was just acquired.
+pub async fn take_lock<L: LockQueue>(link: &L, call: TakeLock) -> Result<TakenLock, LockError> {
+    take_lock_for(link, call, None).await
+}
+
+/// As [`take_lock`], optionally on behalf of a remote client. If the future is dropped or the node stops, the client's
+/// place stays until `reconnected` returns, so that the client can continue at another node.
+///
+/// # Errors
+///
+/// [`LockError`].
+///
+/// # Cancel safety
+///
+/// As [`take_lock`].
+pub async fn take_lock_for<L: LockQueue>(
+    link: &L,
+    call: TakeLock,
+    reconnected: Option<BoxFuture<'static, ()>>,
+) -> Result<TakenLock, LockError> {
+    if is_reserved(call.name.as_bytes()) {
+        return Err(LockError::Reserved);
+    }
+    let (mut caller, result) = oneshot::channel();
+    let (receipt, received) = oneshot::channel();
+    let mut waiter = Waiter::new(link, call, reconnected.is_some());
+    // A task outlives this future, so it learns the outcome of every command and can undo it.
+    link.spawn(async move {
+        let taken = waiter.take(&mut caller).await;
+        // An error means that the caller has gone. Then no receipt arrives.
+        let _ = caller.send(taken);
+        if received.await.is_ok() {
+            return waiter.hand_over().await;
+        }
+        if let Some(reconnected) = reconnected.filter(|_| waiter.has_place()) {
+            reconnected.await;
+        }
+        waiter.clean_up().await;
+    });
+    let taken = result.await.unwrap_or(Err(LockError::Failed(Failure::Stopping)))?;
+    // An error means that the runtime of the task has ended.
+    let _ = receipt.send(());
+    Ok(taken)
+}
+
+/// Implements [`LockQueue::turn`] by querying the leader, for nodes that cannot report a turn: witnesses and older
+/// releases.
+///
+/// # Cancel safety
+///
+/// Safe.
+pub async fn poll_turn(link: &impl Link, place: &QueuePlace, wait: Duration) -> Turn {
+    let end = BootClock.now() + wait;
+    let mut seen = 0;
+    loop {
+        let query = Query::Ticket { name: place.name.clone().into(), ticket: place.ticket };
+        let left = end.since(BootClock.now()).max(READ_WITHIN);
+        match link.read(query, ReadLevel::Linearizable, left).await {
+            Ok((Found::Ticket(TicketState::Holds), _)) => {
+                return Turn::Holds { since: None, ttl: None };
+            }
+            Ok((Found::Ticket(TicketState::Gone), _)) => return Turn::NotYet,
+            _ if BootClock.now() >= end => return Turn::NotYet,
+            _ => {}
+        }
+        match link.changed(&place.name, seen, POLL_EVERY).await {
+            Ok(number) => seen = number,
+            Err(_) => tokio::time::sleep(POLL_EVERY).await,
+        }
+    }
+}
+
+const POLL_EVERY: Duration = Duration::from_millis(50);
+
+/// How long the last query may take, even if the wait is over.
+const READ_WITHIN: Duration = Duration::from_millis(500);

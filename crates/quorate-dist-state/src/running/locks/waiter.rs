@@ -1,0 +1,371 @@
+//! [`Waiter`]: one call's way through the queue of a lock.
+//!
+//! The waiter takes a place that lasts for [`CLAIM`] at most, and renews it while it waits. The places of all dead
+//! waiters therefore expire during the first unclaimed turn, and together they block the lock only once.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_core::{BootClock, Clock as _, Instant, Lease, Unanswered, entropy, millis};
+use quorate_lock::{refresh, repeat};
+use tokio::sync::oneshot;
+use tokio::time::sleep;
+
+use super::new_call;
+use super::queue::{LockQueue, QueuePlace, Turn};
+use crate::caller::lock_calls;
+use crate::protocol::answer::{Found, LockInfo};
+use crate::protocol::failure::Failure;
+use crate::protocol::lock_error::LockError;
+use crate::protocol::lock_op::LockOp;
+use crate::protocol::reply::LockReply;
+use crate::protocol::request::{Query, ReadLevel};
+use crate::running::State;
+use crate::running::link::{TakeLock, TakenLock, WriteFailure as _};
+use crate::store::locks::{CLAIM, LOCK_TTL_MS_MAX, TicketState};
+
+/// Closes when the caller has dropped its future.
+type Caller = oneshot::Sender<Result<TakenLock, LockError>>;
+
+pub(super) struct Waiter<L> {
+    state: State<L>,
+    name: String,
+    owner: Bytes,
+    /// Whether the caller chose the owner, so that other calls may share the ticket.
+    is_named: bool,
+    /// Whether the caller is a remote client, which may continue at another node.
+    is_proxy: bool,
+    ttl: Duration,
+    /// The current call number. 0 for a named owner without a guard, and in clusters before format 4.
+    call: u64,
+    began: Instant,
+    /// The caller waits for the lock until then,
+    wait_until: Instant,
+    /// and for responses until then.
+    deadline: Instant,
+    /// The places that only this waiter can give back.
+    places: Vec<QueuePlace>,
+    /// Whether a request without a response may have taken a place that is not in `places`.
+    in_doubt: bool,
+    /// A place that holds the lock for [`CLAIM`] instead of `ttl`, because it was not extended after its turn.
+    unextended: Option<QueuePlace>,
+}
+
+/// The response to a request for a place.
+struct Enqueued {
+    place: QueuePlace,
+    sent: Instant,
+    /// How long the place waits in the queue; `None` if it holds the lock.
+    waits_for: Option<Duration>,
+}
+
+impl<L: LockQueue> Waiter<L> {
+    pub(super) fn new(
+        link: &L,
+        TakeLock { name, owner, ttl, wait, call }: TakeLock,
+        is_proxy: bool,
+    ) -> Self {
+        let began = BootClock.now();
+        let process = link.node_here().map_or("client", |node| node.as_str());
+        let anonymous = || format!("{process}/{:x}", entropy());
+        Self {
+            state: State::over(link.delaying_stop(!is_proxy)),
+            is_proxy,
+            name,
+            is_named: owner.is_some(),
+            owner: owner.map_or_else(anonymous, |owner| owner.to_string()).into(),
+            ttl,
+            call,
+            began,
+            wait_until: began + wait,
+            deadline: began + wait.max(ANSWER_WITHIN),
+            places: Vec::new(),
+            in_doubt: false,
+            unextended: None,
+        }
+    }
+
+    /// Waits for the lock. Ends at most [`GRACE`] after the deadline.
+    pub(super) async fn take(&mut self, caller: &mut Caller) -> Result<TakenLock, LockError> {
+        let taken = match self.is_shared() {
+            true => self.wait_for_shared_call(caller).await,
+            false => self.wait(self.wait_until, caller).await,
+        };
+        let Err(error) = taken else { return taken };
+        if self.is_proxy && (caller.is_closed() || error == LockError::Failed(Failure::Stopping)) {
+            return Err(error);
+        }
+        self.release_places_except(None).await;
+        if self.in_doubt || !self.places.is_empty() {
+            return Err(self.unknown());
+        }
+        let holder =
+            if error == LockError::TimedOut { self.holder(ReadLevel::Local).await } else { None };
+        Err(holder.map_or(error, |holder| held(&holder.owner, holder.expires_in_ms)))
+    }
+
+    pub(super) const fn has_place(&self) -> bool {
+        !self.places.is_empty()
+    }
+
+    /// Whether other callers may use the same ticket and call number. Then this waiter must never release them.
+    const fn is_shared(&self) -> bool {
+        self.is_named && self.call == 0
+    }
+
+    /// A shared call could not leave the queue, so it waits under a number of its own and then joins as call 0.
+    async fn wait_for_shared_call(&mut self, caller: &mut Caller) -> Result<TakenLock, LockError> {
+        match self.wait(Instant::ZERO, caller).await {
+            Err(LockError::Held { .. } | LockError::TimedOut)
+                if BootClock.now() < self.wait_until => {}
+            taken => return taken,
+        }
+        self.call = new_call();
+        let taken = self.wait(self.wait_until, caller).await?;
+        if taken.call == 0 || caller.is_closed() {
+            return Ok(taken);
+        }
+        self.call = 0;
+        self.unextended = None;
+        self.wait(Instant::ZERO, caller).await
+    }
+
+    /// Takes or renews a place and waits for its turn, again and again until `until`.
+    async fn wait(&mut self, until: Instant, caller: &mut Caller) -> Result<TakenLock, LockError> {
+        loop {
+            let enqueued = self.enqueue(until, caller).await?;
+            self.release_places_except(Some(&enqueued.place)).await;
+            let taken = tokio::select! {
+                biased;
+                () = caller.closed() => return Err(LockError::TimedOut),
+                taken = self.claim(enqueued, until) => taken?,
+            };
+            match taken {
+                Some(taken) => return Ok(taken),
+                None if BootClock.now() >= until => return Err(LockError::TimedOut),
+                None => {}
+            }
+        }
+    }
+
+    /// Takes a place, or renews the current one. The request is idempotent, so it is repeated if its outcome is
+    /// unknown.
+    async fn enqueue(&mut self, until: Instant, caller: &Caller) -> Result<Enqueued, LockError> {
+        loop {
+            let sent = BootClock.now();
+            // Before format 4 a place cannot be renewed.
+            let longest =
+                if self.call == 0 { Duration::from_millis(LOCK_TTL_MS_MAX) } else { CLAIM };
+            let wait = until.since(sent).min(longest);
+            let error = match self.until(self.response_by()).run_on_lock(self.acquire(wait)).await {
+                Ok(LockReply::Acquired { ticket, holds }) => {
+                    let place = QueuePlace { name: self.name.clone(), ticket, call: self.call };
+                    if !self.is_shared() && !self.places.contains(&place) {
+                        self.places.push(place.clone());
+                    }
+                    self.in_doubt = false;
+                    return Ok(Enqueued { place, sent, waits_for: (!holds).then_some(wait) });
+                }
+                Ok(LockReply::Held { owner, expires_in_ms, .. }) => held(&owner, expires_in_ms),
+                Ok(LockReply::Deadlock { owners }) => {
+                    LockError::Deadlock { owners: owners.iter().map(text).collect() }
+                }
+                Err(error) if error.unknown_outcome().is_none() => L::lock_error(error),
+                Ok(_) | Err(_) => {
+                    self.in_doubt = true;
+                    self.unknown()
+                }
+            };
+            let left = self.deadline.since(BootClock.now());
+            let tries_again = match &error {
+                // A refusal at the deadline only means that a new format did not begin in time.
+                LockError::Failed(Failure::OlderRelease)
+                    if self.call != 0 && self.places.is_empty() && left > GRACE =>
+                {
+                    self.call = 0;
+                    self.in_doubt = false;
+                    continue;
+                }
+                LockError::Failed(Failure::Stopping | Failure::Rejected(_)) => false,
+                // A waiter that has a place goes on waiting during an outage.
+                LockError::Failed(_) => self.in_doubt || !self.places.is_empty(),
+                _ => self.in_doubt,
+            };
+            if !tries_again || left.is_zero() || caller.is_closed() {
+                return Err(error);
+            }
+            sleep(RETRY).await;
+        }
+    }
+
+    fn acquire(&self, wait: Duration) -> LockOp {
+        let name = self.name.clone().into();
+        let owner = self.owner.clone();
+        let ttl_ms = millis(self.ttl);
+        let wait_ms = millis(wait);
+        match self.call {
+            0 => LockOp::Acquire { name, owner, ttl_ms, wait_ms },
+            call => LockOp::AcquireCall { name, owner, call, ttl_ms, wait_ms },
+        }
+    }
+
+    /// Returns the lock once the caller can rely on it, or `None` if the place must be renewed or taken again.
+    async fn claim(
+        &mut self,
+        Enqueued { place, sent, waits_for }: Enqueued,
+        until: Instant,
+    ) -> Result<Option<TakenLock>, LockError> {
+        let lease = match waits_for {
+            None => Some(Lease::new(self.ttl, sent)),
+            Some(wait) => self.turn(&place, Lease::new(wait, sent), until).await?,
+        };
+        let Some(lease) = lease else { return Ok(None) };
+        let since = match refresh(lease, self.response_by(), || self.extend(&place)).await {
+            Ok(Some(since)) => since,
+            Ok(None) => return Ok(None),
+            Err(_) if self.is_shared() => return Err(self.unknown()),
+            Err(_) => return Err(LockError::TimedOut),
+        };
+        let taken = TakenLock { ticket: place.ticket, call: place.call, since, ttl: lease.ttl() };
+        self.unextended = (waits_for.is_some() && lease.since() == Some(since)).then_some(place);
+        Ok(Some(taken))
+    }
+
+    /// Waits for the turn of `place`, which stays in the queue for the lease `queued`. Returns the lease of the lock.
+    async fn turn(
+        &mut self,
+        place: &QueuePlace,
+        queued: Lease,
+        until: Instant,
+    ) -> Result<Option<Lease>, LockError> {
+        let link = self.state.link();
+        let needs_renewal = self.call != 0 && queued.ttl() == CLAIM;
+        let end = if needs_renewal { queued.renew_at().min(until) } else { until };
+        let turn = tokio::select! {
+            biased;
+            turn = link.turn(place, end.since(BootClock.now())) => turn?,
+            () = link.stopping() => return Err(LockError::Failed(Failure::Stopping)),
+        };
+        let Turn::Holds { since, ttl } = turn else {
+            if turn == Turn::Interrupted && self.call != 0 {
+                self.call = new_call();
+            }
+            return Ok(None);
+        };
+        if self.is_shared() {
+            // Before format 4, an owner that already has a ticket keeps the TTL of that ticket.
+            let ttl = if ttl.is_some() { ttl } else { self.measure_ttl(place).await };
+            return Ok(ttl.map(|ttl| Lease::unconfirmed(ttl.min(self.ttl))));
+        }
+        // The turn came after the request was sent, and gives `CLAIM` to every call that was still in the queue. If
+        // that covers the TTL, no extension is needed.
+        let is_covered = self.call != 0 && self.ttl <= CLAIM && BootClock.now() < queued.until();
+        // The link derives `since` from the ticket, which other calls of a named owner may have extended.
+        let since = queued.since().max(since.filter(|_| !self.is_named)).filter(|_| is_covered);
+        let unconfirmed = || Lease::unconfirmed(self.ttl);
+        Ok(Some(since.map_or_else(unconfirmed, |since| Lease::new(self.ttl, since))))
+    }
+
+    /// A lower bound for the TTL of the ticket: how long the lock lasts after an extension.
+    async fn measure_ttl(&self, place: &QueuePlace) -> Option<Duration> {
+        self.extend(place).await.ok().filter(|is_held| *is_held)?;
+        let holder = self.holder(ReadLevel::Linearizable).await?;
+        (holder.ticket == place.ticket).then(|| Duration::from_millis(holder.expires_in_ms))
+    }
+
+    /// The caller has received the lock.
+    pub(super) async fn hand_over(mut self) {
+        self.places.retain(|place| place.call != self.call);
+        if let Some(place) = &self.unextended {
+            // If this process dies, the lock must be free after `ttl`. Most locks are released before this is due.
+            sleep(EXTEND_SOON).await;
+            let query = Query::Ticket { name: self.name.clone().into(), ticket: place.ticket };
+            let found = self.state.read(query, ReadLevel::Local).await;
+            if !matches!(found, Ok(Found::Ticket(TicketState::Gone))) {
+                // If this fails, the lock lasts for `CLAIM` or until its guard extends it.
+                let _ = lock_calls::extend_call(&self.state, &self.name, place.ticket, place.call)
+                    .await;
+            }
+        }
+        self.clean_up().await;
+    }
+
+    /// Gives back whatever this waiter may still have. If the cluster stays unavailable, it expires instead.
+    pub(super) async fn clean_up(mut self) {
+        let patience = self.ttl.max(CLAIM);
+        if self.in_doubt && !self.is_shared() {
+            // Repeating the request is the only way to learn its ticket.
+            let acquire = || async {
+                self.state.run_on_lock(self.acquire(Duration::ZERO)).await.map_err(Into::into)
+            };
+            if let Ok(LockReply::Acquired { ticket, .. }) = repeat(patience, acquire).await {
+                self.places.push(QueuePlace { name: self.name.clone(), ticket, call: self.call });
+            }
+        }
+        for QueuePlace { name, ticket, call } in &self.places {
+            let release = || lock_calls::release_call(&self.state, name, *ticket, *call);
+            if let Err(error) = repeat(patience, release).await {
+                tracing::warn!(lock = name, %error, "could not leave the queue of a lock; the place expires instead");
+            }
+        }
+    }
+
+    /// Tries once to release each place. Those that remain are left to [`clean_up`](Self::clean_up).
+    async fn release_places_except(&mut self, kept: Option<&QueuePlace>) {
+        for place in std::mem::take(&mut self.places) {
+            let QueuePlace { name, ticket, call } = &place;
+            let state = self.until(BootClock.now().min(self.deadline) + GRACE);
+            if Some(&place) == kept
+                || lock_calls::release_call(&state, name, *ticket, *call).await.is_err()
+            {
+                self.places.push(place);
+            }
+        }
+    }
+
+    async fn extend(&self, place: &QueuePlace) -> Result<bool, Unanswered> {
+        let state = self.until(self.response_by());
+        lock_calls::extend_call(&state, &self.name, place.ticket, place.call).await
+    }
+
+    async fn holder(&self, level: ReadLevel) -> Option<LockInfo> {
+        let query = Query::Locks { prefix: self.name.clone().into(), after: None };
+        let found = self.until(self.deadline + GRACE).read(query, level).await;
+        let Ok(Found::Locks { locks, .. }) = found else { return None };
+        locks.into_iter().next().filter(|lock| lock.name == self.name)
+    }
+
+    /// The deadline of a request that begins now. Half of the grace period stays free to give the place back.
+    fn response_by(&self) -> Instant {
+        self.deadline.max(BootClock.now().min(self.deadline) + GRACE / 2)
+    }
+
+    /// A handle whose calls end by `deadline`.
+    fn until(&self, deadline: Instant) -> State<L> {
+        self.state.clone().within(deadline.since(BootClock.now()))
+    }
+
+    fn unknown(&self) -> LockError {
+        LockError::Unknown { waited: BootClock.now().since(self.began) }
+    }
+}
+
+fn held(owner: &Bytes, expires_in_ms: u64) -> LockError {
+    LockError::Held { owner: text(owner), expires_in: Duration::from_millis(expires_in_ms) }
+}
+
+fn text(owner: &Bytes) -> String {
+    String::from_utf8_lossy(owner).into_owned()
+}
+
+/// How long a command on a lock may take, even if the caller does not wait for the lock.
+pub(super) const ANSWER_WITHIN: Duration = Duration::from_secs(5);
+
+/// The time after the deadline in which a waiter can still claim a turn that has just come, or leave the queue.
+const GRACE: Duration = Duration::from_secs(1);
+
+/// The time after a turn in which most short locks are released.
+const EXTEND_SOON: Duration = Duration::from_millis(50);
+
+/// The pause before a command is repeated.
+const RETRY: Duration = Duration::from_millis(20);

@@ -1,0 +1,184 @@
+//! The keys of the store with their items, and the revision.
+
+use std::fmt;
+use std::ops::Bound;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use imbl::OrdMap;
+use quorate_core::mutant;
+
+use super::inline_key::{Key, is_reserved};
+use crate::digest::Digest;
+use crate::protocol::command::Expected;
+use crate::protocol::item::{Item, Page, Revision};
+
+/// The items by key. The leaves of the map are often half empty, and a write copies a leaf that a snapshot shares.
+/// Both cost less with a pointer than with the item itself.
+pub(crate) type ItemMap = OrdMap<Key, Arc<Item>>;
+
+/// All keys with their items, and the revision of the store.
+#[derive(Clone, Default)]
+pub(crate) struct Keys {
+    map: ItemMap,
+    revision: Revision,
+    /// Invariant: the sum of the digests of all items. A change updates only the digest of its
+    /// item.
+    sum: u64,
+    /// Invariant: the total size of all items.
+    bytes: u64,
+}
+
+/// The keys of a store at one revision, without its locks and sessions. It shares their memory.
+#[doc(hidden)]
+pub struct KeysView(pub(crate) Keys);
+
+impl KeysView {
+    /// As [`Store::get`](crate::Store::get).
+    #[must_use]
+    pub fn get(&self, key: &[u8]) -> Option<Item> {
+        self.0.get(key).cloned()
+    }
+
+    /// As [`Store::revision`](crate::Store::revision).
+    #[must_use]
+    pub const fn revision(&self) -> Revision {
+        self.0.revision()
+    }
+}
+
+impl fmt::Debug for KeysView {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("KeysView").field("revision", &self.revision()).finish_non_exhaustive()
+    }
+}
+
+impl Keys {
+    /// Restores the keys in `map` with the last revision `revision`. O(keys).
+    pub(crate) fn restore(map: ItemMap, revision: Revision) -> Self {
+        let sum =
+            map.iter().fold(0, |sum: u64, (key, item)| sum.wrapping_add(item_digest(key, item)));
+        let bytes = map.iter().map(|(key, item)| size(key, &item.value)).sum();
+        Self { map, revision, sum, bytes }
+    }
+
+    pub(crate) const fn map(&self) -> &ItemMap {
+        &self.map
+    }
+
+    pub(crate) fn get(&self, key: &[u8]) -> Option<&Item> {
+        let found = match Key::short(key) {
+            Some(short) => self.map.get(&short),
+            None => self.map.get(key),
+        };
+        found.map(Arc::as_ref)
+    }
+
+    pub(crate) const fn revision(&self) -> Revision {
+        self.revision
+    }
+
+    /// Raises the revision to `revision`, if it is lower.
+    pub(crate) fn advance_revision_to(&mut self, revision: Revision) {
+        self.revision = self.revision.max(revision);
+    }
+
+    pub(crate) const fn sum(&self) -> u64 {
+        self.sum
+    }
+
+    pub(crate) const fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    /// Sets `key` to `value` in revision `now`, which is the current or the next one. Returns `now` and
+    /// the new version of the key.
+    pub(crate) fn put(&mut self, now: Revision, key: Bytes, value: Bytes) -> (Revision, u64) {
+        self.revision = now;
+        self.bytes += size(&key, &value);
+        let found = match Key::short(&key) {
+            Some(short) => self.map.get_mut(&short),
+            None => self.map.get_mut(&*key),
+        };
+        if let Some(item) = found.map(Arc::make_mut) {
+            self.bytes -= size(&key, &item.value);
+            self.sum = self.sum.wrapping_sub(item_digest(&key, item));
+            item.value = value;
+            item.mod_revision = now;
+            item.version += u64::from(!mutant!("version-stands-still"));
+            self.sum = self.sum.wrapping_add(item_digest(&key, item));
+            return (now, item.version);
+        }
+        let item = Item { value, create_revision: now, mod_revision: now, version: 1 };
+        self.sum = self.sum.wrapping_add(item_digest(&key, &item));
+        self.map.insert(Key::from(&*key), Arc::new(item));
+        (now, 1)
+    }
+
+    /// Deletes `key` in revision `now`, which is the current or the next one. Returns whether it
+    /// existed.
+    pub(crate) fn delete(&mut self, now: Revision, key: &[u8]) -> bool {
+        let Some(item) = self.map.remove(key) else { return false };
+        self.revision = now;
+        self.sum = self.sum.wrapping_sub(item_digest(key, &item));
+        self.bytes -= size(key, &item.value);
+        true
+    }
+
+    /// Whether `key` fulfils the condition.
+    pub(crate) fn matches(&self, key: &[u8], expected: &Expected) -> bool {
+        let current = self.get(key);
+        match expected {
+            Expected::Absent => current.is_none(),
+            Expected::Value(value) => current.is_some_and(|item| item.value == value),
+            Expected::Revision(revision) if mutant!("swap-compares-version") => {
+                current.map_or(0, |item| item.version) == revision.0
+            }
+            Expected::Revision(revision) => {
+                current.map_or(Revision::ZERO, |item| item.mod_revision) == *revision
+            }
+        }
+    }
+
+    /// The first keys with `prefix` after the key `after`, without [reserved](is_reserved) ones. O(log keys +
+    /// page + reserved keys).
+    pub(crate) fn page(
+        &self,
+        prefix: &[u8],
+        after: Option<&[u8]>,
+        items_max: usize,
+        bytes_max: u64,
+    ) -> Page {
+        let from = match after {
+            Some(after) if after >= prefix => Bound::Excluded(after),
+            _ => Bound::Included(prefix),
+        };
+        let mut page = Page::default();
+        let mut bytes = 0_u64;
+        let found = self.map.range::<_, [u8]>((from, Bound::Unbounded));
+        let found = found.take_while(|(key, _)| key.starts_with(prefix));
+        for (key, item) in found.filter(|(key, _)| !is_reserved(key)) {
+            bytes += (key.len() + item.value.len()) as u64;
+            let full = page.items.len() >= items_max || bytes > bytes_max;
+            if full && !page.items.is_empty() {
+                page.more = !mutant!("page-claims-all");
+                break;
+            }
+            page.items.push((key.to_bytes(), Item::clone(item)));
+        }
+        page
+    }
+}
+
+/// The largest size of an encoded item: key, value and numbers.
+pub(crate) const fn size(key: &[u8], value: &[u8]) -> u64 {
+    (key.len() + value.len()) as u64 + NUMBERS_BYTES
+}
+
+/// The largest encoded size of the numbers and lengths of an item, an answer or a session.
+pub(crate) const NUMBERS_BYTES: u64 = 48;
+
+/// The part of an item in the digest of the store.
+fn item_digest(key: &[u8], item: &Item) -> u64 {
+    item.digest(Digest::new("item").bytes(key)).finish()
+}

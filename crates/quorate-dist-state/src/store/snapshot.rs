@@ -1,0 +1,183 @@
+//! The image (snapshot) of the store, for the disk or for another replica.
+
+use std::fmt;
+use std::ops::{Bound, Deref};
+use std::sync::Arc;
+
+use imbl::OrdMap;
+use serde::{Deserialize, Serialize};
+
+use super::applied_commands::AppliedCommands;
+use super::deduplication::{AnswerMap, SEQ_WINDOW};
+use super::keys::ItemMap;
+use super::locks::LockImage;
+use super::locks::ticket_calls::CallImage;
+use super::session_keys::SessionKeysImage;
+use super::sessions::Session;
+use super::sorted;
+use crate::protocol::command::SessionId;
+use crate::protocol::item::{Item, Revision};
+use crate::protocol::limits::Limits;
+use crate::protocol::state_machine::StateMachineRecord;
+
+/// The complete state of a store at one time. It shares its memory with the store, and later
+/// commands do not change it.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Image {
+    pub(crate) limits: Limits,
+    pub(crate) revision: Revision,
+    #[serde(with = "sorted")]
+    pub(crate) items: ItemMap,
+    pub(crate) session_last: SessionId,
+    #[serde(with = "sorted")]
+    pub(crate) sessions: OrdMap<SessionId, Session>,
+    #[serde(with = "sorted")]
+    pub(crate) answers: AnswerMap,
+    pub(crate) past: AppliedCommands,
+    /// The digest of `past`, because the digest of the store has only a part of it.
+    pub(crate) past_digest: u64,
+    /// The digest of the store. A restore checks it and so detects damage.
+    pub(crate) digest: u64,
+}
+
+impl Image {
+    /// The revision of the state.
+    #[must_use]
+    pub const fn revision(&self) -> Revision {
+        self.revision
+    }
+
+    /// The digest of the state.
+    #[must_use]
+    pub const fn digest(&self) -> u64 {
+        self.digest
+    }
+
+    /// What the encoding of the image has before its items, and after them. With
+    /// [`items_from`](Self::items_from), a large image can be encoded in pieces.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn around_items(&self) -> (impl Serialize, impl Serialize) {
+        #[derive(Serialize)]
+        struct After<'a> {
+            session_last: SessionId,
+            #[serde(serialize_with = "sorted::serialize")]
+            sessions: &'a OrdMap<SessionId, Session>,
+            #[serde(serialize_with = "sorted::serialize")]
+            answers: &'a AnswerMap,
+            rest: (&'a AppliedCommands, u64, u64),
+        }
+        let Self {
+            limits,
+            revision,
+            items,
+            session_last,
+            sessions,
+            answers,
+            past,
+            past_digest,
+            digest,
+        } = self;
+        let rest = (past, *past_digest, *digest);
+        (
+            (limits, revision, items.len()),
+            After { session_last: *session_last, sessions, answers, rest },
+        )
+    }
+
+    /// The keys from `first` on, with their items.
+    #[doc(hidden)]
+    pub fn items_from<'a>(
+        &'a self,
+        first: &'a [u8],
+    ) -> impl Iterator<Item = (&'a (impl Serialize + Deref<Target = [u8]>), &'a Item)> {
+        let items = self.items.range::<_, [u8]>((Bound::Included(first), Bound::Unbounded));
+        items.map(|(key, item)| (key, &**item))
+    }
+
+    /// Checks that the parts of the image are consistent. O(state).
+    pub(crate) fn check(&self) -> Result<(), RestoreError> {
+        let wrong = |what| Err(RestoreError::Inconsistent { what });
+        // The upper half of the numbers stays free, so that later changes cannot overflow.
+        if self.revision.0.max(self.session_last.0) > u64::MAX / 2 {
+            return wrong("its revision or session id is impossibly high");
+        }
+        let is_possible = |item: &Arc<Item>| {
+            Revision::ZERO < item.create_revision
+                && item.create_revision <= item.mod_revision
+                && item.mod_revision <= self.revision
+                && (1..=item.mod_revision.0).contains(&item.version)
+        };
+        if !self.items.values().all(is_possible) {
+            return wrong("an item has impossible revisions");
+        }
+        if self.sessions.get_max().is_some_and(|(id, _)| *id > self.session_last) {
+            return wrong("a session id is above the last one");
+        }
+        let has_session = |(id, seq): &(SessionId, u64)| {
+            let acked = self.sessions.get(id).map(|session| session.acked);
+            acked.is_some_and(|acked| *seq > acked && *seq - acked <= SEQ_WINDOW)
+        };
+        if !self.answers.keys().all(has_session) {
+            return wrong("a response belongs to no session");
+        }
+        Ok(())
+    }
+}
+
+/// The parts of a state that an [`Image`] does not contain, because early formats did not have them. Like an
+/// image, they share their memory with the store.
+#[derive(Debug, Clone)]
+pub struct ImageParts {
+    /// The format of the state: see [`Store::format`](crate::Store::format).
+    pub format: u32,
+    /// The tickets of all locks.
+    pub locks: LockImage,
+    /// The calls that hold the tickets. Empty before format 4.
+    pub calls: CallImage,
+    /// The keys that end with their session. Empty before format 4.
+    pub session_keys: SessionKeysImage,
+    /// The record of the program's state machine; `None` until it has begun.
+    pub state_machine: Option<StateMachineRecord>,
+}
+
+impl fmt::Debug for Image {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Image")
+            .field("revision", &self.revision)
+            .field("items", &self.items.len())
+            .field("sessions", &self.sessions.len())
+            .field("answers", &self.answers.len())
+            .field("digest", &format_args!("{:016x}", self.digest))
+            .finish()
+    }
+}
+
+/// Why an image could not be restored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum RestoreError {
+    /// The content does not match the digest. Fetch the image again, from another replica.
+    #[error(
+        "the image is damaged: the digest of its content is {found:016x}, not {expected:016x}; \
+         fetch it from another replica"
+    )]
+    Damaged {
+        /// The digest in the image.
+        expected: u64,
+        /// The digest of its content.
+        found: u64,
+    },
+    /// The parts of the image contradict each other.
+    #[error("the image is inconsistent: {what}")]
+    Inconsistent {
+        /// The contradiction.
+        what: &'static str,
+    },
+}
+
+impl From<RestoreError> for quorate_core::RestoreError {
+    fn from(error: RestoreError) -> Self {
+        Self(error.to_string())
+    }
+}

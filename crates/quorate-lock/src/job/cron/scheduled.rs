@@ -1,0 +1,109 @@
+//! Jobs that run on a cron schedule.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_core::{LockService, Unanswered};
+
+use super::due_times::{Cron, Missed};
+use super::parser::Calendar;
+use super::steps::Run;
+use crate::job::clocks::wall_clock;
+use crate::job::failures::described;
+use crate::job::rules::Schedule;
+use crate::job::{Job, RunError};
+
+/// A job with a cron schedule: see [`Job::cron`].
+#[derive(Debug)]
+#[must_use = "a job runs only after `run` was called"]
+pub struct Scheduled<S> {
+    job: Job<S>,
+    calendar: Result<Calendar, String>,
+    missed: Missed,
+}
+
+/// Checks the arguments of [`Job::cron`] ahead of time.
+///
+/// # Errors
+///
+/// Why the expression or the zone can't be read.
+pub fn check_schedule(expression: &str, zone: &str) -> Result<(), String> {
+    Calendar::new(expression, zone).map(drop)
+}
+
+impl<S: LockService + Clone + 'static> Job<S> {
+    /// Runs the job at the times of a cron expression in a time zone: `cron("0 2 * * *", "Europe/Berlin")` is each
+    /// night at 02:00. The fields are minute, hour, day of the month, month and weekday (0 or 7 is Sunday). With six
+    /// fields, the first is the second, and a seventh is the year.
+    ///
+    /// If the hours are fixed, a time that daylight saving skips runs at the next one that exists, and a time that comes
+    /// twice runs once. With `*` or `/` in the hour field, the job follows real time.
+    pub fn cron(self, expression: &str, zone: &str) -> Scheduled<S> {
+        let calendar = Calendar::new(expression, zone);
+        Scheduled { job: self, calendar, missed: Missed::default() }
+    }
+}
+
+impl<S: LockService + Clone + 'static> Scheduled<S> {
+    /// Chooses the runs after an outage. Default: [`Missed::Once`].
+    pub const fn missed(mut self, missed: Missed) -> Self {
+        self.missed = missed;
+        self
+    }
+
+    /// As [`Job::takeover`].
+    pub fn takeover(self, ttl: Duration) -> Self {
+        Self { job: self.job.takeover(ttl), ..self }
+    }
+
+    /// As [`Job::timeout`].
+    pub fn timeout(self, timeout: Duration) -> Self {
+        Self { job: self.job.timeout(timeout), ..self }
+    }
+
+    /// As [`Job::attempts`].
+    pub fn attempts(self, attempts: u32) -> Self {
+        Self { job: self.job.attempts(attempts), ..self }
+    }
+
+    /// As [`Job::finish_within`].
+    pub fn finish_within(self, time: Duration) -> Self {
+        Self { job: self.job.finish_within(time), ..self }
+    }
+
+    /// As [`Job::until`].
+    pub fn until(self, signal: impl Future + Send + 'static) -> Self {
+        Self { job: self.job.until(signal), ..self }
+    }
+
+    /// Offers to run the job until it is shut down. Call it on every node.
+    ///
+    /// Each due time starts at most one run. If `work` returns an error or panics, or its node dies, the run is retried
+    /// with pauses that double from 1 s to 5 minutes. Finished [steps](Run::step) are not repeated.
+    ///
+    /// # Errors
+    ///
+    /// As [`Job::run`], and [`Unanswered::Refused`] for a schedule that cannot be read or is never due.
+    ///
+    /// # Cancel safety
+    ///
+    /// As [`Job::run`].
+    pub fn run<F, W>(self, mut work: F) -> impl Future<Output = Result<(), Unanswered>> + Send
+    where
+        F: FnMut(Run<S>) -> W + Send,
+        W: Future<Output = Result<(), RunError>> + Send,
+    {
+        let Self { job, calendar, missed } = self;
+        let name: Arc<str> = job.name.as_str().into();
+        let work = move |attempt| {
+            let (run, steps) = Run::new(name.clone(), attempt);
+            let work = described(work(run));
+            async move { work.await.and_then(|()| steps.check()) }
+        };
+        async move {
+            let calendar = calendar.map_err(Unanswered::Refused)?;
+            calendar.announce(&job.name, wall_clock()).map_err(Unanswered::Refused)?;
+            job.offer(Schedule::Cron(Box::new(Cron { calendar, missed })), work).await
+        }
+    }
+}

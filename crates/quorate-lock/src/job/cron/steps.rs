@@ -1,0 +1,239 @@
+//! One run of a job that has a calendar.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::ops::Deref;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use parking_lot::Mutex;
+use quorate_core::{LockService, Unanswered};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::guard::Lock;
+use crate::job::RunError;
+use crate::job::holder::Attempt;
+use crate::job::ledger::{Ledger, LedgerError};
+use crate::job::record::{OpenRun, Record};
+
+/// One run of a job at one due time, with the [`Lock`] of the job.
+pub struct Run<S> {
+    lock: Arc<Lock<S>>,
+    ledger: Arc<Ledger<S>>,
+    job: Arc<str>,
+    due: u64,
+    attempt: u32,
+    names: Arc<Mutex<StepNames>>,
+}
+
+impl<S> Clone for Run<S> {
+    fn clone(&self) -> Self {
+        let Self { lock, ledger, job, due, attempt, names } = self;
+        let lock = Arc::clone(lock);
+        let ledger = Arc::clone(ledger);
+        let job = Arc::clone(job);
+        Self { lock, ledger, job, due: *due, attempt: *attempt, names: Arc::clone(names) }
+    }
+}
+
+impl<S> fmt::Debug for Run<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { job, due, attempt, .. } = self;
+        let mut run = f.debug_struct("Run");
+        run.field("job", job).field("due", due).field("attempt", attempt).finish_non_exhaustive()
+    }
+}
+
+impl<S> Deref for Run<S> {
+    type Target = Lock<S>;
+
+    fn deref(&self) -> &Lock<S> {
+        &self.lock
+    }
+}
+
+impl<S> Run<S> {
+    pub(super) fn new(job: Arc<str>, attempt: Attempt<S>) -> (Self, Steps) {
+        let Attempt { lock, ledger, due, number } = attempt;
+        let names = Arc::default();
+        (Self { lock, ledger, job, due, attempt: number, names: Arc::clone(&names) }, Steps(names))
+    }
+
+    /// The time at which this run was due. It may be long ago, after an outage. For a run that an operator has
+    /// asked for, it is when the run began.
+    #[must_use]
+    pub fn due(&self) -> SystemTime {
+        UNIX_EPOCH + Duration::from_millis(self.due)
+    }
+
+    /// The number of this attempt, from 1. An attempt follows on an error, a panic or the death of the node.
+    #[must_use]
+    pub const fn attempt(&self) -> u32 {
+        self.attempt
+    }
+
+    /// A key for `step`, the same at each attempt, and another one for each run. Give it to a service that
+    /// refuses to do the same thing twice, such as an API for payments.
+    ///
+    /// The same `step` always gives the same key, so in a loop, name the item: `run.key(&format!("pay/{id}"))`.
+    #[must_use]
+    pub fn key(&self, step: &str) -> String {
+        format!("{}/{}/{step}", self.job, self.due)
+    }
+}
+
+impl<S: LockService> Run<S> {
+    /// Runs a part of the work and records its result. A later attempt of this run, here or on another node,
+    /// gets the result without the work. If a node dies during a step, the step runs again: see
+    /// [`key`](Self::key).
+    ///
+    /// The name identifies the step, so each step of a run needs its own: in a loop, use `pay/{id}` instead of `pay`.
+    /// Reusing the name of a finished or running step fails the attempt. A step that failed can be tried again.
+    ///
+    /// Keep the results small. A step whose result cannot be stored, because it is NaN or the record would exceed 768 KiB,
+    /// still counts as finished. This attempt gets the result, but a later one fails at that step.
+    ///
+    /// # Errors
+    ///
+    /// The error of `work`, that `name` is in use, that the attempt has ended, or that a recorded result is unreadable.
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, the step counts as unfinished.
+    pub async fn step<T, E, W>(&self, name: &str, work: impl FnOnce() -> W) -> Result<T, RunError>
+    where
+        T: Serialize + DeserializeOwned,
+        E: Into<RunError>,
+        W: Future<Output = Result<T, E>>,
+    {
+        let claim = Claim::new(&self.names, name)?;
+        let result = self.recorded_or(name, work).await?;
+        claim.keep();
+        Ok(result)
+    }
+
+    /// The recorded result of the step `name`, or else that of `work`, which is then recorded.
+    async fn recorded_or<T, E, W>(
+        &self,
+        name: &str,
+        work: impl FnOnce() -> W,
+    ) -> Result<T, RunError>
+    where
+        T: Serialize + DeserializeOwned,
+        E: Into<RunError>,
+        W: Future<Output = Result<T, E>>,
+    {
+        let mut record = self.ledger.record().await;
+        let run = self.own(&mut record).ok_or(HAS_ENDED)?;
+        let unreadable = |why: &dyn fmt::Display| {
+            format!(
+                "the step `{name}` has finished, but its result cannot be read: {why}. Cancel the run to go on"
+            )
+        };
+        if run.steps_without_result.contains(name) {
+            return Err(unreadable(&"it could not be stored").into());
+        }
+        if let Some(result) = run.steps.remove(name) {
+            return Ok(serde_json::from_value(result).map_err(|why| unreadable(&why))?);
+        }
+        let result = work().await.map_err(Into::into)?;
+        let value = serde_json::to_value(&result)
+            .and_then(|value| T::deserialize(&value).map(|_| value.clone()));
+        self.finish(name, value).await?;
+        Ok(result)
+    }
+
+    /// Records that the step `name` has finished, with its result if that can be kept.
+    async fn finish(
+        &self,
+        name: &str,
+        value: serde_json::Result<serde_json::Value>,
+    ) -> Result<(), RunError> {
+        let error = match value {
+            Ok(value) => {
+                let add = |record: &mut Record| {
+                    self.own(record).map(|run| _ = run.steps.insert(name.to_owned(), value))
+                };
+                match self.ledger.try_change(add).await {
+                    Err(LedgerError::Store(Unanswered::Refused(why))) => why,
+                    added => return Ok(added?.ok_or(HAS_ENDED)?),
+                }
+            }
+            Err(error) => error.to_string(),
+        };
+        tracing::warn!(
+            step = name,
+            error,
+            "cannot store the result of a step, so the run cannot be retried past it"
+        );
+        let add = |record: &mut Record| {
+            self.own(record).map(|run| _ = run.steps_without_result.insert(name.to_owned()))
+        };
+        Ok(self.ledger.change(add).await?.ok_or(HAS_ENDED)?)
+    }
+
+    /// The open run, unless this attempt has ended.
+    fn own<'a>(&self, record: &'a mut Record) -> Option<&'a mut OpenRun> {
+        record.run.as_mut().filter(|_| !self.names.lock().has_ended)
+    }
+}
+
+const HAS_ENDED: &str = "this attempt of the job has ended, so it can run no more steps";
+
+/// The names of the steps in one attempt.
+#[derive(Debug, Default)]
+struct StepNames {
+    /// The steps that are running or have finished.
+    used: BTreeSet<String>,
+    /// The error for a name that was used twice. It fails the attempt even if the work ignores it.
+    reuse: Option<String>,
+    has_ended: bool,
+}
+
+/// The steps of an attempt, which ends when this is dropped.
+pub(super) struct Steps(Arc<Mutex<StepNames>>);
+
+impl Steps {
+    pub(super) fn check(self) -> Result<(), String> {
+        self.0.lock().reuse.take().map_or(Ok(()), Err)
+    }
+}
+
+impl Drop for Steps {
+    fn drop(&mut self) {
+        self.0.lock().has_ended = true;
+    }
+}
+
+/// Reserves the name of a running step. Dropping it frees the name for another try.
+struct Claim<'a> {
+    names: &'a Mutex<StepNames>,
+    name: &'a str,
+}
+
+impl<'a> Claim<'a> {
+    fn new(names: &'a Mutex<StepNames>, name: &'a str) -> Result<Self, String> {
+        let mut known = names.lock();
+        if known.used.insert(name.to_owned()) {
+            return Ok(Self { names, name });
+        }
+        let error = format!(
+            "the step `{name}` is used twice in one run, and the second one did not run: give each step its own \
+             name, such as `{name}/{{id}}`"
+        );
+        known.reuse = Some(error.clone());
+        Err(error)
+    }
+
+    /// The step has finished, so its name stays in use.
+    const fn keep(self) {
+        std::mem::forget(self);
+    }
+}
+
+impl Drop for Claim<'_> {
+    fn drop(&mut self) {
+        self.names.lock().used.remove(self.name);
+    }
+}
