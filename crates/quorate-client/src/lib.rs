@@ -74,16 +74,20 @@
 #[doc = include_str!("../../../docs/guides/clients.md")]
 pub struct Clients;
 
+mod builder;
 mod client;
 mod connection;
 mod deprecated;
+mod dial;
 mod error;
 mod locks;
 mod platform;
 mod reconnect;
+mod retries;
 mod watch;
 
-pub use client::{Client, ClientBuilder, Collection, Remote, Runner, Session};
+pub use builder::ClientBuilder;
+pub use client::{Client, Collection, Remote, Runner, Session};
 #[doc(hidden)]
 pub use deprecated::*;
 pub use error::{DialError, ReadError, Unreachable, WriteError};

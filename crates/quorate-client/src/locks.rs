@@ -6,9 +6,10 @@ use quorate_dist_state::running::{LockQueue, QueuePlace, Turn, poll_turn};
 use quorate_dist_state::{Answer, Failure, Found, LockError, TicketState};
 use tokio::time::Instant;
 
-use crate::client::{Client, Remote, WAIT_MAX};
+use crate::client::{Client, Remote};
 use crate::connection::CallResult;
 use crate::error::WriteError;
+use crate::retries::WAIT_MAX;
 
 /// A held lock of the shared state, which is extended until it is released or dropped.
 pub type Lock = quorate_lock::Lock<Client>;
@@ -18,7 +19,7 @@ impl LockQueue for Remote {
     async fn turn(&self, place: &QueuePlace, wait: Duration) -> Result<Turn, LockError> {
         let wait = wait.min(WAIT_MAX);
         let deadline = Instant::now() + wait + RESPOND_WITHIN;
-        let Ok(connection) = self.failover.connection(deadline).await else {
+        let Ok(connection) = self.reconnector.connection(deadline).await else {
             return Ok(Turn::NotYet);
         };
         match connection.await_turn(place, wait, deadline).await {
@@ -35,7 +36,7 @@ impl LockQueue for Remote {
             CallResult::Answered(Answer::Failed(failure)) => Err(LockError::Failed(failure)),
             CallResult::Answered(_) | CallResult::Late => Ok(Turn::Interrupted),
             CallResult::Unsent | CallResult::Lost | CallResult::Abandoned => {
-                self.failover.leave(&connection);
+                self.reconnector.leave(&connection);
                 Ok(Turn::Interrupted)
             }
         }

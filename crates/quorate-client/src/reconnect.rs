@@ -1,4 +1,4 @@
-//! Failover: connects to one node at a time, and to the next one if that node fails.
+//! [`Reconnector`]: connects to one node at a time, and reconnects to the next one, with backoff, if that node fails.
 
 use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
@@ -15,7 +15,7 @@ use crate::connection::Connection;
 use crate::error::{DialError, Unreachable};
 
 #[derive(Debug)]
-pub(crate) struct Failover {
+pub(crate) struct Reconnector {
     /// Invariant: not empty.
     addresses: Vec<String>,
     /// The hello to the first node.
@@ -48,7 +48,7 @@ impl Current {
     }
 }
 
-impl Failover {
+impl Reconnector {
     /// Prepares a connection to one of `addresses`, which must not be empty.
     pub(crate) fn new(
         addresses: Vec<String>,
@@ -152,7 +152,7 @@ impl Failover {
     }
 }
 
-impl Drop for Failover {
+impl Drop for Reconnector {
     fn drop(&mut self) {
         if let Some(connection) = &self.current.borrow().connection {
             connection.close();
@@ -161,26 +161,26 @@ impl Drop for Failover {
 }
 
 /// The only task that dials. Another one can start however this one ends.
-struct DialTask(Arc<Failover>);
+struct DialTask(Arc<Reconnector>);
 
 impl DialTask {
     async fn run(self) {
-        let failover = &self.0;
+        let reconnector = &self.0;
         let mut refusals = 0;
         loop {
-            sleep(failover.pause()).await;
-            let mut hello = failover.hello.clone();
+            sleep(reconnector.pause()).await;
+            let mut hello = reconnector.hello.clone();
             let mut address = String::new();
-            failover.current.send_if_modified(|current| {
+            reconnector.current.send_if_modified(|current| {
                 hello.cluster = current.cluster;
-                address.clone_from(&failover.addresses[current.next]);
-                current.next = (current.next + 1) % failover.addresses.len();
+                address.clone_from(&reconnector.addresses[current.next]);
+                current.next = (current.next + 1) % reconnector.addresses.len();
                 false
             });
-            let opening = Connection::open(&address, &hello, failover.tls_ca.as_deref());
+            let opening = Connection::open(&address, &hello, reconnector.tls_ca.as_deref());
             let why = match timeout(DIAL_MAX, opening).await {
                 Ok(Ok((connection, cluster))) => {
-                    failover.current.send_modify(|current| {
+                    reconnector.current.send_modify(|current| {
                         current.cluster = cluster;
                         current.connection = Some(connection);
                     });
@@ -189,16 +189,16 @@ impl DialTask {
                 Ok(Err(why)) => why,
                 Err(_) => DialError::NoAnswer,
             };
-            failover.failures.fetch_add(1, Ordering::Relaxed);
+            reconnector.failures.fetch_add(1, Ordering::Relaxed);
             refusals = if why.is_lasting() { refusals + 1 } else { 0 };
-            let refused = refusals >= failover.addresses.len();
-            failover.current.send_if_modified(|current| {
+            let refused = refusals >= reconnector.addresses.len();
+            reconnector.current.send_if_modified(|current| {
                 current.last = Unreachable { address, why };
                 current.refused = refused;
                 false
             });
             // No call is waiting, or every node has refused this client.
-            if refused || failover.current.receiver_count() == 0 {
+            if refused || reconnector.current.receiver_count() == 0 {
                 return;
             }
         }

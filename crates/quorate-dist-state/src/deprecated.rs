@@ -20,7 +20,7 @@ pub type Bounded = LimitKind;
 
 /// Renamed to [`SEQ_WINDOW`](crate::SEQ_WINDOW).
 #[deprecated(note = "renamed to `SEQ_WINDOW`")]
-pub const WINDOW: u64 = crate::store::deduplication::SEQ_WINDOW;
+pub const WINDOW: u64 = crate::protocol::limits::SEQ_WINDOW;
 
 #[allow(non_upper_case_globals, reason = "the old names of enum variants")]
 #[doc(hidden)]

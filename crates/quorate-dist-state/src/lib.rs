@@ -113,16 +113,18 @@ mod caller;
 mod deprecated;
 mod digest;
 mod protocol;
+mod reserved_keys;
 #[cfg(feature = "tokio")]
 pub mod running;
 mod store;
 
 pub use caller::into_key::{BorrowedKey, IntoKey, OwnedKey};
 pub use caller::sequence_numbers::SequenceNumbers;
-pub use caller::{Commands, Committed, Transaction, lock_calls};
+pub use caller::transaction::{Committed, Transaction};
+pub use caller::{Commands, lock_calls};
 #[doc(hidden)]
 pub use deprecated::*;
-pub use protocol::answer::{Answer, Found, LockInfo, NotDone};
+pub use protocol::answer::{Answer, Found, LockInfo, NotDone, TicketState};
 #[doc(hidden)]
 pub use protocol::client_messages::WAITS_MAX;
 pub use protocol::client_messages::{
@@ -132,7 +134,10 @@ pub use protocol::command::{Command, Condition, Expected, KeyWrite, Op, SessionI
 pub use protocol::failure::{Failure, OtherStateMachine, UnknownOutcome};
 pub use protocol::item::{Item, Listing, Page, Revision};
 pub use protocol::key_change::{KeyChange, Seen, Watched};
-pub use protocol::limits::{EXPIRE_MAX, Limits, TXN_BYTES_MAX, TXN_MAX};
+pub use protocol::limits::{
+    CALLS_MAX, EXPIRE_MAX, LOCK_TTL_MS_MAX, LOCK_TTL_MS_MIN, Limits, SEQ_WINDOW, SESSION_KEYS_MAX,
+    TICKETS_MAX, TXN_BYTES_MAX, TXN_MAX,
+};
 pub use protocol::lock_error::LockError;
 pub use protocol::lock_op::LockOp;
 pub use protocol::reply::{LimitKind, LockReply, Rejection, Reply};
@@ -142,16 +147,14 @@ pub use protocol::write_result::{Ran, Swapped, Written};
 pub use quorate_core::FencingToken;
 #[doc(hidden)]
 pub use quorate_core::Ticket;
+pub use reserved_keys::is_reserved;
+pub use store::Store;
 pub use store::applied_commands::CommandOutcome;
-pub use store::deduplication::SEQ_WINDOW;
-pub use store::inline_key::is_reserved;
 #[doc(hidden)]
 pub use store::keys::KeysView;
 pub use store::locks::ticket_calls::CallImage;
-pub use store::locks::{
-    CALLS_MAX, CLAIM, LOCK_TTL_MS_MAX, LOCK_TTL_MS_MIN, LockImage, Place, TICKETS_MAX, TicketState,
-};
-pub use store::session_keys::{SESSION_KEYS_MAX, SessionKeysImage};
+pub use store::locks::{CLAIM, LockImage, Place};
+pub use store::rows::{Rows, SessionRow};
+pub use store::session_keys::SessionKeysImage;
 pub use store::sessions::Session;
 pub use store::snapshot::{Image, ImageParts, RestoreError};
-pub use store::{Rows, SessionRow, Store};

@@ -6,13 +6,12 @@ use bytes::Bytes;
 use quorate_core::{FencingToken, Unanswered, millis};
 
 use super::Commands;
-use crate::protocol::answer::Found;
+use crate::protocol::answer::{Found, TicketState};
 use crate::protocol::command::{Expected, Op};
 use crate::protocol::item::Revision;
 use crate::protocol::lock_op::LockOp;
 use crate::protocol::reply::{LockReply, Reply};
 use crate::protocol::request::Query;
-use crate::store::locks::TicketState;
 
 /// As [`LockService::try_lock`](quorate_core::LockService::try_lock).
 ///

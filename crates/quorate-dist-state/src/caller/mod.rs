@@ -6,13 +6,12 @@
 pub(crate) mod into_key;
 pub mod lock_calls;
 pub(crate) mod sequence_numbers;
-mod transaction;
+pub(crate) mod transaction;
 
 use std::future::Future;
 
 use quorate_core::Unanswered;
 
-pub use self::transaction::{Committed, Transaction};
 use crate::protocol::answer::Found;
 use crate::protocol::command::Op;
 use crate::protocol::reply::Reply;

@@ -13,7 +13,6 @@ use super::key_change::{Seen, Watched};
 use super::lock_error::LockError;
 use super::reply::Reply;
 use super::write_result::Ran;
-use crate::store::locks::TicketState;
 
 /// The answer to a request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -208,6 +207,19 @@ pub enum Found {
         /// The number of the call; 0 if the cluster has no numbers yet.
         call: u64,
     },
+}
+
+/// The state of a lock's ticket in one state.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TicketState {
+    /// The command that created the ticket is not applied yet.
+    NotApplied,
+    /// Other tickets are ahead.
+    Waits,
+    /// The ticket holds the lock.
+    Holds,
+    /// The ticket was released or has expired.
+    Gone,
 }
 
 /// A held lock.

@@ -11,7 +11,7 @@ use super::lock_op::LockOp;
 use super::reply::Rejection;
 use super::state_machine::StateMachineOp;
 use crate::digest::Digest;
-use crate::store::inline_key::is_reserved;
+use crate::reserved_keys::is_reserved;
 
 /// A command, as in a log entry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,4 +1,4 @@
-//! Size limits of keys, values, sessions and pages.
+//! The limits of keys, values, transactions, locks, sessions and pages.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,6 @@ use super::lock_op::LockOp;
 use super::reply::{LimitKind, Rejection};
 use super::state_machine::StateMachineOp;
 use crate::digest::Digest;
-use crate::store::locks::{LOCK_TTL_MS_MAX, LOCK_TTL_MS_MIN};
 
 /// The largest number of conditions and operations in a transaction.
 pub const TXN_MAX: usize = 128;
@@ -19,6 +18,24 @@ pub const TXN_BYTES_MAX: u64 = 2 << 20;
 
 /// The largest number of sessions in one [`Op::ExpireSessions`].
 pub const EXPIRE_MAX: usize = 1_024;
+
+/// The shortest TTL of a lock, in milliseconds.
+pub const LOCK_TTL_MS_MIN: u64 = 100;
+
+/// The longest TTL of a lock, and the longest wait for one, in milliseconds: 24 hours.
+pub const LOCK_TTL_MS_MAX: u64 = 24 * 60 * 60 * 1_000;
+
+/// The largest number of tickets, of holders and waiters together.
+pub const TICKETS_MAX: usize = 100_000;
+
+/// The largest number of calls that share a ticket.
+pub const CALLS_MAX: usize = 1_024;
+
+/// The largest number of keys that end with one session.
+pub const SESSION_KEYS_MAX: usize = 1_024;
+
+/// The number of commands that a session may have above its highest acknowledged number.
+pub const SEQ_WINDOW: u64 = 256;
 
 /// The size limits of a store. They are part of the replicated state.
 ///

@@ -6,9 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use super::command::SessionId;
 use super::item::{Item, Revision};
+use super::limits::{LOCK_TTL_MS_MAX, LOCK_TTL_MS_MIN, SEQ_WINDOW};
 use crate::digest::Digest;
-use crate::store::deduplication::SEQ_WINDOW;
-use crate::store::locks::{LOCK_TTL_MS_MAX, LOCK_TTL_MS_MIN};
 use bytes::Bytes;
 
 use quorate_core::FencingToken;

@@ -15,7 +15,7 @@ use super::error::{Error, ErrorKind, without_effect};
 use super::sessions::pools::Pools;
 use super::watch::Changes;
 use super::{State, platform};
-use crate::protocol::answer::NotDone;
+use crate::protocol::answer::{Found, NotDone};
 use crate::protocol::command::Command;
 use crate::protocol::failure::{Failure, UnknownOutcome};
 use crate::protocol::item::Revision;
@@ -53,7 +53,7 @@ pub trait Link: Clone + fmt::Debug + Send + Sync + 'static {
         query: Query,
         level: ReadLevel,
         wait: Duration,
-    ) -> impl Future<Output = Result<(crate::protocol::answer::Found, Revision), Self::ReadError>> + Send;
+    ) -> impl Future<Output = Result<(Found, Revision), Self::ReadError>> + Send;
 
     /// Waits for a lock. If the future is dropped, the place in the queue is given back. [`take_lock`](super::take_lock)
     /// implements this.

@@ -24,7 +24,9 @@ use quorate_core::{
 use tracing::Instrument as _;
 use tracing::field::Empty;
 
-pub use self::collection::{Collection, Event, Events, Mirror};
+pub use self::collection::Collection;
+pub use self::collection::events::{Event, Events};
+pub use self::collection::mirror::Mirror;
 pub use self::conformance::check_link;
 pub use self::error::{Error, ErrorKind};
 pub use self::link::{CopyState, Dial, Link, TakeLock, TakenLock, WriteFailure};

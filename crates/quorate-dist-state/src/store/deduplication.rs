@@ -8,9 +8,6 @@ use crate::digest::Digest;
 use crate::protocol::command::{SessionId, Tag};
 use crate::protocol::reply::{Rejection, Reply};
 
-/// The number of commands that a session may have above its highest acknowledged number.
-pub const SEQ_WINDOW: u64 = 256;
-
 /// The stored answer to a command.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredAnswer {

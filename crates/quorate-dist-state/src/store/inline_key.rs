@@ -1,19 +1,11 @@
-//! A key as the store holds it.
+//! [`Key`]: a key in the store's map. Short keys are stored inline.
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
 use std::ops::Deref;
 
 use bytes::Bytes;
-use quorate_core::reserved_names;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-
-/// Whether `key` belongs to quorate itself, for the records of jobs and failover. Users neither list, watch
-/// nor write such keys, and take no locks with such names.
-#[must_use]
-pub fn is_reserved(key: &[u8]) -> bool {
-    key.starts_with(reserved_names::PREFIX.as_bytes())
-}
 
 /// A key in the map of the store. A short key is part of the map itself, which saves memory and cache misses.
 #[derive(Clone, PartialEq, Eq)]

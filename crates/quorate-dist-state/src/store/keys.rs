@@ -8,10 +8,11 @@ use bytes::Bytes;
 use imbl::OrdMap;
 use quorate_core::mutant;
 
-use super::inline_key::{Key, is_reserved};
+use super::inline_key::Key;
 use crate::digest::Digest;
 use crate::protocol::command::Expected;
 use crate::protocol::item::{Item, Page, Revision};
+use crate::reserved_keys::is_reserved;
 
 /// The items by key. The leaves of the map are often half empty, and a write copies a leaf that a snapshot shares.
 /// Both cost less with a pointer than with the item itself.

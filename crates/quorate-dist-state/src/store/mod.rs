@@ -8,7 +8,7 @@ pub(crate) mod deduplication;
 pub(crate) mod inline_key;
 pub(crate) mod keys;
 pub(crate) mod locks;
-mod rows;
+pub(crate) mod rows;
 pub(crate) mod session_keys;
 pub(crate) mod sessions;
 pub(crate) mod snapshot;
@@ -26,14 +26,13 @@ use self::deduplication::AnswerMap;
 use self::keys::{Keys, KeysView, NUMBERS_BYTES, size};
 use self::locks::ticket_calls::CallImage;
 use self::locks::{LockImage, Locks, Place};
-pub use self::rows::{Rows, SessionRow};
-use self::session_keys::{SESSION_KEYS_MAX, SessionKeys, SessionKeysImage};
+use self::session_keys::{SessionKeys, SessionKeysImage};
 use self::sessions::{Session, Sessions};
 use self::snapshot::{Image, ImageParts, RestoreError};
 use crate::digest::Digest;
-use crate::protocol::command::{Command, Condition, Expected, Op, SessionId};
+use crate::protocol::command::{Command, Condition, Expected, Op, SessionId, Tag};
 use crate::protocol::item::{Item, Page, Revision};
-use crate::protocol::limits::{EXPIRE_MAX, Limits};
+use crate::protocol::limits::{EXPIRE_MAX, Limits, SESSION_KEYS_MAX};
 use crate::protocol::reply::{Rejection, Reply};
 use crate::protocol::state_machine::{RunStateMachine, StateMachineOp, StateMachineRecord};
 
@@ -534,7 +533,7 @@ impl Store {
 
     /// Whether the store has an answer for a retry of the command with `tag`.
     #[must_use]
-    pub fn is_answered(&self, tag: &crate::protocol::command::Tag) -> bool {
+    pub fn is_answered(&self, tag: &Tag) -> bool {
         self.sessions.answers().map().contains_key(&(tag.session, tag.seq))
     }
 

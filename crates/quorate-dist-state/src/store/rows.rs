@@ -12,11 +12,10 @@ use super::Store;
 use super::deduplication::{AnswerMap, StoredAnswer};
 use super::inline_key::Key;
 use super::keys::Keys;
-use super::locks::LOCK_TTL_MS_MAX;
 use super::sessions::{Session, Sessions};
 use crate::protocol::command::SessionId;
 use crate::protocol::item::{Item, Revision};
-use crate::protocol::limits::Limits;
+use crate::protocol::limits::{LOCK_TTL_MS_MAX, Limits};
 use crate::protocol::lock_op::LockOp;
 
 /// The part of a state that some commands depend on. Whatever is missing counts as absent.

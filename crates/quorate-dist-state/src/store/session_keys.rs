@@ -12,9 +12,6 @@ use super::sorted;
 use crate::digest::Digest;
 use crate::protocol::command::SessionId;
 
-/// The largest number of keys that end with one session.
-pub const SESSION_KEYS_MAX: usize = 1_024;
-
 /// The keys that end with their session, as in an image of the store.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub struct SessionKeysImage(#[serde(with = "sorted")] OrdMap<Key, SessionId>);
@@ -63,7 +60,7 @@ impl SessionKeys {
         self.sessions.get(key).copied()
     }
 
-    /// The keys that end with `session`, at most [`SESSION_KEYS_MAX`].
+    /// The keys that end with `session`, at most [`SESSION_KEYS_MAX`](crate::SESSION_KEYS_MAX).
     pub(crate) fn of(&self, session: SessionId) -> impl Iterator<Item = Bytes> {
         let from = (session, Key::from(&b""[..]));
         let of_session = self.keys.range(from..).take_while(move |(id, _)| *id == session);

@@ -6,10 +6,10 @@ use imbl::{OrdMap, OrdSet};
 use quorate_core::{ClusterTime, mutant};
 use serde::{Deserialize, Serialize};
 
-use super::deduplication::{AnswerMap, Answers, SEQ_WINDOW};
+use super::deduplication::{AnswerMap, Answers};
 use crate::digest::Digest;
 use crate::protocol::command::{SessionId, Tag};
-use crate::protocol::limits::Limits;
+use crate::protocol::limits::{Limits, SEQ_WINDOW};
 use crate::protocol::reply::{Rejection, Reply};
 
 /// An open session.

@@ -8,7 +8,7 @@ use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
 use super::applied_commands::AppliedCommands;
-use super::deduplication::{AnswerMap, SEQ_WINDOW};
+use super::deduplication::AnswerMap;
 use super::keys::ItemMap;
 use super::locks::LockImage;
 use super::locks::ticket_calls::CallImage;
@@ -17,7 +17,7 @@ use super::sessions::Session;
 use super::sorted;
 use crate::protocol::command::SessionId;
 use crate::protocol::item::{Item, Revision};
-use crate::protocol::limits::Limits;
+use crate::protocol::limits::{Limits, SEQ_WINDOW};
 use crate::protocol::state_machine::StateMachineRecord;
 
 /// The complete state of a store at one time. It shares its memory with the store, and later

@@ -1,4 +1,7 @@
-//! Runs an agent over a lock service.
+//! [`Failover`]: runs an agent over a lock service, on tokio.
+//!
+//! The handle sends commands to a `task`, which drives the agent and performs its `lock_service_calls`. The commands of
+//! operators are in `switchover`.
 
 mod lock_service_calls;
 mod switchover;
@@ -16,11 +19,11 @@ use tokio::sync::{mpsc, oneshot};
 
 use self::lock_service_calls::Group;
 pub use self::switchover::MoveError;
+use self::task::{Command, Granted, Task};
 use crate::agent::Agent;
 use crate::config::{AgentConfig, FailoverPolicy, FailoverRole, PolicyError};
 use crate::status::FailoverStatus;
 use crate::view::View;
-use task::{Command, Granted, Task};
 
 /// Failover on this node, over any lock service. Cheap to clone.
 ///

@@ -10,7 +10,7 @@ use super::lock_service_calls::Group;
 use super::task::Command;
 use crate::agent::HANDOVER;
 use crate::record::{Change, ChangeKind, Record};
-use crate::view::View;
+use crate::view::{Holder, View};
 
 /// Why the role did not move.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -259,5 +259,5 @@ impl<S: LockService + Clone + 'static> Failover<S> {
 }
 
 fn holder(view: &View) -> Option<NodeId> {
-    view.holder.as_ref().and_then(crate::view::Holder::node)
+    view.holder.as_ref().and_then(Holder::node)
 }

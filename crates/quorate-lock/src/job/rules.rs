@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_core::millis;
 
 #[cfg(feature = "cron")]
-use super::cron::due_times::Cron;
+use super::cron::due_times::{self, Cron};
 use super::failures::backoff;
 use super::record::{Commands, OpenRun, Outcome, Record, Success};
 
@@ -127,7 +127,7 @@ impl Rules {
         match &self.schedule {
             Schedule::Continuous | Schedule::Every(_) => None,
             #[cfg(feature = "cron")]
-            Schedule::Cron(_) => super::due_times::doubt(record, now).filter(|_| !commands.paused),
+            Schedule::Cron(_) => due_times::doubt(record, now).filter(|_| !commands.paused),
         }
     }
 

@@ -1,7 +1,10 @@
 //! [`Collection`]: typed values under a common prefix, stored as JSON.
+//!
+//! This file has the plain reads and writes. Atomic updates, watches, local caches and service registration build on
+//! them, each in a file of its own.
 
-mod events;
-mod mirror;
+pub(super) mod events;
+pub(super) mod mirror;
 pub(crate) mod service_registration;
 mod update;
 
@@ -14,8 +17,6 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-pub use self::events::{Event, Events};
-pub use self::mirror::Mirror;
 use super::State;
 use super::error::{Error, ErrorKind};
 use super::link::Link;

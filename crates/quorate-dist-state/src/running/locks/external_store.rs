@@ -18,10 +18,10 @@ use quorate_lock::{STORE_ID, STORE_ID_PREFIX as STORE, store_id};
 use crate::caller::lock_calls;
 use crate::protocol::answer::{Found, NotDone};
 use crate::protocol::failure::Failure;
+use crate::protocol::limits::LOCK_TTL_MS_MAX;
 use crate::protocol::request::{Query, ReadLevel};
 use crate::running::State;
 use crate::running::link::Link;
-use crate::store::locks::LOCK_TTL_MS_MAX;
 
 pub(in crate::running) struct OutsideStore {
     store: Arc<dyn LockService>,

@@ -1,9 +1,10 @@
 //! Distributed locks for the users of a [`State`], and its entry points for jobs and transactions.
 //!
 //! `queue` starts a `waiter` for each call, which takes a place in the lock's queue and claims its turn. From then on,
-//! `quorate-lock` renews the lock through the `LockService` implementation of [`State`].
+//! `quorate-lock` renews the lock through `lock_service`.
 
 pub(super) mod external_store;
+mod lock_service;
 pub(super) mod queue;
 mod waiter;
 
@@ -11,19 +12,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{
-    Asked, BootClock, BoxFuture, Clock as _, Fenced, FencingToken, Lease, LockService, Unanswered,
-    entropy, millis,
-};
+use quorate_core::{BootClock, Clock as _, FencingToken, Lease, Unanswered, entropy, millis};
 use quorate_lock::{Job, Jobs, Lock};
 use tracing::Instrument as _;
 use tracing::field::Empty;
 
 use self::waiter::ANSWER_WITHIN;
 use super::link::{Link, TakeLock, TakenLock};
-use super::{State, Under, unexpected};
+use super::{State, unexpected};
+use crate::caller::Commands;
 use crate::caller::transaction::Transaction;
-use crate::caller::{Commands, lock_calls};
 use crate::protocol::answer::Found;
 use crate::protocol::command::{Command, Op};
 use crate::protocol::lock_error::LockError;
@@ -281,132 +279,6 @@ impl<L: Link> Commands for State<L> {
 
     fn unexpected(reply: &Reply) -> L::WriteError {
         unexpected(reply)
-    }
-}
-
-impl<L: Link> State<L> {
-    /// The store that serves the calls of [`LockService`] in place of the shared state, if there is one.
-    async fn outside(&self) -> Result<Option<&dyn LockService>, Unanswered> {
-        match &self.outside {
-            Some(outside) => Box::pin(outside.bound(&self.link)).await.map(Some),
-            None => Ok(None),
-        }
-    }
-
-    async fn confirmed<T>(&self, granted: Asked<'_, T>) -> Result<T, Unanswered> {
-        match &self.outside {
-            Some(outside) => outside.confirm(granted).await,
-            None => granted.await,
-        }
-    }
-}
-
-impl<L: Link> LockService for State<L> {
-    fn try_lock<'a>(
-        &'a self,
-        name: &'a str,
-        owner: &'a str,
-        ttl: Duration,
-    ) -> Asked<'a, Option<FencingToken>> {
-        Box::pin(async move {
-            if self.link.is_stopping() {
-                return Err(Unanswered::Stopped);
-            }
-            match self.outside().await? {
-                Some(store) => self.confirmed(store.try_lock(name, owner, ttl)).await,
-                None => lock_calls::try_lock(self, name, owner, ttl).await,
-            }
-        })
-    }
-
-    fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, bool> {
-        Box::pin(async move {
-            match self.outside().await? {
-                // The role must not outlive its node.
-                Some(_) if self.link.has_stopped() => Err(Unanswered::Stopped),
-                Some(store) => self.confirmed(store.extend(name, ticket)).await,
-                None => lock_calls::extend_call(self, name, ticket, self.call).await,
-            }
-        })
-    }
-
-    fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, ()> {
-        Box::pin(async move {
-            let released = match self.outside().await? {
-                Some(store) => store.release(name, ticket).await,
-                None => lock_calls::release_call(self, name, ticket, self.call).await,
-            };
-            self.outside.iter().for_each(|outside| outside.forget(ticket));
-            released
-        })
-    }
-
-    fn holder<'a>(&'a self, name: &'a str) -> Asked<'a, Option<(String, FencingToken)>> {
-        Box::pin(async move {
-            match self.outside().await? {
-                Some(store) => store.holder(name).await,
-                None => lock_calls::holder(self, name).await,
-            }
-        })
-    }
-
-    fn get<'a>(&'a self, key: &'a str) -> Asked<'a, Option<(Vec<u8>, u64)>> {
-        Box::pin(async move {
-            match self.outside().await? {
-                Some(store) => store.get(key).await,
-                None => lock_calls::get(self, key).await,
-            }
-        })
-    }
-
-    fn compare_and_swap<'a>(
-        &'a self,
-        key: &'a str,
-        version: u64,
-        value: Vec<u8>,
-    ) -> Asked<'a, bool> {
-        Box::pin(async move {
-            match self.outside().await? {
-                Some(store) => store.compare_and_swap(key, version, value).await,
-                None => lock_calls::compare_and_swap(self, key, version, value).await,
-            }
-        })
-    }
-
-    fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> Asked<'a, u64> {
-        Box::pin(async move {
-            match self.outside().await? {
-                Some(store) => store.changed(prefix, seen, wait).await,
-                None => self.link.changed(prefix, seen, wait).await,
-            }
-        })
-    }
-
-    fn election_max(&self) -> Duration {
-        self.outside
-            .as_ref()
-            .map_or_else(|| self.link.election_max(), |outside| outside.election_max())
-    }
-
-    fn stopping(&self) -> BoxFuture<'_, ()> {
-        self.link.stopping()
-    }
-
-    fn stopped(&self) -> Asked<'_, ()> {
-        self.link.stopped()
-    }
-
-    fn delay_stop(&self, max: Duration) -> Box<dyn Send> {
-        self.link.delay_stop(max)
-    }
-}
-
-impl<L: Link> Fenced for State<L> {
-    fn under_lock(&self, name: &str, ticket: FencingToken) -> Self {
-        let under = Under { name: bytes(name), ticket, outside: self.outside.clone() };
-        // The program may keep this handle for longer than the lock.
-        let link = self.link.delaying_stop(false);
-        Self { link, under: Some(under), outside: None, call: 0, ..self.clone() }
     }
 }
 

@@ -6,13 +6,12 @@ use quorate_core::{BootClock, BoxFuture, Clock as _, FencingToken, Instant};
 use tokio::sync::oneshot;
 
 use super::waiter::Waiter;
-use crate::protocol::answer::Found;
+use crate::protocol::answer::{Found, TicketState};
 use crate::protocol::failure::Failure;
 use crate::protocol::lock_error::LockError;
 use crate::protocol::request::{Query, ReadLevel};
+use crate::reserved_keys::is_reserved;
 use crate::running::link::{Link, TakeLock, TakenLock};
-use crate::store::inline_key::is_reserved;
-use crate::store::locks::TicketState;
 
 /// A [`Link`] that tells a waiter when its turn has come.
 pub trait LockQueue: Link {
@@ -23,7 +22,7 @@ pub trait LockQueue: Link {
         wait: Duration,
     ) -> impl Future<Output = Result<Turn, LockError>> + Send;
 
-    /// The error of [`State::lock`](super::State::lock) for a write that certainly had no effect.
+    /// The error of [`State::lock`](crate::running::State::lock) for a write that certainly had no effect.
     fn lock_error(error: Self::WriteError) -> LockError;
 }
 

@@ -14,15 +14,16 @@ use tokio::time::sleep;
 use super::new_call;
 use super::queue::{LockQueue, QueuePlace, Turn};
 use crate::caller::lock_calls;
-use crate::protocol::answer::{Found, LockInfo};
+use crate::protocol::answer::{Found, LockInfo, TicketState};
 use crate::protocol::failure::Failure;
+use crate::protocol::limits::LOCK_TTL_MS_MAX;
 use crate::protocol::lock_error::LockError;
 use crate::protocol::lock_op::LockOp;
 use crate::protocol::reply::LockReply;
 use crate::protocol::request::{Query, ReadLevel};
 use crate::running::State;
 use crate::running::link::{TakeLock, TakenLock, WriteFailure as _};
-use crate::store::locks::{CLAIM, LOCK_TTL_MS_MAX, TicketState};
+use crate::store::locks::CLAIM;
 
 /// Closes when the caller has dropped its future.
 type Caller = oneshot::Sender<Result<TakenLock, LockError>>;

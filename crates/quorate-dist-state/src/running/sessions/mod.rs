@@ -17,6 +17,7 @@ use self::ephemeral_keys::Kept;
 use super::link::{Link, WriteFailure as _};
 use super::{State, unexpected};
 use crate::caller::sequence_numbers::SequenceNumbers;
+use crate::protocol::answer::NotDone;
 use crate::protocol::command::{Command, Op, SessionId, Tag};
 use crate::protocol::reply::Reply;
 
@@ -76,7 +77,7 @@ impl<L: Link> Session<L> {
     pub async fn run(&self, seq: u64, acked: u64, op: Op) -> Result<Reply, L::WriteError> {
         let tag = Some(Tag { session: self.id, seq, acked });
         let attempt = self.state.write(Command { tag, op });
-        let unknown = |outcome| crate::protocol::answer::NotDone::Unknown(outcome).into();
+        let unknown = |outcome| NotDone::Unknown(outcome).into();
         let ran = self.numbers.run((seq, acked), attempt, L::WriteError::unknown_outcome, unknown);
         ran.await.map(|ran| ran.reply)
     }

@@ -1,9 +1,11 @@
-//! Locks: a queue of tickets for each name. The first ticket of a queue holds the lock.
+//! The replicated state of locks: a queue of tickets for each name. The first ticket of a queue holds the lock.
+//!
+//! A ticket lasts until the last of its `ticket_calls` is released or expires. A new ticket is refused if it would
+//! cause a `deadlock`.
 
+mod deadlock;
 pub(crate) mod ticket_calls;
 
-use std::collections::BTreeMap;
-use std::ops::Bound;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -15,20 +17,10 @@ use self::ticket_calls::{Call, CallId, CallImage, Calls, ENDED};
 use super::keys::size;
 use super::sorted;
 use crate::digest::Digest;
+use crate::protocol::answer::TicketState;
+use crate::protocol::limits::{CALLS_MAX, TICKETS_MAX};
 use crate::protocol::lock_op::LockOp;
 use crate::protocol::reply::{LockReply, Rejection};
-
-/// The shortest TTL of a lock, in milliseconds.
-pub const LOCK_TTL_MS_MIN: u64 = 100;
-
-/// The longest TTL of a lock, and the longest wait for one, in milliseconds: 24 hours.
-pub const LOCK_TTL_MS_MAX: u64 = 24 * 60 * 60 * 1_000;
-
-/// The largest number of tickets, of holders and waiters together.
-pub const TICKETS_MAX: usize = 100_000;
-
-/// The largest number of calls that share a ticket.
-pub const CALLS_MAX: usize = 1_024;
 
 /// A waiter that becomes the holder must extend the lock within this time, also if its TTL
 /// is shorter: first it must learn that it holds the lock.
@@ -51,19 +43,6 @@ pub struct LockImage {
     #[serde(with = "sorted")]
     places: OrdMap<(Bytes, FencingToken), Place>,
     last: FencingToken,
-}
-
-/// The state of a lock's ticket in one state.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum TicketState {
-    /// The command that created the ticket is not applied yet.
-    NotApplied,
-    /// Other tickets are ahead.
-    Waits,
-    /// The ticket holds the lock.
-    Holds,
-    /// The ticket was released or has expired.
-    Gone,
 }
 
 impl LockImage {
@@ -388,70 +367,10 @@ impl Locks {
         &self.places
     }
 
-    /// The tickets of `name` from `first` on, below `end`.
-    fn queue(
-        &self,
-        name: &Bytes,
-        first: FencingToken,
-        end: FencingToken,
-    ) -> impl Iterator<Item = (FencingToken, &Place)> {
-        let from = Bound::Included((name.clone(), first));
-        let to = Bound::Excluded((name.clone(), end));
-        self.places.range((from, to)).map(|((_, ticket), place)| (*ticket, place))
-    }
-
     fn ticket_of(&self, owner: &Bytes, name: &Bytes) -> Option<FencingToken> {
         let first = (owner.clone(), name.clone(), FencingToken(0));
         let last = (owner.clone(), name.clone(), FencingToken(u64::MAX));
         self.owners.range(first..=last).next().map(|(.., ticket)| *ticket)
-    }
-
-    /// The locks for which `owner` has a ticket.
-    fn tickets_of(&self, owner: &Bytes) -> impl Iterator<Item = (&Bytes, FencingToken)> {
-        let from = (owner.clone(), Bytes::new(), FencingToken(0));
-        let of_owner = self.owners.range(from..).take_while(move |(other, ..)| other == owner);
-        of_owner.map(|(_, name, ticket)| (name, *ticket))
-    }
-
-    /// The owners in the cycle that would exist if `owner` waited for `name`: each waits for a ticket
-    /// of the next one, and the last one for a ticket of `owner`. `None` if there would be none.
-    ///
-    /// A breadth-first search over owners, which finds a shortest cycle. It looks at each ticket once.
-    fn cycle(&self, owner: &Bytes, name: &Bytes) -> Option<Vec<Bytes>> {
-        // Other owners wait for this one only behind its tickets. Without this check each call would search the
-        // whole queue.
-        let is_waited_for = |(name, ticket): (&Bytes, FencingToken)| {
-            self.queue(name, FencingToken(ticket.0 + 1), FencingToken(u64::MAX)).next().is_some()
-        };
-        if !self.tickets_of(owner).any(is_waited_for) {
-            return None;
-        }
-        let mut waits_for_next: BTreeMap<Bytes, Bytes> = BTreeMap::new();
-        let mut searched: BTreeMap<Bytes, FencingToken> = BTreeMap::new();
-        let mut owners = std::collections::VecDeque::from([owner.clone()]);
-        while let Some(waiter) = owners.pop_front() {
-            let waits: Vec<(Bytes, FencingToken)> = match waiter == *owner {
-                true => vec![(name.clone(), FencingToken(u64::MAX))],
-                false => self.tickets_of(&waiter).map(|(name, t)| (name.clone(), t)).collect(),
-            };
-            for (name, ticket) in waits {
-                let first = searched.get(&name).copied().unwrap_or_default();
-                if ticket <= first {
-                    continue;
-                }
-                for (_, ahead) in self.queue(&name, first, ticket) {
-                    if ahead.owner == *owner {
-                        return Some(path(&waits_for_next, owner, waiter));
-                    }
-                    if !waits_for_next.contains_key(&ahead.owner) {
-                        waits_for_next.insert(ahead.owner.clone(), waiter.clone());
-                        owners.push_back(ahead.owner.clone());
-                    }
-                }
-                searched.insert(name, ticket);
-            }
-        }
-        None
     }
 
     /// Applies `act` to the call `id`, or to all calls of a ticket that never had a call 0, if that is the number.
@@ -528,18 +447,6 @@ impl Locks {
         self.owners.remove(&(place.owner, name.clone(), ticket));
         self.changed.push((name.clone(), ticket));
     }
-}
-
-/// The owners from `owner` to `last`, each of which waits for the next one.
-fn path(waited_for_by: &BTreeMap<Bytes, Bytes>, owner: &Bytes, last: Bytes) -> Vec<Bytes> {
-    let mut path = vec![last];
-    while let Some(waiter) = path.last().filter(|last| *last != owner).cloned()
-        && let Some(before) = waited_for_by.get(&waiter)
-    {
-        path.push(before.clone());
-    }
-    path.reverse();
-    path
 }
 
 const fn ms_between(now: ClusterTime, until: ClusterTime) -> u64 {

@@ -1,0 +1,84 @@
+//! [`ClientBuilder`]: the options of a client, and its first connection.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_core::ClusterId;
+use quorate_wire::{CLIENT_VERSIONS, ClientHello, ClientToken};
+use tokio::time::Instant;
+
+use crate::client::{Client, Remote};
+use crate::error::Unreachable;
+use crate::reconnect::Reconnector;
+
+/// Builds a [`Client`].
+#[derive(Debug, Clone)]
+#[must_use]
+pub struct ClientBuilder {
+    cluster_name: String,
+    token: ClientToken,
+    tls_ca: Option<PathBuf>,
+}
+
+impl ClientBuilder {
+    pub(crate) fn new() -> Self {
+        Self { cluster_name: "quorate".to_owned(), token: ClientToken::default(), tls_ca: None }
+    }
+
+    /// The name of the cluster, as in the option `cluster.name` of its nodes. Default `quorate`.
+    pub fn cluster_name(mut self, name: impl Into<String>) -> Self {
+        self.cluster_name = name.into();
+        self
+    }
+
+    /// The token in the option `cluster.client_token` of the nodes. Without [`tls_ca`](Self::tls_ca)
+    /// it is sent in plain text.
+    pub fn token(mut self, token: impl Into<String>) -> Self {
+        self.token = ClientToken::new(token);
+        self
+    }
+
+    /// Uses TLS, and accepts the nodes that have a certificate from a CA in this PEM file: the
+    /// option `cluster.tls_ca` of the nodes. The client also needs a [`token`](Self::token). The file
+    /// is read for each connection.
+    pub fn tls_ca(mut self, file: impl Into<PathBuf>) -> Self {
+        self.tls_ca = Some(file.into());
+        self
+    }
+
+    /// Connects to one of the nodes, within 5 s. `addresses` lists their cluster ports as
+    /// `host:port`.
+    ///
+    /// # Errors
+    ///
+    /// [`Unreachable`]. The call fails at once if every node refuses this client permanently.
+    ///
+    /// # Panics
+    ///
+    /// Without any address, or outside of a tokio runtime with time and network.
+    ///
+    /// # Cancel safety
+    ///
+    /// Safe.
+    pub async fn connect<A: Into<String>>(
+        self,
+        addresses: impl IntoIterator<Item = A>,
+    ) -> Result<Client, Unreachable> {
+        let addresses: Vec<String> = addresses.into_iter().map(Into::into).collect();
+        assert!(!addresses.is_empty(), "a client needs the address of a node");
+        let hello = ClientHello {
+            versions: CLIENT_VERSIONS,
+            cluster_name: self.cluster_name,
+            cluster: ClusterId::NONE,
+            token: self.token,
+            more: Bytes::new(),
+        };
+        let reconnector = Reconnector::new(addresses, hello, self.tls_ca);
+        reconnector.connection(Instant::now() + WAIT).await?;
+        Ok(Client::over(Remote::new(reconnector)))
+    }
+}
+
+/// How long a client tries to connect at first.
+const WAIT: Duration = Duration::from_secs(5);

@@ -1,0 +1,146 @@
+//! The retry rules of a client: which calls are repeated after which failure, and at which node.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use quorate_dist_state::{
+    Answer, ClientCall, Failure, LockReply, ReadLevel, Reply, UnknownOutcome,
+};
+use tokio::time::{Instant, sleep_until};
+
+use crate::client::Remote;
+use crate::connection::{CallResult, ConnectionState};
+use crate::error::WriteError;
+use crate::reconnect::pause;
+
+impl Remote {
+    /// Sends a call to one node after the other, until one answers conclusively or time is up.
+    pub(crate) async fn ask(
+        &self,
+        call: ClientCall,
+        wait: Duration,
+        retry: Retry,
+    ) -> Result<Answer, WriteError> {
+        let deadline = Instant::now() + wait.min(WAIT_MAX);
+        // Results that may be rolled back do not count as seen.
+        let may_be_rolled_back = matches!(call, ClientCall::Read { level: ReadLevel::Dirty, .. });
+        let abandon_at = match retry {
+            Retry::Never => None,
+            Retry::Numbered => Some(ConnectionState::NotServing),
+            Retry::Always => Some(ConnectionState::Retired),
+        };
+        // Set when an earlier attempt may have run, so that a later failure is not one of the
+        // write.
+        let mut unknown_outcome = None;
+        let mut pauses = 0;
+        loop {
+            let connection = match self.reconnector.connection(deadline).await {
+                Ok(connection) => connection,
+                Err(error) => {
+                    return Err(final_error(unknown_outcome, WriteError::Unreachable(error)));
+                }
+            };
+            let failure = match connection.ask(&call, deadline, abandon_at).await {
+                CallResult::Answered(Answer::Failed(failure)) => failure,
+                CallResult::Answered(Answer::Unknown(why)) => {
+                    // The next leader recognises the sequence number.
+                    let is_transient = matches!(
+                        why,
+                        UnknownOutcome::ForwardLost
+                            | UnknownOutcome::Deposed { .. }
+                            | UnknownOutcome::Stopping
+                    );
+                    if retry != Retry::Numbered || !is_transient {
+                        return Err(WriteError::Unknown(why));
+                    }
+                    let stops = why == UnknownOutcome::Stopping;
+                    unknown_outcome = Some(why);
+                    if stops { Failure::Stopping } else { Failure::ForwardLost }
+                }
+                CallResult::Answered(answer) => {
+                    self.reconnector.succeeded();
+                    // An earlier try may get the lock that this one did not get.
+                    if let Some(why) = unknown_outcome.filter(|_| refuses_lock(&answer)) {
+                        return Err(WriteError::Unknown(why));
+                    }
+                    if !may_be_rolled_back && let Some(revision) = answer.revision() {
+                        self.seen.fetch_max(revision.0, Ordering::Relaxed);
+                    }
+                    return Ok(answer);
+                }
+                CallResult::Unsent => {
+                    self.reconnector.leave(&connection);
+                    continue;
+                }
+                CallResult::Abandoned | CallResult::Lost => {
+                    self.reconnector.leave(&connection);
+                    match retry {
+                        Retry::Never => {
+                            return Err(WriteError::Unknown(UnknownOutcome::ForwardLost));
+                        }
+                        Retry::Numbered => unknown_outcome = Some(UnknownOutcome::ForwardLost),
+                        Retry::Always => {}
+                    }
+                    continue;
+                }
+                CallResult::Late => return Err(WriteError::Unknown(UnknownOutcome::Deadline)),
+            };
+            // Nothing happened, or the sequence number prevents a second effect: repeat the call.
+            match next(&failure) {
+                NextStep::OtherNode => self.reconnector.leave(&connection),
+                NextStep::SameNode => {
+                    let later = Instant::now() + pause(pauses);
+                    pauses += 1;
+                    sleep_until(later.min(deadline)).await;
+                }
+                NextStep::End => {
+                    return Err(final_error(unknown_outcome, WriteError::Failed(failure)));
+                }
+            }
+            if Instant::now() >= deadline {
+                return Err(final_error(unknown_outcome, WriteError::Failed(failure)));
+            }
+        }
+    }
+}
+
+/// Whether a call may be sent again after its outcome became unknown.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Retry {
+    /// A second attempt could take effect twice.
+    Never,
+    /// The sequence number limits the call to one effect. The outcome may still be unknown.
+    Numbered,
+    /// The call changes nothing.
+    Always,
+}
+
+enum NextStep {
+    OtherNode,
+    SameNode,
+    End,
+}
+
+const fn next(failure: &Failure) -> NextStep {
+    match failure {
+        Failure::NoLeader | Failure::NoQuorum | Failure::Stopping | Failure::Behind => {
+            NextStep::OtherNode
+        }
+        // The leader has just changed. This node will soon know the new one.
+        Failure::NotLeading | Failure::ForwardLost => NextStep::SameNode,
+        _ => NextStep::End,
+    }
+}
+
+const fn refuses_lock(answer: &Answer) -> bool {
+    let Answer::Written { reply: Reply::Lock(reply), .. } = answer else { return false };
+    matches!(reply, LockReply::Held { .. } | LockReply::Deadlock { .. })
+}
+
+/// The error of a failed call. It is `Unknown` if an earlier attempt may have run.
+fn final_error(unknown_outcome: Option<UnknownOutcome>, error: WriteError) -> WriteError {
+    unknown_outcome.map_or(error, WriteError::Unknown)
+}
+
+/// The longest time that a node works on one call.
+pub(crate) const WAIT_MAX: Duration = Duration::from_secs(60);

@@ -1,0 +1,138 @@
+//! [`State`] as a [`LockService`], on which guards, jobs and failover run.
+//!
+//! Each call goes to the handle's external store if it has one, and otherwise to the shared state.
+
+use std::time::Duration;
+
+use quorate_core::{Asked, BoxFuture, Fenced, FencingToken, LockService, Unanswered};
+
+use super::bytes;
+use crate::caller::lock_calls;
+use crate::running::link::Link;
+use crate::running::{State, Under};
+
+impl<L: Link> State<L> {
+    /// The store that serves the calls of [`LockService`] in place of the shared state, if there is one.
+    async fn outside(&self) -> Result<Option<&dyn LockService>, Unanswered> {
+        match &self.outside {
+            Some(outside) => Box::pin(outside.bound(&self.link)).await.map(Some),
+            None => Ok(None),
+        }
+    }
+
+    async fn confirmed<T>(&self, granted: Asked<'_, T>) -> Result<T, Unanswered> {
+        match &self.outside {
+            Some(outside) => outside.confirm(granted).await,
+            None => granted.await,
+        }
+    }
+}
+
+impl<L: Link> LockService for State<L> {
+    fn try_lock<'a>(
+        &'a self,
+        name: &'a str,
+        owner: &'a str,
+        ttl: Duration,
+    ) -> Asked<'a, Option<FencingToken>> {
+        Box::pin(async move {
+            if self.link.is_stopping() {
+                return Err(Unanswered::Stopped);
+            }
+            match self.outside().await? {
+                Some(store) => self.confirmed(store.try_lock(name, owner, ttl)).await,
+                None => lock_calls::try_lock(self, name, owner, ttl).await,
+            }
+        })
+    }
+
+    fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, bool> {
+        Box::pin(async move {
+            match self.outside().await? {
+                // The role must not outlive its node.
+                Some(_) if self.link.has_stopped() => Err(Unanswered::Stopped),
+                Some(store) => self.confirmed(store.extend(name, ticket)).await,
+                None => lock_calls::extend_call(self, name, ticket, self.call).await,
+            }
+        })
+    }
+
+    fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, ()> {
+        Box::pin(async move {
+            let released = match self.outside().await? {
+                Some(store) => store.release(name, ticket).await,
+                None => lock_calls::release_call(self, name, ticket, self.call).await,
+            };
+            self.outside.iter().for_each(|outside| outside.forget(ticket));
+            released
+        })
+    }
+
+    fn holder<'a>(&'a self, name: &'a str) -> Asked<'a, Option<(String, FencingToken)>> {
+        Box::pin(async move {
+            match self.outside().await? {
+                Some(store) => store.holder(name).await,
+                None => lock_calls::holder(self, name).await,
+            }
+        })
+    }
+
+    fn get<'a>(&'a self, key: &'a str) -> Asked<'a, Option<(Vec<u8>, u64)>> {
+        Box::pin(async move {
+            match self.outside().await? {
+                Some(store) => store.get(key).await,
+                None => lock_calls::get(self, key).await,
+            }
+        })
+    }
+
+    fn compare_and_swap<'a>(
+        &'a self,
+        key: &'a str,
+        version: u64,
+        value: Vec<u8>,
+    ) -> Asked<'a, bool> {
+        Box::pin(async move {
+            match self.outside().await? {
+                Some(store) => store.compare_and_swap(key, version, value).await,
+                None => lock_calls::compare_and_swap(self, key, version, value).await,
+            }
+        })
+    }
+
+    fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> Asked<'a, u64> {
+        Box::pin(async move {
+            match self.outside().await? {
+                Some(store) => store.changed(prefix, seen, wait).await,
+                None => self.link.changed(prefix, seen, wait).await,
+            }
+        })
+    }
+
+    fn election_max(&self) -> Duration {
+        self.outside
+            .as_ref()
+            .map_or_else(|| self.link.election_max(), |outside| outside.election_max())
+    }
+
+    fn stopping(&self) -> BoxFuture<'_, ()> {
+        self.link.stopping()
+    }
+
+    fn stopped(&self) -> Asked<'_, ()> {
+        self.link.stopped()
+    }
+
+    fn delay_stop(&self, max: Duration) -> Box<dyn Send> {
+        self.link.delay_stop(max)
+    }
+}
+
+impl<L: Link> Fenced for State<L> {
+    fn under_lock(&self, name: &str, ticket: FencingToken) -> Self {
+        let under = Under { name: bytes(name), ticket, outside: self.outside.clone() };
+        // The program may keep this handle for longer than the lock.
+        let link = self.link.delaying_stop(false);
+        Self { link, under: Some(under), outside: None, call: 0, ..self.clone() }
+    }
+}
