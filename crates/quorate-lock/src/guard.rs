@@ -123,14 +123,20 @@ impl<S> Lock<S> {
         self.lease.borrow().is_ending
     }
 
-    /// Returns when the holder is asked to finish or, with `or_lost`, when the service reports the lock as lost. Unlike
-    /// [`ends`](Self::ends), it needs no timer, but doesn't notice that the lease has run out.
-    pub(crate) async fn told_to_end(&self, or_lost: bool) {
+    /// Returns when the holder is asked to finish.
+    pub(crate) async fn told_to_end(&self) {
         let mut lease = self.lease.clone();
-        let is_told = |lease: &Tenure| lease.is_ending || or_lost && lease.until == Instant::ZERO;
-        if lease.wait_for(is_told).await.is_err() && !or_lost {
+        if lease.wait_for(|lease| lease.is_ending).await.is_err() {
             pending::<()>().await;
         }
+    }
+
+    /// Returns when the holder is asked to finish, or when the service reports the lock as lost. Unlike
+    /// [`ends`](Self::ends), it needs no timer, but doesn't notice that the lease has run out.
+    pub(crate) async fn told_to_end_or_lost(&self) {
+        let mut lease = self.lease.clone();
+        // An error means that the lock is no longer extended, which counts as a loss.
+        let _ = lease.wait_for(|lease| lease.is_ending || lease.until == Instant::ZERO).await;
     }
 
     /// Runs `work` while the lock is held, and then releases the lock. If the lock is lost before, `work` is
@@ -210,7 +216,11 @@ impl Keeper {
     /// The lock is held until `until` for certain.
     pub fn extended(&self, until: Instant) {
         // Waiters read the lease again before it ends, so a renewal need not wake them.
-        self.lease.send_if_modified(|lease| until <= std::mem::replace(&mut lease.until, until));
+        self.lease.send_if_modified(|lease| {
+            let wakes_waiters = until <= lease.until;
+            lease.until = until;
+            wakes_waiters
+        });
     }
 
     /// The lock is lost.
@@ -241,8 +251,10 @@ impl Keeper {
     /// The lease that the guard began with. Part of it may have passed before the guard existed.
     fn first_lease(&self, ttl: Duration) -> Lease {
         let left = self.lease.borrow().until.since(BootClock.now());
-        let age = u64::try_from(certain(ttl).saturating_sub(left).as_nanos()).unwrap_or(u64::MAX);
-        Lease::new(ttl, Instant::from_nanos(BootClock.now().as_nanos().saturating_sub(age)))
+        let age = certain(ttl).saturating_sub(left);
+        let age_ns = u64::try_from(age.as_nanos()).unwrap_or(u64::MAX);
+        let since = Instant::from_nanos(BootClock.now().as_nanos().saturating_sub(age_ns));
+        Lease::new(ttl, since)
     }
 }
 
@@ -272,7 +284,7 @@ pub async fn keep(
     ttl: Duration,
     keeper: Keeper,
 ) {
-    keep_until(service, (name, ticket), ttl, keeper, (pending(), pending())).await;
+    keep_until(service, (name, ticket), ttl, keeper, pending(), pending()).await;
 }
 
 /// As [`keep`]. When `end` returns, the holder is asked to finish. When `revoke` returns, the lock is released even though
@@ -282,7 +294,8 @@ pub(crate) async fn keep_until(
     (name, ticket): (String, FencingToken),
     ttl: Duration,
     keeper: Keeper,
-    (end, revoke): (impl Future<Output = ()>, impl Future<Output = ()>),
+    end: impl Future<Output = ()>,
+    revoke: impl Future<Output = ()>,
 ) {
     let extend = || async {
         let extended = service.extend(&name, ticket).await;

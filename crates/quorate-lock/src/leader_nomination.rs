@@ -38,7 +38,9 @@ impl LockMaster {
 impl MasterSource for LockMaster {
     fn named(&mut self) -> BoxFuture<'_, MasterNomination> {
         Box::pin(async {
-            self.task.get_mut().take().map(tokio::spawn);
+            if let Some(task) = self.task.get_mut().take() {
+                tokio::spawn(task);
+            }
             loop {
                 if self.nomination.changed().await.is_err() {
                     return std::future::pending().await;
@@ -81,7 +83,11 @@ impl<S: LockService> Candidate<S> {
             let found = timeout(TTL, self.compete(&owner)).await.unwrap_or_else(late);
             self.report(found.as_ref().err());
             if let Ok(found @ Some(_)) = found {
-                nomination.send_if_modified(|last| std::mem::replace(last, found) != *last);
+                nomination.send_if_modified(|last| {
+                    let has_changed = *last != found;
+                    *last = found;
+                    has_changed
+                });
             }
             tokio::select! {
                 biased;

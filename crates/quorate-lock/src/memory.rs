@@ -84,8 +84,13 @@ impl LockService for MemoryLocks {
         Box::pin(async move {
             let now = BootClock.now();
             let mut tables = self.tables.lock();
-            let held = tables.held(name, now).filter(|held| held.ticket == ticket);
-            Ok(held.map(|held| held.until = now + held.ttl).is_some())
+            match tables.held(name, now) {
+                Some(held) if held.ticket == ticket => {
+                    held.until = now + held.ttl;
+                    Ok(true)
+                }
+                _ => Ok(false),
+            }
         })
     }
 

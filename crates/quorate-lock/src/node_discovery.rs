@@ -34,7 +34,8 @@ impl<S: LockService> Registry<S> {
         };
         let value = String::from_utf8_lossy(&value);
         let id = value.strip_prefix(CLUSTER).and_then(|id| u128::from_str_radix(id, 16).ok());
-        Ok((id.map_or(ClusterRecord::Claimed, |id| ClusterRecord::Cluster(ClusterId(id))), version))
+        let record = id.map_or(ClusterRecord::Claimed, |id| ClusterRecord::Cluster(ClusterId(id)));
+        Ok((record, version))
     }
 }
 
@@ -62,7 +63,8 @@ impl<S: LockService> PeerSource for Registry<S> {
             let own = disk.to_string().into_bytes();
             self.store.compare_and_swap(&self.creator, 0, own.clone()).await?;
             let lost = || Unanswered::Unknown("the registry has lost a record".to_owned());
-            Ok(self.store.get(&self.creator).await?.ok_or_else(lost)?.0 == own)
+            let (creator, _) = self.store.get(&self.creator).await?.ok_or_else(lost)?;
+            Ok(creator == own)
         })
     }
 

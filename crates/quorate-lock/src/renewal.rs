@@ -66,14 +66,11 @@ pub(crate) async fn renew_aligned<F>(
 ) where
     F: Future<Output = Result<bool, Unanswered>>,
 {
-    let period = u64::try_from((lease.ttl() / 3).as_nanos()).ok().filter(|_| is_aligned);
     let mut has_warned = false;
     loop {
         let now = BootClock.now();
-        let due = lease.renew_at();
-        let early = period.and_then(|period| due.as_nanos().checked_rem(period)).unwrap_or(0);
-        let aligned = Instant::from_nanos(due.as_nanos() - early);
-        sleep(if aligned > now { aligned } else { due }.since(now)).await;
+        let due = if is_aligned { aligned_renewal(&lease, now) } else { lease.renew_at() };
+        sleep(due.since(now)).await;
         let sent = BootClock.now();
         lease.renewing(sent);
         match within(lease.renewal_timeout(), extend()).await {
@@ -91,6 +88,15 @@ pub(crate) async fn renew_aligned<F>(
             Err(_) => {}
         }
     }
+}
+
+/// The next renewal of `lease`, brought forward to a multiple of a third of its TTL unless that moment has passed.
+fn aligned_renewal(lease: &Lease, now: Instant) -> Instant {
+    let due = lease.renew_at();
+    let Ok(period) = u64::try_from((lease.ttl() / 3).as_nanos()) else { return due };
+    let early = due.as_nanos().checked_rem(period).unwrap_or(0);
+    let aligned = Instant::from_nanos(due.as_nanos() - early);
+    if aligned > now { aligned } else { due }
 }
 
 /// Repeats an idempotent `request`, such as a release, with growing pauses until it gets a response. No attempt

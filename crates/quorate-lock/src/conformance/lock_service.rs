@@ -79,8 +79,12 @@ impl<'a> Pair<'a> {
         F: Future<Output = Result<T, Unanswered>>,
     {
         let Self { one, other } = self;
-        let (w, x, y, z) =
-            tokio::join!(call(one, "w"), call(other, "x"), call(one, "y"), call(other, "z"));
+        let (w, x, y, z) = tokio::join!(
+            call(one, "w"), // The callers alternate between the connections.
+            call(other, "x"),
+            call(one, "y"),
+            call(other, "z"),
+        );
         Ok([("w", ok(w)?), ("x", ok(x)?), ("y", ok(y)?), ("z", ok(z)?)])
     }
 

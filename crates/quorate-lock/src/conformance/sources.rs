@@ -41,7 +41,7 @@ pub async fn check_peer_source(
 
 /// The nodes `a` and `b` are registered at `addresses`.
 async fn check_retain(sources: [&dyn PeerSource; 2], addresses: [&str; 2]) -> Result<(), String> {
-    let [a, b] = [NodeId::new("a"), NodeId::new("b")].map(|id| id.expect("a valid name"));
+    let [a, b] = node_ids();
     respond("retain", sources[0].retain(&[a])).await?;
     let peers = respond("peers", sources[1].peers(&b, addresses[1])).await?;
     if !peers.iter().any(|peer| peer == addresses[0]) {
@@ -80,7 +80,7 @@ async fn find_each_other(
     sources: [&dyn PeerSource; 2],
     addresses: [&str; 2],
 ) -> Result<(), String> {
-    let ids = [NodeId::new("a"), NodeId::new("b")].map(|id| id.expect("a valid name"));
+    let ids = node_ids();
     let finds = async |me: usize| {
         let peers = sources[me].peers(&ids[me], addresses[me]).await;
         let peers = peers.map_err(|error| format!("`peers` failed: {error}"))?;
@@ -90,6 +90,10 @@ async fn find_each_other(
         sleep(POLL).await;
     }
     Ok(())
+}
+
+fn node_ids() -> [NodeId; 2] {
+    ["a", "b"].map(|name| NodeId::new(name).expect("a valid name"))
 }
 
 /// Checks a [`MasterSource`]. `renominate` must make the source nominate a different node, and return that node. It is

@@ -8,7 +8,9 @@ use super::record::{Commands, Record};
 use super::rules::{Doubt, Now, Rules};
 
 pub(super) struct Clocks {
+    /// When the last attempt began, or else the takeover.
     began: Instant,
+    /// When the last attempt ended, or else the takeover.
     ended: Instant,
     /// The last readings of both clocks.
     last: (Instant, u64),
@@ -52,8 +54,11 @@ impl Clocks {
         let now = BootClock.now();
         let wall = wall_clock();
         let (then, wall_then) = std::mem::replace(&mut self.last, (now, wall));
-        let drift = wall.abs_diff(wall_then.saturating_add(millis(now.since(then))));
-        self.is_trusted &= drift <= millis(MINUTE);
+        let expected_wall = wall_then.saturating_add(millis(now.since(then)));
+        let drift = wall.abs_diff(expected_wall);
+        if drift > millis(MINUTE) {
+            self.is_trusted = false;
+        }
         drift
     }
 
@@ -77,7 +82,8 @@ impl Clocks {
     ) -> bool {
         let now = self.read().wall;
         let has_yielded = self.yielded_at.is_some_and(|at| BootClock.now().since(at) < MINUTE);
-        let why = match rules.doubt(record, commands, now).filter(|_| !has_yielded) {
+        let doubt = if has_yielded { None } else { rules.doubt(record, commands, now) };
+        let why = match doubt {
             Some(Doubt::Behind) => {
                 "this machine's clock is behind the job's record: it is slow, or another one was fast"
             }
@@ -85,7 +91,9 @@ impl Clocks {
                 "the job is overdue: it was not running, or this machine's clock is fast"
             }
             Some(Doubt::Ahead) | None => {
-                self.is_trusted |= !commands.paused;
+                if !commands.paused {
+                    self.is_trusted = true;
+                }
                 return false;
             }
         };

@@ -16,12 +16,12 @@ use super::failures::{backoff, catch};
 use super::ledger::{Ledger, LedgerError, Stored};
 use super::owner_name::owner_name;
 use super::record::{Commands, OpenRun, Outcome, Record};
-use super::rules::{Ending, Found, Rules, Schedule, Step};
+use super::rules::{Ending, Inherited, Rules, Schedule, Step};
 use super::store::{Store, edit};
 use super::tenancy::Tenancy;
 use crate::guard::Lock;
 
-/// What the work gets.
+/// What the work of a job gets for one attempt.
 #[cfg_attr(not(feature = "cron"), expect(dead_code))]
 pub(super) struct Attempt<S> {
     pub(super) lock: Arc<Lock<S>>,
@@ -50,15 +50,13 @@ where
         finish_within,
         is_stopping: watch::Sender::new(false),
     };
-    let until = until
-        .into_inner()
-        .unwrap_or_else(PoisonError::into_inner)
-        .unwrap_or_else(|| Box::pin(pending()));
+    let signal = until.into_inner().unwrap_or_else(PoisonError::into_inner);
+    let signal = signal.unwrap_or_else(|| Box::pin(pending()));
     let mut is_signalled = false;
     let shutdown = async {
         tokio::select! {
             biased;
-            () = until => is_signalled = true,
+            () = signal => is_signalled = true,
             () = offer.store.service.stopping() => {}
         }
         offer.is_stopping.send_replace(true);
@@ -76,7 +74,7 @@ where
     }
 }
 
-/// The part of one process in a job.
+/// One process's offer to run a job. It lasts until the job is shut down, whether or not the process holds the lock.
 struct Offer<S> {
     store: Store<S>,
     rules: Rules,
@@ -88,6 +86,7 @@ struct Offer<S> {
 }
 
 impl<S: LockService + Clone + 'static> Offer<S> {
+    /// Competes for the lock, and runs the job whenever it has won, until a shutdown begins.
     async fn serve<F, W>(&self, work: &mut F) -> Result<(), Unanswered>
     where
         F: FnMut(Attempt<S>) -> W + Send,
@@ -101,21 +100,18 @@ impl<S: LockService + Clone + 'static> Offer<S> {
                 if !pause.is_zero() {
                     sleep(pause).await;
                 }
-                Tenancy::acquire(
-                    &self.store,
-                    owner_name(self.node.as_deref(), instance, number),
-                    self.ttl,
-                )
-                .await
+                let owner = owner_name(self.node.as_deref(), instance, number);
+                Tenancy::acquire(&self.store, owner, self.ttl).await
             };
             let tenancy = tokio::select! {
                 biased;
                 () = self.stopping() => break,
                 tenancy = acquire => tenancy?,
             };
-            let _delay =
-                self.store.service.delay_stop(self.finish_within.saturating_add(RECORD_WITHIN * 2));
-            let holder = Holder { offer: self, tenancy: &tenancy, commands_changed: Notify::new() };
+            let stop_within = self.finish_within.saturating_add(RECORD_WITHIN * 2);
+            let _delay = self.store.service.delay_stop(stop_within);
+            let holder =
+                JobHolder { offer: self, tenancy: &tenancy, commands_changed: Notify::new() };
             let held = holder.hold(work, &mut clocks).await;
             tenancy.release().await;
             pause = match held {
@@ -123,7 +119,8 @@ impl<S: LockService + Clone + 'static> Offer<S> {
                 Err(LedgerError::Store(error)) => return Err(error),
                 Err(error) => {
                     tracing::error!(job = &*self.store.job, %error, "this node is giving up the job for a while");
-                    backoff(if matches!(error, LedgerError::Moved) { 1 } else { 5 })
+                    let failures = if matches!(error, LedgerError::Moved) { 1 } else { 5 };
+                    backoff(failures)
                 }
             };
         }
@@ -136,18 +133,35 @@ impl<S: LockService + Clone + 'static> Offer<S> {
     }
 }
 
-/// An offer while it holds the lock. Its methods end with the pause before this process competes for the lock again.
-struct Holder<'a, S> {
+/// What the holder does with the job's lock after a step.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum AfterStep {
+    KeepLock,
+    ReleaseLock,
+}
+
+/// A step that the [`Rules`] have chosen, and what it does to the record.
+struct Decision {
+    step: Step,
+    /// The commands on which the decision is based.
+    commands: Commands,
+    before: Record,
+    after: Record,
+}
+
+/// An [`Offer`] while it holds the job's lock.
+struct JobHolder<'a, S> {
     offer: &'a Offer<S>,
     tenancy: &'a Tenancy<S>,
     commands_changed: Notify,
 }
 
-impl<S: LockService + Clone + 'static> Holder<'_, S> {
+impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
     fn job(&self) -> &str {
         &self.offer.store.job
     }
 
+    /// Runs the job while this process holds the lock. Returns how long to pause before competing for it again.
     async fn hold<F, W>(&self, work: &mut F, clocks: &mut Clocks) -> Result<Duration, LedgerError>
     where
         F: FnMut(Attempt<S>) -> W + Send,
@@ -177,17 +191,21 @@ impl<S: LockService + Clone + 'static> Holder<'_, S> {
     /// Adds the job to the index.
     async fn register(&self) -> Result<(), Unanswered> {
         let store = &self.offer.store;
-        let add = |names: &mut BTreeSet<String>| _ = names.insert(self.job().to_owned());
+        let add = |names: &mut BTreeSet<String>| {
+            names.insert(self.job().to_owned());
+        };
         store.patiently(|| Box::pin(edit(&store.service, reserved_names::JOB_INDEX, add))).await
     }
 
+    /// Notifies `commands_changed` whenever the commands may have changed. Returns only on an error.
     async fn watch_commands(&self) -> Result<(), Unanswered> {
         let store = &self.offer.store;
         let key = reserved_names::job_commands(self.job());
         let mut seen = 0;
         loop {
-            let now = store.patiently(|| store.service.changed(&key, seen, WATCH_FOR)).await?;
-            if std::mem::replace(&mut seen, now) != now {
+            let latest = store.patiently(|| store.service.changed(&key, seen, WATCH_FOR)).await?;
+            if latest != seen {
+                seen = latest;
                 self.commands_changed.notify_one();
             }
         }
@@ -210,55 +228,59 @@ impl<S: LockService + Clone + 'static> Holder<'_, S> {
         }
     }
 
+    /// Takes the job over, and then carries out one decision after the other. Returns the same pause as
+    /// [`hold`](Self::hold).
     async fn follow<F, W>(&self, work: &mut F, clocks: &mut Clocks) -> Result<Duration, LedgerError>
     where
         F: FnMut(Attempt<S>) -> W + Send,
         W: Future<Output = Result<(), String>> + Send,
     {
-        let Some(ledger) = self.while_held(self.take_over(clocks)).await else {
+        let Some(taken_over) = self.while_held(self.take_over(clocks)).await else {
             return Ok(Duration::ZERO);
         };
-        let Some(ledger) = ledger?.map(Arc::new) else { return Ok(YIELD_FOR) };
+        let Some(ledger) = taken_over? else { return Ok(YIELD_FOR) };
+        let ledger = Arc::new(ledger);
         while let Some(commands) = self.while_held(self.commands()).await {
             let commands = commands?;
             let before = ledger.record().await;
-            let mut decided = before.clone();
             if self.tenancy.lock.is_ending() {
                 break;
             }
             if clocks.should_yield(self.job(), &self.offer.rules, &before, commands) {
                 return Ok(YIELD_FOR);
             }
-            let step = self.offer.rules.next_step(&mut decided, commands, clocks.read());
-            let goes_on = match step {
-                Step::Wait(wait) if decided == before => self.idle(wait, clocks).await,
-                step => {
-                    let carried_out =
-                        self.carry_out((step, commands), (&before, decided), &ledger, work, clocks);
-                    self.while_held(carried_out).await.transpose()? == Some(true)
+            let mut after = before.clone();
+            let step = self.offer.rules.next_step(&mut after, commands, clocks.read());
+            let after_step = match step {
+                Step::Wait(wait) if after == before => self.idle(wait, clocks).await,
+                Step::Wait(_) | Step::Attempt => {
+                    let decision = Decision { step, commands, before, after };
+                    let carried_out = self.carry_out(decision, &ledger, work, clocks);
+                    self.while_held(carried_out).await.unwrap_or(Ok(AfterStep::ReleaseLock))?
                 }
             };
-            if !goes_on {
+            if after_step == AfterStep::ReleaseLock {
                 break;
             }
         }
         Ok(Duration::ZERO)
     }
 
-    /// Waits for `wait`, a new command or a step of the wall clock. Returns whether to keep the lock.
-    async fn idle(&self, wait: Duration, clocks: &mut Clocks) -> bool {
+    /// Waits until `wait` has passed, a new command arrives, or the wall clock jumps.
+    async fn idle(&self, wait: Duration, clocks: &mut Clocks) -> AfterStep {
         tokio::select! {
             biased;
-            () = self.tenancy.lock.told_to_end(true) => false,
-            () = self.commands_changed.notified() => true,
-            () = clocks.sleep(wait) => true,
+            () = self.tenancy.lock.told_to_end_or_lost() => AfterStep::ReleaseLock,
+            () = self.commands_changed.notified() => AfterStep::KeepLock,
+            () = clocks.sleep(wait) => AfterStep::KeepLock,
         }
     }
 
     /// Writes the first record of this holder. Returns `None` if it should yield instead.
     async fn take_over(&self, clocks: &mut Clocks) -> Result<Option<Ledger<S>>, LedgerError> {
         let Offer { store, rules, .. } = self.offer;
-        let stored = Stored::read(store, matches!(rules.schedule, Schedule::Every(_))).await?;
+        let is_periodic = matches!(rules.schedule, Schedule::Every(_));
+        let stored = Stored::read(store, is_periodic).await?;
         let commands = self.commands().await?;
         let token = self.tenancy.lock.token();
         let before = stored.record.clone().unwrap_or_default();
@@ -266,79 +288,104 @@ impl<S: LockService + Clone + 'static> Holder<'_, S> {
         if clocks.should_yield(self.job(), rules, &before, commands) {
             return Ok(None);
         }
-        let found = Found { record: stored.record.clone(), last: stored.last, commands };
-        let first = rules.take_over(found, token.0, clocks.read().wall);
+        let inherited = Inherited { record: stored.record.clone(), last: stored.last, commands };
+        let first = rules.take_over(inherited, token.0, clocks.read().wall);
         let ledger = Ledger::open(store.clone(), &stored, first.clone()).await?;
         tracing::info!(job = self.job(), %token, "this node runs the job");
         report(self.job(), &before, &first);
         Ok(Some(ledger))
     }
 
-    /// Stores the decision and acts on it. Returns whether to keep the lock.
+    /// Stores the decision, and then runs the attempt that it calls for, if any.
     async fn carry_out<F, W>(
         &self,
-        (step, commands): (Step, Commands),
-        (before, mut decided): (&Record, Record),
+        decision: Decision,
         ledger: &Arc<Ledger<S>>,
         work: &mut F,
         clocks: &mut Clocks,
-    ) -> Result<bool, LedgerError>
+    ) -> Result<AfterStep, LedgerError>
     where
         F: FnMut(Attempt<S>) -> W + Send,
         W: Future<Output = Result<(), String>> + Send,
     {
-        let Offer { store, rules, node, .. } = self.offer;
-        if let (Step::Attempt, Some(run)) = (step, &mut decided.run) {
-            run.node = node.clone().unwrap_or_default();
+        let Decision { step, commands, before, mut after } = decision;
+        if step == Step::Attempt
+            && let Some(run) = &mut after.run
+        {
+            run.node = self.offer.node.clone().unwrap_or_default();
             run.token = self.tenancy.lock.token().0;
             clocks.attempt_begins();
         }
-        ledger.change(|record| record.clone_from(&decided)).await?;
-        report(self.job(), before, &decided);
-        let (Step::Attempt, Some(run)) = (step, &decided.run) else { return Ok(true) };
-        if run.request.is_some() {
-            let key = reserved_names::job_commands(self.job());
-            let clear =
-                |commands: &mut Commands| _ = commands.run.take_if(|id| Some(*id) == run.request);
-            store.patiently(|| Box::pin(edit(&store.service, &key, clear))).await?;
+        ledger.change(|record| record.clone_from(&after)).await?;
+        report(self.job(), &before, &after);
+        if step != Step::Attempt {
+            return Ok(AfterStep::KeepLock);
         }
+        let Some(run) = &after.run else { return Ok(AfterStep::KeepLock) };
+        if let Some(request) = run.request {
+            self.clear_request(request).await?;
+        }
+
         // A shutdown may have begun during these writes.
-        let (ending, has_returned) = if self.tenancy.lock.is_ending() {
-            (Ending::Interrupted, false)
+        let (ending, after_step) = if self.tenancy.lock.is_ending() {
+            (Ending::Interrupted, AfterStep::ReleaseLock)
         } else {
             self.attempt(run, commands.paused, ledger, work).await?
         };
-        let rests = ending == Ending::Succeeded && rules.is_continuous();
-        let ending = if ending == Ending::Succeeded && mutant!("job-not-recorded") {
-            Ending::Interrupted
-        } else {
-            ending
+        let pauses_before_restart = ending == Ending::Succeeded && self.offer.rules.is_continuous();
+        self.record_ending(ending, ledger, clocks).await?;
+        if pauses_before_restart {
+            let _ = tokio::time::timeout(RESTART, self.tenancy.lock.told_to_end_or_lost()).await;
+        }
+        Ok(after_step)
+    }
+
+    /// Removes an operator's request to run now, unless another request has replaced it.
+    async fn clear_request(&self, request: u64) -> Result<(), Unanswered> {
+        let store = &self.offer.store;
+        let key = reserved_names::job_commands(self.job());
+        let clear = |commands: &mut Commands| {
+            if commands.run == Some(request) {
+                commands.run = None;
+            }
         };
+        store.patiently(|| Box::pin(edit(&store.service, &key, clear))).await
+    }
+
+    /// Stores how an attempt has ended.
+    async fn record_ending(
+        &self,
+        mut ending: Ending,
+        ledger: &Ledger<S>,
+        clocks: &mut Clocks,
+    ) -> Result<(), LedgerError> {
+        if ending == Ending::Succeeded && mutant!("job-not-recorded") {
+            ending = Ending::Interrupted;
+        }
+        let rules = &self.offer.rules;
         let before = ledger.record().await;
         let now = clocks.read().wall;
         ledger.change(|record| rules.end_attempt(record, ending, now)).await?;
         report(self.job(), &before, &ledger.record().await);
         clocks.attempt_ends();
-        if rests {
-            let _ = tokio::time::timeout(RESTART, self.tenancy.lock.told_to_end(true)).await;
-        }
-        // Work that was dropped may have left tasks behind, and only a new token fences those off.
-        Ok(has_returned)
+        Ok(())
     }
 
-    /// Calls the work. Also returns whether it ended by itself.
+    /// Calls the work. The holder keeps the lock only if the work ended by itself: work that was dropped may have left
+    /// tasks behind, and only a new token fences those off.
     async fn attempt<F, W>(
         &self,
         run: &OpenRun,
         was_paused: bool,
         ledger: &Arc<Ledger<S>>,
         work: &mut F,
-    ) -> Result<(Ending, bool), LedgerError>
+    ) -> Result<(Ending, AfterStep), LedgerError>
     where
         F: FnMut(Attempt<S>) -> W + Send,
         W: Future<Output = Result<(), String>> + Send,
     {
-        let (Offer { timeout, finish_within, .. }, lock) = (self.offer, &self.tenancy.lock);
+        let Offer { timeout, finish_within, .. } = self.offer;
+        let lock = &self.tenancy.lock;
         let attempt = Attempt {
             lock: lock.clone(),
             ledger: ledger.clone(),
@@ -347,7 +394,7 @@ impl<S: LockService + Clone + 'static> Holder<'_, S> {
         };
         let span = tracing::info_span!("quorate.job", name = self.job(), attempt = run.attempt);
         let interrupted = async {
-            lock.told_to_end(false).await;
+            lock.told_to_end().await;
             sleep(*finish_within).await;
         };
         let timed_out = async {
@@ -358,18 +405,24 @@ impl<S: LockService + Clone + 'static> Holder<'_, S> {
         Ok(tokio::select! {
             biased;
             result = catch(async { work(attempt).await }.instrument(span)) => {
-                (result.flatten().map_or_else(Ending::Failed, |()| Ending::Succeeded), true)
+                match result {
+                    Ok(Ok(())) => (Ending::Succeeded, AfterStep::KeepLock),
+                    Ok(Err(error)) | Err(error) => (Ending::Failed(error), AfterStep::KeepLock),
+                }
             }
-            ending = timed_out => (ending, false),
-            () = interrupted => (Ending::Interrupted, false),
-            cancelled = self.obey(run, was_paused) => cancelled.map(|()| (Ending::Cancelled, false))?,
-            Err(error) = self.forgive(ledger) => return Err(error),
+            ending = timed_out => (ending, AfterStep::ReleaseLock),
+            () = interrupted => (Ending::Interrupted, AfterStep::ReleaseLock),
+            cancelled = self.obey_commands(run, was_paused) => {
+                cancelled?;
+                (Ending::Cancelled, AfterStep::ReleaseLock)
+            }
+            Err(error) = self.forgive_failures(ledger) => return Err(error),
         })
     }
 
     /// Follows the commands during an attempt. Returns when the run is cancelled.
     /// `was_paused` is true if an operator asked for this attempt during a pause.
-    async fn obey(&self, run: &OpenRun, mut was_paused: bool) -> Result<(), Unanswered> {
+    async fn obey_commands(&self, run: &OpenRun, mut was_paused: bool) -> Result<(), Unanswered> {
         loop {
             self.commands_changed.notified().await;
             let commands = self.commands().await?;
@@ -384,16 +437,18 @@ impl<S: LockService + Clone + 'static> Holder<'_, S> {
     }
 
     /// Forgets the failures of a continuous job once it has run for a while.
-    async fn forgive(&self, ledger: &Ledger<S>) -> Result<(), LedgerError> {
-        if self.offer.rules.is_continuous() {
-            sleep(FORGIVE_AFTER).await;
-            ledger
-                .change(|record| {
-                    record.run.iter_mut().for_each(|run| (run.failures, run.error) = (0, None));
-                })
-                .await?;
+    async fn forgive_failures(&self, ledger: &Ledger<S>) -> Result<(), LedgerError> {
+        if !self.offer.rules.is_continuous() {
+            return Ok(());
         }
-        Ok(())
+        sleep(FORGIVE_AFTER).await;
+        let forgive = |record: &mut Record| {
+            if let Some(run) = &mut record.run {
+                run.failures = 0;
+                run.error = None;
+            }
+        };
+        ledger.change(forgive).await
     }
 }
 
@@ -410,7 +465,8 @@ fn report(job: &str, before: &Record, after: &Record) {
         );
     }
     let failures = before.run.as_ref().map_or(0, |run| run.failures);
-    match (&after.run, after.history.first().filter(|past| Some(*past) != before.history.first())) {
+    let newly_ended = after.history.first().filter(|past| Some(*past) != before.history.first());
+    match (&after.run, newly_ended) {
         (Some(run), _) if run.failures > failures => {
             let attempt = run.attempt;
             let error = run.error.as_deref();
@@ -437,6 +493,11 @@ const FINISH_WITHIN: Duration = Duration::from_secs(20);
 /// How long a shutdown waits for the store to record an attempt.
 const RECORD_WITHIN: Duration = Duration::from_secs(3);
 
+/// A continuous job that has run for this long starts again with the shortest backoff.
 const FORGIVE_AFTER: Duration = Duration::from_secs(60);
+
+/// How long one request waits for a change of the commands.
 const WATCH_FOR: Duration = Duration::from_secs(50);
+
+/// How long a holder that distrusts its clock leaves the lock to other nodes.
 const YIELD_FOR: Duration = Duration::from_secs(1);

@@ -16,8 +16,15 @@ struct Known {
     record: Record,
     /// The version of the record in the store, or of an earlier one of this holder.
     version: u64,
-    /// For a periodic job, the value and the version of the key that repeats `done`.
-    last: Option<(u64, u64)>,
+    /// `None` unless the job is periodic.
+    last: Option<LastRunKey>,
+}
+
+/// The separate key of a periodic job, which repeats the record's `done` for older releases.
+#[derive(Clone, Copy)]
+struct LastRunKey {
+    done: u64,
+    version: u64,
 }
 
 /// What a new holder reads.
@@ -45,7 +52,7 @@ impl Stored {
         is_periodic: bool,
     ) -> Result<Self, LedgerError> {
         let (text, version) = store.read(&reserved_names::job_record(&store.job)).await?;
-        let record = (version > 0).then(|| Record::parse(&text)).transpose()?;
+        let record = if version > 0 { Some(Record::parse(&text)?) } else { None };
         let mut last = None;
         let mut last_version = None;
         if is_periodic {
@@ -64,11 +71,10 @@ impl<S: LockService> Ledger<S> {
         stored: &Stored,
         first: Record,
     ) -> Result<Self, LedgerError> {
-        let last = stored.last_version.map(|version| (stored.last.unwrap_or(0), version));
-        let ledger = Self {
-            store,
-            known: Mutex::new(Known { record: Record::default(), version: stored.version, last }),
-        };
+        let done = stored.last.unwrap_or(0);
+        let last = stored.last_version.map(|version| LastRunKey { done, version });
+        let known = Known { record: Record::default(), version: stored.version, last };
+        let ledger = Self { store, known: Mutex::new(known) };
         ledger.change(|record| *record = first).await?;
         Ok(ledger)
     }
@@ -106,37 +112,22 @@ impl<S: LockService> Ledger<S> {
             return Ok(result);
         }
         let text = to_json(&record);
-        if may_refuse && text.len() > RECORD_BYTES_MAX {
-            return Err(
-                Unanswered::Refused("the job's record would exceed 768 KiB".to_owned()).into()
-            );
-        }
-        if may_refuse && Record::parse(&text).is_err() {
-            return Err(Unanswered::Refused("the value is nested too deeply".to_owned()).into());
+        if may_refuse {
+            check_storable(&text)?;
         }
         // This key comes first, so that an older release never repeats a run that the record shows as finished.
-        if let Some((_, version)) = known.last.filter(|(last, _)| *last != record.done) {
-            let last = record.done.to_string().into_bytes();
-            let version = self
-                .replace(
-                    &reserved_names::job_last_run(&self.store.job),
-                    (version, &last),
-                    |_| false,
-                    false,
-                )
-                .await?;
-            known.last = Some((record.done, version));
+        if let Some(last) = known.last
+            && last.done != record.done
+        {
+            let key = reserved_names::job_last_run(&self.store.job);
+            let done = record.done.to_string().into_bytes();
+            let version = self.replace(&key, last.version, &done, |_| false, false).await?;
+            known.last = Some(LastRunKey { done: record.done, version });
         }
+        let key = reserved_names::job_record(&self.store.job);
         let is_own =
             |found: &[u8]| Record::parse(found).is_ok_and(|found| found.holder == record.holder);
-        known.version = self
-            .replace(
-                &reserved_names::job_record(&self.store.job),
-                (known.version, &text),
-                is_own,
-                may_refuse,
-            )
-            .await?;
+        known.version = self.replace(&key, known.version, &text, is_own, may_refuse).await?;
         known.record = record;
         Ok(result)
     }
@@ -145,7 +136,8 @@ impl<S: LockService> Ledger<S> {
     async fn replace(
         &self,
         key: &str,
-        (mut version, text): (u64, &[u8]),
+        mut version: u64,
+        text: &[u8],
         is_own: impl Fn(&[u8]) -> bool + Send,
         may_refuse: bool,
     ) -> Result<u64, LedgerError> {
@@ -161,12 +153,24 @@ impl<S: LockService> Ledger<S> {
             if found == text {
                 return Ok(found_version);
             }
-            if is_swapped == Some(true) || found_version != version && !is_own(&found) {
+            let was_overwritten = is_swapped == Some(true);
+            if was_overwritten || (found_version != version && !is_own(&found)) {
                 return Err(LedgerError::Moved);
             }
             version = found_version;
         }
     }
+}
+
+/// Checks that an encoded record fits into the store, and can be read back.
+fn check_storable(text: &[u8]) -> Result<(), Unanswered> {
+    if text.len() > RECORD_BYTES_MAX {
+        return Err(Unanswered::Refused("the job's record would exceed 768 KiB".to_owned()));
+    }
+    if Record::parse(text).is_err() {
+        return Err(Unanswered::Refused("the value is nested too deeply".to_owned()));
+    }
+    Ok(())
 }
 
 /// This leaves room for the history within the 1 MiB that the cluster and Kubernetes allow.

@@ -123,7 +123,9 @@ impl<S: LockService + Clone + 'static> Job<S> {
 
     /// Shuts the job down when `signal` completes. A job of a node or a runner also shuts down with that.
     pub fn until(mut self, signal: impl Future + Send + 'static) -> Self {
-        self.until = Mutex::new(Some(Box::pin(async { _ = signal.await })));
+        self.until = Mutex::new(Some(Box::pin(async {
+            signal.await;
+        })));
         self
     }
 

@@ -1,4 +1,4 @@
-//! [`Jobs`]: the commands of operators.
+//! [`Jobs`]: lets operators list, pause, run, cancel and forget jobs.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -90,7 +90,9 @@ impl<S: LockService> Jobs<S> {
         self.get(name).await?;
         self.command(name, |commands| {
             // A request from before the pause must not start an attempt during it.
-            commands.run.take_if(|_| !commands.paused);
+            if !commands.paused {
+                commands.run = None;
+            }
             commands.paused = true;
         })
         .await
@@ -160,10 +162,10 @@ impl<S: LockService> Jobs<S> {
             return Err(JobError::Offered(name.to_owned()));
         }
         self.command(name, |commands| *commands = Commands::default()).await?;
-        Ok(edit(&self.service, reserved_names::JOB_INDEX, |names: &mut BTreeSet<String>| {
+        let remove = |names: &mut BTreeSet<String>| {
             names.remove(name);
-        })
-        .await?)
+        };
+        Ok(edit(&self.service, reserved_names::JOB_INDEX, remove).await?)
     }
 
     async fn command(
@@ -184,7 +186,12 @@ impl<S: LockService> Jobs<S> {
         let lock = reserved_names::job_lock(name);
         let record = reserved_names::job_record(name);
         let commands = reserved_names::job_commands(name);
-        let (holder, record, commands) = tokio::try_join!(biased; self.service.holder(&lock), self.service.get(&record), self.service.get(&commands))?;
+        let (holder, record, commands) = tokio::try_join!(
+            biased;
+            self.service.holder(&lock),
+            self.service.get(&record),
+            self.service.get(&commands),
+        )?;
         let record = record.and_then(|(text, _)| Record::parse(&text).ok()).unwrap_or_default();
         let commands =
             commands.and_then(|(text, _)| serde_json::from_slice(&text).ok()).unwrap_or_default();

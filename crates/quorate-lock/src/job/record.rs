@@ -152,7 +152,9 @@ impl Record {
     /// Reads a record, and fills in what an older holder has left out.
     pub(super) fn parse(text: &[u8]) -> serde_json::Result<Self> {
         let mut record: Self = serde_json::from_slice(text)?;
-        if let (None, Some(run)) = (record.holder, &mut record.run) {
+        if record.holder.is_none()
+            && let Some(run) = &mut record.run
+        {
             run.running = run.error.is_none();
             run.failures = run.attempt.saturating_sub(run.running.into());
         }

@@ -9,6 +9,7 @@ use super::cron::due_times::{self, Cron};
 use super::failures::backoff;
 use super::record::{Commands, OpenRun, Outcome, Record, Success};
 
+/// After a takeover, a continuous job waits at most this long before it runs again.
 const TAKEOVER_PAUSE_MS_MAX: u64 = 10_000;
 
 /// When a job is due.
@@ -39,6 +40,13 @@ pub(super) struct Now {
     pub(super) since_end: Duration,
 }
 
+impl Now {
+    /// The time until the wall clock shows `time`; zero for `None`.
+    fn until(self, time: Option<u64>) -> Duration {
+        Duration::from_millis(time.unwrap_or(0).saturating_sub(self.wall))
+    }
+}
+
 /// What the holder does after it has stored the changed record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Step {
@@ -59,9 +67,9 @@ pub(super) enum Ending {
 
 /// What a new holder finds in the store.
 #[derive(Debug)]
-pub(super) struct Found {
+pub(super) struct Inherited {
     pub(super) record: Option<Record>,
-    /// The separate key of a periodic job.
+    /// When the last finished run of a periodic job began, according to its separate key.
     pub(super) last: Option<u64>,
     pub(super) commands: Commands,
 }
@@ -71,10 +79,22 @@ impl Rules {
         matches!(self.schedule, Schedule::Continuous)
     }
 
-    /// The first record of the holder with `token`.
-    pub(super) fn take_over(&self, found: Found, token: u64, now: u64) -> Record {
-        let Found { record, last, commands } = found;
-        let mut record = match &self.schedule {
+    /// The first record that the holder with `token` writes.
+    pub(super) fn take_over(&self, inherited: Inherited, token: u64, now: u64) -> Record {
+        let Inherited { record, last, commands } = inherited;
+        let mut record = self.adopt(record, last, now);
+        record.holder = Some(token);
+        self.recover_attempt(&mut record, commands, now);
+        if let Some(run) = &mut record.run {
+            // A holder whose clock was ahead may have scheduled the retry too late.
+            retry_no_later_than(run, now.saturating_add(millis(backoff(run.failures))));
+        }
+        record
+    }
+
+    /// Brings the inherited record in line with this holder's schedule.
+    fn adopt(&self, record: Option<Record>, last: Option<u64>, now: u64) -> Record {
+        match &self.schedule {
             Schedule::Continuous => Record {
                 schedule: Some("continuous".to_owned()),
                 next: None,
@@ -96,29 +116,32 @@ impl Rules {
             }
             #[cfg(feature = "cron")]
             Schedule::Cron(cron) => cron.adopt(record, now),
-        };
-        record.holder = Some(token);
-        if let Some(run) = record.run.as_mut().filter(|run| run.running) {
-            // The work is called only after its request has been cleared.
-            if run.request.is_some() && run.request == commands.run {
-                run.running = false;
-            } else {
-                let is_first = run.failures == 0;
-                self.end_attempt(&mut record, Ending::Failed(NODE_DIED.to_owned()), now);
-                record.run.iter_mut().filter(|_| is_first).for_each(|run| run.retry_at = None);
-                // Repeated pauses or partitions must not stop continuous work for minutes.
-                for run in record.run.iter_mut().filter(|_| self.is_continuous()) {
-                    run.retry_at =
-                        run.retry_at.min(Some(now.saturating_add(TAKEOVER_PAUSE_MS_MAX)));
-                }
-            }
         }
-        // A clock that was ahead may have written this time.
-        if let Some(run) = &mut record.run {
-            let latest = now.saturating_add(millis(backoff(run.failures)));
-            run.retry_at = run.retry_at.map(|at| at.min(latest));
+    }
+
+    /// Ends the attempt that the previous holder left running, if there is one.
+    fn recover_attempt(&self, record: &mut Record, commands: Commands, now: u64) {
+        let Some(run) = &mut record.run else { return };
+        if !run.running {
+            return;
         }
-        record
+        // A holder clears the operator's request before it calls the work, so this attempt never began.
+        if run.request.is_some() && run.request == commands.run {
+            run.running = false;
+            return;
+        }
+        let is_first_failure = run.failures == 0;
+        self.end_attempt(record, Ending::Failed(NODE_DIED.to_owned()), now);
+
+        // The run is gone if that was its last attempt.
+        let Some(run) = &mut record.run else { return };
+        if is_first_failure {
+            run.retry_at = None;
+        }
+        // Repeated pauses or partitions must not stop continuous work for minutes.
+        if self.is_continuous() {
+            retry_no_later_than(run, now.saturating_add(TAKEOVER_PAUSE_MS_MAX));
+        }
     }
 
     /// Whether the wall clock is so far from the record that another node may have a better one.
@@ -127,7 +150,9 @@ impl Rules {
         match &self.schedule {
             Schedule::Continuous | Schedule::Every(_) => None,
             #[cfg(feature = "cron")]
-            Schedule::Cron(_) => due_times::doubt(record, now).filter(|_| !commands.paused),
+            Schedule::Cron(_) if commands.paused => None,
+            #[cfg(feature = "cron")]
+            Schedule::Cron(_) => due_times::doubt(record, now),
         }
     }
 
@@ -137,18 +162,16 @@ impl Rules {
             self.end_attempt(record, Ending::Cancelled, now.wall);
             return Step::Wait(Duration::ZERO);
         }
-        let wait = match &record.run {
-            _ if commands.paused => Duration::MAX,
-            Some(run) => {
-                let stored =
-                    Duration::from_millis(run.retry_at.unwrap_or(0).saturating_sub(now.wall));
-                stored.min(backoff(run.failures).saturating_sub(now.since_end))
-            }
-            None => self.open_due_run(record, now),
+        let wait = if commands.paused {
+            Duration::MAX
+        } else if let Some(run) = &record.run {
+            until_retry(run, now)
+        } else {
+            self.open_due_run(record, now)
         };
-        // A request retries a waiting run, but a run that is due anyway does not satisfy it.
+        // A request retries a waiting run. A scheduled run that is due anyway does not satisfy it, so it stays pending.
         let is_new = record.run.as_ref().is_some_and(|run| run.attempt == 0);
-        let request = commands.run.filter(|_| !is_new || self.is_continuous());
+        let request = if is_new && !self.is_continuous() { None } else { commands.run };
         if request.is_some() && record.run.is_none() {
             record.run = Some(OpenRun {
                 due: unused_time(record, now.wall),
@@ -157,20 +180,15 @@ impl Rules {
             });
             record.owed = None;
         }
-        match &mut record.run {
-            Some(run) if wait.is_zero() || request.is_some() => {
-                run.running = true;
-                run.began = now.wall;
-                run.retry_at = None;
-                run.request = request;
-                run.attempt = run.attempt.saturating_add(1);
-                if self.is_continuous() {
-                    record.gave_up = 0;
-                }
-                Step::Attempt
+        let is_due = wait.is_zero() || request.is_some();
+        if is_due && let Some(run) = &mut record.run {
+            begin_attempt(run, request, now.wall);
+            if self.is_continuous() {
+                record.gave_up = 0;
             }
-            _ => Step::Wait(wait),
+            return Step::Attempt;
         }
+        Step::Wait(wait)
     }
 
     /// Opens the run that is due, if there is one. Returns the time until the next decision.
@@ -179,9 +197,9 @@ impl Rules {
             Schedule::Continuous if record.gave_up > 0 => Duration::MAX,
             Schedule::Continuous => Duration::ZERO,
             Schedule::Every(period) => {
-                let stored =
-                    Duration::from_millis(record.next.unwrap_or(0).saturating_sub(now.wall));
-                stored.min(period.saturating_sub(now.since_begin))
+                let by_wall_clock = now.until(record.next);
+                let by_monotonic_clock = period.saturating_sub(now.since_begin);
+                by_wall_clock.min(by_monotonic_clock)
             }
             #[cfg(feature = "cron")]
             Schedule::Cron(cron) => return cron.open_due_run(record, now.wall),
@@ -192,10 +210,11 @@ impl Rules {
         wait
     }
 
+    /// Records how the running attempt has ended. The run stays open if it needs another attempt.
     pub(super) fn end_attempt(&self, record: &mut Record, ending: Ending, now: u64) {
         let Some(run) = &mut record.run else { return };
         run.running = false;
-        let listed = match ending {
+        let history_entry = match ending {
             Ending::Succeeded => return self.end_run(record, Outcome::Succeeded, now),
             Ending::Cancelled => return self.end_run(record, Outcome::Cancelled, now),
             Ending::Interrupted => (!self.is_continuous()).then_some(Outcome::Interrupted),
@@ -209,12 +228,13 @@ impl Rules {
                 self.is_continuous().then_some(Outcome::Failed)
             }
         };
-        if let Some(outcome) = listed {
+        if let Some(outcome) = history_entry {
             let run = run.clone();
             record.remember(&run, outcome, now);
         }
     }
 
+    /// Closes the open run, if there is one.
     fn end_run(&self, record: &mut Record, outcome: Outcome, now: u64) {
         let Some(run) = record.run.take() else { return };
         record.gave_up = if outcome == Outcome::GaveUp { run.failures } else { 0 };
@@ -225,8 +245,8 @@ impl Rules {
             record.remember(&run, outcome, now);
         }
         if let Schedule::Every(period) = self.schedule {
-            // It must change, because that is how a successor recognises a finished run.
-            record.done = run.began + u64::from(run.began == record.done);
+            // `done` must change, because that is how a successor recognises a finished run.
+            record.done = if run.began == record.done { run.began + 1 } else { run.began };
             record.next = Some(record.done.saturating_add(millis(period)));
         }
     }
@@ -242,14 +262,33 @@ pub(super) enum Doubt {
     Ahead,
 }
 
+/// Marks the next attempt of `run` as running. `request` is the operator's request that it fulfils.
+const fn begin_attempt(run: &mut OpenRun, request: Option<u64>, now: u64) {
+    run.running = true;
+    run.began = now;
+    run.retry_at = None;
+    run.request = request;
+    run.attempt = run.attempt.saturating_add(1);
+}
+
+/// The time until the next attempt of `run`.
+fn until_retry(run: &OpenRun, now: Now) -> Duration {
+    let by_wall_clock = now.until(run.retry_at);
+    let by_monotonic_clock = backoff(run.failures).saturating_sub(now.since_end);
+    by_wall_clock.min(by_monotonic_clock)
+}
+
+/// Brings a scheduled retry forward to `latest`. A run without one is retried at once anyway.
+fn retry_no_later_than(run: &mut OpenRun, latest: u64) {
+    run.retry_at = run.retry_at.map(|at| at.min(latest));
+}
+
 /// A due time near `now` that identifies a new run. It is odd, so it is never a time of a cron schedule.
 fn unused_time(record: &Record, now: u64) -> u64 {
-    let used = record
-        .history
-        .iter()
-        .map(|past| past.due_ms)
-        .chain(record.last.iter().map(|last| last.due));
-    let used: Vec<u64> = used.collect();
+    let mut used: Vec<u64> = record.history.iter().map(|past| past.due_ms).collect();
+    if let Some(last) = &record.last {
+        used.push(last.due);
+    }
     (now | 1..).step_by(2).find(|time| !used.contains(time)).unwrap_or(now)
 }
 
@@ -258,6 +297,294 @@ const NODE_DIED: &str = "the node died or lost the job's lock";
 /// The record keeps this many characters of an error.
 const ERROR_MAX: usize = 1_000;
 
+/// The rules under wrong clocks, changing schedules and crashes, without any store or timer.
 #[cfg(test)]
 #[cfg(feature = "cron")]
-mod tests;
+mod tests {
+    use std::collections::BTreeSet;
+
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::job::cron::due_times::Missed;
+    use crate::job::cron::parser::Calendar;
+
+    const MINUTE: u64 = 60_000;
+    const HOUR: u64 = 60 * MINUTE;
+    const DAY: u64 = 24 * HOUR;
+    /// A midnight in 2024.
+    const START: u64 = 20_000 * DAY;
+
+    fn cron(expression: &str, missed: Missed) -> Rules {
+        let calendar = Calendar::new(expression, "UTC").unwrap();
+        Rules { schedule: Schedule::Cron(Box::new(Cron { calendar, missed })), attempts: None }
+    }
+
+    const fn at(wall: u64) -> Now {
+        Now { wall, since_begin: Duration::ZERO, since_end: Duration::MAX }
+    }
+
+    /// The store, and the runs that have ended.
+    #[derive(Default)]
+    struct World {
+        record: Option<Record>,
+        commands: Commands,
+        token: u64,
+        runs: Vec<OpenRun>,
+        /// The requests for which the work was called.
+        obeyed: Vec<u64>,
+    }
+
+    impl World {
+        /// A new holder works until it is idle, or dies after so many writes.
+        fn hold(&mut self, rules: &Rules, wall: u64, mut writes: u32) -> Option<()> {
+            let mut survive = || writes.checked_sub(1).map(|left| writes = left);
+            self.token += 1;
+            let inherited =
+                Inherited { record: self.record.take(), last: None, commands: self.commands };
+            let record = self.record.insert(rules.take_over(inherited, self.token, wall));
+            loop {
+                survive()?;
+                if rules.next_step(record, self.commands, at(wall)) != Step::Attempt {
+                    return Some(());
+                }
+                survive()?;
+                let run = record.run.clone()?;
+                // A death between this write and the call counts as a failed attempt, and is retried as such.
+                self.obeyed.extend(self.commands.run.take_if(|id| Some(*id) == run.request));
+                survive()?;
+                rules.end_attempt(record, Ending::Succeeded, wall);
+                self.runs.push(run);
+            }
+        }
+
+        /// Holds the job at each full and half hour of `hours`, with a correct clock.
+        fn live(&mut self, rules: &Rules, hours: std::ops::Range<u64>) {
+            for half in hours.start * 2..hours.end * 2 {
+                self.hold(rules, START + half * HOUR / 2, u32::MAX);
+            }
+        }
+
+        /// The due times of all runs, in hours.
+        fn hours(&self) -> Vec<u64> {
+            self.runs.iter().map(|run| (run.due - START) / HOUR).collect()
+        }
+    }
+
+    #[test]
+    fn a_wrong_clock_neither_repeats_nor_silences_a_daily_job() {
+        let daily = cron("0 2 * * *", Missed::Once);
+        for (wrong_hours, expected) in [
+            (&[1][..], &[2, 26, 50][..]),
+            (&[51], &[2, 50, 26]),
+            (&[8_763], &[2, 8_762, 26, 50]),
+            // The second one splits the range that the first has skipped.
+            (&[8_763, 4_322], &[2, 8_762, 4_322, 26, 50]),
+        ] {
+            let mut world = World::default();
+            world.live(&daily, 0..3);
+            for hour in wrong_hours {
+                world.hold(&daily, START + hour * HOUR, u32::MAX);
+            }
+            world.live(&daily, 3..72);
+            assert_eq!(world.hours(), expected);
+        }
+        let mut world = World::default();
+        world.hold(&daily, START + 365 * DAY, u32::MAX);
+        for overrun in 1..40 {
+            world.hold(&daily, START + (365 + 3 * overrun) * DAY + 3 * HOUR, u32::MAX);
+        }
+        world.runs.clear();
+        world.live(&daily, 0..48);
+        assert_eq!(
+            world.hours(),
+            [2, 26],
+            "the time before the creation outlives many shorter ranges"
+        );
+    }
+
+    #[test]
+    fn a_new_schedule_counts_from_its_arrival_and_a_rollout_skips_no_day() {
+        let [two, three] = ["0 2 * * *", "0 3 * * *"].map(|it| cron(it, Missed::Once));
+        let monthly = cron("0 0 1 * *", Missed::All);
+        let hourly = cron("0 * * * *", Missed::All);
+        for (phases, expected) in [
+            (&[(&two, 14), (&three, 48)][..], &[2, 27][..]),
+            (&[(&two, 1), (&three, 3), (&two, 4), (&three, 48)], &[2, 27]),
+            (&[(&two, 3), (&three, 48)], &[2, 27]),
+            (&[(&three, 1), (&two, 62), (&three, 96)], &[2, 26, 50, 75]),
+            (&[(&monthly, 100), (&hourly, 103)], &[101, 102]),
+        ] {
+            let mut world = World::default();
+            let mut from = 0;
+            for (rules, to) in phases {
+                world.live(rules, std::mem::replace(&mut from, *to)..*to);
+            }
+            assert_eq!(world.hours(), expected);
+        }
+    }
+
+    #[test]
+    fn after_an_outage_or_a_pause_the_chosen_runs_follow_and_the_others_are_counted() {
+        for (missed, late, expected, count) in [
+            (Missed::Once, 90_000, &[5][..], 4),
+            (Missed::All, 90_000, &[1, 2, 3, 4, 5], 0),
+            (Missed::Skip, 90_000, &[], 5),
+            (Missed::Skip, 30_000, &[5], 4),
+        ] {
+            let hourly = cron("0 * * * *", missed);
+            let mut world = World::default();
+            world.commands.paused = true;
+            world.live(&hourly, 0..3);
+            world.commands.paused = false;
+            world.hold(&hourly, START + 5 * HOUR + late, u32::MAX);
+            assert_eq!(
+                (&world.hours()[..], world.record.unwrap().missed),
+                (expected, count),
+                "{missed:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_death_is_a_failure_and_only_the_first_is_retried_at_once() {
+        let rules = Rules { attempts: Some(4), ..cron("0 2 * * *", Missed::Once) };
+        let mut world = World::default();
+        let now = START + 2 * HOUR;
+        world.live(&rules, 0..1);
+        let waits = [(); 4].map(|()| {
+            world.hold(&rules, now, 2);
+            let found = Inherited {
+                record: world.record.take(),
+                last: None,
+                commands: Commands::default(),
+            };
+            let mut record = world.record.insert(rules.take_over(inherited, 99, now)).clone();
+            // A clock that was an hour ahead has written `retry_at`.
+            rules.next_step(
+                &mut record,
+                Commands::default(),
+                Now { since_end: Duration::ZERO, ..at(now - HOUR / 120) },
+            )
+        });
+        let wait = |seconds| Step::Wait(Duration::from_secs(seconds));
+        assert_eq!(waits, [Step::Attempt, wait(2), wait(4), wait(24 * 3_600 + 30)]);
+        let record = world.record.unwrap();
+        assert_eq!((record.gave_up, record.history[0].outcome), (4, Outcome::GaveUp));
+    }
+
+    #[test]
+    fn a_continuous_job_waits_at_most_ten_seconds_after_a_takeover() {
+        let rules = Rules { schedule: Schedule::Continuous, attempts: None };
+        let mut world = World::default();
+        let waits = [0, 1, 2, 3, 4, 5, 6].map(|round| {
+            // This holder begins once every pause is over, and dies.
+            let now = START + round * HOUR;
+            world.hold(&rules, now, 2);
+            let found = Inherited {
+                record: world.record.take(),
+                last: None,
+                commands: Commands::default(),
+            };
+            let mut record = world.record.insert(rules.take_over(inherited, 99, now)).clone();
+            rules.next_step(
+                &mut record,
+                Commands::default(),
+                Now { since_end: Duration::ZERO, ..at(now) },
+            )
+        });
+        assert_eq!(
+            waits[1..],
+            [2, 4, 8, 10, 10, 10].map(|seconds| Step::Wait(Duration::from_secs(seconds)))
+        );
+    }
+
+    #[test]
+    fn a_schedule_that_arrives_during_a_pause_counts_from_its_arrival() {
+        let mut world = World::default();
+        world.hold(&cron("0 0 1 1 *", Missed::All), START, 99);
+        let daily = cron("0 2 * * *", Missed::All);
+        world.commands.paused = true;
+        world.hold(&daily, START + HOUR, 99);
+        world.commands.paused = false;
+        world.hold(&daily, START + 2 * DAY, 99);
+        let due: Vec<u64> = world.runs.iter().map(|run| run.due).collect();
+        assert_eq!(due, [START + 2 * HOUR, START + DAY + 2 * HOUR]);
+    }
+
+    #[test]
+    fn a_takeover_limits_a_retry_time_that_a_fast_clock_wrote() {
+        let run = OpenRun { failures: 20, retry_at: Some(START + 365 * DAY), ..OpenRun::default() };
+        let record = Some(Record { run: Some(run), ..Record::default() });
+        let rules = Rules { schedule: Schedule::Continuous, attempts: None };
+        let first = rules.take_over(
+            Inherited { record, last: None, commands: Commands::default() },
+            1,
+            START,
+        );
+        assert_eq!(first.run.unwrap().retry_at, Some(START + 5 * MINUTE));
+    }
+
+    #[test]
+    fn a_periodic_run_has_ended_if_its_separate_key_has_changed() {
+        let rules = Rules { schedule: Schedule::Every(Duration::from_secs(60)), attempts: None };
+        for (last, is_open) in [(START, true), (START + 60_000, false)] {
+            let run = Some(OpenRun { running: true, ..OpenRun::default() });
+            let record = Some(Record { done: START, run, ..Record::default() });
+            let record = rules.take_over(
+                Inherited { record, last: Some(last), commands: Commands::default() },
+                1,
+                last,
+            );
+            assert_eq!((record.run.is_some(), record.next), (is_open, Some(last + 60_000)));
+        }
+    }
+
+    /// One holder: its clock error and schedule, the time before it, whether a run is requested, and for each of its minutes
+    /// the number of writes that it survives.
+    fn holders() -> impl Strategy<Value = Vec<(i64, usize, u64, bool, Vec<u32>)>> {
+        let error = prop::sample::select(&[0, 0, 0, -1, 1, -7, 7, -60, 60, -600, 600][..]);
+        let gap = prop::sample::select(&[0, 0, 1, 30][..]);
+        prop::collection::vec(
+            (error, 0..4_usize, gap, any::<bool>(), prop::collection::vec(0..9_u32, 1..8)),
+            1..25,
+        )
+    }
+
+    proptest! {
+        #[test]
+        fn z6_each_request_runs_once_and_no_due_time_twice(holders in holders(), all in any::<bool>(), clean in any::<bool>()) {
+            let missed = if all { Missed::All } else { Missed::Once };
+            let schedules = ["*/10 * * * *", "3-59/10 * * * *", "*/20 * * * *", "*/5 * * * *"].map(|it| cron(it, missed));
+            let mut world = World::default();
+            let mut now = START;
+            let mut requests = 0;
+            world.hold(&schedules[0], now, 1);
+            for (error, schedule, gap, asks, minutes) in holders {
+                let (error, schedule) = if clean { (0, 0) } else { (error, schedule) };
+                now += gap * MINUTE;
+                if asks && world.commands.run.is_none() {
+                    requests += 1;
+                    world.commands.run = Some(requests);
+                }
+                for writes in minutes {
+                    world.hold(&schedules[schedule], now.saturating_add_signed(error * 60_000), writes);
+                    now += MINUTE;
+                }
+            }
+            let calm = now;
+            for minute in 0..=40 {
+                world.hold(&schedules[0], calm + minute * MINUTE, u32::MAX);
+            }
+            let dues: Vec<u64> = world.runs.iter().filter(|run| !run.manual).map(|run| run.due).collect();
+            prop_assert_eq!(dues.len(), BTreeSet::from_iter(&dues).len(), "{:?}", dues);
+            prop_assert_eq!(&world.obeyed, &Vec::from_iter(1..=requests));
+            prop_assert!(world.runs.iter().filter(|run| run.manual).count() as u64 <= requests);
+            if clean {
+                let times = (START + 10 * MINUTE..=calm + 40 * MINUTE).step_by(600_000);
+                let lost: Vec<u64> = times.filter(|time| (all || *time > calm) && !dues.contains(time)).collect();
+                prop_assert!(lost.is_empty(), "{:?}", lost);
+            }
+        }
+    }
+}

@@ -98,11 +98,10 @@ impl JobStatus {
             None if *gave_up > 0 => JobState::GaveUp,
             None => JobState::Idle,
         };
-        let failures = run
-            .as_ref()
-            .map(|run| run.failures)
-            .filter(|failures| *failures > 0)
-            .unwrap_or(*gave_up);
+        let failures = match run {
+            Some(run) if run.failures > 0 => run.failures,
+            _ => *gave_up,
+        };
         Self {
             name: name.to_owned(),
             state,

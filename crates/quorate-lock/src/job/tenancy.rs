@@ -21,6 +21,7 @@ pub(super) struct Tenancy<S> {
     keeping: JoinHandle<()>,
 }
 
+/// What the task that keeps the lock should do. Each order implies the ones before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Order {
     Hold,
@@ -108,32 +109,27 @@ impl<S: LockService + Clone + 'static> Claim<S> {
     async fn try_once(&self) -> Result<Option<Tenancy<S>>, Unanswered> {
         let Self { store: Store { service, .. }, name, owner, ttl, since } = self;
         let Some(token) = service.try_lock(name, owner, *ttl).await? else { return Ok(None) };
-        let since = refresh(Lease::new(*ttl, *since), BootClock.now() + *ttl, || {
-            service.extend(name, token)
-        })
-        .await?;
+        let lease = Lease::new(*ttl, *since);
+        let deadline = BootClock.now() + *ttl;
+        let since = refresh(lease, deadline, || service.extend(name, token)).await?;
         Ok(since.map(|since| self.hold(token, since)))
     }
 
     fn hold(&self, token: FencingToken, since: Instant) -> Tenancy<S> {
         let service = self.store.service.clone();
         let name = self.name.clone();
-        let (lock, keeper) =
-            Lock::new(service.clone(), name.clone(), token, Lease::new(self.ttl, since).until());
+        let until = Lease::new(self.ttl, since).until();
+        let (lock, keeper) = Lock::new(service.clone(), name.clone(), token, until);
         let orders = watch::Sender::new(Order::Hold);
-        let [end, release] =
-            [Order::End, Order::Release].map(|wanted| ordered(orders.subscribe(), wanted));
-        let keeping = tokio::spawn(keep_until(
-            service,
-            (name, token),
-            self.ttl,
-            keeper.aligned(),
-            (end, release),
-        ));
+        let end = ordered(orders.subscribe(), Order::End);
+        let release = ordered(orders.subscribe(), Order::Release);
+        let keep = keep_until(service, (name, token), self.ttl, keeper.aligned(), end, release);
+        let keeping = tokio::spawn(keep);
         Tenancy { lock: Arc::new(lock), orders, keeping }
     }
 }
 
+/// Returns once the order is `wanted` or a later one. Never returns if the tenancy is dropped before that.
 async fn ordered(mut orders: watch::Receiver<Order>, wanted: Order) {
     if orders.wait_for(|order| *order >= wanted).await.is_err() {
         pending::<()>().await;

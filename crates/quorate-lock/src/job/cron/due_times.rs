@@ -44,13 +44,13 @@ impl Cron {
         };
         if record.holder.is_none() {
             // An older release names no schedule, and raises `done` only when a run ends.
-            let is_same = record.next == self.calendar.next(record.done);
-            record.schedule = schedule.filter(|_| is_same);
-            if let Some(due) =
-                record.run.as_ref().map(|run| run.due).filter(|due| *due > record.done)
+            let is_same_schedule = record.next == self.calendar.next(record.done);
+            record.schedule = if is_same_schedule { schedule } else { None };
+            if let Some(run) = &record.run
+                && run.due > record.done
             {
-                record.done = due;
-                record.next = self.calendar.next(due);
+                record.done = run.due;
+                record.next = self.calendar.next(run.due);
             }
         }
         if record.schedule.as_deref() != Some(self.calendar.name()) {
@@ -61,20 +61,15 @@ impl Cron {
 
     /// Opens the run that is due, if there is one. Returns the time until the next decision.
     pub(in crate::job) fn open_due_run(&self, record: &mut Record, now: u64) -> Duration {
-        if let Some(owed) = record.owed.filter(|owed| {
-            *owed <= now && is_skipped(record, *owed) && !self.is_too_late(*owed, now)
-        }) {
+        if let Some(owed) = record.owed
+            && owed <= now
+            && is_skipped(record, owed)
+            && !self.is_too_late(owed, now)
+        {
             return self.open(record, owed, 0);
         }
         if doubt(record, now) == Some(Doubt::Behind) {
-            return match self
-                .calendar
-                .latest(now)
-                .filter(|due| now - due <= LATE_MAX && is_skipped(record, *due))
-            {
-                Some(due) => self.open(record, due, 0),
-                None => until(self.calendar.next(now), now),
-            };
+            return self.open_skipped_run(record, now);
         }
         let Some(next) = record.next.filter(|next| *next <= now) else {
             return until(record.next, now);
@@ -88,12 +83,21 @@ impl Cron {
         }
         self.pass(record, due);
         record.missed += missed + 1;
-        record.remember(
-            &OpenRun { due, began: now, missed, ..OpenRun::default() },
-            Outcome::Skipped,
-            now,
-        );
+        let run = OpenRun { due, began: now, missed, ..OpenRun::default() };
+        record.remember(&run, Outcome::Skipped, now);
         until(record.next, now)
+    }
+
+    /// For a holder whose clock is behind `done`: opens a run for the time that it has just reached, if an earlier
+    /// holder passed that time without one.
+    fn open_skipped_run(&self, record: &mut Record, now: u64) -> Duration {
+        if let Some(due) = self.calendar.latest(now)
+            && now - due <= LATE_MAX
+            && is_skipped(record, due)
+        {
+            return self.open(record, due, 0);
+        }
+        until(self.calendar.next(now), now)
     }
 
     /// Lets the holder's schedule apply from `now` on. The next due time of the earlier schedule still gets its run.
@@ -120,7 +124,10 @@ impl Cron {
     /// Opens the run for `due`, which is above `done` or in `skipped`, and makes sure that it is neither from now on.
     fn open(&self, record: &mut Record, due: u64, missed: u64) -> Duration {
         let around = record.skipped.iter().position(|range| contains(*range, due));
-        let (from, to) = around.map_or((record.done, due), |at| record.skipped.remove(at));
+        let (from, to) = match around {
+            Some(index) => record.skipped.remove(index),
+            None => (record.done, due),
+        };
         // Both halves matter: the clocks that passed them may have been wrong by different amounts.
         if self.calendar.next(from).is_some_and(|first| first < due) {
             skip(record, (from, due - 1));
@@ -135,22 +142,25 @@ impl Cron {
     }
 }
 
+/// Why a holder should distrust its clock, if `now` is more than [`LATE_MAX`] before `done` or after `next`.
 pub(in crate::job) fn doubt(record: &Record, now: u64) -> Option<Doubt> {
     if record.done > now.saturating_add(LATE_MAX) {
         return Some(Doubt::Behind);
     }
-    record.next.filter(|next| now > next.saturating_add(LATE_MAX)).map(|_| Doubt::Ahead)
+    let is_overdue = record.next.is_some_and(|next| now > next.saturating_add(LATE_MAX));
+    is_overdue.then_some(Doubt::Ahead)
 }
 
+/// Adds a range to `skipped`, unless it is empty.
 fn skip(record: &mut Record, (from, to): (u64, u64)) {
     if from >= to {
         return;
     }
     let ranges = &mut record.skipped;
-    // The oldest range may be the year that a fast clock has passed, so the shortest one goes.
+    let length = |(from, to): (u64, u64)| to.saturating_sub(from);
+    // Evict the shortest range. The oldest one may be the year that a fast clock has passed.
     if ranges.len() >= SKIPPED_MAX
-        && let Some(shortest) =
-            (0..ranges.len()).min_by_key(|at| ranges[*at].1.saturating_sub(ranges[*at].0))
+        && let Some(shortest) = (0..ranges.len()).min_by_key(|index| length(ranges[*index]))
     {
         ranges.remove(shortest);
     }

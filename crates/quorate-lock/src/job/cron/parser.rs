@@ -1,8 +1,8 @@
-//! The due times of a job: a cron expression in a time zone.
+//! [`Calendar`]: parses a cron expression and a time zone, and computes the times at which a job is due.
 
 use croner::Cron;
 use croner::parser::{CronParser, FixedTimeRule};
-use jiff::tz::TimeZoneDatabase;
+use jiff::tz::{TimeZone, TimeZoneDatabase};
 use jiff::{Timestamp, ZonedDateTime};
 
 /// A cron expression in a time zone. Times are in milliseconds since 1970.
@@ -12,34 +12,23 @@ use jiff::{Timestamp, ZonedDateTime};
 #[derive(Debug, Clone)]
 pub(in crate::job) struct Calendar {
     cron: Cron,
-    zone: jiff::tz::TimeZone,
+    zone: TimeZone,
     name: String,
 }
 
 impl Calendar {
     pub(in crate::job) fn new(expression: &str, zone: &str) -> Result<Self, String> {
         let fields = Fields::of(expression);
-        let is_fixed = !fields.hour().contains(['*', '/']);
-        let rule = if is_fixed { FixedTimeRule::All } else { FixedTimeRule::NoWildcard };
-        let cron = CronParser::builder().fixed_time_rule(rule).build().parse(expression);
-        let cron = cron
-            .map_err(|why| why.to_string())
-            .and_then(|cron| fields.check_steps().map(|()| cron));
-        let cron = cron.map_err(|why| {
+        let cron = parse(expression, &fields).map_err(|why| {
             format!(
                 "the schedule `{expression}` cannot be read: {why}. It needs minute, hour, day, month and weekday, as \
                  `0 2 * * *` for each day at 02:00"
             )
         })?;
-        // Never the system's zone files, because machines with different rules would disagree on the due times.
-        let found = TimeZoneDatabase::bundled().get(zone).ok();
-        let found = found.filter(|it| {
-            it.iana_name().is_some_and(|name| !["Factory", "Etc/Unknown"].contains(&name))
-        });
-        let found = found.ok_or_else(|| {
+        let time_zone = find_zone(zone).ok_or_else(|| {
             format!("the time zone `{zone}` is unknown: write it as `Europe/Berlin` or `UTC`")
         })?;
-        Ok(Self { cron, zone: found, name: format!("{} {zone}", fields.0.join(" ")) })
+        Ok(Self { cron, zone: time_zone, name: format!("{} {zone}", fields.0.join(" ")) })
     }
 
     /// The expression and the time zone.
@@ -59,7 +48,8 @@ impl Calendar {
         let next = next.ok_or_else(|| {
             format!("the schedule `{schedule}` is never due: check its day, month and year")
         })?;
-        if Fields::of(schedule.rsplit_once(' ').unwrap_or_default().0).looks_like_quartz() {
+        let (expression, _zone) = schedule.rsplit_once(' ').unwrap_or_default();
+        if Fields::of(expression).looks_like_quartz() {
             tracing::warn!(
                 job,
                 schedule,
@@ -86,6 +76,23 @@ impl Calendar {
     }
 }
 
+fn parse(expression: &str, fields: &Fields<'_>) -> Result<Cron, String> {
+    let has_fixed_hours = !fields.hour().contains(['*', '/']);
+    let rule = if has_fixed_hours { FixedTimeRule::All } else { FixedTimeRule::NoWildcard };
+    let parser = CronParser::builder().fixed_time_rule(rule).build();
+    let cron = parser.parse(expression).map_err(|why| why.to_string())?;
+    fields.check_steps()?;
+    Ok(cron)
+}
+
+/// Looks `name` up in the bundled database. The system's zone files are never used, because machines with different
+/// rules would disagree on the due times.
+fn find_zone(name: &str) -> Option<TimeZone> {
+    let zone = TimeZoneDatabase::bundled().get(name).ok()?;
+    let is_placeholder = matches!(zone.iana_name()?, "Factory" | "Etc/Unknown");
+    if is_placeholder { None } else { Some(zone) }
+}
+
 /// The fields of an expression: five, or six with seconds first, or seven with the year last.
 struct Fields<'a>(Vec<&'a str>);
 
@@ -96,13 +103,15 @@ impl<'a> Fields<'a> {
 
     /// The field at `index`, counted as if there were seconds.
     fn get(&self, index: usize) -> Option<&'a str> {
-        self.0.get(index.checked_sub(usize::from(self.0.len() == 5))?).copied()
+        let has_no_seconds = self.0.len() == 5;
+        let index = if has_no_seconds { index.checked_sub(1)? } else { index };
+        self.0.get(index).copied()
     }
 
     fn hour(&self) -> &str {
         // Of the names such as `@daily`, only `@hourly` has no fixed hour.
         self.get(2).unwrap_or_else(|| {
-            if self.0.iter().any(|it| it.eq_ignore_ascii_case("@hourly")) { "*" } else { "" }
+            if self.0.iter().any(|field| field.eq_ignore_ascii_case("@hourly")) { "*" } else { "" }
         })
     }
 

@@ -1,4 +1,4 @@
-//! One run of a job that has a calendar.
+//! [`Run`]: one run of a cron job, and its steps, whose results outlast a failed attempt.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -29,11 +29,14 @@ pub struct Run<S> {
 
 impl<S> Clone for Run<S> {
     fn clone(&self) -> Self {
-        let Self { lock, ledger, job, due, attempt, names } = self;
-        let lock = Arc::clone(lock);
-        let ledger = Arc::clone(ledger);
-        let job = Arc::clone(job);
-        Self { lock, ledger, job, due: *due, attempt: *attempt, names: Arc::clone(names) }
+        Self {
+            lock: Arc::clone(&self.lock),
+            ledger: Arc::clone(&self.ledger),
+            job: Arc::clone(&self.job),
+            due: self.due,
+            attempt: self.attempt,
+            names: Arc::clone(&self.names),
+        }
     }
 }
 
@@ -57,7 +60,8 @@ impl<S> Run<S> {
     pub(super) fn new(job: Arc<str>, attempt: Attempt<S>) -> (Self, Steps) {
         let Attempt { lock, ledger, due, number } = attempt;
         let names = Arc::default();
-        (Self { lock, ledger, job, due, attempt: number, names: Arc::clone(&names) }, Steps(names))
+        let run = Self { lock, ledger, job, due, attempt: number, names: Arc::clone(&names) };
+        (run, Steps(names))
     }
 
     /// The time at which this run was due. It may be long ago, after an outage. For a run that an operator has
@@ -138,6 +142,7 @@ impl<S: LockService> Run<S> {
             return Ok(serde_json::from_value(result).map_err(|why| unreadable(&why))?);
         }
         let result = work().await.map_err(Into::into)?;
+        // A later attempt must be able to read the value back, which NaN, for example, does not allow.
         let value = serde_json::to_value(&result)
             .and_then(|value| T::deserialize(&value).map(|_| value.clone()));
         self.finish(name, value).await?;
@@ -153,11 +158,13 @@ impl<S: LockService> Run<S> {
         let error = match value {
             Ok(value) => {
                 let add = |record: &mut Record| {
-                    self.own(record).map(|run| _ = run.steps.insert(name.to_owned(), value))
+                    let run = self.own(record).ok_or(HAS_ENDED)?;
+                    run.steps.insert(name.to_owned(), value);
+                    Ok(())
                 };
                 match self.ledger.try_change(add).await {
                     Err(LedgerError::Store(Unanswered::Refused(why))) => why,
-                    added => return Ok(added?.ok_or(HAS_ENDED)?),
+                    added => return added?,
                 }
             }
             Err(error) => error.to_string(),
@@ -168,14 +175,18 @@ impl<S: LockService> Run<S> {
             "cannot store the result of a step, so the run cannot be retried past it"
         );
         let add = |record: &mut Record| {
-            self.own(record).map(|run| _ = run.steps_without_result.insert(name.to_owned()))
+            let run = self.own(record).ok_or(HAS_ENDED)?;
+            run.steps_without_result.insert(name.to_owned());
+            Ok(())
         };
-        Ok(self.ledger.change(add).await?.ok_or(HAS_ENDED)?)
+        self.ledger.change(add).await?
     }
 
     /// The open run, unless this attempt has ended.
     fn own<'a>(&self, record: &'a mut Record) -> Option<&'a mut OpenRun> {
-        record.run.as_mut().filter(|_| !self.names.lock().has_ended)
+        let run = record.run.as_mut()?;
+        let has_ended = self.names.lock().has_ended;
+        if has_ended { None } else { Some(run) }
     }
 }
 
