@@ -22,8 +22,9 @@
 //! use quorate_dist_state::{Command, Condition, Limits, LockOp, LockReply, Op, Reply, Store};
 //!
 //! fn main() {
-//!     let (mut store, mut index) = (Store::new(Limits::default()), 0);
+//!     let mut store = Store::new(Limits::default());
 //!     store.begin_format(4); // the newest log format, which has all operations
+//!     let mut index = 0;
 //!     let mut apply = |millis: u64, op| {
 //!         index += 1;
 //!         let time = ClusterTime(millis * 1_000); // in microseconds

@@ -9,7 +9,7 @@ use super::Commands;
 use crate::protocol::answer::{Found, TicketState};
 use crate::protocol::command::{Expected, Op};
 use crate::protocol::item::Revision;
-use crate::protocol::lock_op::LockOp;
+use crate::protocol::lock_op::{DEFAULT_CALL, LockOp};
 use crate::protocol::reply::{LockReply, Reply};
 use crate::protocol::request::Query;
 
@@ -54,7 +54,7 @@ pub async fn extend(
     name: &str,
     ticket: FencingToken,
 ) -> Result<bool, Unanswered> {
-    extend_call(state, name, ticket, 0).await
+    extend_call(state, name, ticket, DEFAULT_CALL).await
 }
 
 /// As [`extend`], for one call of the holder.
@@ -78,7 +78,7 @@ pub async fn release(
     name: &str,
     ticket: FencingToken,
 ) -> Result<(), Unanswered> {
-    release_call(state, name, ticket, 0).await
+    release_call(state, name, ticket, DEFAULT_CALL).await
 }
 
 /// As [`release`], for one call of the holder.

@@ -51,9 +51,10 @@ impl SequenceNumbers {
         self.begin(seq, acked);
         let ended = attempt.await;
         // After a success, a later failed attempt must not count as a failure of the write either.
-        let reason = ended
-            .as_ref()
-            .map_or_else(|e| reason_of(e).cloned(), |_| Some(UnknownOutcome::Deadline));
+        let reason = match &ended {
+            Ok(_) => Some(UnknownOutcome::Deadline),
+            Err(error) => reason_of(error).cloned(),
+        };
         match (ended, self.end(seq, reason)) {
             (Err(_), Some(reason)) => Err(unknown(reason)),
             (ended, _) => ended,

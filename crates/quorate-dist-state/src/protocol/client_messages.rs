@@ -210,8 +210,8 @@ impl ClientCall {
 /// default.
 fn is_for_clients(Command { tag, op }: &Command) -> bool {
     // Only a node can write its rolled-back writes again.
-    let is_regained = tag.is_some_and(|tag| tag.rolled_back().is_some());
-    !is_regained
+    let is_resubmitted = tag.is_some_and(|tag| tag.rolled_back().is_some());
+    !is_resubmitted
         && op.state_machine_op().is_none()
         && matches!(
             op,

@@ -81,8 +81,8 @@ impl Tag {
         let is_ordered = self.acked < self.seq || self.session == SessionId::ROLLED_BACK;
         // Session operations have no tag, because they can be repeated safely. And the answer to
         // the end of a session could not be stored in that session.
-        let has_tag = op.changes_a_key() || matches!(op, Op::Lock(_) | Op::StateMachine(_));
-        if self.seq == 0 || !is_ordered || !has_tag {
+        let may_have_tag = op.changes_a_key() || matches!(op, Op::Lock(_) | Op::StateMachine(_));
+        if self.seq == 0 || !is_ordered || !may_have_tag {
             return Err(Rejection::BadTag);
         }
         Ok(())
@@ -272,7 +272,10 @@ impl Op {
     pub fn check_reserved(&self) -> Result<(), Rejection> {
         match self {
             Self::Txn { then, otherwise, .. } => {
-                then.iter().chain(otherwise).try_for_each(Self::check_reserved)
+                for op in then.iter().chain(otherwise) {
+                    op.check_reserved()?;
+                }
+                Ok(())
             }
             Self::Lock(op) if op.name().is_some_and(|name| is_reserved(name)) => {
                 Err(Rejection::Reserved)

@@ -29,8 +29,8 @@ impl KeyChange {
     /// ask then.
     #[must_use]
     pub fn of(op: &Op, reply: &Reply, revision: Revision) -> Vec<Self> {
-        if let (Op::Txn { then, otherwise, .. }, Reply::Txn { succeeded, replies, .. }) =
-            (op, reply)
+        if let Op::Txn { then, otherwise, .. } = op
+            && let Reply::Txn { succeeded, replies, .. } = reply
         {
             let ops = if *succeeded { then } else { otherwise };
             let each = ops.iter().zip(replies);
@@ -52,8 +52,10 @@ impl KeyChange {
             | Reply::Txn { .. }
             | Reply::StateMachine { .. } => false,
         };
-        let change = || Self { revision, key: key.clone(), value: value.cloned() };
-        has_changed.then(change).into_iter().collect()
+        if !has_changed {
+            return Vec::new();
+        }
+        vec![Self { revision, key: key.clone(), value: value.cloned() }]
     }
 }
 

@@ -108,7 +108,7 @@ impl Limits {
             }
             Op::Lock(op) => self.check_lock(op),
             Op::Txn { conditions, then, otherwise } => {
-                self.check_txn(format, conditions, [then, otherwise])
+                self.check_txn(format, conditions, then, otherwise)
             }
             Op::StateMachine(op) => self
                 .check_own_key(op.name().as_bytes())
@@ -135,14 +135,16 @@ impl Limits {
         &self,
         format: u32,
         conditions: &[Condition],
-        branches: [&Vec<Op>; 2],
+        then: &[Op],
+        otherwise: &[Op],
     ) -> Result<(), Rejection> {
         // From format 4 on, a command has the same room under a lock as without one.
-        let counted = || conditions.iter().filter(|it| format < 4 || !it.is_lock());
-        at_most(LimitKind::Txn, conditions.len() - counted().count(), TXN_MAX as u64)?;
-        let size = counted().count() + branches[0].len() + branches[1].len();
+        let counted = || conditions.iter().filter(|condition| format < 4 || !condition.is_lock());
+        let uncounted_locks = conditions.len() - counted().count();
+        at_most(LimitKind::Txn, uncounted_locks, TXN_MAX as u64)?;
+        let size = counted().count() + then.len() + otherwise.len();
         at_most(LimitKind::Txn, size, TXN_MAX as u64)?;
-        let writes = branches.into_iter().flatten().filter_map(Op::key_write);
+        let writes = then.iter().chain(otherwise).filter_map(Op::key_write);
         let bytes = counted().map(Condition::bytes).chain(writes.map(KeyWrite::bytes)).sum();
         at_most(LimitKind::TxnBytes, bytes, TXN_BYTES_MAX)?;
         for condition in conditions {
@@ -153,15 +155,17 @@ impl Limits {
         }
         if format >= 4
             && conditions.iter().all(Condition::is_lock)
-            && let ([op @ Op::StateMachine(StateMachineOp::Apply { .. })], []) =
-                (branches[0].as_slice(), branches[1].as_slice())
+            && otherwise.is_empty()
+            && let [op @ Op::StateMachine(StateMachineOp::Apply { .. })] = then
         {
             return self.check(op);
         }
-        for branch in branches {
+        for branch in [then, otherwise] {
             let mut keys = BTreeSet::new();
             for op in branch {
-                if !op.key_write().is_some_and(|write| keys.insert(write.key)) {
+                let Some(write) = op.key_write() else { return Err(Rejection::BadTxn) };
+                let is_first_write = keys.insert(write.key);
+                if !is_first_write {
                     return Err(Rejection::BadTxn);
                 }
                 self.check(op)?;

@@ -6,6 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::digest::Digest;
 
+/// Call 0, to which the operations without a call number apply. Before format 4, it is the only call of a ticket.
+pub(crate) const DEFAULT_CALL: u64 = 0;
+
 /// An operation on a lock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -81,7 +84,7 @@ impl LockOp {
     #[must_use]
     pub const fn extend(name: Bytes, ticket: FencingToken, call: u64) -> Self {
         match call {
-            0 => Self::Extend { name, ticket },
+            DEFAULT_CALL => Self::Extend { name, ticket },
             _ => Self::ExtendCall { name, ticket, call },
         }
     }
@@ -90,7 +93,7 @@ impl LockOp {
     #[must_use]
     pub const fn release(name: Bytes, ticket: FencingToken, call: u64) -> Self {
         match call {
-            0 => Self::Release { name, ticket },
+            DEFAULT_CALL => Self::Release { name, ticket },
             _ => Self::ReleaseCall { name, ticket, call },
         }
     }
@@ -120,10 +123,12 @@ impl LockOp {
     pub(crate) fn numbered(self) -> Self {
         match self {
             Self::Acquire { name, owner, ttl_ms, wait_ms } => {
-                Self::AcquireCall { name, owner, call: 0, ttl_ms, wait_ms }
+                Self::AcquireCall { name, owner, call: DEFAULT_CALL, ttl_ms, wait_ms }
             }
-            Self::Extend { name, ticket } => Self::ExtendCall { name, ticket, call: 0 },
-            Self::Release { name, ticket } => Self::ReleaseCall { name, ticket, call: 0 },
+            Self::Extend { name, ticket } => Self::ExtendCall { name, ticket, call: DEFAULT_CALL },
+            Self::Release { name, ticket } => {
+                Self::ReleaseCall { name, ticket, call: DEFAULT_CALL }
+            }
             numbered => numbered,
         }
     }

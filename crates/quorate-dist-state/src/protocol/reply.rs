@@ -2,15 +2,14 @@
 
 use std::fmt;
 
+use bytes::Bytes;
+use quorate_core::FencingToken;
 use serde::{Deserialize, Serialize};
 
 use super::command::SessionId;
 use super::item::{Item, Revision};
 use super::limits::{LOCK_TTL_MS_MAX, LOCK_TTL_MS_MIN, SEQ_WINDOW};
 use crate::digest::Digest;
-use bytes::Bytes;
-
-use quorate_core::FencingToken;
 
 /// The answer to a command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -150,7 +149,11 @@ impl Reply {
                 item.create_revision = renumber(item.create_revision);
                 item.mod_revision = renumber(item.mod_revision);
             }
-            Self::Txn { replies, .. } => replies.iter_mut().for_each(|it| it.renumber(renumber)),
+            Self::Txn { replies, .. } => {
+                for reply in replies {
+                    reply.renumber(renumber);
+                }
+            }
             _ => {}
         }
         if let Self::Set { mod_revision: revision, .. }

@@ -73,17 +73,17 @@ impl ErrorKind {
     /// A stable name, such as `not_found`.
     #[must_use]
     pub const fn code(self) -> &'static str {
-        self.describe().0
+        self.describe().code
     }
 
     /// The HTTP status with which a service reports it.
     #[must_use]
     pub const fn http_status(self) -> u16 {
-        self.describe().1
+        self.describe().http_status
     }
 
-    const fn describe(self) -> (&'static str, u16, &'static str) {
-        match self {
+    const fn describe(self) -> Description {
+        let (code, http_status, text) = match self {
             Self::NotFound => ("not_found", 404, "the key does not exist"),
             Self::AlreadyExists => ("already_exists", 409, "the key already exists"),
             Self::Contended => {
@@ -94,8 +94,16 @@ impl ErrorKind {
             Self::Rejected => ("rejected", 500, "the request was rejected"),
             Self::Unavailable => ("unavailable", 503, "the cluster is unavailable"),
             Self::Unknown => ("unknown", 504, "the outcome of the write is unknown"),
-        }
+        };
+        Description { code, http_status, text }
     }
+}
+
+/// How an [`ErrorKind`] is shown to programs, over HTTP, and to people.
+struct Description {
+    code: &'static str,
+    http_status: u16,
+    text: &'static str,
 }
 
 /// Includes the cause, because most programs log only this text.
@@ -104,7 +112,7 @@ impl fmt::Display for Error {
         if let Some(key) = &self.key {
             write!(f, "{key:?}: ")?;
         }
-        f.write_str(self.kind.describe().2)?;
+        f.write_str(self.kind.describe().text)?;
         self.source.as_ref().map_or(Ok(()), |source| write!(f, ": {source}"))
     }
 }

@@ -30,8 +30,8 @@ pub use self::collection::mirror::Mirror;
 pub use self::conformance::check_link;
 pub use self::error::{Error, ErrorKind};
 pub use self::link::{CopyState, Dial, Link, TakeLock, TakenLock, WriteFailure};
-use self::locks::external_store::OutsideStore;
-pub use self::locks::new_call;
+pub use self::locks::call_number::new_call;
+use self::locks::external_store::ExternalStore;
 pub use self::locks::queue::{LockQueue, QueuePlace, Turn, poll_turn, take_lock, take_lock_for};
 pub use self::runner::{BoxError, Runner, RunnerError, Shutdown};
 pub use self::sessions::Session;
@@ -44,7 +44,7 @@ use crate::protocol::command::{Command, Expected, Op};
 use crate::protocol::failure::{Failure, UnknownOutcome};
 use crate::protocol::item::{Item, Listing, Page, Revision};
 use crate::protocol::key_change::Seen;
-use crate::protocol::lock_op::LockOp;
+use crate::protocol::lock_op::{DEFAULT_CALL, LockOp};
 use crate::protocol::reply::Reply;
 use crate::protocol::request::{Query, ReadLevel, Staleness};
 use crate::protocol::write_result::{Ran, Swapped, Written};
@@ -58,9 +58,9 @@ pub struct State<L> {
     wait: Duration,
     level: Option<ConsistencyLevel>,
     /// Writes take effect only while this lock is held.
-    under: Option<Under>,
+    under: Option<FencingLock>,
     /// Where this handle keeps locks and records as a `LockService`, if not in the shared state.
-    outside: Option<Arc<OutsideStore>>,
+    external: Option<Arc<ExternalStore>>,
     /// The owner of locks that are acquired through this handle.
     owner: Option<Arc<str>>,
     /// The number of the call for which this handle extends and releases a lock.
@@ -73,11 +73,11 @@ pub struct State<L> {
 
 /// The lock on which the writes of a handle depend.
 #[derive(Clone)]
-struct Under {
+struct FencingLock {
     name: Bytes,
     ticket: FencingToken,
     /// The store of the lock, if that is not the shared state.
-    outside: Option<Arc<OutsideStore>>,
+    external: Option<Arc<ExternalStore>>,
 }
 
 impl<L: fmt::Debug> fmt::Debug for State<L> {
@@ -94,9 +94,9 @@ impl<L: Link> State<L> {
             wait: WAIT,
             level: None,
             under: None,
-            outside: None,
+            external: None,
             owner: None,
-            call: 0,
+            call: DEFAULT_CALL,
             retries: false,
             finds_locally: false,
         }
@@ -294,7 +294,8 @@ impl<L: Link> State<L> {
     ///
     /// Safe.
     pub async fn list<M>(&self, prefix: impl IntoKey<M> + Send) -> Result<Listing, L::ReadError> {
-        Ok(self.list_pages(prefix.into_key()).await?.0)
+        let (listing, _) = self.list_pages(prefix.into_key()).await?;
+        Ok(listing)
     }
 
     /// The listing, and for each of its pages the key after which it begins and the revision at which it was read.
@@ -446,19 +447,26 @@ impl<L: Link> State<L> {
         } else {
             self.write_once(command, self.wait).instrument(span.clone()).await
         };
-        let failed = |error: &L::WriteError| {
-            if error.unknown_outcome().is_some() { "unknown" } else { "failed" }
+        let outcome = match &ran {
+            Ok(_) => "ok",
+            Err(error) if error.unknown_outcome().is_some() => "unknown",
+            Err(_) => "failed",
         };
-        span.record("outcome", ran.as_ref().map_or_else(failed, |_| "ok"));
-        span.record("revision", ran.as_ref().ok().and_then(|ran| Some(ran.reply.revision()?.0)));
+        let revision = ran.as_ref().ok().and_then(|ran| ran.reply.revision());
+        span.record("outcome", outcome);
+        span.record("revision", revision.map(|revision| revision.0));
         ran
     }
 
     /// The ticket in the shared state that stands for `under`. Getting it reduces `wait`.
-    async fn fence(&self, under: &Under, wait: &mut Duration) -> Result<FencingToken, NotDone> {
-        let Some(outside) = &under.outside else { return Ok(under.ticket) };
+    async fn fence(
+        &self,
+        under: &FencingLock,
+        wait: &mut Duration,
+    ) -> Result<FencingToken, NotDone> {
+        let Some(external) = &under.external else { return Ok(under.ticket) };
         let deadline = BootClock.now() + *wait;
-        let ticket = outside.proxy_ticket(&self.link, (&under.name, under.ticket), *wait).await;
+        let ticket = external.proxy_ticket(&self.link, &under.name, under.ticket, *wait).await;
         *wait = deadline.since(BootClock.now());
         ticket
     }

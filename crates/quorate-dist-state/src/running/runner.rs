@@ -211,21 +211,9 @@ impl<L: Link> Runner<L> {
         }
         tracing::info!(?grace, "shutting down");
         link.begin_stop();
-        let mut grace = pin!(sleep(grace));
-        while running.names.values().any(|task| task.is_server) {
-            tokio::select! {
-                biased;
-                () = &mut grace => break,
-                _ = running.join_next(false) => {}
-            }
-        }
+        running.serve_for(grace).await;
         drop(servers);
-        if timeout(drain_timeout, async { while running.join_next(true).await {} }).await.is_err() {
-            let names = running.names.values().map(|task| task.name.clone()).collect();
-            running.fail(RunnerError::TimedOut { names });
-            // A task that blocks its thread cannot be aborted.
-            let _ = timeout(ABORT_TIMEOUT, running.set.shutdown()).await;
-        }
+        running.drain(drain_timeout).await;
         drop(delay);
         let late = |_| {
             Err(Unanswered::Unknown("the node did not stop in time: check its disk".to_owned()))
@@ -251,7 +239,8 @@ impl Running {
     fn start(&mut self, tasks: Vec<(Task, BoxFuture<'static, Result<(), BoxError>>)>) {
         for (task, future) in tasks {
             let span = tracing::info_span!("quorate.task", name = task.name);
-            self.names.insert(self.set.spawn(future.instrument(span)).id(), task);
+            let id = self.set.spawn(future.instrument(span)).id();
+            self.names.insert(id, task);
         }
     }
 
@@ -260,6 +249,29 @@ impl Running {
             if !self.join_next(false).await {
                 return std::future::pending().await;
             }
+        }
+    }
+
+    /// Waits for the grace period, or until no server is left.
+    async fn serve_for(&mut self, grace: Duration) {
+        let mut grace = pin!(sleep(grace));
+        while self.names.values().any(|task| task.is_server) {
+            tokio::select! {
+                biased;
+                () = &mut grace => break,
+                _ = self.join_next(false) => {}
+            }
+        }
+    }
+
+    /// Waits for all tasks to finish, and aborts those that take longer than `drain_timeout`.
+    async fn drain(&mut self, drain_timeout: Duration) {
+        let all_finished = async { while self.join_next(true).await {} };
+        if timeout(drain_timeout, all_finished).await.is_err() {
+            let names = self.names.values().map(|task| task.name.clone()).collect();
+            self.fail(RunnerError::TimedOut { names });
+            // A task that blocks its thread cannot be aborted.
+            let _ = timeout(ABORT_TIMEOUT, self.set.shutdown()).await;
         }
     }
 

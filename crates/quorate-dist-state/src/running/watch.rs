@@ -57,7 +57,8 @@ impl Changes {
 
     /// A stream that only yields errors with this `reason`, for a link that cannot watch.
     pub fn unsupported(reason: &'static str, prefix: &Bytes, since: Seen) -> Self {
-        Self::new(Unsupported(Error::new(ErrorKind::Rejected, reason).at(prefix), since), since)
+        let error = Error::new(ErrorKind::Rejected, reason).at(prefix);
+        Self::new(Unsupported { error, since }, since)
     }
 
     /// The next change.
@@ -94,15 +95,18 @@ impl fmt::Debug for Changes {
     }
 }
 
-struct Unsupported(Error, Seen);
+struct Unsupported {
+    error: Error,
+    since: Seen,
+}
 
 impl ChangeSource for Unsupported {
     async fn next_change(&mut self) -> Option<Result<Watched, Error>> {
-        Some(Err(self.0.clone()))
+        Some(Err(self.error.clone()))
     }
 
     fn position(&self) -> Seen {
-        self.1
+        self.since
     }
 }
 

@@ -37,19 +37,22 @@ pub(crate) struct AppliedCommands {
     resubmitted: OrdMap<LogId, ()>,
     /// The first known term. The records of earlier terms were deleted.
     since: Term,
-    /// Invariant: the sum of the digests of `terms`, and the sum of the digests of `resubmitted`.
-    /// Not in the image, because a restore computes them.
+    /// Invariant: the sum of the digests of `terms`. Not in the image, because a restore computes it.
     #[serde(skip)]
-    sums: (u64, u64),
+    terms_sum: u64,
+    /// Invariant: the sum of the digests of `resubmitted`. Not in the image either.
+    #[serde(skip)]
+    resubmitted_sum: u64,
 }
 
 impl AppliedCommands {
     /// Computes the sums after a restore from an image. O(terms + resubmitted).
     pub(crate) fn restored(mut self) -> Self {
         let add = |sum: u64, weight| sum.wrapping_add(weight);
-        self.sums.0 =
+        self.terms_sum =
             self.terms.iter().map(|(term, range)| term_digest(*term, *range)).fold(0, add);
-        self.sums.1 = self.resubmitted.keys().map(|id| resubmitted_digest(*id)).fold(0, add);
+        self.resubmitted_sum =
+            self.resubmitted.keys().map(|id| resubmitted_digest(*id)).fold(0, add);
         self
     }
 
@@ -57,11 +60,11 @@ impl AppliedCommands {
     pub(crate) fn applied(&mut self, id: LogId) {
         let (term, first, last) = self.newest;
         if id.term == term && id.index > last {
-            self.newest.2 = id.index;
+            self.newest = (term, first, id.index);
         } else if id.term > term && id.index > last {
             if last > LogIndex::ZERO {
                 self.terms.insert(term, (first, last));
-                self.sums.0 = self.sums.0.wrapping_add(term_digest(term, (first, last)));
+                self.terms_sum = self.terms_sum.wrapping_add(term_digest(term, (first, last)));
             }
             self.newest = (id.term, id.index, id.index);
             self.limit_size();
@@ -75,15 +78,17 @@ impl AppliedCommands {
     /// Records that the rolled-back command from `of` was resubmitted and applied.
     pub(crate) fn resubmitted(&mut self, of: LogId) {
         if !mutant!("resubmitted-runs-again") && self.resubmitted.insert(of, ()).is_none() {
-            self.sums.1 = self.sums.1.wrapping_add(resubmitted_digest(of));
+            self.resubmitted_sum = self.resubmitted_sum.wrapping_add(resubmitted_digest(of));
             self.limit_size();
         }
     }
 
     /// The outcome of the command at `of`, after all entries up to `applied` were applied.
     pub(crate) fn outcome_of(&self, of: LogId, applied: LogId) -> CommandOutcome {
-        let newest = Some((self.newest.1, self.newest.2)).filter(|_| of.term == self.newest.0);
-        let range = newest.or_else(|| self.terms.get(&of.term).copied());
+        let range = match self.newest {
+            (term, first, last) if term == of.term => Some((first, last)),
+            _ => self.terms.get(&of.term).copied(),
+        };
         let was_applied = range.is_some_and(|(first, last)| (first..=last).contains(&of.index));
         if self.resubmitted.contains_key(&of) || was_applied {
             CommandOutcome::Applied
@@ -99,13 +104,14 @@ impl AppliedCommands {
     /// Adds the resubmitted commands to the digest of the store. The terms are left out, because a
     /// refused command must not change the digest.
     pub(crate) const fn add_to(&self, digest: Digest) -> Digest {
-        if self.sums.1 == 0 { digest } else { digest.word(self.sums.1) }
+        if self.resubmitted_sum == 0 { digest } else { digest.word(self.resubmitted_sum) }
     }
 
     /// The digest of all records.
     pub(crate) fn digest(&self) -> u64 {
         let (term, first, last) = self.newest;
-        let digest = Digest::new("past").word(self.sums.0).word(self.sums.1).word(self.since.0);
+        let digest =
+            Digest::new("past").word(self.terms_sum).word(self.resubmitted_sum).word(self.since.0);
         digest.word(term.0).word(first.0).word(last.0).finish()
     }
 
@@ -116,14 +122,13 @@ impl AppliedCommands {
             let resubmitted = self.resubmitted.get_min().map(|(id, ())| id.term);
             let Some(earliest) = known.into_iter().chain(resubmitted).min() else { return };
             if let Some(range) = self.terms.remove(&earliest) {
-                self.sums.0 = self.sums.0.wrapping_sub(term_digest(earliest, range));
+                self.terms_sum = self.terms_sum.wrapping_sub(term_digest(earliest, range));
             }
-            while let Some((id, ())) =
-                self.resubmitted.get_min().filter(|(id, ())| id.term <= earliest)
+            while let Some(&(id, ())) = self.resubmitted.get_min()
+                && id.term <= earliest
             {
-                let id = *id;
                 self.resubmitted.remove(&id);
-                self.sums.1 = self.sums.1.wrapping_sub(resubmitted_digest(id));
+                self.resubmitted_sum = self.resubmitted_sum.wrapping_sub(resubmitted_digest(id));
             }
             self.since = self.since.max(Term(earliest.0 + 1));
         }

@@ -82,9 +82,12 @@ impl Answers {
     /// Deletes the answers of `session` to the numbers `first..=last`. O(deleted x log answers).
     pub(crate) fn delete(&mut self, session: SessionId, first: u64, last: u64) {
         // Most writes acknowledge exactly their predecessor, which needs no search.
-        let next = |map: &AnswerMap| match first == last {
-            true => Some((session, first)),
-            false => map.get_next(&(session, first)).map(|(key, _)| *key),
+        let next = |map: &AnswerMap| {
+            if first == last {
+                Some((session, first))
+            } else {
+                map.get_next(&(session, first)).map(|(key, _)| *key)
+            }
         };
         while let Some(key) = next(&self.map)
             && key <= (session, last)

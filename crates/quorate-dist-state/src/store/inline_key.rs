@@ -53,8 +53,9 @@ impl Ord for Key {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
         let numbers = |padded: &[u8; SHORT_MAX]| {
-            let first = padded.first_chunk().map(|it| u128::from_be_bytes(*it));
-            (first, padded.last_chunk().map(|it| u64::from_be_bytes(*it)))
+            let first = padded.first_chunk().map(|chunk| u128::from_be_bytes(*chunk));
+            let last = padded.last_chunk().map(|chunk| u64::from_be_bytes(*chunk));
+            (first, last)
         };
         match (self, other) {
             (Self::Short(a, a_length), Self::Short(b, b_length)) => {

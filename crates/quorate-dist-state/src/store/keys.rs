@@ -106,7 +106,9 @@ impl Keys {
             self.sum = self.sum.wrapping_sub(item_digest(&key, item));
             item.value = value;
             item.mod_revision = now;
-            item.version += u64::from(!mutant!("version-stands-still"));
+            if !mutant!("version-stands-still") {
+                item.version += 1;
+            }
             self.sum = self.sum.wrapping_add(item_digest(&key, item));
             return (now, item.version);
         }

@@ -172,18 +172,7 @@ impl Store {
             }
             Op::Lock(op) => Reply::Lock(self.locks.execute(self.format, at, op)?),
             Op::Txn { conditions, then, otherwise } => {
-                let mut succeeded = true;
-                for condition in &conditions {
-                    match condition {
-                        Condition::Key { key, expected } => {
-                            succeeded &= self.keys.matches(key, expected);
-                        }
-                        Condition::Lock { name, ticket } => {
-                            self.check_fencing_token(name, *ticket)?;
-                        }
-                    }
-                }
-                let succeeded = succeeded || mutant!("txn-ignores-conditions");
+                let succeeded = self.evaluate(&conditions)? || mutant!("txn-ignores-conditions");
                 let ops = if succeeded { then } else { otherwise };
                 let replies = match ops.as_slice() {
                     [Op::StateMachine(op)] => {
@@ -216,6 +205,23 @@ impl Store {
                 Reply::Expired { count: ended.len() as u64 }
             }
         })
+    }
+
+    /// Whether all conditions of a transaction are true. A lost lock refuses the whole transaction instead, even if
+    /// an earlier condition is false.
+    fn evaluate(&self, conditions: &[Condition]) -> Result<bool, Rejection> {
+        let mut succeeded = true;
+        for condition in conditions {
+            match condition {
+                Condition::Key { key, expected } => {
+                    succeeded &= self.keys.matches(key, expected);
+                }
+                Condition::Lock { name, ticket } => {
+                    self.check_fencing_token(name, *ticket)?;
+                }
+            }
+        }
+        Ok(succeeded)
     }
 
     /// A write under a lock takes effect only while its fencing token, the ticket, holds the lock.
@@ -277,10 +283,10 @@ impl Store {
         let is_full = |(session, new): (SessionId, usize)| {
             new > 0 && self.session_keys.of(session).count() + new > SESSION_KEYS_MAX
         };
-        match new_keys.into_iter().any(is_full) {
-            true => Err(Rejection::TooManySessionKeys { limit: SESSION_KEYS_MAX as u64 }),
-            false => Ok(()),
+        if new_keys.into_iter().any(is_full) {
+            return Err(Rejection::TooManySessionKeys { limit: SESSION_KEYS_MAX as u64 });
         }
+        Ok(())
     }
 
     /// Deletes the keys that end with `sessions`, which have ended, all in one revision.
@@ -288,7 +294,10 @@ impl Store {
         let now = self.revision().next();
         for session in sessions {
             let keys: Vec<Bytes> = self.session_keys.of(*session).collect();
-            for key in keys.into_iter().filter(|_| !mutant!("session-keys-stay")) {
+            for key in keys {
+                if mutant!("session-keys-stay") {
+                    continue;
+                }
                 self.session_keys.remove(&key);
                 self.keys.delete(now, &key);
             }
@@ -357,8 +366,12 @@ impl Store {
         if swapped {
             self.make_permanent(&key);
             match new {
-                Some(value) => _ = self.keys.put(now, key.clone(), value),
-                None => _ = self.keys.delete(now, &key),
+                Some(value) => {
+                    self.keys.put(now, key.clone(), value);
+                }
+                None => {
+                    self.keys.delete(now, &key);
+                }
             }
         }
         Reply::Swapped { swapped, current: self.get(&key), revision: self.revision() }
@@ -475,7 +488,9 @@ impl Store {
     pub fn digest(&self) -> u64 {
         let digest = self.limits.digest(Digest::new("store"));
         let digest = digest.word(self.revision().0).word(self.keys.sum());
-        let digest = self.locks.digest(self.past.add_to(self.sessions.digest(digest)));
+        let digest = self.sessions.digest(digest);
+        let digest = self.past.add_to(digest);
+        let digest = self.locks.digest(digest);
         let digest = match self.format {
             ..4 => digest,
             4.. => digest.word(self.locks.calls().sum()).word(self.session_keys.sum()),

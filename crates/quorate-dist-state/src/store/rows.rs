@@ -47,7 +47,9 @@ impl SessionRow {
     /// Applies [`Reply::renumber`](crate::Reply::renumber) to the stored responses.
     pub fn renumber(&mut self, renumber: &impl Fn(Revision) -> Revision) {
         let replies = self.answers.iter_mut().filter_map(|(_, answer)| answer.reply.as_mut());
-        replies.for_each(|reply| reply.renumber(renumber));
+        for reply in replies {
+            reply.renumber(renumber);
+        }
     }
 }
 
@@ -68,7 +70,9 @@ impl Store {
         let mut answers = AnswerMap::new();
         for (key, (item, session)) in rows.keys {
             items.insert(Key::from(&*key), item.into());
-            session.into_iter().for_each(|session| store.session_keys.insert(&key, session));
+            if let Some(session) = session {
+                store.session_keys.insert(&key, session);
+            }
         }
         for (id, row) in rows.sessions {
             sessions.insert(id, row.session);

@@ -194,7 +194,10 @@ proptest! {
                 prop_assert_eq!(all(&store), before);
             }
             // The number of a refused command can still be used for any command.
-            let Some(session) = store.session(tag.session).filter(|_| was_new) else { continue };
+            if !was_new {
+                continue;
+            }
+            let Some(session) = store.session(tag.session) else { continue };
             let acked = session.acked.max(tag.seq.saturating_sub(SEQ_WINDOW));
             if tag.seq > acked {
                 let retry = Tag { acked, ..tag };

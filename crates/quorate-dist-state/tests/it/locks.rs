@@ -129,7 +129,9 @@ fn l8_waiters_get_the_lock_in_the_order_of_their_arrival() {
 #[test]
 pub(crate) fn l10_a_waiter_holds_the_lock_from_its_expiry_and_must_extend_it() {
     let mut locks = Locks::new();
-    let (_, b, c) = (locks.ticket("a", "x"), locks.ticket("b", "x"), locks.ticket("c", "x"));
+    locks.ticket("a", "x");
+    let b = locks.ticket("b", "x");
+    let c = locks.ticket("c", "x");
     locks.wait(1_500);
     assert_eq!(locks.holder("x"), Some(b));
     // `b` holds since 1,000 ms and does not extend.

@@ -224,7 +224,11 @@ fn write(keys: &mut Keys, op: &Op) {
         Op::Set { key, .. } => _ = keys.insert(key.clone(), None),
         Op::Delete { key } => _ = keys.remove(key),
         Op::CloseSession { session } => keys.retain(|_, of| *of != Some(*session)),
-        Op::Txn { then, .. } => then.iter().for_each(|op| write(keys, op)),
+        Op::Txn { then, .. } => {
+            for op in then {
+                write(keys, op);
+            }
+        }
         _ => {}
     }
 }

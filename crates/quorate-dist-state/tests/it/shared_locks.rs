@@ -178,8 +178,12 @@ impl Reference {
         let existed = self.0[place].calls.remove(&call).is_some();
         if self.0[place].calls.is_empty() {
             self.0.remove(place);
-            if let Some(next) = self.0.first_mut().filter(|_| place == 0) {
-                next.calls.values_mut().for_each(|(_, until)| *until = now + CLAIM_MS);
+            if place == 0
+                && let Some(next) = self.0.first_mut()
+            {
+                for (_, until) in next.calls.values_mut() {
+                    *until = now + CLAIM_MS;
+                }
             }
         }
         existed

@@ -42,8 +42,10 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     /// the contents again every second.
     pub fn watch(&self) -> Events<T> {
         let events = stream::unfold(Follower::new(self.clone()), |mut follower| async move {
-            let events =
-                follower.next().await?.map_or_else(|error| vec![Err(error)], without_bad_values);
+            let events = match follower.next().await? {
+                Ok(event) => without_bad_values(event),
+                Err(error) => vec![Err(error)],
+            };
             Some((stream::iter(events), follower))
         });
         Events(events.flatten().fuse().boxed())
@@ -54,10 +56,16 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
 fn without_bad_values<T>(event: Event<Result<T, Error>>) -> Vec<Result<Event<T>, Error>> {
     match event {
         Event::Reset(all) => {
-            let errors: Vec<_> =
-                all.values().filter_map(|value| Some(Err(value.as_ref().err()?.clone()))).collect();
-            let values =
-                all.into_iter().filter_map(|(key, value)| Some((key, value.ok()?))).collect();
+            let mut values = BTreeMap::new();
+            let mut errors = Vec::new();
+            for (key, value) in all {
+                match value {
+                    Ok(value) => {
+                        values.insert(key, value);
+                    }
+                    Err(error) => errors.push(Err(error)),
+                }
+            }
             std::iter::once(Ok(Event::Reset(values))).chain(errors).collect()
         }
         Event::Set(key, value) => vec![value.map(|value| Event::Set(key, value))],

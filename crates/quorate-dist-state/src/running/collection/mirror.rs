@@ -82,20 +82,27 @@ impl<T> Cache<T> {
         self.error = None;
         let values = self.values.get_or_insert_default();
         let warn = |key: &String, value: &Result<T, Error>| {
-            if let (Err(error), None | Some(Ok(_))) = (value, values.get(key)) {
+            // Warn only once about a key that stays undecodable.
+            if let Err(error) = value
+                && !matches!(values.get(key), Some(Err(_)))
+            {
                 tracing::warn!(%error, "a mirror leaves a value out");
             }
         };
         match event {
             Event::Reset(all) => {
-                all.iter().for_each(|(key, value)| warn(key, value));
+                for (key, value) in &all {
+                    warn(key, value);
+                }
                 *values = all;
             }
             Event::Set(key, value) => {
                 warn(&key, &value);
                 values.insert(key, value);
             }
-            Event::Delete(key) => drop(values.remove(&key)),
+            Event::Delete(key) => {
+                values.remove(&key);
+            }
         }
         true
     }
@@ -154,8 +161,13 @@ impl<T: Clone> Mirror<T> {
             let _ = timeout(self.wait, self.cache.clone().wait_for(Cache::is_settled)).await;
         }
         let cache = self.cache.borrow();
-        let cold = || Error::new(ErrorKind::Unavailable, "the mirror has no listing yet");
-        cache.values.as_ref().map(read).ok_or_else(|| cache.error.clone().unwrap_or_else(cold))
+        match (&cache.values, &cache.error) {
+            (Some(values), _) => Ok(read(values)),
+            (None, Some(error)) => Err(error.clone()),
+            (None, None) => {
+                Err(Error::new(ErrorKind::Unavailable, "the mirror has no listing yet"))
+            }
+        }
     }
 }
 

@@ -53,10 +53,12 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
             state.link = state.link.delaying_stop(true);
             let (caller, result) = oneshot::channel();
             // The task outlives this future, so that it can still withdraw.
-            state.link.clone().spawn(
-                Registration { state, key, value: value?, session: None, has_written: false }
-                    .run(caller),
-            );
+            let link = state.link.clone();
+            let registration =
+                Registration { state, key, value: value?, session: None, has_written: false };
+            link.spawn(registration.run(caller));
+            // The link delays a stop, which only the task may do.
+            drop(link);
             result.await.unwrap_or_else(|_| {
                 Err(Error::new(ErrorKind::Unavailable, "the runtime of the node has shut down"))
             })
@@ -155,10 +157,8 @@ impl<L: Link> Registration<L> {
             return std::future::pending().await;
         }
         loop {
-            let read = self
-                .state
-                .read_at(Query::Get { key: self.key.clone() }, ReadLevel::Linearizable)
-                .await;
+            let query = Query::Get { key: self.key.clone() };
+            let read = self.state.read_at(query, ReadLevel::Linearizable).await;
             let (Found::Item(Some(_)), revision) = read.map_err(L::read_error)? else {
                 return Ok(());
             };
@@ -169,7 +169,10 @@ impl<L: Link> Registration<L> {
                         if key != self.key || value.is_some() => {}
                     Ok(_) => break,
                     // For example on a witness, which cannot watch.
-                    Err(_) => break sleep(POLL).await,
+                    Err(_) => {
+                        sleep(POLL).await;
+                        break;
+                    }
                 }
             }
         }

@@ -121,13 +121,12 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
             }
         };
         let result: Result<_, Error> = run.instrument(span.clone()).await;
-        span.record(
-            "outcome",
-            result.as_ref().map_or_else(
-                |error| error.kind().code(),
-                |done| if done.is_ok() { "ok" } else { "refused" },
-            ),
-        );
+        let outcome = match &result {
+            Ok(Ok(_)) => "ok",
+            Ok(Err(_)) => "refused",
+            Err(error) => error.kind().code(),
+        };
+        span.record("outcome", outcome);
         result.map_err(|error| error.at(&key))
     }
 }
@@ -170,7 +169,10 @@ impl<'a, L: Link> Update<'a, L> {
         match timeout(self.patience(), pools.queue(self.key)).await {
             Ok(place) => Ok(Some(place)),
             // The callers ahead may be waiting for the cluster rather than for other writers.
-            Err(_) => self.read().await.and_then(|_| Err(ErrorKind::Contended.into())),
+            Err(_) => {
+                self.read().await?;
+                Err(ErrorKind::Contended.into())
+            }
         }
     }
 

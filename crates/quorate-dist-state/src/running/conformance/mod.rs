@@ -66,8 +66,8 @@ async fn keys<L: Link>(one: &State<L>, other: &State<L>, key: &String) -> Result
         last = item.mod_revision;
         expect(written.mod_revision == Some(last), "a write must return its revision")?;
         expect(other.seen() >= last, "`seen` must include the revision of each response")?;
-        let is_counted =
-            (item.version, item.create_revision) == (version, *created.get_or_insert(last));
+        let created = *created.get_or_insert(last);
+        let is_counted = item.version == version && item.create_revision == created;
         expect(is_counted, "`version` and `create_revision` must count from the key's creation")?;
     }
     let deleted = (ok(one.delete(key).await)?, ok(one.delete(key).await)?);
@@ -167,7 +167,9 @@ async fn changes<L: Link>(one: &State<L>, other: &State<L>, prefix: &String) -> 
     ok(one.delete(&key).await)?;
     for expected in [Some("1"), Some("2"), None] {
         let next = ok(changes.next().await.ok_or("a watch must not end")?)?;
-        let is_next = matches!(next, Watched::Changed(it) if it.key == key && it.value == expected.map(Bytes::from));
+        let value = expected.map(Bytes::from);
+        let is_next =
+            matches!(next, Watched::Changed(change) if change.key == key && change.value == value);
         expect(is_next, "a watch must report each change under its prefix once, in order")?;
     }
     Ok(())

@@ -110,6 +110,11 @@ impl Model<'_> {
         }
     }
 
+    /// Between one and `most` writes.
+    fn writes(&mut self, most: usize) -> Vec<Op> {
+        (0..=self.below(most)).map(|_| self.write()).collect()
+    }
+
     /// Some transactions name a key twice, and must be rejected.
     fn command(&mut self) -> Command {
         if self.below(2) == 0 {
@@ -117,8 +122,8 @@ impl Model<'_> {
         }
         let key = self.key();
         let conditions = vec![Condition::Key { expected: self.expected(&key), key }];
-        let [then, otherwise] =
-            [3, 2].map(|most| (0..=self.below(most)).map(|_| self.write()).collect());
+        let then = self.writes(3);
+        let otherwise = self.writes(2);
         Command { tag: None, op: Op::Txn { conditions, then, otherwise } }
     }
 }

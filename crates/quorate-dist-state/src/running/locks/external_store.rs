@@ -1,4 +1,4 @@
-//! [`OutsideStore`]: the locks of a failover group in another store, and how they fence the shared state.
+//! [`ExternalStore`]: the locks of a failover group in another store, and how they fence the shared state.
 //!
 //! The shared state cannot check a lock in another store. The holder therefore also takes the lock of the same name in
 //! the cluster, its *proxy*, and its writes depend on that. It does so before its first read or write, so nothing that
@@ -12,8 +12,7 @@ use parking_lot::Mutex;
 use quorate_core::{
     Asked, BootClock, Clock as _, FencingToken, Instant, LockService, Unanswered, entropy,
 };
-
-use quorate_lock::{STORE_ID, STORE_ID_PREFIX as STORE, store_id};
+use quorate_lock::{STORE_ID, STORE_ID_PREFIX, store_id};
 
 use crate::caller::lock_calls;
 use crate::protocol::answer::{Found, NotDone};
@@ -23,7 +22,7 @@ use crate::protocol::request::{Query, ReadLevel};
 use crate::running::State;
 use crate::running::link::Link;
 
-pub(in crate::running) struct OutsideStore {
+pub(in crate::running) struct ExternalStore {
     store: Arc<dyn LockService>,
     /// The key in the shared state that binds the group to one store.
     binding: String,
@@ -36,10 +35,10 @@ pub(in crate::running) struct OutsideStore {
     taking: tokio::sync::Mutex<()>,
 }
 
-/// The lock in the cluster that stands for a lock in the outside store.
+/// The lock in the cluster that stands for a lock in the external store.
 #[derive(Debug, Clone, Copy)]
 struct Proxy {
-    outside: FencingToken,
+    external: FencingToken,
     ticket: FencingToken,
     renew_at: Instant,
 }
@@ -53,7 +52,7 @@ impl<L: Link> State<L> {
     #[doc(hidden)]
     #[must_use]
     pub fn locks_in(self, store: Arc<dyn LockService>, binding: String) -> Self {
-        let outside = OutsideStore {
+        let external = ExternalStore {
             store,
             binding,
             bound_id: Mutex::new(None),
@@ -61,14 +60,14 @@ impl<L: Link> State<L> {
             proxy: Mutex::new(None),
             taking: tokio::sync::Mutex::new(()),
         };
-        Self { outside: Some(Arc::new(outside)), ..self }
+        Self { external: Some(Arc::new(external)), ..self }
     }
 }
 
 // Keeps `State` unwind-safe. A panic leaves nothing half-changed here, because each field is replaced as a whole.
-impl std::panic::RefUnwindSafe for OutsideStore {}
+impl std::panic::RefUnwindSafe for ExternalStore {}
 
-impl OutsideStore {
+impl ExternalStore {
     pub(super) fn election_max(&self) -> Duration {
         self.store.election_max()
     }
@@ -92,8 +91,10 @@ impl OutsideStore {
         let granted = granted.await?;
         let id = self.store.get(STORE_ID).await?.map(|(id, _)| id);
         let mut bound_id = self.bound_id.lock();
-        bound_id.take_if(|bound| Some(&*bound) != id.as_ref());
-        if bound_id.is_some() { Ok(granted) } else { Err(mismatch(STORE.as_bytes())) }
+        if *bound_id != id {
+            *bound_id = None;
+        }
+        if bound_id.is_some() { Ok(granted) } else { Err(mismatch(STORE_ID_PREFIX.as_bytes())) }
     }
 
     /// The value of the binding, which becomes `id` if there is none yet.
@@ -115,22 +116,23 @@ impl OutsideStore {
         }
     }
 
-    /// Makes later calls under `outside` check the store again, which fails once that lock is released.
-    pub(super) fn forget(&self, outside: FencingToken) {
-        self.proxy.lock().take_if(|proxy| proxy.outside == outside);
+    /// Makes later calls under `external` check the store again, which fails once that lock is released.
+    pub(super) fn forget(&self, external: FencingToken) {
+        self.proxy.lock().take_if(|proxy| proxy.external == external);
     }
 
-    /// The ticket on which writes under the lock `outside` depend. If that lock is lost, it is one that holds nothing.
+    /// The ticket on which writes under the lock `external` depend. If that lock is lost, it is one that holds nothing.
     pub(in crate::running) async fn proxy_ticket<L: Link>(
         &self,
         link: &L,
-        (name, outside): (&Bytes, FencingToken),
+        name: &Bytes,
+        external: FencingToken,
         wait: Duration,
     ) -> Result<FencingToken, NotDone> {
-        if let Some(ticket) = self.known(outside) {
+        if let Some(ticket) = self.known(external) {
             return Ok(ticket);
         }
-        let taking = self.take_proxy_alone(State::over(link.clone()).within(wait), name, outside);
+        let taking = self.take_proxy_alone(State::over(link.clone()).within(wait), name, external);
         let late = |_| Err(Unanswered::Unknown(format!("no response within {wait:?}")));
         match tokio::time::timeout(wait, taking).await.unwrap_or_else(late) {
             Ok(ticket) => Ok(ticket.unwrap_or_default()),
@@ -142,8 +144,9 @@ impl OutsideStore {
         }
     }
 
-    fn known(&self, outside: FencingToken) -> Option<FencingToken> {
-        let is_valid = |proxy: &Proxy| proxy.outside == outside && BootClock.now() < proxy.renew_at;
+    fn known(&self, external: FencingToken) -> Option<FencingToken> {
+        let is_valid =
+            |proxy: &Proxy| proxy.external == external && BootClock.now() < proxy.renew_at;
         self.proxy.lock().filter(is_valid).map(|proxy| proxy.ticket)
     }
 
@@ -152,29 +155,29 @@ impl OutsideStore {
         &'a self,
         state: State<L>,
         name: &'a Bytes,
-        outside: FencingToken,
+        external: FencingToken,
     ) -> Asked<'a, Option<FencingToken>> {
         Box::pin(async move {
             let _alone = self.taking.lock().await;
-            match self.known(outside) {
+            match self.known(external) {
                 Some(ticket) => Ok(Some(ticket)),
-                None => self.take_proxy(&state, &String::from_utf8_lossy(name), outside).await,
+                None => self.take_proxy(&state, &String::from_utf8_lossy(name), external).await,
             }
         })
     }
 
-    /// Takes or renews the proxy. Returns `None` if `outside` no longer holds its lock.
+    /// Takes or renews the proxy. Returns `None` if `external` no longer holds its lock.
     async fn take_proxy<L: Link>(
         &self,
         state: &State<L>,
         name: &str,
-        outside: FencingToken,
+        external: FencingToken,
     ) -> Result<Option<FencingToken>, Unanswered> {
-        let me = format!("{:x}/{outside}", self.instance);
+        let me = format!("{:x}/{external}", self.instance);
         let renew_at = BootClock.now() + PROXY_TTL / 3;
         let holds = async || {
             let holder = self.store.holder(name).await?;
-            Ok::<_, Unanswered>(holder.is_some_and(|(_, ticket)| ticket == outside))
+            Ok::<_, Unanswered>(holder.is_some_and(|(_, ticket)| ticket == external))
         };
         let ticket = loop {
             // In this order, the proxy that we release can only be that of an earlier holder.
@@ -196,14 +199,17 @@ impl OutsideStore {
         if !holds().await? {
             return Ok(None);
         }
-        *self.proxy.lock() = Some(Proxy { outside, ticket, renew_at });
+        *self.proxy.lock() = Some(Proxy { external, ticket, renew_at });
         Ok(Some(ticket))
     }
 }
 
 fn mismatch(binding: &[u8]) -> Unanswered {
-    let used =
-        if binding.starts_with(STORE.as_bytes()) { "another store" } else { "the cluster itself" };
+    let used = if binding.starts_with(STORE_ID_PREFIX.as_bytes()) {
+        "another store"
+    } else {
+        "the cluster itself"
+    };
     Unanswered::Refused(format!(
         "this failover group keeps its role in {used}, so this node will not become primary. Give all nodes the same \
          store. To change the store, first restart the nodes one by one with failover off, and then with the new store \

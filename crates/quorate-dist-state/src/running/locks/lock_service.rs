@@ -8,21 +8,23 @@ use quorate_core::{Asked, BoxFuture, Fenced, FencingToken, LockService, Unanswer
 
 use super::bytes;
 use crate::caller::lock_calls;
+use crate::protocol::lock_op::DEFAULT_CALL;
 use crate::running::link::Link;
-use crate::running::{State, Under};
+use crate::running::{FencingLock, State};
 
 impl<L: Link> State<L> {
     /// The store that serves the calls of [`LockService`] in place of the shared state, if there is one.
-    async fn outside(&self) -> Result<Option<&dyn LockService>, Unanswered> {
-        match &self.outside {
-            Some(outside) => Box::pin(outside.bound(&self.link)).await.map(Some),
+    async fn external(&self) -> Result<Option<&dyn LockService>, Unanswered> {
+        match &self.external {
+            Some(external) => Box::pin(external.bound(&self.link)).await.map(Some),
             None => Ok(None),
         }
     }
 
+    /// Passes on the result of a call that grants a lock, once it is known to come from the right store.
     async fn confirmed<T>(&self, granted: Asked<'_, T>) -> Result<T, Unanswered> {
-        match &self.outside {
-            Some(outside) => outside.confirm(granted).await,
+        match &self.external {
+            Some(external) => external.confirm(granted).await,
             None => granted.await,
         }
     }
@@ -39,7 +41,7 @@ impl<L: Link> LockService for State<L> {
             if self.link.is_stopping() {
                 return Err(Unanswered::Stopped);
             }
-            match self.outside().await? {
+            match self.external().await? {
                 Some(store) => self.confirmed(store.try_lock(name, owner, ttl)).await,
                 None => lock_calls::try_lock(self, name, owner, ttl).await,
             }
@@ -48,7 +50,7 @@ impl<L: Link> LockService for State<L> {
 
     fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, bool> {
         Box::pin(async move {
-            match self.outside().await? {
+            match self.external().await? {
                 // The role must not outlive its node.
                 Some(_) if self.link.has_stopped() => Err(Unanswered::Stopped),
                 Some(store) => self.confirmed(store.extend(name, ticket)).await,
@@ -59,18 +61,20 @@ impl<L: Link> LockService for State<L> {
 
     fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, ()> {
         Box::pin(async move {
-            let released = match self.outside().await? {
+            let released = match self.external().await? {
                 Some(store) => store.release(name, ticket).await,
                 None => lock_calls::release_call(self, name, ticket, self.call).await,
             };
-            self.outside.iter().for_each(|outside| outside.forget(ticket));
+            if let Some(external) = &self.external {
+                external.forget(ticket);
+            }
             released
         })
     }
 
     fn holder<'a>(&'a self, name: &'a str) -> Asked<'a, Option<(String, FencingToken)>> {
         Box::pin(async move {
-            match self.outside().await? {
+            match self.external().await? {
                 Some(store) => store.holder(name).await,
                 None => lock_calls::holder(self, name).await,
             }
@@ -79,7 +83,7 @@ impl<L: Link> LockService for State<L> {
 
     fn get<'a>(&'a self, key: &'a str) -> Asked<'a, Option<(Vec<u8>, u64)>> {
         Box::pin(async move {
-            match self.outside().await? {
+            match self.external().await? {
                 Some(store) => store.get(key).await,
                 None => lock_calls::get(self, key).await,
             }
@@ -93,7 +97,7 @@ impl<L: Link> LockService for State<L> {
         value: Vec<u8>,
     ) -> Asked<'a, bool> {
         Box::pin(async move {
-            match self.outside().await? {
+            match self.external().await? {
                 Some(store) => store.compare_and_swap(key, version, value).await,
                 None => lock_calls::compare_and_swap(self, key, version, value).await,
             }
@@ -102,7 +106,7 @@ impl<L: Link> LockService for State<L> {
 
     fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> Asked<'a, u64> {
         Box::pin(async move {
-            match self.outside().await? {
+            match self.external().await? {
                 Some(store) => store.changed(prefix, seen, wait).await,
                 None => self.link.changed(prefix, seen, wait).await,
             }
@@ -110,9 +114,10 @@ impl<L: Link> LockService for State<L> {
     }
 
     fn election_max(&self) -> Duration {
-        self.outside
-            .as_ref()
-            .map_or_else(|| self.link.election_max(), |outside| outside.election_max())
+        match &self.external {
+            Some(external) => external.election_max(),
+            None => self.link.election_max(),
+        }
     }
 
     fn stopping(&self) -> BoxFuture<'_, ()> {
@@ -130,9 +135,9 @@ impl<L: Link> LockService for State<L> {
 
 impl<L: Link> Fenced for State<L> {
     fn under_lock(&self, name: &str, ticket: FencingToken) -> Self {
-        let under = Under { name: bytes(name), ticket, outside: self.outside.clone() };
+        let under = FencingLock { name: bytes(name), ticket, external: self.external.clone() };
         // The program may keep this handle for longer than the lock.
         let link = self.link.delaying_stop(false);
-        Self { link, under: Some(under), outside: None, call: 0, ..self.clone() }
+        Self { link, under: Some(under), external: None, call: DEFAULT_CALL, ..self.clone() }
     }
 }

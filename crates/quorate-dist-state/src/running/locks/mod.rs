@@ -3,6 +3,7 @@
 //! `queue` starts a `waiter` for each call, which takes a place in the lock's queue and claims its turn. From then on,
 //! `quorate-lock` renews the lock through `lock_service`.
 
+pub(super) mod call_number;
 pub(super) mod external_store;
 mod lock_service;
 pub(super) mod queue;
@@ -12,11 +13,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{BootClock, Clock as _, FencingToken, Lease, Unanswered, entropy, millis};
+use quorate_core::{BootClock, Clock as _, FencingToken, Lease, Unanswered, millis};
 use quorate_lock::{Job, Jobs, Lock};
 use tracing::Instrument as _;
 use tracing::field::Empty;
 
+use self::call_number::{CallNumber, new_call};
 use self::waiter::ANSWER_WITHIN;
 use super::link::{Link, TakeLock, TakenLock};
 use super::{State, unexpected};
@@ -25,7 +27,7 @@ use crate::caller::transaction::Transaction;
 use crate::protocol::answer::Found;
 use crate::protocol::command::{Command, Op};
 use crate::protocol::lock_error::LockError;
-use crate::protocol::lock_op::LockOp;
+use crate::protocol::lock_op::{DEFAULT_CALL, LockOp};
 use crate::protocol::reply::{LockReply, Reply};
 use crate::protocol::request::{Query, ReadLevel};
 
@@ -62,10 +64,11 @@ impl<L: Link> State<L> {
         let taken = self.take_lock(name.clone(), ttl, self.wait, new_call()).await?;
         let TakenLock { ticket, call, since, ttl } = taken;
         let state = Self { call, ..self.for_lock() };
-        let (lock, keeper) =
-            Lock::new(state.clone(), name.clone(), ticket, Lease::new(ttl, since).until());
+        let until = Lease::new(ttl, since).until();
+        let (lock, keeper) = Lock::new(state.clone(), name.clone(), ticket, until);
         // Before format 4, all guards of a named owner are one call.
-        let keeper = if call == 0 && self.owner.is_some() { keeper.shared() } else { keeper };
+        let is_shared = CallNumber::from_wire(call, self.owner.is_some()) == CallNumber::Shared;
+        let keeper = if is_shared { keeper.shared() } else { keeper };
         self.link.spawn(quorate_lock::keep(state, (name, ticket), ttl, keeper));
         Ok(lock)
     }
@@ -110,10 +113,11 @@ impl<L: Link> State<L> {
         ttl: Duration,
         timeout: Duration,
     ) -> Result<Option<FencingToken>, LockError> {
-        let taken =
-            unless_held(self.take_lock(name.into(), ttl, timeout, self.call_of_ticket()).await)?;
+        let taken = self.take_lock(name.into(), ttl, timeout, self.call_of_ticket()).await;
+        let Some(taken) = unless_held(taken)? else { return Ok(None) };
         // Locks have whole milliseconds.
-        Ok(taken.filter(|taken| millis(taken.ttl) >= millis(ttl)).map(|taken| taken.ticket))
+        let lasts_long_enough = millis(taken.ttl) >= millis(ttl);
+        Ok(lasts_long_enough.then_some(taken.ticket))
     }
 
     /// As [`acquire_lock`](Self::acquire_lock), but an [`owner`](Self::owner) that holds the lock for a
@@ -132,16 +136,16 @@ impl<L: Link> State<L> {
         ttl: Duration,
         timeout: Duration,
     ) -> Result<Option<(FencingToken, Duration)>, LockError> {
-        let taken =
-            unless_held(self.take_lock(name.into(), ttl, timeout, self.call_of_ticket()).await)?;
-        let left = |TakenLock { since, ttl, .. }| (since + ttl).since(BootClock.now());
-        Ok(taken.map(|taken| (taken.ticket, left(taken))))
+        let taken = self.take_lock(name.into(), ttl, timeout, self.call_of_ticket()).await;
+        let Some(taken) = unless_held(taken)? else { return Ok(None) };
+        let left = (taken.since + taken.ttl).since(BootClock.now());
+        Ok(Some((taken.ticket, left)))
     }
 
     /// The number of a call that returns only a ticket. With an owner, all such calls are one call. Otherwise no
     /// other call has the ticket, and an operation without a number concerns this one.
     fn call_of_ticket(&self) -> u64 {
-        if self.owner.is_some() { 0 } else { new_call() }
+        if self.owner.is_some() { DEFAULT_CALL } else { new_call() }
     }
 
     async fn take_lock(
@@ -284,13 +288,6 @@ impl<L: Link> Commands for State<L> {
 
 fn bytes(text: &str) -> Bytes {
     Bytes::copy_from_slice(text.as_bytes())
-}
-
-/// A number for a new call. The last 8 bits are free for [`ClientCall::next_try`](crate::ClientCall::next_try).
-#[must_use]
-pub fn new_call() -> u64 {
-    // 0 is the number of all calls without one.
-    (entropy() << 8).max(1 << 8)
 }
 
 /// The TTL of the lock in [`State::exclusively`].

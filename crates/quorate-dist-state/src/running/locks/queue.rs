@@ -99,7 +99,9 @@ pub async fn take_lock_for<L: LockQueue>(
         if received.await.is_ok() {
             return waiter.hand_over().await;
         }
-        if let Some(reconnected) = reconnected.filter(|_| waiter.has_place()) {
+        if let Some(reconnected) = reconnected
+            && waiter.has_place()
+        {
             reconnected.await;
         }
         waiter.clean_up().await;

@@ -6,19 +6,21 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{BootClock, Clock as _, Instant, Lease, Unanswered, entropy, millis};
+use quorate_core::{
+    BootClock, Clock as _, FencingToken, Instant, Lease, Unanswered, entropy, millis,
+};
 use quorate_lock::{refresh, repeat};
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
-use super::new_call;
+use super::call_number::{CallNumber, new_call};
 use super::queue::{LockQueue, QueuePlace, Turn};
 use crate::caller::lock_calls;
 use crate::protocol::answer::{Found, LockInfo, TicketState};
 use crate::protocol::failure::Failure;
 use crate::protocol::limits::LOCK_TTL_MS_MAX;
 use crate::protocol::lock_error::LockError;
-use crate::protocol::lock_op::LockOp;
+use crate::protocol::lock_op::{DEFAULT_CALL, LockOp};
 use crate::protocol::reply::LockReply;
 use crate::protocol::request::{Query, ReadLevel};
 use crate::running::State;
@@ -37,12 +39,12 @@ pub(super) struct Waiter<L> {
     /// Whether the caller is a remote client, which may continue at another node.
     is_proxy: bool,
     ttl: Duration,
-    /// The current call number. 0 for a named owner without a guard, and in clusters before format 4.
-    call: u64,
+    /// The call under which this waiter currently asks for the lock.
+    call: CallNumber,
     began: Instant,
-    /// The caller waits for the lock until then,
+    /// When the caller stops waiting for the lock.
     wait_until: Instant,
-    /// and for responses until then.
+    /// When the caller stops waiting for responses.
     deadline: Instant,
     /// The places that only this waiter can give back.
     places: Vec<QueuePlace>,
@@ -68,15 +70,16 @@ impl<L: LockQueue> Waiter<L> {
     ) -> Self {
         let began = BootClock.now();
         let process = link.node_here().map_or("client", |node| node.as_str());
+        let is_named = owner.is_some();
         let anonymous = || format!("{process}/{:x}", entropy());
         Self {
             state: State::over(link.delaying_stop(!is_proxy)),
             is_proxy,
             name,
-            is_named: owner.is_some(),
+            is_named,
             owner: owner.map_or_else(anonymous, |owner| owner.to_string()).into(),
             ttl,
-            call,
+            call: CallNumber::from_wire(call, is_named),
             began,
             wait_until: began + wait,
             deadline: began + wait.max(ANSWER_WITHIN),
@@ -88,9 +91,10 @@ impl<L: LockQueue> Waiter<L> {
 
     /// Waits for the lock. Ends at most [`GRACE`] after the deadline.
     pub(super) async fn take(&mut self, caller: &mut Caller) -> Result<TakenLock, LockError> {
-        let taken = match self.is_shared() {
-            true => self.wait_for_shared_call(caller).await,
-            false => self.wait(self.wait_until, caller).await,
+        let taken = if self.is_shared() {
+            self.wait_for_shared_call(caller).await
+        } else {
+            self.wait(self.wait_until, caller).await
         };
         let Err(error) = taken else { return taken };
         if self.is_proxy && (caller.is_closed() || error == LockError::Failed(Failure::Stopping)) {
@@ -100,9 +104,12 @@ impl<L: LockQueue> Waiter<L> {
         if self.in_doubt || !self.places.is_empty() {
             return Err(self.unknown());
         }
-        let holder =
-            if error == LockError::TimedOut { self.holder(ReadLevel::Local).await } else { None };
-        Err(holder.map_or(error, |holder| held(&holder.owner, holder.expires_in_ms)))
+        if error == LockError::TimedOut
+            && let Some(holder) = self.holder(ReadLevel::Local).await
+        {
+            return Err(held(&holder.owner, holder.expires_in_ms));
+        }
+        Err(error)
     }
 
     pub(super) const fn has_place(&self) -> bool {
@@ -111,7 +118,7 @@ impl<L: LockQueue> Waiter<L> {
 
     /// Whether other callers may use the same ticket and call number. Then this waiter must never release them.
     const fn is_shared(&self) -> bool {
-        self.is_named && self.call == 0
+        matches!(self.call, CallNumber::Shared)
     }
 
     /// A shared call could not leave the queue, so it waits under a number of its own and then joins as call 0.
@@ -121,12 +128,13 @@ impl<L: LockQueue> Waiter<L> {
                 if BootClock.now() < self.wait_until => {}
             taken => return taken,
         }
-        self.call = new_call();
+        self.call = CallNumber::Own(new_call());
         let taken = self.wait(self.wait_until, caller).await?;
-        if taken.call == 0 || caller.is_closed() {
+        // In a cluster before format 4, `wait` has already fallen back to the shared call.
+        if self.is_shared() || caller.is_closed() {
             return Ok(taken);
         }
-        self.call = 0;
+        self.call = CallNumber::Shared;
         self.unextended = None;
         self.wait(Instant::ZERO, caller).await
     }
@@ -156,11 +164,11 @@ impl<L: LockQueue> Waiter<L> {
             let sent = BootClock.now();
             // Before format 4 a place cannot be renewed.
             let longest =
-                if self.call == 0 { Duration::from_millis(LOCK_TTL_MS_MAX) } else { CLAIM };
+                if self.call.is_own() { CLAIM } else { Duration::from_millis(LOCK_TTL_MS_MAX) };
             let wait = until.since(sent).min(longest);
             let error = match self.until(self.response_by()).run_on_lock(self.acquire(wait)).await {
                 Ok(LockReply::Acquired { ticket, holds }) => {
-                    let place = QueuePlace { name: self.name.clone(), ticket, call: self.call };
+                    let place = self.place(ticket);
                     if !self.is_shared() && !self.places.contains(&place) {
                         self.places.push(place.clone());
                     }
@@ -181,9 +189,9 @@ impl<L: LockQueue> Waiter<L> {
             let tries_again = match &error {
                 // A refusal at the deadline only means that a new format did not begin in time.
                 LockError::Failed(Failure::OlderRelease)
-                    if self.call != 0 && self.places.is_empty() && left > GRACE =>
+                    if self.call.is_own() && self.places.is_empty() && left > GRACE =>
                 {
-                    self.call = 0;
+                    self.call = CallNumber::from_wire(DEFAULT_CALL, self.is_named);
                     self.in_doubt = false;
                     continue;
                 }
@@ -205,9 +213,16 @@ impl<L: LockQueue> Waiter<L> {
         let ttl_ms = millis(self.ttl);
         let wait_ms = millis(wait);
         match self.call {
-            0 => LockOp::Acquire { name, owner, ttl_ms, wait_ms },
-            call => LockOp::AcquireCall { name, owner, call, ttl_ms, wait_ms },
+            CallNumber::Own(call) => LockOp::AcquireCall { name, owner, call, ttl_ms, wait_ms },
+            CallNumber::Shared | CallNumber::Unnumbered => {
+                LockOp::Acquire { name, owner, ttl_ms, wait_ms }
+            }
         }
+    }
+
+    /// The place of the current call under `ticket`.
+    fn place(&self, ticket: FencingToken) -> QueuePlace {
+        QueuePlace { name: self.name.clone(), ticket, call: self.call.to_wire() }
     }
 
     /// Returns the lock once the caller can rely on it, or `None` if the place must be renewed or taken again.
@@ -228,7 +243,8 @@ impl<L: LockQueue> Waiter<L> {
             Err(_) => return Err(LockError::TimedOut),
         };
         let taken = TakenLock { ticket: place.ticket, call: place.call, since, ttl: lease.ttl() };
-        self.unextended = (waits_for.is_some() && lease.since() == Some(since)).then_some(place);
+        let is_unextended = waits_for.is_some() && lease.since() == Some(since);
+        self.unextended = is_unextended.then_some(place);
         Ok(Some(taken))
     }
 
@@ -240,7 +256,7 @@ impl<L: LockQueue> Waiter<L> {
         until: Instant,
     ) -> Result<Option<Lease>, LockError> {
         let link = self.state.link();
-        let needs_renewal = self.call != 0 && queued.ttl() == CLAIM;
+        let needs_renewal = self.call.is_own() && queued.ttl() == CLAIM;
         let end = if needs_renewal { queued.renew_at().min(until) } else { until };
         let turn = tokio::select! {
             biased;
@@ -248,8 +264,8 @@ impl<L: LockQueue> Waiter<L> {
             () = link.stopping() => return Err(LockError::Failed(Failure::Stopping)),
         };
         let Turn::Holds { since, ttl } = turn else {
-            if turn == Turn::Interrupted && self.call != 0 {
-                self.call = new_call();
+            if turn == Turn::Interrupted && self.call.is_own() {
+                self.call = CallNumber::Own(new_call());
             }
             return Ok(None);
         };
@@ -260,23 +276,28 @@ impl<L: LockQueue> Waiter<L> {
         }
         // The turn came after the request was sent, and gives `CLAIM` to every call that was still in the queue. If
         // that covers the TTL, no extension is needed.
-        let is_covered = self.call != 0 && self.ttl <= CLAIM && BootClock.now() < queued.until();
+        let is_covered =
+            self.call.is_own() && self.ttl <= CLAIM && BootClock.now() < queued.until();
         // The link derives `since` from the ticket, which other calls of a named owner may have extended.
-        let since = queued.since().max(since.filter(|_| !self.is_named)).filter(|_| is_covered);
-        let unconfirmed = || Lease::unconfirmed(self.ttl);
-        Ok(Some(since.map_or_else(unconfirmed, |since| Lease::new(self.ttl, since))))
+        let since = if self.is_named { queued.since() } else { queued.since().max(since) };
+        if is_covered && let Some(since) = since {
+            return Ok(Some(Lease::new(self.ttl, since)));
+        }
+        Ok(Some(Lease::unconfirmed(self.ttl)))
     }
 
     /// A lower bound for the TTL of the ticket: how long the lock lasts after an extension.
     async fn measure_ttl(&self, place: &QueuePlace) -> Option<Duration> {
-        self.extend(place).await.ok().filter(|is_held| *is_held)?;
+        if self.extend(place).await != Ok(true) {
+            return None;
+        }
         let holder = self.holder(ReadLevel::Linearizable).await?;
         (holder.ticket == place.ticket).then(|| Duration::from_millis(holder.expires_in_ms))
     }
 
-    /// The caller has received the lock.
+    /// Finishes after the caller has received the lock, and gives back all other places.
     pub(super) async fn hand_over(mut self) {
-        self.places.retain(|place| place.call != self.call);
+        self.places.retain(|place| place.call != self.call.to_wire());
         if let Some(place) = &self.unextended {
             // If this process dies, the lock must be free after `ttl`. Most locks are released before this is due.
             sleep(EXTEND_SOON).await;
@@ -300,7 +321,7 @@ impl<L: LockQueue> Waiter<L> {
                 self.state.run_on_lock(self.acquire(Duration::ZERO)).await.map_err(Into::into)
             };
             if let Ok(LockReply::Acquired { ticket, .. }) = repeat(patience, acquire).await {
-                self.places.push(QueuePlace { name: self.name.clone(), ticket, call: self.call });
+                self.places.push(self.place(ticket));
             }
         }
         for QueuePlace { name, ticket, call } in &self.places {

@@ -42,7 +42,12 @@ struct Queue {
 impl Pools {
     pub(super) fn take_session(&self, now: Instant) -> Option<PooledSession> {
         let mut sessions = self.sessions.lock();
-        std::iter::from_fn(|| sessions.pop()).find(|session| now.since(session.renewed) < IDLE_MAX)
+        while let Some(session) = sessions.pop() {
+            if now.since(session.renewed) < IDLE_MAX {
+                return Some(session);
+            }
+        }
+        None
     }
 
     pub(super) fn return_session(&self, session: PooledSession) {

@@ -44,12 +44,15 @@ impl<L: Link> State<L> {
         // Acknowledging all earlier numbers also stops an abandoned write that is still on its way.
         let tag = Tag { session: session.id, seq: session.seq, acked: session.seq - 1 };
         let mut borrowed = Borrowed { pools, session };
-        let tag = Some(tag).filter(|_| !mutant!("retry-without-session"));
+        let tag = if mutant!("retry-without-session") { None } else { Some(tag) };
         let ran = self.repeat(Command { tag, op }, deadline, span).await;
         match &ran {
             Ok(_) => borrowed.session.renewed = sent,
             Err(error) if has_session_ended::<L>(error) => {
-                borrowed.pools.take().into_iter().for_each(Pools::forget_sessions);
+                // Taking the pools also keeps this session from being returned.
+                if let Some(pools) = borrowed.pools.take() {
+                    pools.forget_sessions();
+                }
             }
             Err(_) => {}
         }
@@ -93,25 +96,10 @@ impl<L: Link> State<L> {
                     Ok(ran) => return Ok(ran),
                     Err(error) => error,
                 };
-            let is_transient = match error.unknown_outcome() {
-                Some(outcome) => {
-                    unknown = Some(outcome.clone());
-                    !matches!(
-                        outcome,
-                        UnknownOutcome::Session(_) | UnknownOutcome::Indeterminate { .. }
-                    )
-                }
-                None => matches!(
-                    error.failure(),
-                    Some(
-                        Failure::NoLeader
-                            | Failure::NoQuorum
-                            | Failure::NotLeading
-                            | Failure::ForwardLost
-                    )
-                ),
-            };
-            if !is_transient || BootClock.now() + pause >= deadline {
+            if let Some(outcome) = error.unknown_outcome() {
+                unknown = Some(outcome.clone());
+            }
+            if !is_transient::<L>(&error) || BootClock.now() + pause >= deadline {
                 // A failed attempt says nothing about an earlier one.
                 return Err(unknown.map_or(error, |outcome| NotDone::Unknown(outcome).into()));
             }
@@ -119,6 +107,20 @@ impl<L: Link> State<L> {
             tokio::time::sleep(pause).await;
             pause = (pause * 2).min(PAUSE_MAX);
         }
+    }
+}
+
+/// Whether another attempt may succeed after `error`.
+fn is_transient<L: Link>(error: &L::WriteError) -> bool {
+    match error.unknown_outcome() {
+        Some(UnknownOutcome::Session(_) | UnknownOutcome::Indeterminate { .. }) => false,
+        Some(_) => true,
+        None => matches!(
+            error.failure(),
+            Some(
+                Failure::NoLeader | Failure::NoQuorum | Failure::NotLeading | Failure::ForwardLost
+            )
+        ),
     }
 }
 

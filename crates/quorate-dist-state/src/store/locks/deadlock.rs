@@ -22,13 +22,14 @@ impl Locks {
         if !self.tickets_of(owner).any(is_waited_for) {
             return None;
         }
-        let mut waits_for_next: BTreeMap<Bytes, Bytes> = BTreeMap::new();
+        let mut waited_for_by: BTreeMap<Bytes, Bytes> = BTreeMap::new();
         let mut searched: BTreeMap<Bytes, FencingToken> = BTreeMap::new();
         let mut owners = VecDeque::from([owner.clone()]);
         while let Some(waiter) = owners.pop_front() {
-            let waits: Vec<(Bytes, FencingToken)> = match waiter == *owner {
-                true => vec![(name.clone(), FencingToken(u64::MAX))],
-                false => self.tickets_of(&waiter).map(|(name, t)| (name.clone(), t)).collect(),
+            let waits: Vec<(Bytes, FencingToken)> = if waiter == *owner {
+                vec![(name.clone(), FencingToken(u64::MAX))]
+            } else {
+                self.tickets_of(&waiter).map(|(name, ticket)| (name.clone(), ticket)).collect()
             };
             for (name, ticket) in waits {
                 let first = searched.get(&name).copied().unwrap_or_default();
@@ -37,10 +38,10 @@ impl Locks {
                 }
                 for (_, ahead) in self.queue(&name, first, ticket) {
                     if ahead.owner == *owner {
-                        return Some(path(&waits_for_next, owner, waiter));
+                        return Some(path(&waited_for_by, owner, waiter));
                     }
-                    if !waits_for_next.contains_key(&ahead.owner) {
-                        waits_for_next.insert(ahead.owner.clone(), waiter.clone());
+                    if !waited_for_by.contains_key(&ahead.owner) {
+                        waited_for_by.insert(ahead.owner.clone(), waiter.clone());
                         owners.push_back(ahead.owner.clone());
                     }
                 }

@@ -19,7 +19,7 @@ use super::sorted;
 use crate::digest::Digest;
 use crate::protocol::answer::TicketState;
 use crate::protocol::limits::{CALLS_MAX, TICKETS_MAX};
-use crate::protocol::lock_op::LockOp;
+use crate::protocol::lock_op::{DEFAULT_CALL, LockOp};
 use crate::protocol::reply::{LockReply, Rejection};
 
 /// A waiter that becomes the holder must extend the lock within this time, also if its TTL
@@ -63,6 +63,7 @@ impl LockImage {
     pub fn holders(&self, prefix: &[u8]) -> impl Iterator<Item = (&Bytes, FencingToken)> {
         let first = (Bytes::copy_from_slice(prefix), FencingToken(0));
         let places = self.places.range(first..).map(|((name, ticket), _)| (name, *ticket));
+        // The first ticket of each name is its holder.
         let mut last = None;
         places
             .take_while(|(name, _)| name.starts_with(prefix))
@@ -171,7 +172,7 @@ impl Locks {
             // Before format 4 each ticket has only call 0, which is not in the image.
             if locks.calls.of(&name, ticket).next().is_none() {
                 let Place { ttl_ms, until, .. } = place;
-                locks.calls.set((name.clone(), ticket, 0), Call { ttl_ms, until });
+                locks.calls.set((name.clone(), ticket, DEFAULT_CALL), Call { ttl_ms, until });
             }
             locks.insert(name, ticket, place);
         }
@@ -264,9 +265,10 @@ impl Locks {
         self.has_room_for_a_call()?;
         // As for sessions: after a recovery a new log may start again at low indexes.
         let index = at.id.index.0;
-        let ticket = match mutant!("ticket-goes-back") {
-            false => FencingToken(index.max(self.last.0.saturating_add(1))),
-            true => FencingToken(index),
+        let ticket = if mutant!("ticket-goes-back") {
+            FencingToken(index)
+        } else {
+            FencingToken(index.max(self.last.0.saturating_add(1)))
         };
         self.last = ticket;
         let until = at.time + Duration::from_millis(if is_held { wait_ms } else { ttl_ms });
@@ -327,10 +329,13 @@ impl Locks {
 
     /// Starts the TTL of a call again. Returns whether it holds the lock.
     fn extend(&mut self, now: ClusterTime, id: &CallId) -> bool {
-        let call = self.calls.get(id).filter(|_| self.is_held_by(&id.0, id.1));
-        let Some(call) = call else { return false };
+        let (name, ticket, _) = id;
+        let Some(call) = self.calls.get(id) else { return false };
+        if !self.is_held_by(name, *ticket) {
+            return false;
+        }
         self.calls.set(id.clone(), call.extended(now));
-        self.calls_changed(&id.0, id.1);
+        self.calls_changed(name, *ticket);
         true
     }
 
@@ -377,12 +382,15 @@ impl Locks {
     /// Returns whether `act` did for any.
     fn for_calls(&mut self, id: &CallId, act: impl Fn(&mut Self, &CallId) -> bool) -> bool {
         let (name, ticket, call) = id;
-        if *call != 0 || self.calls.had_call_0(name, *ticket) {
+        if *call != DEFAULT_CALL || self.calls.had_call_0(name, *ticket) {
             return act(self, id);
         }
         let numbers: Vec<u64> = self.calls.of(name, *ticket).map(|(number, _)| number).collect();
-        let act = |number| act(self, &(name.clone(), *ticket, number));
-        numbers.into_iter().map(act).filter(|has_acted| *has_acted).count() > 0
+        let mut has_acted = false;
+        for number in numbers {
+            has_acted |= act(self, &(name.clone(), *ticket, number));
+        }
+        has_acted
     }
 
     /// Ends a call, and its ticket with the last of its calls. If the ticket held the lock, the next ticket
@@ -392,19 +400,19 @@ impl Locks {
             return false;
         }
         self.calls.remove(id);
-        let (name, ticket, _) = id;
+        let (name, ticket, number) = id;
         if self.calls.of(name, *ticket).next().is_some() && !mutant!("first-call-ends-ticket") {
-            if id.2 == 0 {
+            if *number == DEFAULT_CALL {
                 // A repeated release must not end the other calls.
                 self.calls.set(id.clone(), ENDED);
             }
             self.calls_changed(name, *ticket);
             return true;
         }
-        self.calls.remove(&(name.clone(), *ticket, 0));
-        let held = self.is_held_by(name, *ticket);
+        self.calls.remove(&(name.clone(), *ticket, DEFAULT_CALL));
+        let was_holder = self.is_held_by(name, *ticket);
         self.remove(name, *ticket);
-        if held && let Some(next) = self.holder(name).map(|(ticket, _)| ticket) {
+        if was_holder && let Some(next) = self.holder(name).map(|(ticket, _)| ticket) {
             let calls: Vec<(u64, Call)> = self.calls.of(name, next).collect();
             for (number, call) in calls {
                 let until = turn_at + CLAIM;
@@ -417,12 +425,12 @@ impl Locks {
 
     /// Updates the place of a ticket after a change of its calls.
     fn calls_changed(&mut self, name: &Bytes, ticket: FencingToken) {
-        let (ttl_ms, until) = self
-            .calls
-            .of(name, ticket)
-            .fold((0, ClusterTime::ZERO), |(ttl_ms, until), (_, call)| {
-                (call.ttl_ms.max(ttl_ms), call.until.max(until))
-            });
+        let mut ttl_ms = 0;
+        let mut until = ClusterTime::ZERO;
+        for (_, call) in self.calls.of(name, ticket) {
+            ttl_ms = ttl_ms.max(call.ttl_ms);
+            until = until.max(call.until);
+        }
         if let Some(place) = self.places.get_mut(&(name.clone(), ticket)) {
             self.sum = self.sum.wrapping_sub(place_digest(name, ticket, place));
             place.ttl_ms = ttl_ms;
