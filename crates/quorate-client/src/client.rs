@@ -65,7 +65,7 @@ impl Link for Remote {
         wait: Duration,
     ) -> Result<Ran, WriteError> {
         // These commands may run twice: an unused session expires.
-        let again = command.tag.is_some()
+        let is_idempotent = command.tag.is_some()
             || matches!(
                 command.op,
                 Op::OpenSession { .. }
@@ -74,7 +74,7 @@ impl Link for Remote {
                     // The same owner gets the same ticket, and a ticket can be extended or released again.
                     | Op::Lock(_)
             );
-        let retry = if again { Retry::Numbered } else { Retry::Never };
+        let retry = if is_idempotent { Retry::Numbered } else { Retry::Never };
         let answer = self.ask(ClientCall::Write { command, level }, wait, retry).await?;
         Ok(answer.ran()?)
     }

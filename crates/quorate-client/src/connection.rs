@@ -77,7 +77,7 @@ struct Waiting {
 }
 
 /// What a request costs the node.
-struct Shape {
+struct Cost {
     /// The size of its values.
     bytes: usize,
     /// Whether it waits for other clients, so that it must be cancelled when its caller is gone.
@@ -85,11 +85,14 @@ struct Shape {
 }
 
 /// Ends a wait at the node, if it is still open when this is dropped.
-struct Cancel<'a>(&'a Connection, u64);
+struct Cancel<'a> {
+    connection: &'a Connection,
+    number: u64,
+}
 
 impl Drop for Cancel<'_> {
     fn drop(&mut self) {
-        let Self(connection, number) = *self;
+        let Self { connection, number } = *self;
         let mut calls = connection.calls();
         if calls.waiting.contains_key(&number) {
             // It always fits into a frame.
@@ -212,8 +215,8 @@ impl Connection {
             let wait_ms = millis(left - ANSWER_MARGIN.min(left / 4));
             ClientRequest::Ask { number, wait_ms, call: call.clone() }
         };
-        let shape = Shape { bytes: payload_size(call), waits: matches!(call, ClientCall::Wait(_)) };
-        self.send(request, shape, deadline, abandon_at).await
+        let cost = Cost { bytes: payload_size(call), waits: matches!(call, ClientCall::Wait(_)) };
+        self.send(request, cost, deadline, abandon_at).await
     }
 
     /// Waits for the turn of `place`, as [`ask`](Self::ask) does for a call.
@@ -230,14 +233,14 @@ impl Connection {
         // Rounded up, so that the wait is over when the response arrives.
         let wait_ms = millis(wait).saturating_add(1);
         let request = |number| ClientRequest::AwaitTurn { number, wait_ms, name, ticket, call };
-        let shape = Shape { bytes: 0, waits: true };
-        self.send(request, shape, deadline, Some(ConnectionState::NotServing)).await
+        let cost = Cost { bytes: 0, waits: true };
+        self.send(request, cost, deadline, Some(ConnectionState::NotServing)).await
     }
 
     async fn send(
         &self,
         request: impl FnOnce(u64) -> ClientRequest,
-        Shape { bytes, waits }: Shape,
+        Cost { bytes, waits }: Cost,
         deadline: Instant,
         abandon_at: Option<ConnectionState>,
     ) -> CallResult {
@@ -260,14 +263,19 @@ impl Connection {
             Ok(number) => number,
             Err(ended) => return ended,
         };
-        let _cancel = (waits && self.head.version >= CANCEL_VERSION).then(|| Cancel(self, number));
+        let is_cancellable = waits && self.head.version >= CANCEL_VERSION;
+        let _cancel = is_cancellable.then(|| Cancel { connection: self, number });
         let ended = self.watch(deadline, abandon_at, answered).await;
         if let Err(CallResult::Abandoned) = ended {
             // The connection is closed without its last call. The node then ends all calls of this client.
             self.calls().waiting.remove(&number);
             self.state_changed.notify_one();
         }
-        match ended.map_or_else(|ended| ended, |ended| ended.unwrap_or(CallResult::Lost)) {
+        let result = match ended {
+            Ok(Ok(result)) | Err(result) => result,
+            Ok(Err(_)) => CallResult::Lost,
+        };
+        match result {
             CallResult::Answered(Answer::Failed(Failure::Overloaded))
                 if waits && self.open_waits() >= WAITS_MAX =>
             {
@@ -363,16 +371,15 @@ impl Connection {
     /// silent.
     fn check_liveness(&self, now: Instant) -> ConnectionState {
         let mut calls = self.calls();
-        let silent_for =
-            calls.last_ping.filter(|last_ping| calls.last_heard <= *last_ping).map(|at| now - at);
-        if silent_for.is_some_and(|silent| silent >= SILENT_MAX) {
+        let last_heard = calls.last_heard;
+        let is_silent =
+            calls.last_ping.is_some_and(|ping| last_heard <= ping && now - ping >= SILENT_MAX);
+        let is_ping_due =
+            calls.last_ping.is_none_or(|ping| last_heard > ping && now - ping >= CHECK_EVERY);
+        if is_silent {
             calls.state = ConnectionState::Closed;
             self.state_changed.notify_one();
-        } else if calls.state != ConnectionState::Closed
-            && calls.last_ping.is_none_or(|last_ping| {
-                calls.last_heard > last_ping && now - last_ping >= CHECK_EVERY
-            })
-        {
+        } else if is_ping_due && calls.state != ConnectionState::Closed {
             calls.last_ping = Some(now);
             // A ping always fits into a frame.
             let _ = self.queue_frame(&mut calls, &ClientRequest::Ping);

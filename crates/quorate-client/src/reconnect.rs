@@ -37,6 +37,7 @@ struct Current {
     next: usize,
     /// The cluster of the first node that accepted this client.
     cluster: ClusterId,
+    /// Why the last attempt to dial failed.
     last: Unreachable,
     /// Whether every node has refused this client permanently.
     refused: bool,
@@ -135,8 +136,10 @@ impl Reconnector {
         let mut begins = false;
         self.current.send_if_modified(|current| {
             begins = !current.dialing && current.open().is_none();
-            current.dialing |= begins;
-            current.refused &= !begins;
+            if begins {
+                current.dialing = true;
+                current.refused = false;
+            }
             false
         });
         if begins {
@@ -147,8 +150,8 @@ impl Reconnector {
     /// The pause before the next attempt. It is zero until every node was tried once.
     fn pause(&self) -> Duration {
         let failures = self.failures.load(Ordering::Relaxed);
-        let rounds = u32::try_from(self.addresses.len()).unwrap_or(u32::MAX);
-        failures.checked_sub(rounds).map_or(Duration::ZERO, pause)
+        let nodes = u32::try_from(self.addresses.len()).unwrap_or(u32::MAX);
+        failures.checked_sub(nodes).map_or(Duration::ZERO, pause)
     }
 }
 

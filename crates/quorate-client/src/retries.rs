@@ -60,7 +60,9 @@ impl Remote {
                 CallResult::Answered(answer) => {
                     self.reconnector.succeeded();
                     // An earlier try may get the lock that this one did not get.
-                    if let Some(why) = unknown_outcome.filter(|_| refuses_lock(&answer)) {
+                    if let Some(why) = unknown_outcome
+                        && refuses_lock(&answer)
+                    {
                         return Err(WriteError::Unknown(why));
                     }
                     if !may_be_rolled_back && let Some(revision) = answer.revision() {
@@ -86,7 +88,7 @@ impl Remote {
                 CallResult::Late => return Err(WriteError::Unknown(UnknownOutcome::Deadline)),
             };
             // Nothing happened, or the sequence number prevents a second effect: repeat the call.
-            match next(&failure) {
+            match next_step(&failure) {
                 NextStep::OtherNode => self.reconnector.leave(&connection),
                 NextStep::SameNode => {
                     let later = Instant::now() + pause(pauses);
@@ -115,13 +117,14 @@ pub(crate) enum Retry {
     Always,
 }
 
+/// Where a call is repeated after a failure, if at all.
 enum NextStep {
     OtherNode,
     SameNode,
     End,
 }
 
-const fn next(failure: &Failure) -> NextStep {
+const fn next_step(failure: &Failure) -> NextStep {
     match failure {
         Failure::NoLeader | Failure::NoQuorum | Failure::Stopping | Failure::Behind => {
             NextStep::OtherNode

@@ -29,8 +29,10 @@ pub struct Agent {
     pub(crate) free_since: Option<Instant>,
     /// Since when no candidate is ready.
     pub(crate) deserted_since: Option<Instant>,
-    /// Since when the order of this id exists.
-    order_since: (u64, Instant),
+    /// The ID of the order in the last view, if it had one.
+    order_id: Option<u64>,
+    /// When `order_id` last changed.
+    order_since: Instant,
     /// Since when this node is the home, and ready, and another one is primary.
     away_since: Option<Instant>,
     /// The number of the last try to acquire the lock.
@@ -112,7 +114,8 @@ impl Agent {
             look_at: Some(now),
             free_since: None,
             deserted_since: None,
-            order_since: (0, now),
+            order_id: None,
+            order_since: now,
             away_since: None,
             attempt: 0,
             retry_at: now,
@@ -213,9 +216,10 @@ impl Agent {
         } else {
             self.deserted_since = None;
         }
-        let order = view.record.order.as_ref().map_or(0, |order| order.id + 1);
-        if order != self.order_since.0 {
-            self.order_since = (order, now);
+        let order_id = view.record.order.as_ref().map(|order| order.id);
+        if order_id != self.order_id {
+            self.order_id = order_id;
+            self.order_since = now;
         }
         let is_home = view.record.home.as_ref() == Some(self.me());
         let is_away = is_home && !is_own && view.holder.is_some();
@@ -264,7 +268,8 @@ impl Agent {
     fn extended(
         &mut self,
         now: Instant,
-        (lock, ticket): (Lock, FencingToken),
+        lock: Lock,
+        ticket: FencingToken,
         sent: Instant,
         is_held: bool,
         out: &mut Outbox<Output>,
@@ -391,7 +396,7 @@ impl Agent {
             return None;
         }
         if order.is_some() {
-            return Some(free.max(self.order_since.1) + lease);
+            return Some(free.max(self.order_since) + lease);
         }
         let is_first = record.changes.is_empty();
         Some(if is_first && !is_last { free + lease } else { free })
@@ -527,7 +532,7 @@ impl Agent {
             return (record != view.record).then_some(record);
         }
         if record.order.is_some() {
-            let is_old = self.order_since.1 + HANDOVER + policy.lease() * 2 <= now;
+            let is_old = self.order_since + HANDOVER + policy.lease() * 2 <= now;
             record.order = None;
             return (is_old && !mutant!("order-without-end")).then_some(record);
         }
@@ -560,7 +565,9 @@ impl Agent {
             };
             (view.best_except(self.me())?, ChangeKind::Failover, reason)
         } else {
-            self.away_since.filter(|since| *since + policy.recovery_wait_time <= now)?;
+            if now < self.away_since? + policy.recovery_wait_time {
+                return None;
+            }
             let moves = record.automatic_moves(view.wall_ms);
             if moves >= MOVES_MAX && !mutant!("failback-without-limit") {
                 return None;
@@ -585,13 +592,16 @@ impl Machine for Agent {
             Input::Locked { lock, sent, reply } => self.locked(now, lock, sent, reply),
             Input::Extended { lock, ticket, sent, reply } => {
                 if let Some(is_held) = reply {
-                    self.extended(now, (lock, ticket), sent, is_held, out);
+                    self.extended(now, lock, ticket, sent, is_held, out);
                 }
             }
             Input::Written { epoch, reply } => {
                 self.write = Write::Answered;
-                if let Phase::Confirming { held, is_recorded } = &mut self.phase {
-                    *is_recorded |= reply == Some(true) && epoch == held.ticket;
+                if let Phase::Confirming { held, is_recorded } = &mut self.phase
+                    && reply == Some(true)
+                    && epoch == held.ticket
+                {
+                    *is_recorded = true;
                 }
             }
             Input::Wanted(is_wanted) => self.is_wanted = is_wanted,

@@ -44,9 +44,14 @@
 //! use quorate_core::{Instant, Machine, NodeId, Outbox};
 //! use quorate_failover::{Agent, AgentConfig, FailoverPolicy, FailoverRole, Output};
 //!
-//! let (node, life) = (NodeId::new("a")?, "1".to_owned());
-//! let (role, policy) = (FailoverRole::Primary, FailoverPolicy::default());
-//! let mut agent = Agent::new(AgentConfig { node, life, role, priority: 100, policy }, Instant::ZERO);
+//! let config = AgentConfig {
+//!     node: NodeId::new("a")?,
+//!     life: "1".to_owned(),
+//!     role: FailoverRole::Primary,
+//!     priority: 100,
+//!     policy: FailoverPolicy::default(),
+//! };
+//! let mut agent = Agent::new(config, Instant::ZERO);
 //! let mut out = Outbox::new();
 //! agent.wake(Instant::ZERO, &mut out);
 //! assert!(matches!(out.as_slice(), [Output::Look { .. }])); // a driver queries the lock service

@@ -6,7 +6,7 @@ use serde::Serialize;
 use crate::agent::Agent;
 use crate::config::FailoverMode;
 use crate::record::{Change, ChangeKind};
-use crate::view::{Holder, View};
+use crate::view::View;
 
 /// The state of failover.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -56,6 +56,20 @@ pub struct FailoverStatus {
     pub changes: Vec<Change>,
 }
 
+/// The part of a [`FailoverStatus`] that says what is going on.
+struct Summary {
+    state: FailoverState,
+    action_required: bool,
+    reason: String,
+}
+
+impl Summary {
+    fn failing_over(to: &NodeId) -> Self {
+        let reason = format!("{to} is about to become primary");
+        Self { state: FailoverState::FailingOver, action_required: false, reason }
+    }
+}
+
 impl Agent {
     /// The state of failover, as this node has last seen it.
     #[must_use]
@@ -70,26 +84,32 @@ impl Agent {
     pub(crate) fn status_in(&self, now: Instant, view: &View, is_fresh: bool) -> FailoverStatus {
         let mode = self.config().policy.mode();
         let record = &view.record;
-        let holder = view.holder.as_ref().filter(|_| is_fresh);
-        let holder = holder.and_then(|holder: &Holder| Some((holder.node()?, holder.ticket)));
+        let holder = match &view.holder {
+            Some(holder) if is_fresh => holder.node().map(|node| (node, holder.ticket)),
+            _ => None,
+        };
         // With the older epoch of the record, services that check it would still admit the previous primary.
-        let epoch = self.acting_epoch().or_else(|| Some(holder.as_ref()?.1));
-        let epoch = epoch.unwrap_or_else(|| record.epoch());
+        let holder_epoch = holder.as_ref().map(|(_, epoch)| *epoch);
+        let epoch = self.acting_epoch().or(holder_epoch).unwrap_or_else(|| record.epoch());
         // The holder of the lock acts only once the record has its epoch.
         let (recorded, beginning) = match holder {
             Some((node, epoch)) if epoch > record.epoch() => (None, Some(node)),
             holder => (holder.map(|(node, _)| node), None),
         };
-        let primary_node = self.is_primary().then(|| self.me().clone()).or(recorded);
-        let (state, action_required, reason) = match &primary_node {
-            Some(primary) => (with_primary(view, primary), false, with_primary_text(view, primary)),
-            None if !is_fresh => (FailoverState::Detecting, false, CUT_OFF.to_owned()),
+        let primary_node = if self.is_primary() { Some(self.me().clone()) } else { recorded };
+        let Summary { state, action_required, reason } = match &primary_node {
+            Some(primary) => Summary {
+                state: with_primary(view, primary),
+                action_required: false,
+                reason: with_primary_text(view, primary),
+            },
+            None if !is_fresh => Summary {
+                state: FailoverState::Detecting,
+                action_required: false,
+                reason: PARTITIONED.to_owned(),
+            },
             None => match &beginning {
-                Some(node) => (
-                    FailoverState::FailingOver,
-                    false,
-                    format!("{node} is about to become primary"),
-                ),
+                Some(node) => Summary::failing_over(node),
                 None => self.without_primary(now, view),
             },
         };
@@ -112,8 +132,8 @@ impl Agent {
         }
     }
 
-    /// State, whether an operator must act, and the reason.
-    fn without_primary(&self, now: Instant, view: &View) -> (FailoverState, bool, String) {
+    /// Explains why no node is primary.
+    fn without_primary(&self, now: Instant, view: &View) -> Summary {
         let record = &view.record;
         let lease = self.config().policy.lease();
         let is_long = |since: Option<Instant>| since.is_some_and(|since| now.since(since) > lease);
@@ -128,11 +148,11 @@ impl Agent {
             } else {
                 ""
             };
-            let text = format!(
+            let reason = format!(
                 "no node is ready to become primary: start a program that waits for the role on a healthy \
                  node that is not a standby{own}"
             );
-            return (state, state == FailoverState::Failed, text);
+            return Summary { state, action_required: state == FailoverState::Failed, reason };
         };
         let is_ordered = record.order.as_ref().is_some_and(|order| order.to == best);
         let is_last = record.last_primary().or(record.home.as_ref()) == Some(&best);
@@ -141,16 +161,15 @@ impl Agent {
             candidate.is_some_and(|candidate| candidate.mode == FailoverMode::Automatic)
         };
         if is_ordered || is_last || (!record.paused && view.ready.iter().any(is_automatic)) {
-            let text = format!("{best} is about to become primary");
-            return (FailoverState::FailingOver, false, text);
+            return Summary::failing_over(&best);
         }
         let cause = if record.paused {
             "failover is paused: resume it, or"
         } else {
             "failover is in manual mode:"
         };
-        let text = format!("no node takes over, because {cause} switch over to {best}");
-        (FailoverState::Detecting, true, text)
+        let reason = format!("no node takes over, because {cause} switch over to {best}");
+        Summary { state: FailoverState::Detecting, action_required: true, reason }
     }
 }
 
@@ -180,7 +199,7 @@ fn with_primary_text(view: &View, primary: &NodeId) -> String {
     }
 }
 
-const CUT_OFF: &str = "this node may be partitioned: the lock service is not responding, so the primary is \
+const PARTITIONED: &str = "this node may be partitioned: the lock service is not responding, so the primary is \
                        unknown; check the network and whether a majority of the cluster is running";
 
 #[cfg(test)]

@@ -92,8 +92,8 @@ fn a8_a_read_leaves_a_node_without_a_leader() {
 fn a8_short_calls_also_detect_a_hanging_node() {
     without_stalls(async {
         let node = Node::listen().await;
-        let (client, _hanging) =
-            tokio::join!(Client::connect([node.address()]), node.welcome(CLUSTER));
+        let connecting = Client::connect([node.address()]);
+        let (client, _hanging) = tokio::join!(connecting, node.welcome(CLUSTER));
         let client = client.expect("the node accepts the client");
         let asking = tokio::spawn(async move {
             loop {

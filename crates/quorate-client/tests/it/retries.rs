@@ -14,8 +14,8 @@ use crate::scripted::{CLUSTER, Node, RawConnection, set, written};
 use crate::{WAIT_MAX, within_limit};
 
 pub(crate) async fn connected_pair(node: &Node) -> (Client, RawConnection) {
-    let (client, connection) =
-        tokio::join!(Client::connect([node.address()]), node.welcome(CLUSTER));
+    let connecting = Client::connect([node.address()]);
+    let (client, connection) = tokio::join!(connecting, node.welcome(CLUSTER));
     (client.expect("the node accepts the client").within(WAIT_MAX), connection)
 }
 

@@ -238,7 +238,8 @@ impl<S: LockService + Clone + 'static> Failover<S> {
         let group = self.group().await?;
         let wait = STATUS_MAX.min(self.lease / 3);
         let view = tokio::time::timeout(wait, group.look(0, Duration::ZERO)).await;
-        self.status_in(view.ok().and_then(Result::ok).map(Box::new)).await
+        let fresh = view.ok().and_then(Result::ok).map(Box::new);
+        self.status_in(fresh).await
     }
 
     /// The state of failover as this node has last seen it, for probes that need an answer at once. It is up
@@ -305,7 +306,9 @@ struct Left<'a, S>(&'a Failover<S>);
 impl<S> Drop for Left<'_, S> {
     fn drop(&mut self) {
         // If the queue is full, the next primary without a program gives the role back at once.
-        let _ = self.0.commands.as_ref().map(|commands| commands.try_send(Command::Left));
+        if let Ok(commands) = &self.0.commands {
+            let _ = commands.try_send(Command::Left);
+        }
     }
 }
 

@@ -158,10 +158,13 @@ impl<S: LockService + Clone + 'static> Task<S> {
             Some(Command::Healthy(is_healthy)) => self.tell(Input::Healthy(is_healthy)),
             Some(Command::Status(view, answer)) => {
                 let now = BootClock.now();
-                let known = || self.agent.status(now);
-                let mut status =
-                    view.map_or_else(known, |view| self.agent.status_in(now, &view, true));
-                if let (None, Some(trouble)) = (&status.primary_node, &self.trouble) {
+                let mut status = match view {
+                    Some(view) => self.agent.status_in(now, &view, true),
+                    None => self.agent.status(now),
+                };
+                if status.primary_node.is_none()
+                    && let Some(trouble) = &self.trouble
+                {
                     status.reason = format!("{} ({trouble})", status.reason);
                 }
                 // An error means that the caller has given up.
@@ -216,7 +219,7 @@ impl<S: LockService + Clone + 'static> Task<S> {
     fn perform_one(&mut self, output: Output, lease: Duration) {
         match output {
             Output::Begin { ticket, until } => {
-                let Group { service, .. } = self.group.clone();
+                let service = self.group.service.clone();
                 let (guard, keeper) = Guard::new(service, self.group.primary(), ticket, until);
                 self.begin(ticket, guard, keeper);
             }

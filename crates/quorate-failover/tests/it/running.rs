@@ -285,7 +285,8 @@ fn a_program_that_fails_is_started_less_and_less_often() {
             };
             running.run(fail).await
         });
-        let (_, second) = (begun.recv().await.unwrap(), begun.recv().await.unwrap());
+        begun.recv().await.unwrap();
+        let second = begun.recv().await.unwrap();
         let third = begun.recv().await.unwrap();
         assert!(third - second > Duration::from_millis(1_500), "{:?}", third - second);
         // The node does not wait for the next start.

@@ -197,7 +197,9 @@ impl World {
         let Node { calls, app, clock, .. } = &mut self.nodes[node];
         calls.clear();
         let is_alone = self.net.rng.chance(500_000);
-        app.take_if(|_| !is_alone);
+        if !is_alone {
+            *app = None;
+        }
         if let Some(app) = app.as_mut().filter(|app| !app.is_alone) {
             app.is_alone = true;
             let end = clock.shows(app.until + self.policy.lease() / 3);
@@ -331,7 +333,9 @@ impl World {
             Output::Look { seen, wait } if seen == self.service.changes && now < since + wait => {
                 self.waiting.insert(number, call);
                 return self.net.at(since + wait, move |world| {
-                    world.waiting.remove(&number).into_iter().for_each(|call| world.call(call));
+                    if let Some(call) = world.waiting.remove(&number) {
+                        world.call(call);
+                    }
                 });
             }
             // The record and the locks are read at different times.
@@ -378,7 +382,9 @@ impl quorate_testnet::World for World {
         match output {
             Output::Begin { ticket, until } => self.begin(node, ticket, until),
             Output::Extended { until } => {
-                self.nodes[node].app.iter_mut().for_each(|app| app.until = until);
+                if let Some(app) = &mut self.nodes[node].app {
+                    app.until = until;
+                }
             }
             Output::End => {
                 let delay = self.net.rng.duration(Duration::ZERO, self.finishing);
