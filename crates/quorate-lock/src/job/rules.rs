@@ -454,7 +454,7 @@ mod tests {
         world.live(&rules, 0..1);
         let waits = [(); 4].map(|()| {
             world.hold(&rules, now, 2);
-            let found = Inherited {
+            let inherited = Inherited {
                 record: world.record.take(),
                 last: None,
                 commands: Commands::default(),
@@ -481,7 +481,7 @@ mod tests {
             // This holder begins once every pause is over, and dies.
             let now = START + round * HOUR;
             world.hold(&rules, now, 2);
-            let found = Inherited {
+            let inherited = Inherited {
                 record: world.record.take(),
                 last: None,
                 commands: Commands::default(),
