@@ -47,8 +47,8 @@ impl ClientBuilder {
         self
     }
 
-    /// Connects to one of the nodes, within 5 s. `addresses` lists their cluster ports as
-    /// `host:port`.
+    /// Connects to one of the nodes, within 5 s. `addresses` lists their cluster ports as `host:port`. This is cancel
+    /// safe.
     ///
     /// # Errors
     ///
@@ -57,10 +57,6 @@ impl ClientBuilder {
     /// # Panics
     ///
     /// Without any address, or outside of a tokio runtime with time and network.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
     pub async fn connect<A: Into<String>>(
         self,
         addresses: impl IntoIterator<Item = A>,

@@ -41,7 +41,7 @@ pub type Runner = running::Runner<Remote>;
 #[derive(Debug, Clone)]
 pub struct Remote {
     pub(crate) reconnector: Arc<Reconnector>,
-    /// The highest revision in any answer to this client or its clones.
+    /// The highest revision in any response to this client or its clones.
     pub(crate) seen: Arc<AtomicU64>,
     pools: Arc<Pools>,
     /// Whether a runner has begun to shut this process down.
@@ -64,7 +64,7 @@ impl Link for Remote {
         level: Option<ConsistencyLevel>,
         wait: Duration,
     ) -> Result<Ran, WriteError> {
-        // These commands may run twice: an unused session expires.
+        // These commands are safe to retry. At worst, an unused session is left to expire.
         let is_idempotent = command.tag.is_some()
             || matches!(
                 command.op,
@@ -103,7 +103,7 @@ impl Link for Remote {
     async fn changed(&self, prefix: &str, seen: u64, wait: Duration) -> Result<u64, Unanswered> {
         match self.wait_for(WaitCall::Change { prefix: prefix.to_owned(), seen }, wait).await {
             Ok(Found::Changed(number)) => Ok(number),
-            // The answer and the deadline can cross.
+            // The deadline can pass while the response is in flight.
             Err(WriteError::Unknown(_)) => Ok(seen),
             Err(error) => Err(error.into()),
             Ok(_) => Err(unexpected().into()),
@@ -260,7 +260,7 @@ pub(crate) fn read_error(error: WriteError) -> ReadError {
     }
 }
 
-/// The answer does not fit the call, so the outcome is unknown.
+/// The response does not match the call, so the outcome is unknown.
 pub(crate) const fn unexpected() -> WriteError {
     WriteError::Unknown(UnknownOutcome::ForwardLost)
 }

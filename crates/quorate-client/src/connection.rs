@@ -1,5 +1,5 @@
-//! One connection to a node. It carries many calls at once, with answers in any order, and detects
-//! a hanging node.
+//! One connection to a node. It multiplexes many calls, whose responses may arrive in any order, and detects a hanging
+//! node with pings.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -50,8 +50,8 @@ struct Calls {
     /// All bytes that were ever added to `out`.
     queued_bytes: u64,
     last_heard: Instant,
-    /// When the last ping was queued, or when the socket last took bytes up to its end: the node
-    /// cannot answer earlier.
+    /// When the last ping was queued, or when the socket last took bytes up to its end: the node cannot respond
+    /// earlier.
     last_ping: Option<Instant>,
 }
 
@@ -107,7 +107,7 @@ pub(crate) enum CallResult {
     Answered(Answer),
     /// No byte of the call was sent.
     Unsent,
-    /// The connection ended before an answer arrived.
+    /// The connection ended before a response arrived.
     Lost,
     /// The node hangs or cannot serve. A call that may run twice can be sent to another node.
     Abandoned,
@@ -195,8 +195,8 @@ impl Connection {
         }
     }
 
-    /// Sends a call and waits for its answer until `deadline`, or until the connection reaches the
-    /// state `abandon_at`, from which on another node may be asked.
+    /// Sends a call and waits for its response until `deadline`, or until the connection reaches the state
+    /// `abandon_at`, after which the call may go to another node.
     pub(crate) async fn ask(
         &self,
         call: &ClientCall,
@@ -211,7 +211,7 @@ impl Connection {
         let deadline = if may_be_held { deadline.min(Instant::now() + HELD_MAX) } else { deadline };
         let request = |number| {
             let left = deadline.saturating_duration_since(Instant::now());
-            // The node must answer a little earlier, since its answer may report how far a write got.
+            // The node must respond a little earlier, since its response may report how far a write got.
             let wait_ms = millis(left - ANSWER_MARGIN.min(left / 4));
             ClientRequest::Ask { number, wait_ms, call: call.clone() }
         };
@@ -351,8 +351,7 @@ impl Connection {
         }
     }
 
-    /// Checks the node while an answer is overdue, even if its caller has gone: later calls would
-    /// wait in vain, too.
+    /// Checks the node while a response is overdue, even if its caller has gone: later calls would wait in vain, too.
     async fn monitor_liveness(&self) {
         loop {
             let last = self.calls().next;
@@ -367,8 +366,7 @@ impl Connection {
         }
     }
 
-    /// Sends a ping to a node with an overdue answer, and closes the connection if the node stays
-    /// silent.
+    /// Sends a ping to a node with an overdue response, and closes the connection if the node stays silent.
     fn check_liveness(&self, now: Instant) -> ConnectionState {
         let mut calls = self.calls();
         let last_heard = calls.last_heard;
@@ -395,7 +393,7 @@ impl Connection {
         }
     }
 
-    /// Notifies all waiting callers that no answer will arrive.
+    /// Notifies all waiting callers that no response will arrive.
     fn end(&self) {
         // The writer has ended, so queued bytes are never sent.
         let sent = self.sent.load(Ordering::Relaxed);
@@ -562,10 +560,10 @@ const SLOTS: u32 = 1_024;
 /// The payload per slot. Larger calls take several slots, so at most 16 MiB are pending.
 const SLOT_BYTES: usize = 16 << 10;
 
-/// How long before the caller's deadline the node must answer.
+/// How long before the caller's deadline the node must respond.
 const ANSWER_MARGIN: Duration = Duration::from_millis(50);
 
-/// The interval between checks of a node with an overdue answer, and of a waiting call.
+/// The interval between checks of a node with an overdue response, and of a waiting call.
 const CHECK_EVERY: Duration = Duration::from_millis(500);
 
 /// How long a node may stay silent after a ping.

@@ -29,7 +29,7 @@ pub(crate) async fn connect(address: &str, tls_ca: Option<&Path>) -> Result<Stre
     secured.map_err(|error| DialError::Tls(error.to_string()))
 }
 
-/// Connects to the first address of `name` that answers. Each address gets a share of the time.
+/// Connects to the first address of `name` that accepts a connection. Each address gets a share of the time.
 async fn dial(name: &str) -> Result<TcpStream, DialError> {
     let found = lookup_host(name).await.map_err(|_| DialError::NoAddress)?;
     let found: Vec<SocketAddr> = found.collect();

@@ -47,7 +47,7 @@ pub enum ReadError {
     /// The node refused or could not complete the read.
     #[error(transparent)]
     Failed(Failure),
-    /// No node answered before the deadline.
+    /// No node responded before the deadline.
     #[error("no node responded in time")]
     Late,
     /// The read was never sent.
@@ -84,7 +84,7 @@ pub enum DialError {
     /// The connection failed.
     #[error("{0}")]
     Io(io::ErrorKind),
-    /// The node has not answered yet.
+    /// The node has not responded yet.
     #[error("the node has not responded yet")]
     NoAnswer,
     /// The node refused this client.
@@ -121,7 +121,7 @@ impl From<io::Error> for DialError {
 impl From<WriteError> for Unanswered {
     fn from(error: WriteError) -> Self {
         match error {
-            // Another node can answer.
+            // Another node can respond.
             WriteError::Failed(Failure::Stopping) => Self::Unknown(error.to_string()),
             WriteError::Failed(failure) => Self::from(&failure),
             WriteError::Unknown(outcome) => Self::Unknown(outcome.to_string()),

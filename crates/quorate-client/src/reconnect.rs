@@ -163,7 +163,7 @@ impl Drop for Reconnector {
     }
 }
 
-/// The only task that dials. Another one can start however this one ends.
+/// The only task that dials. However it ends, dropping it allows another one to start.
 struct DialTask(Arc<Reconnector>);
 
 impl DialTask {
@@ -220,7 +220,7 @@ pub(crate) fn pause(failures: u32) -> Duration {
     random_rng().duration(most / 2, most)
 }
 
-/// A random generator with another seed in every process.
+/// A random generator with a different seed in every process.
 fn random_rng() -> Rng {
     Rng::seeded(entropy())
 }

@@ -14,7 +14,7 @@ use crate::error::WriteError;
 use crate::reconnect::pause;
 
 impl Remote {
-    /// Sends a call to one node after the other, until one answers conclusively or time is up.
+    /// Sends a call to one node after another, until one responds conclusively or the deadline passes.
     pub(crate) async fn ask(
         &self,
         call: ClientCall,
@@ -29,8 +29,7 @@ impl Remote {
             Retry::Numbered => Some(ConnectionState::NotServing),
             Retry::Always => Some(ConnectionState::Retired),
         };
-        // Set when an earlier attempt may have run, so that a later failure is not one of the
-        // write.
+        // Set when an earlier attempt may have run, so that a later failure is not reported as a failure of the write.
         let mut unknown_outcome = None;
         let mut pauses = 0;
         loop {
@@ -59,7 +58,7 @@ impl Remote {
                 }
                 CallResult::Answered(answer) => {
                     self.reconnector.succeeded();
-                    // An earlier try may get the lock that this one did not get.
+                    // An earlier attempt may still acquire the lock that this one was refused.
                     if let Some(why) = unknown_outcome
                         && refuses_lock(&answer)
                     {

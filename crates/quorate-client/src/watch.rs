@@ -13,7 +13,8 @@ use quorate_dist_state::{Failure, Found, Revision, Seen, WaitCall, Watched};
 use crate::client::Remote;
 use crate::error::{ReadError, WriteError};
 
-/// The changes of all keys with one prefix, also across nodes. [`Client::watch`](crate::Client::watch) returns it.
+/// The changes of all keys with one prefix. It continues when the client moves to another node.
+/// [`Client::watch`](crate::Client::watch) returns it.
 pub struct Watch {
     link: Remote,
     prefix: Bytes,
@@ -85,7 +86,7 @@ impl Watch {
                     self.received = changes.into();
                     self.received_up_to = seen;
                 }
-                // The response and the deadline can cross.
+                // The deadline can pass while the response is in flight.
                 Err(WriteError::Unknown(_)) => {}
                 // The deadline of the request may have passed while nobody waited for it.
                 Err(_) if is_resumed => {}

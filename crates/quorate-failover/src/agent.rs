@@ -23,32 +23,32 @@ pub struct Agent {
     unhealthy_since: Option<Instant>,
     pub(crate) view: Option<View>,
     pub(crate) seen_at: Option<Instant>,
-    /// When the next look begins; `None` while one is under way.
+    /// When to read the view next; `None` while a read is in flight.
     look_at: Option<Instant>,
-    /// Since when the lock of the primary is free.
+    /// When the lock of the primary was first seen to be free.
     pub(crate) free_since: Option<Instant>,
-    /// Since when no candidate is ready.
+    /// When this agent first saw that no candidate is ready.
     pub(crate) deserted_since: Option<Instant>,
     /// The ID of the order in the last view, if it had one.
     order_id: Option<u64>,
     /// When `order_id` last changed.
     order_since: Instant,
-    /// Since when this node is the home, and ready, and another one is primary.
+    /// The start of the wait for a failback: this node is the home and ready, but another one is primary.
     away_since: Option<Instant>,
-    /// The number of the last try to acquire the lock.
+    /// The number of the last attempt to acquire the lock.
     attempt: u64,
-    /// No new try before this moment.
+    /// The earliest moment for the next attempt.
     retry_at: Instant,
     write: Write,
     deadline: Option<Instant>,
 }
 
-/// The way to the role and back.
+/// Where this agent stands in acquiring, holding and losing the role.
 #[derive(Debug, PartialEq, Eq)]
 enum Phase {
     /// Another node may be primary.
     Waiting,
-    /// A call for the lock is under way.
+    /// A request for the lock is in flight.
     Acquiring,
     /// The lock is held, but the program does not act yet.
     Confirming { held: Held, is_recorded: bool },
@@ -78,13 +78,13 @@ impl Held {
 /// The lock `ready/<node>`.
 #[derive(Debug, PartialEq, Eq)]
 enum Ready {
-    /// Not held. The next try is due then.
+    /// Not held. The next attempt is due at this moment.
     No(Instant),
     Acquiring,
     Yes(Held),
 }
 
-/// The last change of the record. The next one waits for the answer, and then for a newer view.
+/// The last change of the record. The next one waits for the response, and then for a newer view.
 #[derive(Debug, PartialEq, Eq)]
 enum Write {
     Seen,
@@ -99,7 +99,7 @@ pub const HANDOVER: Duration = Duration::from_secs(10);
 const MOVES_MAX: usize = 3;
 
 impl Agent {
-    /// An agent that begins at `now`. It wants a call of `wake` at once.
+    /// Creates an agent that starts at `now`. Call `wake` at once.
     #[must_use]
     pub const fn new(config: AgentConfig, now: Instant) -> Self {
         Self {
@@ -186,7 +186,7 @@ impl Agent {
         format!("{}{attempt}", self.life())
     }
 
-    /// The beginning of all owners of this life.
+    /// The prefix of all owner names that this process uses.
     fn life(&self) -> String {
         let life = if mutant!("one-owner-per-node") { "" } else { &self.config.life };
         format!("{}/{life}/", self.config.node)
@@ -360,7 +360,7 @@ impl Agent {
         }
     }
 
-    /// Releases the lock if this life holds it without use: the answer to a call was lost, or a release.
+    /// Releases the lock if this process holds it without knowing, because a response or a release was lost.
     fn release_forgotten(&mut self, out: &mut Outbox<Output>) {
         let holder = self.view.as_ref().and_then(|view| view.holder.as_ref());
         let own = holder.filter(|holder| holder.owner.starts_with(&self.life()));
@@ -441,7 +441,7 @@ impl Agent {
         }
     }
 
-    /// Asks the program to finish if another node shall be primary, or if this node stops (rule R3).
+    /// Asks the program to finish if another node should become primary, or if this node stops (rule R3).
     fn hand_over(&mut self, now: Instant, out: &mut Outbox<Output>) {
         let me = self.config.node.clone();
         let Phase::Acting { held, ending_since } = &mut self.phase else { return };
@@ -477,7 +477,7 @@ impl Agent {
         held.extend(Lock::Primary, now, out);
     }
 
-    /// Stops the program if its time is over.
+    /// Stops the program if its lease has run out.
     fn check_lease(&mut self, now: Instant, out: &mut Outbox<Output>) {
         if let Phase::Acting { held, .. } = &self.phase
             && self.until(held) <= now
@@ -549,7 +549,7 @@ impl Agent {
         u64::try_from((free + lease).as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// The order that this agent gives by itself (rules R3 and R4).
+    /// The order that this agent issues automatically (rules R3 and R4).
     fn own_order(&self, now: Instant, view: &View) -> Option<Order> {
         let policy = &self.config.policy;
         let record = &view.record;
@@ -585,7 +585,7 @@ impl Machine for Agent {
     type Output = Output;
 
     fn handle(&mut self, now: Instant, input: Input, out: &mut Outbox<Output>) {
-        // First, because a late answer must not extend a time that is over.
+        // First, because a late response must not extend a lease that has run out.
         self.check_lease(now, out);
         match input {
             Input::Seen(reply) => self.seen(now, reply),

@@ -1,11 +1,11 @@
-//! The settings of an agent.
+//! The settings of an agent, and the timing that follows from its policy: the lease and the tolerated silence.
 
 use std::time::Duration;
 
 use quorate_core::{NodeId, certain};
 use serde::{Deserialize, Serialize};
 
-/// Which part a node takes in failover.
+/// The role that a node is configured for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
@@ -39,11 +39,10 @@ pub enum FailoverMode {
 pub struct FailoverPolicy {
     /// Whether this node may take over by itself ([`FailoverMode`]). Default `true`.
     pub auto_failover_enabled: bool,
-    /// The number of intervals without a sign of life after which the primary is replaced. 2 to 100,
-    /// default 3.
+    /// The number of intervals without a heartbeat after which the primary is replaced. 2 to 100, default 3.
     pub failure_threshold: u32,
-    /// The primary confirms its lock twice in each interval. Default 500 ms. `Failover::start`
-    /// uses a longer one if the lock service needs more time to elect a leader.
+    /// The primary renews its lock twice in each interval. Default 500 ms. `Failover::start` uses a longer one if the
+    /// lock service needs more time to elect a leader.
     pub health_check_interval: Duration,
     /// How long the home must be ready before the role returns to it. Default 60 s.
     pub recovery_wait_time: Duration,
@@ -76,7 +75,7 @@ pub enum PolicyError {
          raise health_check_interval to {interval:?} or failure_threshold, or lower the election timeout"
     )]
     Election {
-        /// How long the primary keeps its role while the lock service does not answer.
+        /// How long the primary keeps its role while the lock service does not respond.
         tolerated: Duration,
         /// The longest election, with a reserve of a quarter.
         needed: Duration,
@@ -92,7 +91,7 @@ impl FailoverPolicy {
         self.health_check_interval.saturating_mul(self.failure_threshold)
     }
 
-    /// How long the program may act after the moment at which the last confirmed extension was sent.
+    /// How long the program may act after the moment at which the last acknowledged extension was sent.
     ///
     /// The program needs the last third of the lease to stop.
     #[must_use]
@@ -109,13 +108,13 @@ impl FailoverPolicy {
         }
     }
 
-    /// How long the lock service may be without an answer before the program loses its role.
+    /// How long the lock service may be unresponsive before the program loses its role.
     #[must_use]
     pub fn tolerated_silence(&self) -> Duration {
         self.acting_time().saturating_sub(self.health_check_interval * 3 / 5)
     }
 
-    /// Checks the policy by itself.
+    /// Checks the policy, regardless of the lock service.
     ///
     /// # Errors
     ///
@@ -132,10 +131,6 @@ impl FailoverPolicy {
     }
 
     /// Checks the policy for a lock service with leader elections of up to `election_timeout_max`.
-    ///
-    /// # Errors
-    ///
-    /// [`PolicyError`].
     pub fn check_with_elections(&self, election_timeout_max: Duration) -> Result<(), PolicyError> {
         self.check()?;
         let tolerated = self.tolerated_silence();
@@ -171,10 +166,10 @@ impl FailoverPolicy {
 pub struct AgentConfig {
     /// The node of the agent.
     pub node: NodeId,
-    /// A text without `/` that differs in each start of a process. So a restarted process does not take
-    /// the lock of its earlier life for its own.
+    /// A string without `/` that is different each time the process starts, so that a restarted process does not
+    /// mistake its predecessor's lock for its own.
     pub life: String,
-    /// The part that the node takes.
+    /// The configured role of the node.
     pub role: FailoverRole,
     /// Among otherwise equal nodes the highest priority becomes primary. Default 100.
     pub priority: u8,

@@ -16,16 +16,16 @@ pub enum Lock {
     Ready,
 }
 
-/// The answer of the lock service to a call; `None` if there was none. Then the call may have taken
-/// effect, or may still do so.
+/// The response of the lock service to a call; `None` if there was none. Then the call may have taken effect, or may
+/// still do so.
 pub type Reply<T> = Option<T>;
 
 /// An event for an [`Agent`](crate::Agent).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Input {
-    /// The answer to [`Output::Look`].
+    /// The response to [`Output::Look`].
     Seen(Reply<Box<View>>),
-    /// The answer to [`Output::TryLock`].
+    /// The response to [`Output::TryLock`].
     Locked {
         /// The lock.
         lock: Lock,
@@ -34,7 +34,7 @@ pub enum Input {
         /// The ticket, or `None` if another owner holds the lock.
         reply: Reply<Option<FencingToken>>,
     },
-    /// The answer to [`Output::Extend`].
+    /// The response to [`Output::Extend`].
     Extended {
         /// The lock.
         lock: Lock,
@@ -45,7 +45,7 @@ pub enum Input {
         /// `false` if the ticket no longer holds the lock.
         reply: Reply<bool>,
     },
-    /// The answer to [`Output::Write`].
+    /// The response to [`Output::Write`].
     Written {
         /// The epoch of the record in the call.
         epoch: FencingToken,
@@ -56,19 +56,19 @@ pub enum Input {
     Wanted(bool),
     /// The program has stopped acting as primary.
     Finished,
-    /// Whether the node is healthy and has caught up. At the start it is.
+    /// Whether the node is healthy and has caught up. Initially it is.
     Healthy(bool),
-    /// The node stops, so it gives up the role and stays away from it.
+    /// The node is stopping, so it gives up the role and no longer competes for it.
     Stop,
 }
 
 /// An instruction of an [`Agent`](crate::Agent).
 ///
-/// The first five are calls of a `LockService`. Each of them except `Release` must be answered once,
-/// within half a lease (`Look`: within `wait` and half a lease).
+/// The first five are calls of a `LockService`. Each of them except `Release` must get one response, within half a
+/// lease (`Look`: within `wait` and half a lease).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Output {
-    /// Wait for a change after `seen`, but not longer than `wait`. Then read the common knowledge.
+    /// Wait for a change after `seen`, but not longer than `wait`. Then read the record and the locks.
     Look {
         /// As in the last view.
         seen: u64,
@@ -81,7 +81,7 @@ pub enum Output {
         lock: Lock,
         /// The owner.
         owner: String,
-        /// The current time, for the answer.
+        /// The current time, for the response.
         sent: Instant,
     },
     /// Extend a lock.
@@ -90,7 +90,7 @@ pub enum Output {
         lock: Lock,
         /// The ticket.
         ticket: FencingToken,
-        /// The current time, for the answer.
+        /// The current time, for the response.
         sent: Instant,
     },
     /// Release a lock.

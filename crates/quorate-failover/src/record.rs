@@ -1,4 +1,4 @@
-//! The record beside the lock: home, order, pause, candidates and history.
+//! The record that agents share next to the lock: home, order, pause, candidates and history.
 
 use std::collections::BTreeMap;
 
@@ -12,9 +12,9 @@ use crate::config::FailoverMode;
 /// An unknown kind or mode becomes `other`, so a release that adds one also needs a field for it.
 pub(crate) type LaterFields = BTreeMap<String, Value>;
 
-/// The common knowledge beside the lock. Agents change it by compare-and-swap.
+/// The state that all agents share next to the lock. Agents change it by compare-and-swap.
 ///
-/// It only decides when the role moves. That at most one program acts depends on the lock alone.
+/// It only decides when the role moves. The lock alone guarantees that at most one program acts.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
@@ -73,7 +73,7 @@ pub struct Order {
     pub to: NodeId,
     /// The reason, for programs.
     pub kind: ChangeKind,
-    /// The reason in words.
+    /// The reason, for people.
     pub reason: String,
     /// Whether an agent gave the order, and not an operator.
     pub is_automatic: bool,
@@ -95,7 +95,7 @@ pub struct Change {
     pub to: NodeId,
     /// The reason, for programs.
     pub kind: ChangeKind,
-    /// The reason in words.
+    /// The reason, for people.
     pub reason: String,
     /// Whether an agent decided the change, and not an operator.
     pub is_automatic: bool,
@@ -132,7 +132,7 @@ impl Record {
         self.paused = true;
     }
 
-    /// Ends a pause, and lets the role return home again, although it has moved often.
+    /// Ends a pause, and lets the role return home again, even if it has moved often.
     pub fn resume(&mut self) {
         self.paused = false;
         self.resumed_at = self.epoch();

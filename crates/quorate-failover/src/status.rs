@@ -19,7 +19,7 @@ pub enum FailoverState {
     Detecting,
     /// The lock of the primary is free, and a candidate takes over.
     FailingOver,
-    /// Another node than the home is primary.
+    /// A node other than the home is primary.
     FailedOver,
     /// The role returns home.
     Recovering,
@@ -35,7 +35,7 @@ pub struct FailoverStatus {
     pub state: FailoverState,
     /// The node that holds the lock of the primary and has recorded its epoch.
     pub primary_node: Option<NodeId>,
-    /// Whether the program of this node acts as primary and may go on.
+    /// Whether the program of this node acts as primary and may continue.
     pub is_primary: bool,
     /// The nodes that are ready to take over, the best one first.
     pub secondary_nodes: Vec<NodeId>,
@@ -50,7 +50,7 @@ pub struct FailoverStatus {
     /// The fencing token of `primary_node`. Without a primary, that of the node that is taking over or of the last
     /// primary.
     pub epoch: FencingToken,
-    /// The state in words, and the next step for an operator if there is one.
+    /// A description of the state, and the next step for an operator if there is one.
     pub reason: String,
     /// The last changes, the newest at the end.
     pub changes: Vec<Change>,
@@ -200,7 +200,7 @@ fn with_primary_text(view: &View, primary: &NodeId) -> String {
 }
 
 const PARTITIONED: &str = "this node may be partitioned: the lock service is not responding, so the primary is \
-                       unknown; check the network and whether a majority of the cluster is running";
+                           unknown; check the network and whether a majority of the cluster is running";
 
 #[cfg(test)]
 mod tests {

@@ -1,4 +1,4 @@
-//! The common knowledge of the agents, as one agent has read it.
+//! One agent's view of the shared record and locks, and the ranking of the candidates.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -9,8 +9,8 @@ use crate::record::Record;
 
 /// The record, the holder of the lock, and the candidates that are ready.
 ///
-/// The parts are read one after the other, so they may not fit together. A wrong view costs time, but
-/// never makes a second primary.
+/// The parts are read one after the other, so they may be inconsistent. A wrong view can delay a failover, but never
+/// causes split brain.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct View {
     /// The number for the next `LockService::changed`.
@@ -23,7 +23,7 @@ pub struct View {
     pub holder: Option<Holder>,
     /// The candidates that hold their `ready` lock.
     pub ready: BTreeSet<NodeId>,
-    /// The wall clock of this node, in milliseconds since 1970. It only serves the history.
+    /// The wall clock of this node, in milliseconds since 1970. It is only used for the history.
     pub wall_ms: u64,
 }
 

@@ -1,4 +1,4 @@
-//! The guard of a held lock, and the task that extends the lock.
+//! [`Lock`]: the guard of a held lock, and the task that renews and releases it.
 
 use std::fmt;
 use std::future::pending;
@@ -15,9 +15,11 @@ use crate::renewal::{reached, renew_aligned, repeat};
 
 /// A held lock. It is extended until the guard is released or dropped.
 ///
-/// A process that is paused or partitioned loses its lock without noticing at once. Its writes through
-/// [`state`](Self::state) fail then. Pass [`token`](Self::token) along to any other system, and let that
-/// system refuse a token below the highest one that it has seen.
+/// A process that is paused or partitioned can lose its lock without noticing at once. From then on, its writes through
+/// [`state`](Self::state) fail. Pass [`token`](Self::token) along to any other system, and let that system refuse a
+/// token below the highest one that it has seen.
+///
+/// Waiting for [`ends`](Self::ends) or [`lost`](Self::lost) is cancel safe.
 ///
 /// Keep the guard in a variable. The compiler warns if it is dropped right away:
 ///
@@ -38,7 +40,7 @@ pub struct Lock<S> {
 /// The time for which the holder may rely on the lock.
 #[derive(Debug, Clone, Copy)]
 struct Tenure {
-    /// The lock is held until then for certain; [`Instant::ZERO`] once it is lost.
+    /// The lock is guaranteed to be held until this moment; [`Instant::ZERO`] once it is lost.
     until: Instant,
     /// Whether the holder should finish its work.
     is_ending: bool,
@@ -61,7 +63,7 @@ impl<S> fmt::Debug for Lock<S> {
 }
 
 impl<S> Lock<S> {
-    /// The guard of the lock `name`, which `ticket` holds in `service` until `until` for certain. The
+    /// Creates the guard of the lock `name`, which `ticket` is guaranteed to hold in `service` until `until`. The
     /// [`Keeper`] must extend and release the lock, as [`keep`] does.
     pub fn new(service: S, name: String, ticket: FencingToken, until: Instant) -> (Self, Keeper) {
         let (lease, leased) = watch::channel(Tenure { until, is_ending: false });
@@ -82,7 +84,7 @@ impl<S> Lock<S> {
         self.ticket
     }
 
-    /// The holder can rely on the lock until then, also if the lock cannot be extended. A past moment if
+    /// The moment until which the holder can rely on the lock, even if it cannot be extended. It has already passed if
     /// the lock is lost.
     #[must_use]
     pub fn until(&self) -> tokio::time::Instant {
@@ -93,12 +95,8 @@ impl<S> Lock<S> {
         self.lease.borrow().until.since(BootClock.now())
     }
 
-    /// Returns when the holder should finish its work: the service around the lock stops, or another
-    /// holder is wanted. It also returns when the lock is lost.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
+    /// Returns when the holder should finish its work: the service around the lock is shutting down, or another holder
+    /// should take over. It also returns when the lock is lost.
     pub async fn ends(&self) {
         let mut lease = self.lease.clone();
         tokio::select! {
@@ -110,10 +108,6 @@ impl<S> Lock<S> {
     }
 
     /// Returns when the lock is lost.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
     pub async fn lost(&self) {
         reached(self.lease.clone(), |lease| lease.until).await;
     }
@@ -139,8 +133,8 @@ impl<S> Lock<S> {
         let _ = lease.wait_for(|lease| lease.is_ending || lease.until == Instant::ZERO).await;
     }
 
-    /// Runs `work` while the lock is held, and then releases the lock. If the lock is lost before, `work` is
-    /// dropped, and the result is `None`.
+    /// Runs `work` while the lock is held, and then releases the lock. If the lock is lost first, `work` is dropped,
+    /// and the result is `None`.
     ///
     /// # Cancel safety
     ///
@@ -162,7 +156,7 @@ impl<S> Lock<S> {
         Some(done)
     }
 
-    /// Releases the lock. When this returns, others can have it.
+    /// Releases the lock. When this returns, others can acquire it.
     ///
     /// # Errors
     ///
@@ -171,7 +165,7 @@ impl<S> Lock<S> {
     ///
     /// # Cancel safety
     ///
-    /// Safe: the lock is released all the same.
+    /// Safe: the lock is still released.
     pub async fn release(self) -> Result<(), Unanswered> {
         let Self { lease, released, .. } = self;
         drop(lease);
@@ -181,10 +175,6 @@ impl<S> Lock<S> {
 
 impl<S: LockService> Lock<S> {
     /// The [ID of the store](crate::store_id) that issued the token.
-    ///
-    /// # Errors
-    ///
-    /// Those of the store.
     pub async fn store_id(&self) -> Result<Vec<u8>, Unanswered> {
         crate::store_id(&self.service).await
     }
@@ -213,7 +203,7 @@ impl Keeper {
         self
     }
 
-    /// The lock is held until `until` for certain.
+    /// Tells the holder that the lock is guaranteed to be held until `until`.
     pub fn extended(&self, until: Instant) {
         // Waiters read the lease again before it ends, so a renewal need not wake them.
         self.lease.send_if_modified(|lease| {
@@ -223,7 +213,7 @@ impl Keeper {
         });
     }
 
-    /// The lock is lost.
+    /// Tells the holder that the lock is lost.
     pub fn lost(&self) {
         self.extended(Instant::ZERO);
     }
@@ -233,16 +223,12 @@ impl Keeper {
         self.lease.send_modify(|lease| lease.is_ending = true);
     }
 
-    /// Returns when the holder has dropped the guard, or wants to release the lock.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
+    /// Returns when the holder has dropped the guard, or wants to release the lock. This is cancel safe.
     pub async fn dropped(&self) {
         self.lease.closed().await;
     }
 
-    /// The lock is released; or the service did not confirm it.
+    /// Tells the holder that the lock is released, or that the service did not acknowledge the release.
     pub fn released(self, result: Result<(), Unanswered>) {
         // An error means that the holder does not wait for it.
         let _ = self.released.send(result);
@@ -258,8 +244,8 @@ impl Keeper {
     }
 }
 
-/// The guard of the lock `name`, which `ticket` holds in `service`, and the task that keeps it. The lock lasts for
-/// `ttl` from `since` on, at least.
+/// Returns the guard of the lock `name`, which `ticket` holds in `service`, and the task that renews it. The lock must
+/// last for at least `ttl` from `since`.
 pub fn hold<S: LockService + Clone>(
     service: S,
     (name, ticket): (String, FencingToken),

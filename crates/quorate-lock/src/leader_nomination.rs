@@ -101,7 +101,7 @@ impl<S: LockService> Candidate<S> {
         }
     }
 
-    /// Keeps or takes the lock if possible, and returns its holder.
+    /// Renews or acquires the lock if possible, and returns its holder.
     async fn compete(&mut self, owner: &str) -> Result<Option<MasterNomination>, Unanswered> {
         self.held = match self.held {
             Some(ticket) if self.store.extend(&self.name, ticket).await? => Some(ticket),

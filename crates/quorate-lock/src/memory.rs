@@ -10,7 +10,7 @@ use tokio::sync::watch;
 
 /// Locks for the tasks of one process. Clones share them.
 ///
-/// Use it in tests, and for programs that also run alone.
+/// Use it in tests, and in programs that can also run as a single instance.
 #[derive(Debug, Clone)]
 pub struct MemoryLocks {
     tables: Arc<Mutex<Tables>>,
@@ -141,7 +141,7 @@ impl LockService for MemoryLocks {
         Box::pin(async move {
             let mut changes = self.changes.subscribe();
             let changed = changes.wait_for(|number| *number != seen);
-            // An error means that the time is over.
+            // An error means that the wait has timed out.
             let _ = tokio::time::timeout(wait, changed).await;
             Ok(*self.changes.borrow())
         })
@@ -149,7 +149,8 @@ impl LockService for MemoryLocks {
 }
 
 impl Fenced for MemoryLocks {
-    /// The memory of one process has no writes of lost holders: the future of a holder ends before.
+    /// No fencing is needed within one process, because a holder's future is dropped before it could write under a lost
+    /// lock.
     fn under_lock(&self, _name: &str, _ticket: FencingToken) -> Self {
         self.clone()
     }

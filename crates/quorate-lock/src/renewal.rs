@@ -1,4 +1,4 @@
-//! Drives a [`Lease`] on tokio: before it is used, while it is held, and when it is released.
+//! Lease renewal and retries on tokio. Drives a [`Lease`] before it is used, while it is held, and when it is released.
 
 use std::time::Duration;
 
@@ -6,16 +6,12 @@ use quorate_core::{BootClock, Clock as _, Instant, Lease, Unanswered};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-/// Renews `lease` until it [is fresh](Lease::is_fresh), so that work may begin under it. Returns when the
-/// acknowledged request was sent, or `None` if the lease is lost. `extend` reports whether it was still held.
+/// Renews `lease` until it [is fresh](Lease::is_fresh), so that work may begin under it. Returns when the acknowledged
+/// request was sent, or `None` if the lease is lost. `extend` reports whether it was still held. This is cancel safe.
 ///
 /// # Errors
 ///
 /// [`Unanswered::Unknown`] if the lease is not fresh by `deadline`, or another error of `extend`.
-///
-/// # Cancel safety
-///
-/// Safe.
 pub async fn refresh<F>(
     mut lease: Lease,
     deadline: Instant,
@@ -57,7 +53,8 @@ where
     renew_aligned(lease, false, extend, renewed).await;
 }
 
-/// As [`renew`]. Leases of one TTL that `is_aligned` are renewed at the same moments, so that a store can batch the writes.
+/// As [`renew`]. With `is_aligned`, leases with the same TTL are renewed at the same moments, so that a store can batch
+/// the writes.
 pub(crate) async fn renew_aligned<F>(
     mut lease: Lease,
     is_aligned: bool,
@@ -127,11 +124,7 @@ where
     }
 }
 
-/// Returns when the boot clock has reached the moment `until` in the newest value of `leased`.
-///
-/// # Cancel safety
-///
-/// Safe.
+/// Returns when the boot clock has reached the moment `until` in the newest value of `leased`. This is cancel safe.
 pub async fn reached<T>(mut leased: watch::Receiver<T>, until: impl Fn(&T) -> Instant) {
     loop {
         let left = until(&leased.borrow_and_update()).since(BootClock.now());

@@ -11,10 +11,6 @@ pub const STORE_ID: &str = reserved_names::STORE_ID;
 pub const STORE_ID_PREFIX: &str = "store ";
 
 /// The random ID of `store`, which the first caller creates.
-///
-/// # Errors
-///
-/// Those of `store`.
 pub async fn store_id(store: &dyn LockService) -> Result<Vec<u8>, Unanswered> {
     loop {
         if let Some((id, _)) = store.get(STORE_ID).await? {

@@ -1,4 +1,5 @@
-//! The calls of a [`LockService`](quorate_core::LockService) as commands of the shared state.
+//! The calls of a [`LockService`](quorate_core::LockService) as commands of the shared state. Each fails as the method
+//! of the same name does.
 
 use std::time::Duration;
 
@@ -14,10 +15,6 @@ use crate::protocol::reply::{LockReply, Reply};
 use crate::protocol::request::Query;
 
 /// As [`LockService::try_lock`](quorate_core::LockService::try_lock).
-///
-/// # Errors
-///
-/// [`Unanswered`].
 pub async fn try_lock(
     state: &impl Commands,
     name: &str,
@@ -45,10 +42,6 @@ pub async fn try_lock(
 }
 
 /// As [`LockService::extend`](quorate_core::LockService::extend).
-///
-/// # Errors
-///
-/// [`Unanswered`].
 pub async fn extend(
     state: &impl Commands,
     name: &str,
@@ -69,10 +62,6 @@ pub(crate) async fn extend_call(
 }
 
 /// As [`LockService::release`](quorate_core::LockService::release).
-///
-/// # Errors
-///
-/// [`Unanswered`].
 pub async fn release(
     state: &impl Commands,
     name: &str,
@@ -92,10 +81,6 @@ pub(crate) async fn release_call(
 }
 
 /// As [`LockService::holder`](quorate_core::LockService::holder).
-///
-/// # Errors
-///
-/// [`Unanswered`].
 pub async fn holder(
     state: &impl Commands,
     name: &str,
@@ -107,10 +92,6 @@ pub async fn holder(
 }
 
 /// As [`LockService::get`](quorate_core::LockService::get).
-///
-/// # Errors
-///
-/// [`Unanswered`].
 pub async fn get(state: &impl Commands, key: &str) -> Result<Option<(Vec<u8>, u64)>, Unanswered> {
     match state.find(Query::Get { key: bytes(key) }).await? {
         Found::Item(item) => Ok(item.map(|item| (item.value.into(), item.mod_revision.0))),
@@ -119,10 +100,6 @@ pub async fn get(state: &impl Commands, key: &str) -> Result<Option<(Vec<u8>, u6
 }
 
 /// As [`LockService::compare_and_swap`](quorate_core::LockService::compare_and_swap).
-///
-/// # Errors
-///
-/// [`Unanswered`].
 pub async fn compare_and_swap<S: Commands>(
     state: &S,
     key: &str,

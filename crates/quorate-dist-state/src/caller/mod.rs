@@ -25,7 +25,7 @@ pub trait Commands: Send + Sync {
     /// Executes a command.
     fn execute(&self, op: Op) -> impl Future<Output = Result<Reply, Self::Error>> + Send;
 
-    /// Reads with every write that was acknowledged before the call.
+    /// Performs a linearizable read, which sees every write that was acknowledged before the call.
     fn find(&self, query: Query) -> impl Future<Output = Result<Found, Unanswered>> + Send;
 
     /// The error for a reply that belongs to another command, which is a bug.

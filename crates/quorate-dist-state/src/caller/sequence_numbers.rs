@@ -7,8 +7,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::protocol::failure::UnknownOutcome;
 
-/// Gives sequence numbers to the writes of one session, and tracks their attempts. If one attempt
-/// may have taken effect, the write cannot count as failed because another attempt did.
+/// Assigns sequence numbers to the writes of one session, and tracks their attempts. Once any attempt of a write may
+/// have taken effect, the failure of another attempt no longer means that the write failed.
 ///
 /// For clients that write with [`Tag`](crate::Tag)s of their own.
 #[derive(Debug, Default)]
@@ -19,7 +19,7 @@ pub struct SequenceNumbers {
 
 #[derive(Debug, Default)]
 struct Tried {
-    /// Attempts without an end. A cancelled attempt never ends.
+    /// The attempts that have not ended. A cancelled attempt never ends.
     open: u32,
     /// Why an attempt may have taken effect.
     reason: Option<UnknownOutcome>,

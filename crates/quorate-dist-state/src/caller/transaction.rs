@@ -99,10 +99,6 @@ impl<S: Commands> Transaction<S> {
     }
 
     /// As [`commit`](Self::commit), but returns only whether all conditions were true.
-    ///
-    /// # Errors
-    ///
-    /// As [`commit`](Self::commit).
     #[doc(hidden)]
     #[deprecated(note = "use `commit`, whose result cannot be ignored by accident")]
     pub async fn run(self) -> Result<bool, S::Error> {

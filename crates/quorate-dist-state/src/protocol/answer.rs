@@ -1,4 +1,4 @@
-//! Answers to requests. Each request ends as ok, failed or unknown.
+//! The responses to requests. Each request succeeds, fails, or has an unknown outcome.
 
 use bytes::Bytes;
 use quorate_core::{
@@ -14,7 +14,7 @@ use super::lock_error::LockError;
 use super::reply::Reply;
 use super::write_result::Ran;
 
-/// The answer to a request.
+/// The response to a request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Answer {
     /// Committed and applied; or, at [`ConsistencyLevel::Eventual`], on the leader's disk.
@@ -58,12 +58,12 @@ pub enum Answer {
     Status(WriteStatus),
     /// The progress of each replica.
     Replicas {
-        /// The leader that answered.
+        /// The leader that responded.
         leader: NodeId,
         /// All replicas, including the leader.
         replicas: Vec<Replica>,
     },
-    /// The rolled-back writes of the node, ordered by id.
+    /// The rolled-back writes of the node, ordered by ID.
     Rejected(Vec<RolledBackEntries>),
 }
 
@@ -88,11 +88,11 @@ impl From<NotDone> for Unanswered {
 }
 
 impl Answer {
-    /// The result, as `pick` finds it in the answer.
+    /// Extracts the result from the response with `pick`.
     ///
     /// # Errors
     ///
-    /// [`NotDone`]. The outcome is also unknown if the answer belongs to another request, which is a bug.
+    /// [`NotDone`]. The outcome is also unknown if the response belongs to another request, which is a bug.
     pub fn result<T>(self, pick: impl FnOnce(Self) -> Option<T>) -> Result<T, NotDone> {
         match self {
             Self::Failed(failure) => Err(NotDone::Failed(failure)),
@@ -105,10 +105,6 @@ impl Answer {
     }
 
     /// The result of a [write](crate::Request::Write), as in [`result`](Self::result).
-    ///
-    /// # Errors
-    ///
-    /// [`NotDone`].
     pub fn ran(self) -> Result<Ran, NotDone> {
         self.result(|answer| match answer {
             Self::Written { reply, at: log_id, reached, acked } => {
@@ -118,7 +114,7 @@ impl Answer {
         })
     }
 
-    /// The revision that the answer shows to its client; `None` if it shows none.
+    /// The revision that the response reveals to its client, if any.
     #[must_use]
     pub const fn revision(&self) -> Option<Revision> {
         match self {
@@ -128,8 +124,8 @@ impl Answer {
         }
     }
 
-    /// Returns a small answer in place of this one, which is too large for the connection or for its full
-    /// queue. `None` if this answer is small already.
+    /// Returns a small response in place of this one, which is too large for the connection or for its full queue.
+    /// `None` if this response is small already.
     #[must_use]
     pub fn instead(&self, is_too_large: bool) -> Option<Self> {
         match self {
@@ -189,7 +185,7 @@ pub enum Found {
         /// Whether more follow.
         more: bool,
     },
-    /// A client has the lock, or the reason why not.
+    /// The ticket with which a client holds the lock, or why it did not get the lock.
     Lock(Result<FencingToken, LockError>),
     /// A number that changes with the watched keys and locks.
     Changed(u64),
@@ -204,12 +200,12 @@ pub enum Found {
     LockCall {
         /// The ticket of the holder.
         ticket: FencingToken,
-        /// The number of the call; 0 if the cluster has no numbers yet.
+        /// The number of the call; 0 if the cluster is older than format 4.
         call: u64,
     },
 }
 
-/// The state of a lock's ticket in one state.
+/// Where a ticket stands in the queue of its lock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TicketState {
     /// The command that created the ticket is not applied yet.
@@ -251,7 +247,7 @@ mod tests {
         };
         let large = written(Reply::StateMachine { answer: "x".into(), revision: Revision(5) });
         assert_eq!(large.instead(true), Some(written(Reply::Pending)));
-        // A retry in a session gets the whole answer.
+        // A retry in a session gets the whole response.
         assert_eq!(large.instead(false), Some(Answer::Unknown(UnknownOutcome::ForwardLost)));
         assert_eq!(written(Reply::Pending).instead(true), None);
         let found = Answer::Found { found: Found::Revision, revision: Revision(5) };

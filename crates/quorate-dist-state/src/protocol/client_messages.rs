@@ -16,12 +16,11 @@ pub const WAITS_MAX: usize = 768;
 /// A message from a client to a node, up to version 3 of the protocol. See [`ClientRequest`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ClientMessage {
-    /// A request. Each is answered once; answers may come in any order.
+    /// A request. Each gets one response, and responses may arrive in any order.
     Ask {
-        /// Identifies the answer. The client chooses it, and should use each number once per
-        /// connection.
+        /// Identifies the response. The client chooses it, and should use each number once per connection.
         number: u64,
-        /// How long the client waits for the answer, in milliseconds. The node waits at most 60 s.
+        /// How long the client waits for the response, in milliseconds. The node waits at most 60 s.
         wait_ms: u32,
         /// The request itself.
         call: ClientCall,
@@ -74,17 +73,17 @@ pub enum ClientRequest {
 /// A message from a node to a client.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NodeMessage {
-    /// The answer to [`ClientMessage::Ask`].
+    /// The response to [`ClientMessage::Ask`].
     Answer {
         /// The number of the request.
         number: u64,
         /// The outcome.
         answer: Answer,
     },
-    /// The answer to [`ClientMessage::Ping`], sent at once.
+    /// The response to [`ClientMessage::Ping`], sent at once.
     Pong {
-        /// Whether the node knows a leader, or lost one only a moment ago. If not, the node may be
-        /// partitioned: ask another one.
+        /// Whether the node knows a leader, or lost one only a moment ago. If not, the node may be partitioned, so use
+        /// another one.
         serves: bool,
     },
 }
@@ -122,10 +121,10 @@ pub enum ClientCall {
     Wait(WaitCall),
 }
 
-/// Calls that wait for other clients. The asked node answers them from its own state.
+/// Calls that wait for other clients. The node that receives them responds from its own state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum WaitCall {
-    /// Waits for a lock. The answer is [`Found::Lock`](crate::Found::Lock).
+    /// Waits for a lock. The response is [`Found::Lock`](crate::Found::Lock).
     Lock {
         /// The name of the lock.
         name: String,
@@ -136,29 +135,29 @@ pub enum WaitCall {
         /// How long to wait for the lock, in milliseconds.
         wait_ms: u64,
     },
-    /// Waits for a change of a key or of the holder of a lock. The answer is
+    /// Waits for a change of a key or of the holder of a lock. The response is
     /// [`Found::Changed`](crate::Found::Changed).
     Change {
         /// The common prefix of the keys and names.
         prefix: String,
-        /// The number in the last answer; 0 for none.
+        /// The number in the last response; 0 for none.
         seen: u64,
     },
-    /// Waits for changes of keys. The answer is [`Found::Watched`](crate::Found::Watched).
+    /// Waits for changes of keys. The response is [`Found::Watched`](crate::Found::Watched).
     Watch {
         /// The common prefix of the keys.
         prefix: Bytes,
         /// The client has seen all changes up to here.
         seen: Seen,
     },
-    /// As [`Lock`](Self::Lock), for one of several calls of the owner. The answer is
+    /// As [`Lock`](Self::Lock), for one of several calls of the owner. The response is
     /// [`Found::LockCall`](crate::Found::LockCall), or an error as for `Lock`. Needs version 3.
     LockCall {
         /// The name of the lock.
         name: String,
         /// The owner.
         owner: String,
-        /// The number of the call. Each try has the next one. 0 for calls that get only a ticket.
+        /// The number of the call. Each attempt uses the next number. 0 for calls that get only a ticket.
         call: u64,
         /// The TTL of the lock, in milliseconds.
         ttl_ms: u64,
@@ -181,7 +180,7 @@ impl ClientCall {
         }
     }
 
-    /// Prepares the call to be sent again, while an earlier try may be under way.
+    /// Prepares the call to be sent again, while an earlier attempt may still be in flight.
     pub const fn next_try(&mut self) {
         if let Self::Wait(WaitCall::LockCall { call: call @ 1.., .. }) = self {
             *call += 1;
@@ -200,7 +199,7 @@ impl ClientCall {
             Self::Read { query, level } => Request::Read { query, level },
             Self::AwaitLevel { log_id, level } => Request::AwaitLevel { log_id, level },
             Self::WriteStatus { log_id } => Request::WriteStatus { log_id },
-            // The node answers these calls without a request.
+            // The node serves these calls without a request.
             Self::Wait(_) => return None,
         })
     }
@@ -209,7 +208,7 @@ impl ClientCall {
 /// Whether clients may send the command. An allowlist, so that new commands are forbidden by
 /// default.
 fn is_for_clients(Command { tag, op }: &Command) -> bool {
-    // Only a node can write its rolled-back writes again.
+    // Only a node may resubmit its rolled-back writes.
     let is_resubmitted = tag.is_some_and(|tag| tag.rolled_back().is_some());
     !is_resubmitted
         && op.state_machine_op().is_none()

@@ -55,8 +55,7 @@ pub struct Tag {
     /// The number of the command, from 1. Numbers can arrive in any order, but must be at most
     /// [`SEQ_WINDOW`](crate::SEQ_WINDOW) above the highest acknowledged number.
     pub seq: u64,
-    /// The client needs no answers up to this number any more, so the store deletes them. Must be
-    /// below `seq`.
+    /// The client no longer needs the responses up to this number, so the store deletes them. Must be below `seq`.
     pub acked: u64,
 }
 
@@ -79,8 +78,8 @@ impl Tag {
     /// Checks that the tag is valid for `op`.
     pub(crate) fn check(self, op: &Op) -> Result<(), Rejection> {
         let is_ordered = self.acked < self.seq || self.session == SessionId::ROLLED_BACK;
-        // Session operations have no tag, because they can be repeated safely. And the answer to
-        // the end of a session could not be stored in that session.
+        // Session operations have no tag, because they can be repeated safely. Besides, the response to closing a
+        // session could not be stored in that session.
         let may_have_tag = op.changes_a_key() || matches!(op, Op::Lock(_) | Op::StateMachine(_));
         if self.seq == 0 || !is_ordered || !may_have_tag {
             return Err(Rejection::BadTag);
@@ -89,12 +88,12 @@ impl Tag {
     }
 }
 
-/// The id of a session. The store creates it when the session is opened, and never uses it again.
+/// The ID of a session. The store creates it when the session is opened, and never uses it again.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct SessionId(pub u64);
 
 impl SessionId {
-    /// No session, but a resubmitted rolled-back command: see [`Tag::of_rolled_back`].
+    /// Stands for no session, and marks a resubmitted rolled-back command: see [`Tag::of_rolled_back`].
     pub const ROLLED_BACK: Self = Self(u64::MAX);
 }
 
@@ -146,14 +145,14 @@ pub enum Op {
         /// The session.
         session: SessionId,
     },
-    /// Closes a session and deletes its stored answers.
+    /// Closes a session and deletes its stored responses.
     CloseSession {
         /// The session.
         session: SessionId,
     },
-    /// Closes expired sessions. The leader proposes it for the result of
-    /// [`sessions_due`](crate::Store::sessions_due). When the entry is applied, the store checks
-    /// each session again. So a session that was used in the meantime stays open.
+    /// Closes expired sessions. The leader proposes it for the result of [`sessions_due`](crate::Store::sessions_due).
+    /// When the entry is applied, the store checks each session again, so a session that was used in the meantime stays
+    /// open.
     ExpireSessions {
         /// The sessions; at most [`EXPIRE_MAX`](crate::EXPIRE_MAX).
         sessions: Vec<SessionId>,
@@ -163,12 +162,12 @@ pub enum Op {
     },
     /// Acquires, extends or releases a lock. Releases before format 3 cannot read it.
     Lock(LockOp),
-    /// Executes `then` if all keys are as expected, and `otherwise` if not. All changes have the same
-    /// revision, and no reader sees a part of them. Releases before format 3 cannot read it.
+    /// Executes `then` if all keys are as expected, and `otherwise` if not. All changes have the same revision, and
+    /// readers see all of them or none. Releases before format 3 cannot read it.
     Txn {
         /// The conditions.
         conditions: Vec<Condition>,
-        /// Sets, deletes and compare-and-swaps, of different keys. If there are several, the answers to
+        /// Sets, deletes and compare-and-swaps, of different keys. If there are several, the responses to
         /// compare-and-swaps contain no items, from format 4 on.
         ///
         /// From format 4 on, one command for the state machine of the program can stand here instead, if all
@@ -179,9 +178,9 @@ pub enum Op {
     },
     /// A command for the state machine of the program. Releases before it cannot read it.
     StateMachine(StateMachineOp),
-    /// Sets `key` to `value`, as [`Set`](Self::Set) does. From then on the key ends with the session: it is
-    /// deleted when the session is closed or expires. A later write by another operation makes the key
-    /// permanent. This is also a use of the session. Releases before format 4 cannot read it.
+    /// Sets `key` to `value`, as [`Set`](Self::Set) does. From then on the key ends with the session: it is deleted
+    /// when the session is closed or expires. A later write by another operation makes the key permanent. This also
+    /// renews the session. Releases before format 4 cannot read it.
     Keep {
         /// The session. It may have at most [`SESSION_KEYS_MAX`](crate::SESSION_KEYS_MAX) keys.
         session: SessionId,
@@ -320,7 +319,7 @@ impl Op {
         }
     }
 
-    /// Whether a client opens, keeps or closes a session with this operation.
+    /// Whether a client opens, renews or closes a session with this operation.
     #[must_use]
     pub const fn is_session_op(&self) -> bool {
         matches!(
@@ -329,7 +328,7 @@ impl Op {
         )
     }
 
-    /// A digest of the operation. It detects that a number is used again for another operation.
+    /// A digest of the operation. It detects a sequence number that is reused for a different operation.
     pub(crate) fn fingerprint(&self) -> u64 {
         let digest = Digest::new("op");
         match self {

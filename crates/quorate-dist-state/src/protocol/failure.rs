@@ -9,16 +9,16 @@ use super::reply::Rejection;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[non_exhaustive]
 pub enum Failure {
-    /// No leader was known until the deadline.
+    /// No leader became known before the deadline.
     #[error(
         "no leader is known: a majority of voters must reach one another, and a new cluster \
          waits until `cluster.min_nodes` have met"
     )]
     NoLeader,
-    /// The leader could not confirm its leadership until the deadline. Only reads fail like this.
+    /// The leader could not confirm its leadership before the deadline. Only reads fail this way.
     #[error("no majority responded in time")]
     NoQuorum,
-    /// The asked node does not lead, or no longer; ask again.
+    /// The node is not the leader, or no longer is. Retry the request.
     #[error("this node is not the leader")]
     NotLeading,
     /// Too many requests are open.
@@ -30,7 +30,7 @@ pub enum Failure {
     /// The node is shutting down.
     #[error("the node is stopping")]
     Stopping,
-    /// The answer to a read was lost with the connection; ask again.
+    /// The response to a read was lost with the connection. Retry the request.
     #[error("the connection to the leader was lost")]
     ForwardLost,
     /// This membership change is not possible, or not now.
@@ -42,7 +42,7 @@ pub enum Failure {
          them"
     )]
     NoTransferTarget,
-    /// Leadership is being transferred to another target than the requested one.
+    /// Leadership is being transferred to a different target than the one requested.
     #[error("a leadership transfer is already in progress; try again in a moment")]
     TransferInProgress,
     /// The target did not catch up within an election timeout. The leader keeps leading.
@@ -56,13 +56,13 @@ pub enum Failure {
         /// The unreachable nodes; empty if a witness stands in and no other data node exists.
         missing: Vec<NodeId>,
     },
-    /// The leader's release does not support the level, for example an older one `eventual`.
+    /// The leader's release does not support the level, as older releases don't support `eventual`.
     #[error("{level}: not supported by the leader's release; use `quorum` or `strong`")]
     LevelNotOffered {
         /// The requested level.
         level: ConsistencyLevel,
     },
-    /// The state of the asked node did not reach the required revision in time.
+    /// The state of the queried node did not reach the required revision in time.
     #[error("this node did not catch up in time: query another node, or the leader")]
     Behind,
     /// A member runs a release that has no locks and transactions.
@@ -148,7 +148,7 @@ pub enum UnknownOutcome {
     /// The leader lost its leadership after it had proposed the write.
     #[error("the leader was deposed while the write was in flight")]
     Deposed {
-        /// The entry of the write. Ask the next leader for its state.
+        /// The entry of the write. Query the next leader for its status.
         at: Option<LogId>,
     },
     /// The connection to the leader broke after the request was sent.
@@ -160,8 +160,8 @@ pub enum UnknownOutcome {
     /// The session is gone, so nothing shows whether the write took effect.
     #[error("the session is gone, so nothing shows whether the write took effect: {0}")]
     Session(Rejection),
-    /// The write is in the leader's log, but did not reach the requested level before the deadline.
-    /// It is not rolled back: wait on, or ask for its state.
+    /// The write is in the leader's log, but did not reach the requested level before the deadline. It is not rolled
+    /// back: keep waiting, or query its status.
     #[error("{log_id} did not reach {wanted} in time; not acknowledged by: {}", listed(missing))]
     Indeterminate {
         /// The entry of the write.

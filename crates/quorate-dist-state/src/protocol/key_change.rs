@@ -23,10 +23,9 @@ pub struct KeyChange {
 }
 
 impl KeyChange {
-    /// The changes that `op` made, according to `reply`, the answer of the store, without the keys that ended
-    /// with a session: see [`Store::keys_of_ending`](crate::Store::keys_of_ending). `revision` is the
-    /// revision afterwards. A repeated command, which got its first answer again, changed nothing: do not
-    /// ask then.
+    /// The changes that `op` made, according to `reply`, the response of the store, without the keys that ended with a
+    /// session: see [`Store::keys_of_ending`](crate::Store::keys_of_ending). `revision` is the revision afterwards.
+    /// Don't call this for a retry that got its original response, because such a command changed nothing.
     #[must_use]
     pub fn of(op: &Op, reply: &Reply, revision: Revision) -> Vec<Self> {
         if let Op::Txn { then, otherwise, .. } = op
@@ -65,8 +64,8 @@ impl KeyChange {
 pub enum Watched {
     /// A key was set or deleted.
     Changed(KeyChange),
-    /// Changes are missing, because the reader was too slow or asked for too old ones. Read the keys again.
-    /// The watch goes on with the changes after `to`.
+    /// Changes are missing, because the reader was too slow or asked for too old ones. Read the keys again. The watch
+    /// continues with the changes after `to`.
     Gap {
         /// The last revision that the reader knows.
         from: Revision,
@@ -76,12 +75,12 @@ pub enum Watched {
 }
 
 /// The position of a reader in a watch: the reader has all changes up to a revision, and perhaps some changes of the
-/// next one, if that is a transaction. As text `7` or `7.1`.
+/// next one, if that is a transaction. Its text form is `7` or `7.1`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Seen {
-    /// All changes up to this revision,
+    /// The reader has all changes up to this revision.
     pub revision: Revision,
-    /// and so many changes of the next one.
+    /// How many changes of the next revision the reader has.
     pub part: u32,
 }
 

@@ -39,9 +39,9 @@ pub const SEQ_WINDOW: u64 = 256;
 
 /// The size limits of a store. They are part of the replicated state.
 ///
-/// All replicas must refuse the same commands. So all stores of a cluster must start with equal
-/// limits, and the limits are part of the image and of the digest. A node can have lower limits for
-/// its own clients: it checks them with [`check`](Self::check) before it proposes a command.
+/// All replicas must refuse the same commands, so all stores of a cluster must start with equal limits, and the limits
+/// are part of the image and of the digest. A node can have lower limits for its own clients: it checks them with
+/// [`check`](Self::check) before it proposes a command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Limits {
     /// The largest key. Default: 4 KiB.
@@ -54,9 +54,8 @@ pub struct Limits {
     pub session_ttl_ms_min: u64,
     /// The longest TTL of a session. Default: 24 h.
     pub session_ttl_ms_max: u64,
-    /// The total size of the values in stored answers, over all sessions. An answer beyond the
-    /// limit is returned but not stored, so a retry gets [`Rejection::SeqForgotten`]. Default: 64
-    /// MiB.
+    /// The total size of the values in stored responses, over all sessions. A response beyond the limit is returned but
+    /// not stored, so a retry gets [`Rejection::SeqForgotten`]. Default: 64 MiB.
     pub answer_bytes_max: u64,
     /// The largest number of items in a page. Default: 1,000.
     pub page_items_max: u64,
@@ -81,8 +80,8 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// Checks the sizes in `op`. Call it before you propose the command, so that the log gets no
-    /// useless entry. The store checks again when it applies the command, by the rules of its format.
+    /// Checks the sizes in `op`. Call it before you propose the command, to keep a useless entry out of the log. The
+    /// store checks again when it applies the command, by the rules of its format.
     ///
     /// # Errors
     ///
@@ -138,7 +137,8 @@ impl Limits {
         then: &[Op],
         otherwise: &[Op],
     ) -> Result<(), Rejection> {
-        // From format 4 on, a command has the same room under a lock as without one.
+        // From format 4 on, lock conditions are counted separately, so that a command may be as large under a lock as
+        // without one.
         let counted = || conditions.iter().filter(|condition| format < 4 || !condition.is_lock());
         let uncounted_locks = conditions.len() - counted().count();
         at_most(LimitKind::Txn, uncounted_locks, TXN_MAX as u64)?;

@@ -18,11 +18,11 @@ pub enum LockError {
         /// The lock expires after this time, unless the holder extends it.
         expires_in: Duration,
     },
-    /// The lock became free only after the time to wait was over: try again.
+    /// The lock became free only after the wait had timed out. Try again.
     #[error("the lock did not become free in time: try again")]
     TimedOut,
-    /// Each of these owners would wait for the next one, and the last one for the first one. Release
-    /// a lock first: to try again cannot help.
+    /// Each of these owners would wait for the next one, and the last one for the first one. Release a lock first;
+    /// retrying cannot help.
     #[error("waiting would cause a deadlock of {}", owners.join(", "))]
     Deadlock {
         /// The owners; the first one is the caller.
@@ -31,7 +31,7 @@ pub enum LockError {
     /// Names that begin with `\0quorate/` are reserved for quorate itself.
     #[error("the name of the lock is reserved: use a name that does not begin with `\\0quorate/`")]
     Reserved,
-    /// The cluster refused the call, or could not answer it.
+    /// The cluster refused the call, or could not complete it.
     #[error(transparent)]
     Failed(Failure),
     /// The caller may have a place in the queue. It leaves the queue after the TTL of the
@@ -41,7 +41,7 @@ pub enum LockError {
         /// The time that the call waited.
         waited: Duration,
     },
-    /// The lock was lost before the work under it had ended. The work was dropped.
+    /// The lock was lost before the work under it had finished, so the work was dropped.
     #[error("the lock was lost, so the work under it was stopped")]
     Lost,
     /// The shared state is not enabled on this node.

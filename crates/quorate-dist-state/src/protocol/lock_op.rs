@@ -13,8 +13,8 @@ pub(crate) const DEFAULT_CALL: u64 = 0;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum LockOp {
-    /// Takes a ticket for call 0 of `owner`: see [`AcquireCall`](Self::AcquireCall). Before format 4, nothing
-    /// changes if `owner` has a ticket of this lock already: the answer is that ticket.
+    /// Takes a ticket for call 0 of `owner`: see [`AcquireCall`](Self::AcquireCall). Before format 4, nothing changes
+    /// if `owner` has a ticket of this lock already: the response is that ticket.
     Acquire {
         /// The name of the lock.
         name: Bytes,
@@ -25,40 +25,39 @@ pub enum LockOp {
         /// How long the ticket may wait for the lock; 0 to refuse the command if the lock is held.
         wait_ms: u64,
     },
-    /// Starts the TTL of call 0 again, if its ticket holds the lock. If the ticket never had a call 0, this
-    /// extends all its calls.
+    /// Restarts the TTL of call 0, if its ticket holds the lock. If the ticket never had a call 0, this extends all its
+    /// calls.
     Extend {
         /// The name of the lock.
         name: Bytes,
         /// The ticket of the holder.
         ticket: FencingToken,
     },
-    /// Ends call 0, which holds the lock or waits for it. If the ticket never had a call 0, this ends the ticket: so
-    /// operators can release each lock.
+    /// Ends call 0, which holds the lock or waits for it. If the ticket never had a call 0, this ends the whole ticket,
+    /// which lets operators release any lock.
     Release {
         /// The name of the lock.
         name: Bytes,
         /// The ticket.
         ticket: FencingToken,
     },
-    /// Only lets time pass. The leader proposes it when a ticket expires and no other command comes.
+    /// Only lets time pass. The leader proposes it when a ticket expires and no other command arrives.
     Expire,
     /// Takes a ticket for one call of `owner`. If `owner` has a ticket of this lock already, the call joins that
-    /// ticket. If the call has it already, the call begins again. Releases before format 4 cannot read it.
+    /// ticket. If the call is already part of that ticket, it is renewed. Releases before format 4 cannot read it.
     AcquireCall {
         /// The name of the lock.
         name: Bytes,
         /// The owner. All its calls can hold the lock at the same time.
         owner: Bytes,
-        /// The number of the call, above 0. Each call has a new one, and its repetitions have the same.
+        /// The number of the call, above 0. Each call has a new one, and its retries reuse it.
         call: u64,
         /// The call ends this long after it acquired or extended the lock.
         ttl_ms: u64,
         /// How long the call may wait for the lock; 0 to refuse the command if another owner holds the lock.
         wait_ms: u64,
     },
-    /// Starts the TTL of one call again, if its ticket holds the lock. Releases before format 4
-    /// cannot read it.
+    /// Restarts the TTL of one call, if its ticket holds the lock. Releases before format 4 cannot read it.
     ExtendCall {
         /// The name of the lock.
         name: Bytes,
@@ -119,7 +118,7 @@ impl LockOp {
         }
     }
 
-    /// The operation with the number of its call.
+    /// The same operation in its numbered form. Operations without a number apply to call 0.
     pub(crate) fn numbered(self) -> Self {
         match self {
             Self::Acquire { name, owner, ttl_ms, wait_ms } => {

@@ -1,4 +1,4 @@
-//! The answers of the store, and the errors of refused commands.
+//! The responses of the store, and the errors of refused commands.
 
 use std::fmt;
 
@@ -11,78 +11,77 @@ use super::item::{Item, Revision};
 use super::limits::{LOCK_TTL_MS_MAX, LOCK_TTL_MS_MIN, SEQ_WINDOW};
 use crate::digest::Digest;
 
-/// The answer to a command.
+/// The response to a command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Reply {
-    /// The answer to [`Op::Set`](crate::Op::Set) and [`Op::Keep`](crate::Op::Keep).
+    /// The response to [`Op::Set`](crate::Op::Set) and [`Op::Keep`](crate::Op::Keep).
     Set {
         /// The revision of this change.
         mod_revision: Revision,
         /// The number of writes to the key since its creation.
         version: u64,
     },
-    /// The answer to [`Op::Delete`](crate::Op::Delete).
+    /// The response to [`Op::Delete`](crate::Op::Delete).
     Deleted {
         /// Whether the key existed.
         deleted: bool,
         /// The revision of the store after the command.
         revision: Revision,
     },
-    /// The answer to [`Op::CompareAndSwap`](crate::Op::CompareAndSwap).
+    /// The response to [`Op::CompareAndSwap`](crate::Op::CompareAndSwap).
     Swapped {
         /// Whether the condition was true, so that the key has the new value.
         swapped: bool,
-        /// The item after the command; `None` if the key does not exist, or if this is one of several answers
-        /// in a transaction, from format 4 on.
+        /// The item after the command; `None` if the key does not exist, or if this is one of several responses in a
+        /// transaction, from format 4 on.
         current: Option<Item>,
         /// The revision of the store after the command.
         revision: Revision,
     },
-    /// The answer to [`Op::OpenSession`](crate::Op::OpenSession) and
-    /// [`Op::KeepAlive`](crate::Op::KeepAlive).
+    /// The response to [`Op::OpenSession`](crate::Op::OpenSession) and [`Op::KeepAlive`](crate::Op::KeepAlive).
     Session {
         /// The session.
         session: SessionId,
         /// The TTL after the last use.
         ttl_ms: u64,
     },
-    /// The answer to [`Op::CloseSession`](crate::Op::CloseSession).
+    /// The response to [`Op::CloseSession`](crate::Op::CloseSession).
     Closed {
         /// Whether the session was open.
         closed: bool,
     },
-    /// The answer to [`Op::ExpireSessions`](crate::Op::ExpireSessions).
+    /// The response to [`Op::ExpireSessions`](crate::Op::ExpireSessions).
     Expired {
         /// The number of closed sessions.
         count: u64,
     },
     /// The command was refused. No key changed, and the number of the command can be used again.
     Rejected(Rejection),
-    /// There is no answer, because the command was acknowledged before it was applied, or because the
-    /// answer is too large to be sent. The store itself never returns this.
+    /// There is no response, because the command was acknowledged before it was applied, or because the response is too
+    /// large to be sent. The store itself never returns this.
     Pending,
-    /// The answer to [`Op::Lock`](crate::Op::Lock).
+    /// The response to [`Op::Lock`](crate::Op::Lock).
     Lock(LockReply),
-    /// The answer to [`Op::Txn`](crate::Op::Txn).
+    /// The response to [`Op::Txn`](crate::Op::Txn).
     Txn {
         /// Whether all keys were as expected, so that `then` was executed.
         succeeded: bool,
-        /// The answers to the executed operations, in order.
+        /// The responses to the executed operations, in order.
         replies: Vec<Self>,
         /// The revision of the store after the command.
         revision: Revision,
     },
-    /// The answer to [`Op::StateMachine`](crate::Op::StateMachine).
+    /// The response to [`Op::StateMachine`](crate::Op::StateMachine).
     StateMachine {
-        /// The answer of the state machine, encoded.
+        /// The response of the state machine, encoded.
         answer: Bytes,
         /// The revision of the store after the command.
         revision: Revision,
     },
 }
 
-/// The answer to an operation on a lock.
+/// The response to an operation on a lock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum LockReply {
@@ -109,22 +108,22 @@ pub enum LockReply {
         /// The owners; the first one is the owner of the command.
         owners: Vec<Bytes>,
     },
-    /// The answer to [`LockOp::Extend`](crate::LockOp::Extend).
+    /// The response to [`LockOp::Extend`](crate::LockOp::Extend).
     Extended {
         /// Whether the ticket holds the lock and the call had not ended. Then the call was extended.
         extended: bool,
     },
-    /// The answer to [`LockOp::Release`](crate::LockOp::Release).
+    /// The response to [`LockOp::Release`](crate::LockOp::Release).
     Released {
         /// Whether the ticket with this call existed.
         released: bool,
     },
-    /// The answer to [`LockOp::Expire`](crate::LockOp::Expire).
+    /// The response to [`LockOp::Expire`](crate::LockOp::Expire).
     Expired,
 }
 
 impl Reply {
-    /// The revision in the answer; `None` if the answer is not about a key.
+    /// The revision in the response; `None` if the response is not about a key.
     #[must_use]
     pub const fn revision(&self) -> Option<Revision> {
         match self {
@@ -142,7 +141,8 @@ impl Reply {
         }
     }
 
-    /// Replaces each revision in the answer. For a store that learns the real revisions of a batch only when it commits.
+    /// Replaces each revision in the response. For a store that learns the real revisions of a batch only when it
+    /// commits.
     pub fn renumber(&mut self, renumber: &impl Fn(Revision) -> Revision) {
         match self {
             Self::Swapped { current: Some(item), .. } => {
@@ -166,7 +166,7 @@ impl Reply {
         }
     }
 
-    /// Adds the answer to `digest`.
+    /// Adds the response to `digest`.
     pub(crate) fn digest(&self, digest: Digest) -> Digest {
         match self {
             Self::Set { mod_revision, version } => {
@@ -185,7 +185,7 @@ impl Reply {
             Self::Session { session, ttl_ms } => digest.word(4).word(session.0).word(*ttl_ms),
             Self::Closed { closed } => digest.word(5).word(u64::from(*closed)),
             Self::Expired { count } => digest.word(6).word(*count),
-            // These answers are never stored, so they are never in the state.
+            // These responses are never stored, so they are never in the state.
             Self::Rejected(_) | Self::Pending => digest.word(7),
             Self::Lock(reply) => reply.digest(digest.word(8)),
             Self::Txn { succeeded, replies, revision } => {
@@ -198,7 +198,7 @@ impl Reply {
         }
     }
 
-    /// The size of the value in the answer, which stays in memory while the answer is stored.
+    /// The size of the value in the response, which stays in memory while the response is stored.
     pub(crate) fn value_bytes(&self) -> u64 {
         match self {
             Self::Swapped { current: Some(item), .. } => item.value.len() as u64,
@@ -230,8 +230,7 @@ impl LockReply {
 
 /// Why a command was refused. It changed no key.
 ///
-/// If the command was a retry, the first try may have been applied: see
-/// [`is_unknown`](Self::is_unknown).
+/// If the command was a retry, the first attempt may have been applied: see [`is_unknown`](Self::is_unknown).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[non_exhaustive]
 pub enum Rejection {
@@ -245,7 +244,7 @@ pub enum Rejection {
         /// The limit.
         limit: u64,
     },
-    /// The largest number of sessions is open.
+    /// The limit of open sessions is reached.
     #[error("{limit} sessions are open, which is the limit: close sessions or let them expire")]
     TooManySessions {
         /// The limit.
@@ -257,12 +256,11 @@ pub enum Rejection {
          have a tag"
     )]
     BadTag,
-    /// The session was closed, has expired or never existed. It is unknown whether an earlier try
-    /// was applied.
+    /// The session was closed, has expired or never existed. It is unknown whether an earlier attempt was applied.
     #[error("the session is not open: it is unknown whether an earlier attempt was applied")]
     SessionExpired,
-    /// The answer to this number was acknowledged and deleted, or was too large to store. It is
-    /// unknown whether an earlier try was applied.
+    /// The response to this number was acknowledged and deleted, or was too large to store. It is unknown whether an
+    /// earlier attempt was applied.
     #[error(
         "the response for this sequence number was discarded: it is unknown whether an earlier attempt was applied"
     )]
@@ -291,7 +289,7 @@ pub enum Rejection {
     /// The key is empty.
     #[error("the key is empty: use a key of at least one byte")]
     NoKey,
-    /// The largest number of locks is held or waited for.
+    /// The limit of locks that are held or waited for is reached.
     #[error("{limit} locks are held or waited for, which is the limit: release some first")]
     TooManyLocks {
         /// The limit.
@@ -324,8 +322,8 @@ pub enum Rejection {
 }
 
 impl Rejection {
-    /// Whether an earlier try of the same command may have been applied. Then the client must get
-    /// the answer that the outcome is unknown, not that the command failed.
+    /// Whether an earlier attempt of the same command may have been applied. If so, the client must be told that the
+    /// outcome is unknown, not that the command failed.
     #[must_use]
     pub const fn is_unknown(self) -> bool {
         matches!(self, Self::SessionExpired | Self::SeqForgotten)

@@ -1,4 +1,4 @@
-//! Requests of clients.
+//! The requests of clients, and the consistency levels of reads.
 
 use std::time::Duration;
 
@@ -40,16 +40,16 @@ pub enum Request {
         /// The required copies.
         level: ConsistencyLevel,
     },
-    /// Ask for the state of the write at `log_id`.
+    /// Query the status of the write at `log_id`.
     WriteStatus {
         /// Its entry.
         log_id: LogId,
     },
-    /// Ask for the progress of each replica.
+    /// Query the progress of each replica.
     Replicas,
-    /// List the rolled-back writes of the asked node that are lost, or may be. Never forwarded.
+    /// List the rolled-back writes of the queried node that are lost, or may be. Never forwarded.
     Rejected {
-        /// A batch to forget before.
+        /// A batch to forget before listing.
         settled: Option<LogId>,
     },
 }
@@ -61,7 +61,7 @@ impl Request {
         matches!(self, Self::Write { .. } | Self::Change(_) | Self::HandOver { .. })
     }
 
-    /// Whether the answer may take as long as the slowest voter.
+    /// Whether the response may take as long as the slowest voter.
     #[must_use]
     pub const fn waits_for_copies(&self) -> bool {
         matches!(
@@ -85,7 +85,7 @@ pub enum Query {
         prefix: Bytes,
         /// Only keys after this one.
         after: Option<Bytes>,
-        /// The highest number of keys.
+        /// The maximum number of keys.
         limit: u32,
     },
     /// Only the revision of the state.
@@ -112,25 +112,24 @@ pub enum ReadLevel {
     /// Includes every write acknowledged before the read began. Costs one round trip to a majority.
     #[default]
     Linearizable,
-    /// The applied state of the asked node; may be old.
+    /// The applied state of the queried node; may be old.
     Local,
     /// As `Linearizable`, but without a round trip while the leader holds a lease. Relies on clocks
     /// that drift apart by no more than `election.drift`.
     Lease,
-    /// Includes every write acknowledged more than `max_age_ms` before the read began, except for
-    /// at most `max_entries` of them. The asked node answers itself. It asks the leader for the
-    /// newest revision at most once per `max_age_ms`.
+    /// Includes every write acknowledged more than `max_age_ms` before the read began, except for at most `max_entries`
+    /// of them. The node serves the read itself, and queries the leader for the newest revision at most once per
+    /// `max_age_ms`.
     Bounded {
-        /// The maximal age in milliseconds, by the asked node's clock.
+        /// The maximum age in milliseconds, by the queried node's clock.
         max_age_ms: u64,
-        /// How many of the newest changes may be missing. A node that is slightly behind can then
-        /// answer at once.
+        /// How many of the newest changes may be missing. A node that is slightly behind can then respond at once.
         max_entries: u64,
     },
-    /// Includes everything that the caller has seen, at any node. The asked node answers itself as
-    /// soon as its state has reached `seen`.
+    /// Includes everything that the caller has seen, at any node. The node serves the read itself as soon as its state
+    /// has reached `seen`.
     Session {
-        /// The highest revision in any answer to the caller.
+        /// The highest revision in any response to the caller.
         seen: Revision,
     },
     /// The leader's state with its uncommitted entries, so the result may be rolled back. Includes
@@ -139,13 +138,12 @@ pub enum ReadLevel {
     Dirty,
 }
 
-/// The staleness that a [bounded](ReadLevel::Bounded) read may have. A [`Duration`] converts to a
-/// maximal age.
+/// The staleness that a [bounded](ReadLevel::Bounded) read may have. A [`Duration`] converts to a maximum age.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Staleness {
-    /// The read includes every write acknowledged longer ago than this,
+    /// The read includes every write that was acknowledged longer ago than this.
     pub max_age: Duration,
-    /// except for so many of the newest ones.
+    /// How many of the newest of those writes may be missing.
     pub max_entries: u64,
 }
 

@@ -1,7 +1,7 @@
 //! The state machine of the user's program: commands for it are in the same log as those of the store.
 //!
-//! The store does not have its state. It records the name of the state machine, passes commands on, and
-//! stores the answers for retries like all others.
+//! The store does not have its state. It records the name of the state machine, passes commands on, and stores the
+//! responses for retries like all others.
 
 use bytes::Bytes;
 use quorate_core::Applied;
@@ -54,14 +54,14 @@ impl StateMachineOp {
     }
 }
 
-/// Runs the state machine of the program: begins it, or applies a command and returns the answer.
+/// Runs the state machine of the program: begins it, or applies a command and returns the response.
 pub type RunStateMachine<'a> = &'a mut dyn FnMut(Applied, &StateMachineOp) -> Bytes;
 
 /// The state machine of a cluster, without its state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StateMachineRecord {
     name: String,
-    /// A digest of the first state, and of all commands and answers.
+    /// A digest of the first state, and of all commands and responses.
     history: u64,
 }
 
@@ -78,7 +78,7 @@ impl StateMachineRecord {
         &self.name
     }
 
-    /// Adds a command and its answer.
+    /// Adds a command and its response.
     pub(crate) fn applied(&mut self, op: &StateMachineOp, answer: &[u8]) {
         let digest = Digest::new("state machine").word(self.history);
         self.history = op.digest(digest).bytes(answer).finish();

@@ -17,7 +17,7 @@ pub struct Written {
     pub log_id: LogId,
     /// The level reached: the requested one, or a higher one.
     pub reached: ConsistencyLevel,
-    /// The nodes known to hold it on disk when it was answered.
+    /// The nodes known to hold it on disk when it was acknowledged.
     pub acked: Vec<NodeId>,
 }
 
@@ -38,7 +38,7 @@ pub struct Ran {
     pub log_id: LogId,
     /// The level reached: the requested one, or a higher one.
     pub reached: ConsistencyLevel,
-    /// The nodes known to hold it on disk when it was answered.
+    /// The nodes known to hold it on disk when it was acknowledged.
     pub acked: Vec<NodeId>,
 }
 

@@ -10,7 +10,7 @@ use crate::protocol::failure::Failure;
 use crate::protocol::lock_error::LockError;
 use crate::protocol::reply::Rejection;
 
-/// Why a call did not succeed. Only after [`ErrorKind::Unknown`] may a write have taken effect.
+/// Why a call did not succeed. A write may have taken effect only if the kind is [`ErrorKind::Unknown`].
 ///
 /// The errors of the raw calls convert into it, so `?` works on all of them. With the feature `axum` it is an HTTP
 /// response.

@@ -1,4 +1,4 @@
-//! [`Link`]: the way from a [`State`] to the cluster.
+//! [`Link`]: the trait through which a [`State`] reaches the cluster.
 
 use std::fmt;
 use std::future::Future;
@@ -24,7 +24,8 @@ use crate::protocol::lock_error::LockError;
 use crate::protocol::request::{Query, ReadLevel};
 use crate::protocol::write_result::Ran;
 
-/// The way to the cluster: through a node in this process, or over the network. Each call ends by its deadline.
+/// Connects a [`State`] to the cluster, through a node in this process or over the network. Each call ends by its
+/// deadline.
 ///
 /// The defaults of the provided methods keep simple links compiling. For efficient collections, also provide
 /// [`pools`](Self::pools), [`changes`](Self::changes) and [`WriteFailure::failure`]. A link that wraps another should
@@ -62,7 +63,7 @@ pub trait Link: Clone + fmt::Debug + Send + Sync + 'static {
         call: TakeLock,
     ) -> impl Future<Output = Result<TakenLock, LockError>> + Send;
 
-    /// Whether the asked node has the keys that a caller may watch. A witness has none.
+    /// Whether the queried node has the keys that a caller may watch. A witness has none.
     fn sees_changes(&self) -> bool {
         true
     }
@@ -78,17 +79,17 @@ pub trait Link: Clone + fmt::Debug + Send + Sync + 'static {
         wait: Duration,
     ) -> impl Future<Output = Result<u64, Unanswered>> + Send;
 
-    /// The highest revision in any answer.
+    /// The highest revision in any response.
     fn seen(&self) -> Revision;
 
     /// Converts the result of a release.
     fn released(result: Result<bool, Self::WriteError>) -> Self::Released;
 
-    /// Runs `task`, also if the caller is outside of any runtime.
+    /// Spawns `task`, even if the caller is outside of any runtime.
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static);
 
-    /// The same link. If it is for a lock that this process holds (`true`), the node in this process waits a
-    /// moment for its end before it stops.
+    /// A copy of this link. Pass `true` if it serves a lock that this process holds: the node in this process then
+    /// waits a moment for the lock's release before it stops.
     #[must_use]
     fn delaying_stop(&self, _delays: bool) -> Self {
         self.clone()
@@ -159,10 +160,6 @@ pub trait Link: Clone + fmt::Debug + Send + Sync + 'static {
     }
 
     /// Installs signal handlers. The future resolves at the next SIGTERM or Ctrl-C.
-    ///
-    /// # Errors
-    ///
-    /// Those of the operating system.
     fn stop_signal(&self) -> std::io::Result<BoxFuture<'static, ()>> {
         platform::stop_signal()
     }
@@ -229,14 +226,14 @@ pub struct TakeLock {
     pub call: u64,
 }
 
-/// A lock that a caller has.
+/// A lock that a caller has acquired.
 #[derive(Debug, Clone, Copy)]
 pub struct TakenLock {
     /// The ticket of the holder.
     pub ticket: FencingToken,
     /// The number under which the lock is extended and released. 0 until every member reads format 4.
     pub call: u64,
-    /// The lock lasts for `ttl` from then on, at least.
+    /// The lock lasts for at least `ttl` from this moment.
     pub since: Instant,
     /// The TTL. Before format 4 it is shorter than in the call if the owner had the lock already.
     pub ttl: Duration,
@@ -244,12 +241,12 @@ pub struct TakenLock {
 
 /// A [`Link`] over the network.
 pub trait Dial: Link {
-    /// Sets what a connection needs.
+    /// The builder for the options of a connection.
     type Builder;
     /// Why no node could be reached.
     type Unreachable;
 
-    /// Begins to build a client.
+    /// Returns a builder for a client.
     fn builder() -> Self::Builder;
 
     /// Connects to one of the nodes at `addresses`.

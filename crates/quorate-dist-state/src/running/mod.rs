@@ -49,9 +49,12 @@ use crate::protocol::reply::Reply;
 use crate::protocol::request::{Query, ReadLevel, Staleness};
 use crate::protocol::write_result::{Ran, Swapped, Written};
 
-/// A handle to the shared state; cheap to clone.
+/// A handle to the shared state. It is cheap to clone.
 ///
 /// Any node accepts any call and forwards it to the leader. Every call ends by its deadline.
+///
+/// Unless a method says otherwise, reads fail as [`get`](Self::get) does and are cancel safe. Writes fail as
+/// [`set`](Self::set) does, and dropping their future does not cancel them.
 #[derive(Clone)]
 pub struct State<L> {
     link: L,
@@ -102,7 +105,7 @@ impl<L: Link> State<L> {
         }
     }
 
-    /// The way to the cluster.
+    /// The link through which this handle reaches the cluster.
     pub const fn link(&self) -> &L {
         &self.link
     }
@@ -121,25 +124,24 @@ impl<L: Link> State<L> {
         self
     }
 
-    /// The same handle with another consistency level for its writes. Default: the option
-    /// `replication.consistency` of the asked node, which is [`Quorum`](ConsistencyLevel::Quorum) unless
-    /// configured.
+    /// The same handle with another consistency level for its writes. Default: the option `replication.consistency` of
+    /// the queried node, which is [`Quorum`](ConsistencyLevel::Quorum) unless configured.
     ///
     /// [`Eventual`](ConsistencyLevel::Eventual) applies to [`set`](Self::set) only. Writes that
     /// return a result, and writes in a session, then use `Quorum`.
     ///
     /// A write that does not reach its level in time ends as `Unknown` with
-    /// [`Indeterminate`](UnknownOutcome::Indeterminate). You can wait on for the level.
+    /// [`Indeterminate`](UnknownOutcome::Indeterminate). You can keep waiting for the level with `await_level`.
     #[must_use]
     pub const fn at_level(mut self, level: ConsistencyLevel) -> Self {
         self.level = Some(level);
         self
     }
 
-    /// The highest revision in any answer to handles of this node or of this client, for
-    /// [`get_since`](Self::get_since), also elsewhere.
+    /// The highest revision in any response to a handle of this node or client. Pass it to
+    /// [`get_since`](Self::get_since), here or at another node.
     ///
-    /// Not included are the following writes. One [`get`](Self::get) includes those that are committed:
+    /// The following writes don't count. After a [`get`](Self::get), those of them that are committed do:
     ///
     /// - writes at [`Eventual`](ConsistencyLevel::Eventual) and results of
     ///   [`get_dirty`](Self::get_dirty), which may be rolled back
@@ -174,24 +176,12 @@ impl<L: Link> State<L> {
     /// # Errors
     ///
     /// A failed read changes nothing.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
     pub async fn get<M>(&self, key: impl IntoKey<M> + Send) -> Result<Option<Item>, L::ReadError> {
         self.item(key.into_key(), ReadLevel::Linearizable).await
     }
 
     /// Like [`get`](Self::get), but without a round trip to a majority while the leader holds a
     /// lease. Relies on clocks that drift apart by no more than `election.drift`.
-    ///
-    /// # Errors
-    ///
-    /// As [`get`](Self::get).
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
     pub async fn get_by_lease<M>(
         &self,
         key: impl IntoKey<M> + Send,
@@ -199,17 +189,9 @@ impl<L: Link> State<L> {
         self.item(key.into_key(), ReadLevel::Lease).await
     }
 
-    /// The item of `key` from the state of the asked node, at most as old as `staleness` permits: a maximal
-    /// age, and optionally a number of newest writes that may be missing. Costs a round trip to the
-    /// leader if the node does not know that its state is fresh enough.
-    ///
-    /// # Errors
-    ///
-    /// As [`get`](Self::get).
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
+    /// The item of `key` from the state of the queried node, no older than `staleness` permits: a maximum age, and
+    /// optionally a number of newest writes that may be missing. Costs a round trip to the leader if the node does not
+    /// know that its state is fresh enough.
     pub async fn get_bounded<M>(
         &self,
         key: impl IntoKey<M> + Send,
@@ -220,14 +202,6 @@ impl<L: Link> State<L> {
 
     /// The item that `key` will have if all entries of the leader are committed. It may be rolled
     /// back. Use it to see your own writes at [`Eventual`](ConsistencyLevel::Eventual).
-    ///
-    /// # Errors
-    ///
-    /// As [`get`](Self::get).
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
     pub async fn get_dirty<M>(
         &self,
         key: impl IntoKey<M> + Send,
@@ -235,17 +209,13 @@ impl<L: Link> State<L> {
         self.item(key.into_key(), ReadLevel::Dirty).await
     }
 
-    /// The item of `key` from the state of the asked node, as soon as that includes the revision `seen`. Pass
-    /// the highest [`seen`](Self::seen) of the handles that you used before: you then read your own
-    /// writes and never an older state.
+    /// The item of `key` from the state of the queried node, as soon as that includes the revision `seen`. Pass the
+    /// highest [`seen`](Self::seen) of the handles that you used before: you then read your own writes and never an
+    /// older state.
     ///
     /// # Errors
     ///
     /// As [`get`](Self::get); [`Behind`](Failure::Behind) if the node does not catch up in time.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
     pub async fn get_since<M>(
         &self,
         key: impl IntoKey<M> + Send,
@@ -262,14 +232,6 @@ impl<L: Link> State<L> {
     }
 
     /// Up to `limit` keys that start with `prefix` and follow `after`, in order.
-    ///
-    /// # Errors
-    ///
-    /// As [`get`](Self::get).
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
     pub async fn range<M>(
         &self,
         prefix: impl IntoKey<M> + Send,
@@ -285,14 +247,6 @@ impl<L: Link> State<L> {
 
     /// All keys that start with `prefix`, in order. To follow them, [watch](Self::watch_since) from the revision of
     /// the listing. If a key changes meanwhile, the listing may have the change already, and the watch repeats it.
-    ///
-    /// # Errors
-    ///
-    /// As [`get`](Self::get).
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
     pub async fn list<M>(&self, prefix: impl IntoKey<M> + Send) -> Result<Listing, L::ReadError> {
         let (listing, _) = self.list_pages(prefix.into_key()).await?;
         Ok(listing)
@@ -321,14 +275,6 @@ impl<L: Link> State<L> {
     }
 
     /// Deletes `key`; returns whether it existed.
-    ///
-    /// # Errors
-    ///
-    /// As [`set`](Self::set).
-    ///
-    /// # Cancel safety
-    ///
-    /// As [`set`](Self::set).
     pub async fn delete<M>(&self, key: impl IntoKey<M> + Send) -> Result<bool, L::WriteError> {
         match self.run(Op::Delete { key: key.into_key() }).await? {
             Reply::Deleted { deleted, .. } => Ok(deleted),
@@ -341,11 +287,7 @@ impl<L: Link> State<L> {
     ///
     /// # Errors
     ///
-    /// As [`set`](Self::set). A different value is no error: see [`Swapped`].
-    ///
-    /// # Cancel safety
-    ///
-    /// As [`set`](Self::set).
+    /// As [`set`](Self::set). A different value is not an error: see [`Swapped`].
     pub async fn compare_and_swap<M>(
         &self,
         key: impl IntoKey<M> + Send,
@@ -359,13 +301,8 @@ impl<L: Link> State<L> {
         }
     }
 
-    /// Opens a session. Its writes take effect once, however often they are retried. It expires
-    /// `ttl` after its last use. The cluster limits `ttl` to 1 s to 24 h; [`Session::keep_alive`]
-    /// returns the time in force.
-    ///
-    /// # Errors
-    ///
-    /// As [`set`](Self::set).
+    /// Opens a session. Its writes take effect once, however often they are retried. It expires `ttl` after its last
+    /// use. The cluster limits `ttl` to 1 s to 24 h; [`Session::keep_alive`] returns the TTL that was granted.
     ///
     /// # Cancel safety
     ///
@@ -385,10 +322,6 @@ impl<L: Link> State<L> {
     /// # Errors
     ///
     /// As [`get`](Self::get); [`Behind`](Failure::Behind) on a witness, which never sees a change.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
     pub async fn watch<M>(&self, prefix: impl IntoKey<M> + Send) -> Result<L::Watch, L::ReadError> {
         if !self.link.sees_changes() {
             return Err(NotDone::Failed(Failure::Behind).into());
@@ -404,14 +337,6 @@ impl<L: Link> State<L> {
     }
 
     /// Runs a command; the other writes are built on it.
-    ///
-    /// # Errors
-    ///
-    /// As [`set`](Self::set).
-    ///
-    /// # Cancel safety
-    ///
-    /// As [`set`](Self::set).
     pub async fn write(&self, command: Command) -> Result<Ran, L::WriteError> {
         let refused = |why| L::WriteError::from(NotDone::Failed(Failure::Rejected(why)));
         command.op.check_reserved().map_err(refused)?;
@@ -422,7 +347,7 @@ impl<L: Link> State<L> {
         Ok(self.write(Command { tag: None, op }).await?.reply)
     }
 
-    /// As [`write`](Self::write), also for reserved keys.
+    /// Like [`write`](Self::write), but reserved keys are allowed.
     async fn write_any(&self, command: Command) -> Result<Ran, L::WriteError> {
         let key = || match &command.op {
             Op::Lock(op) => op.name().map(tracing::field::debug),
@@ -484,27 +409,11 @@ impl<L: Link> State<L> {
     }
 
     /// Runs a read at any level.
-    ///
-    /// # Errors
-    ///
-    /// As [`get`](Self::get).
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
     pub async fn read(&self, query: Query, level: ReadLevel) -> Result<Found, L::ReadError> {
         self.read_at(query, level).await.map(|(found, _)| found)
     }
 
     /// As [`read`](Self::read), with the revision of the state that was read.
-    ///
-    /// # Errors
-    ///
-    /// As [`get`](Self::get).
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
     pub async fn read_at(
         &self,
         query: Query,
@@ -535,25 +444,17 @@ impl<L: Link> State<L> {
 }
 
 impl<L: CopyState> State<L> {
-    /// A backup of the shared state, with its locks and sessions, as it was at one moment. It contains
-    /// every write acknowledged before the call. Writes go on meanwhile.
+    /// A backup of the shared state, with its locks and sessions, as it was at one moment. It contains every write
+    /// acknowledged before the call. Writes continue meanwhile.
     ///
     /// Multi-master data is not included.
-    ///
-    /// # Errors
-    ///
-    /// The error says why there is no backup.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
     pub async fn backup(&self) -> L::Backup {
         self.link.backup(self.wait).await
     }
 }
 
 impl<L: Dial> State<L> {
-    /// Builds a client with a token, or for a cluster with another name than `quorate`.
+    /// Builds a client with a token, or for a cluster whose name is not `quorate`.
     #[must_use]
     pub fn builder() -> L::Builder {
         L::builder()
@@ -569,10 +470,6 @@ impl<L: Dial> State<L> {
     /// # Panics
     ///
     /// Without any address, or outside of a tokio runtime with time and network.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
     pub async fn connect<A: Into<String>>(
         addresses: impl IntoIterator<Item = A>,
     ) -> Result<Self, L::Unreachable> {
@@ -592,10 +489,6 @@ impl<L: Dial> State<L> {
     ///
     /// [`Indeterminate`](UnknownOutcome::Indeterminate) if the time is up: call again. `Failed`
     /// means that this call failed, and says nothing about the write.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
     pub async fn await_level(
         &self,
         log_id: LogId,
@@ -606,14 +499,6 @@ impl<L: Dial> State<L> {
     }
 
     /// Returns the state of the write at `log_id`, as known to the leader.
-    ///
-    /// # Errors
-    ///
-    /// As [`get`](Self::get).
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
     pub async fn write_status(&self, log_id: LogId) -> Result<WriteStatus, L::ReadError> {
         self.link.write_status(log_id, self.wait).await
     }
@@ -638,13 +523,13 @@ const fn op_name(op: &Op) -> &'static str {
     }
 }
 
-/// The error for a reply that belongs to another command: a bug.
+/// The error for a reply that belongs to another command, which is a bug.
 pub fn unexpected<E: From<NotDone>>(reply: &Reply) -> E {
     tracing::error!(?reply, "a command was answered with another command's reply: this is a bug");
     NotDone::Unknown(UnknownOutcome::ForwardLost).into()
 }
 
-/// A read got the answer of another one: a bug.
+/// The error for a read that got the response to another request, which is a bug.
 fn wrong_answer<E: From<NotDone>>() -> E {
     NotDone::Failed(Failure::ForwardLost).into()
 }

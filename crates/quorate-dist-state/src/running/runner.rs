@@ -1,4 +1,4 @@
-//! [`Runner`]: runs the servers and tasks of a service, and shuts them down in order.
+//! [`Runner`]: runs the servers and tasks of a service, and shuts them down gracefully, in a fixed order.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -92,7 +92,7 @@ pub enum RunnerError {
 }
 
 impl<L: Link> State<L> {
-    /// Begins to describe what this service runs.
+    /// Creates a runner, to which you add the servers and tasks of this service.
     pub fn runner(&self) -> Runner<L> {
         let link = self.link.delaying_stop(false);
         Runner { link, tasks: Vec::new(), servers: Vec::new(), grace: None, timeout: DRAIN_TIMEOUT }
@@ -200,7 +200,7 @@ impl<L: Link> Runner<L> {
         } else {
             grace.unwrap_or_else(|| link.drain_grace())
         };
-        // Also a node that is stopped from elsewhere waits for the tasks.
+        // The node waits for the tasks even if it is stopped from elsewhere.
         let delay = link.delay_stop(grace.saturating_add(drain_timeout));
         running.start(tasks);
         tokio::select! {

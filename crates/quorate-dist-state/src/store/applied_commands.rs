@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::sorted;
 use crate::digest::Digest;
 
-/// The outcome of a command that was in some node's log, under a given entry id.
+/// The outcome of a command that was in some node's log, under a given entry ID.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CommandOutcome {
     /// The command was applied or refused, under its original entry or when it was resubmitted.
@@ -22,15 +22,14 @@ pub enum CommandOutcome {
     Forgotten,
 }
 
-/// The ids of applied commands, in compact form.
+/// The IDs of applied commands, in compact form.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct AppliedCommands {
     /// The first and last command of each term before the newest term. Terms never decrease in a
     /// log, so all entries between them have the same term.
     #[serde(with = "sorted")]
     terms: OrdMap<Term, (LogIndex, LogIndex)>,
-    /// Term, first and last command of the newest term. It is not in the map, because each command
-    /// changes it.
+    /// The newest term, with its first and last command. It is not in the map, because each command changes it.
     newest: (Term, LogIndex, LogIndex),
     /// Rolled-back commands that were resubmitted and applied.
     #[serde(with = "sorted")]

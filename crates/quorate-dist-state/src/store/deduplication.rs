@@ -8,19 +8,19 @@ use crate::digest::Digest;
 use crate::protocol::command::{SessionId, Tag};
 use crate::protocol::reply::{Rejection, Reply};
 
-/// The stored answer to a command.
+/// The stored response to a command.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredAnswer {
     /// The fingerprint of the command.
     fingerprint: u64,
-    /// The answer; `None` if it was too large. The entry still records that the number was used.
+    /// The response; `None` if it was too large. The entry still records that the number was used.
     pub(crate) reply: Option<Reply>,
 }
 
-/// The stored answers by session and number.
+/// The stored responses by session and number.
 pub(crate) type AnswerMap = OrdMap<(SessionId, u64), StoredAnswer>;
 
-/// The stored answers of all sessions. They are in one map, so that an image can share it.
+/// The stored responses of all sessions. They are in one map, so that an image can share it.
 #[derive(Clone, Default)]
 pub(crate) struct Answers {
     map: AnswerMap,
@@ -31,7 +31,7 @@ pub(crate) struct Answers {
 }
 
 impl Answers {
-    /// The answers in `map`. O(answers).
+    /// The responses in `map`. O(responses).
     pub(crate) fn restore(map: AnswerMap) -> Self {
         let mut answers = Self::default();
         for (key, answer) in &map {
@@ -48,7 +48,7 @@ impl Answers {
         self.sum
     }
 
-    /// The stored answer to the command with `tag`; `None` if the command is new.
+    /// The stored response to the command with `tag`; `None` if the command is new.
     pub(crate) fn find(&self, tag: Tag, fingerprint: u64) -> Result<Option<Reply>, Rejection> {
         match self.map.get(&(tag.session, tag.seq)) {
             None if mutant!("only-highest-number-kept") => {
@@ -68,7 +68,7 @@ impl Answers {
         self.value_bytes
     }
 
-    /// Stores the answer to the command with `tag`, if the total size stays within `bytes_max`.
+    /// Stores the response to the command with `tag`, if the total size stays within `bytes_max`.
     pub(crate) fn store(&mut self, tag: Tag, fingerprint: u64, reply: &Reply, bytes_max: u64) {
         let fits = self.value_bytes.saturating_add(reply.value_bytes()) <= bytes_max;
         let answer = StoredAnswer { fingerprint, reply: fits.then(|| reply.clone()) };
@@ -79,7 +79,7 @@ impl Answers {
         }
     }
 
-    /// Deletes the answers of `session` to the numbers `first..=last`. O(deleted x log answers).
+    /// Deletes the responses of `session` to the numbers `first..=last`. O(deleted x log responses).
     pub(crate) fn delete(&mut self, session: SessionId, first: u64, last: u64) {
         // Most writes acknowledge exactly their predecessor, which needs no search.
         let next = |map: &AnswerMap| {
@@ -115,7 +115,7 @@ fn value_bytes(answer: &StoredAnswer) -> u64 {
     answer.reply.as_ref().map_or(0, Reply::value_bytes)
 }
 
-/// The part of a stored answer in the digest of the store.
+/// The part of a stored response in the digest of the store.
 fn answer_digest((session, seq): (SessionId, u64), answer: &StoredAnswer) -> u64 {
     let digest = Digest::new("answer").word(session.0).word(seq).word(answer.fingerprint);
     match &answer.reply {

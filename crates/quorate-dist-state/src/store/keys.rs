@@ -128,7 +128,7 @@ impl Keys {
         true
     }
 
-    /// Whether `key` fulfils the condition.
+    /// Whether `key` meets the condition.
     pub(crate) fn matches(&self, key: &[u8], expected: &Expected) -> bool {
         let current = self.get(key);
         match expected {
@@ -178,7 +178,7 @@ pub(crate) const fn size(key: &[u8], value: &[u8]) -> u64 {
     (key.len() + value.len()) as u64 + NUMBERS_BYTES
 }
 
-/// The largest encoded size of the numbers and lengths of an item, an answer or a session.
+/// The largest encoded size of the numbers and lengths of an item, a response or a session.
 pub(crate) const NUMBERS_BYTES: u64 = 48;
 
 /// The part of an item in the digest of the store.

@@ -75,21 +75,20 @@ impl Store {
         self.format
     }
 
-    /// Applies the rules of `format` to all later commands. All replicas must do so between the same two
-    /// entries. Until format 4, all formats have the same rules.
+    /// Applies the rules of `format` to all later commands. All replicas must do so between the same two entries. All
+    /// formats before 4 have the same rules.
     pub fn begin_format(&mut self, format: u32) {
         self.format = self.format.max(format);
     }
 
-    /// Applies the command of the next log entry and returns the answer. O(log keys).
+    /// Applies the command of the next log entry and returns the response. O(log keys).
     ///
     /// `at.time` must never decrease.
     pub fn apply(&mut self, at: Applied, command: Command) -> Reply {
         self.apply_with(at, command, &mut |_, _| Bytes::new())
     }
 
-    /// As [`apply`](Self::apply), and runs the state machine of the program. With `apply` its answers
-    /// are empty.
+    /// As [`apply`](Self::apply), and runs the state machine of the program. With `apply` its responses are empty.
     pub fn apply_with(
         &mut self,
         at: Applied,
@@ -198,8 +197,8 @@ impl Store {
                 Reply::Closed { closed }
             }
             Op::ExpireSessions { sessions, at: proposed_at } => {
-                // The leader searched for expired sessions before it appended the entry. If its
-                // time is later all the same, the time of the entry counts.
+                // The leader searched for expired sessions before it appended the entry. If the time of that search is
+                // nevertheless later, the time of the entry counts.
                 let ended = self.sessions.expire(&sessions, proposed_at.min(at.time));
                 self.delete_keys_of(&ended);
                 Reply::Expired { count: ended.len() as u64 }
@@ -260,7 +259,7 @@ impl Store {
         let now = self.revision().next();
         let has_items = ops.len() == 1 || self.format < 4;
         let replies = ops.into_iter().map(|op| match self.change_key(time, now, op) {
-            // Together, the items could be larger than an answer may be.
+            // Together, the items could be larger than a response may be.
             Reply::Swapped { swapped, revision, .. } if !has_items => {
                 Reply::Swapped { swapped, current: None, revision }
             }
@@ -304,7 +303,7 @@ impl Store {
         }
     }
 
-    /// The keys that will end if `op` ends their sessions. Compare them with the keys after the command to
+    /// The keys that will be deleted if `op` ends their sessions. Compare them with the keys after the command to
     /// report deletions.
     #[must_use]
     pub fn keys_of_ending(&self, op: &Op) -> Vec<Bytes> {
@@ -495,7 +494,7 @@ impl Store {
             ..4 => digest,
             4.. => digest.word(self.locks.calls().sum()).word(self.session_keys.sum()),
         };
-        // A store without a state machine has the digest of releases without them.
+        // Without a state machine, the digest equals that of releases that had no state machines.
         self.state_machine.as_ref().map_or(digest, |record| record.digest(digest)).finish()
     }
 
@@ -533,8 +532,7 @@ impl Store {
     }
 
     /// The time at which the next ticket of a lock expires. The leader then proposes
-    /// [`LockOp::Expire`](crate::LockOp::Expire), unless another command comes. Any command can
-    /// change it.
+    /// [`LockOp::Expire`](crate::LockOp::Expire), unless another command arrives first. Any command can change it.
     #[must_use]
     pub fn lock_deadline(&self) -> Option<ClusterTime> {
         self.locks.deadline()
@@ -546,13 +544,13 @@ impl Store {
         self.sessions.map().len()
     }
 
-    /// Whether the store has an answer for a retry of the command with `tag`.
+    /// Whether the store has a response for a retry of the command with `tag`.
     #[must_use]
     pub fn is_answered(&self, tag: &Tag) -> bool {
         self.sessions.answers().map().contains_key(&(tag.session, tag.seq))
     }
 
-    /// The number of stored answers.
+    /// The number of stored responses.
     #[must_use]
     pub fn answers_len(&self) -> usize {
         self.sessions.answers().map().len()
@@ -564,11 +562,11 @@ impl Store {
         self.sessions.due(now).take(EXPIRE_MAX)
     }
 
-    /// The sessions for which a leader proposes the next [`Op::ExpireSessions`], `since_election` after it was
-    /// elected. Returns also whether more sessions are due. O(log sessions + due).
+    /// The sessions for which a leader proposes the next [`Op::ExpireSessions`], `since_election` after it was elected.
+    /// Also returns whether more sessions are due. O(log sessions + due).
     ///
-    /// The clients of a session could not use it while there was no leader. So each session has its whole TTL
-    /// after the election. At most [`SESSION_KEYS_MAX`] keys expire with these sessions.
+    /// The clients of a session could not use it while there was no leader, so each session gets its whole TTL after
+    /// the election. At most [`SESSION_KEYS_MAX`] keys expire with these sessions.
     #[must_use]
     pub fn sessions_to_end(
         &self,
@@ -642,8 +640,8 @@ impl Store {
         self.locks.sum()
     }
 
-    /// An image of the current state, without its [further parts](Self::image_parts). O(1); encoding the image
-    /// is O(state).
+    /// An image of the current state, without its [additional parts](Self::image_parts). O(1); encoding the image is
+    /// O(state).
     #[must_use]
     pub fn image(&self) -> Image {
         Image {
@@ -694,7 +692,7 @@ impl Store {
         Self::restore_parts(image, parts)
     }
 
-    /// Restores the store from an image and its further parts. O(state).
+    /// Restores the store from an image and its additional parts. O(state).
     ///
     /// # Errors
     ///

@@ -28,8 +28,8 @@ pub struct Session {
 impl Session {
     /// Extends the session after a use at `now`.
     fn touch(&mut self, now: ClusterTime) {
-        // The deadline moves in steps of 1/16 of the TTL. So most uses of a busy session
-        // change neither the deadline nor the index of deadlines.
+        // The deadline moves in steps of 1/16 of the TTL. Most uses of a busy session therefore change neither the
+        // deadline nor the index of deadlines.
         let ttl = Duration::from_millis(self.ttl_ms);
         if now + ttl > self.deadline {
             self.deadline = now + ttl + ttl / 16;
@@ -37,11 +37,11 @@ impl Session {
     }
 }
 
-/// All open sessions and their stored answers.
+/// All open sessions and their stored responses.
 #[derive(Clone, Default)]
 pub(crate) struct Sessions {
     map: OrdMap<SessionId, Session>,
-    /// Invariant: the highest session id so far.
+    /// Invariant: the highest session ID so far.
     last: SessionId,
     answers: Answers,
     /// Invariant: the deadlines of all sessions in `map`, in order. Not in the image, because a
@@ -52,7 +52,7 @@ pub(crate) struct Sessions {
 }
 
 impl Sessions {
-    /// Restores the sessions in `map` with their answers. O(sessions + answers).
+    /// Restores the sessions in `map` with their responses. O(sessions + responses).
     pub(crate) fn restore(
         map: OrdMap<SessionId, Session>,
         last: SessionId,
@@ -90,8 +90,8 @@ impl Sessions {
         if self.map.len() as u64 >= limits.sessions_max {
             return Err(Rejection::TooManySessions { limit: limits.sessions_max });
         }
-        // The index of the entry is the id. After a recovery, a new log starts again at low
-        // indexes; then the next free id is used.
+        // The index of the entry is the ID. After a recovery, a new log starts again at low indexes; then the next free
+        // ID is used.
         let id = SessionId(index.max(self.last.0.saturating_add(1)));
         self.last = id;
         let mut session = Session { ttl_ms, deadline: ClusterTime::ZERO, acked: 0 };
@@ -136,8 +136,8 @@ impl Sessions {
         self.due.get_min().map(|(deadline, _)| *deadline)
     }
 
-    /// Checks a tagged command and returns its stored answer. `None` means that the command is new
-    /// and must be executed.
+    /// Checks a tagged command and returns its stored response. `None` means that the command is new and must be
+    /// executed.
     pub(crate) fn check(
         &mut self,
         tag: Tag,
@@ -163,7 +163,7 @@ impl Sessions {
         self.answers.find(tag, fingerprint)
     }
 
-    /// Stores the answer to the command with `tag`.
+    /// Stores the response to the command with `tag`.
     pub(crate) fn store_answer(
         &mut self,
         tag: Tag,

@@ -53,8 +53,8 @@ impl Image {
         self.digest
     }
 
-    /// What the encoding of the image has before its items, and after them. With
-    /// [`items_from`](Self::items_from), a large image can be encoded in pieces.
+    /// The parts of the encoded image that precede and follow its items. With [`items_from`](Self::items_from), a large
+    /// image can be encoded in pieces.
     #[doc(hidden)]
     #[must_use]
     pub fn around_items(&self) -> (impl Serialize, impl Serialize) {

@@ -46,9 +46,9 @@ impl<S: LockService> Group<S> {
         }
     }
 
-    /// Carries out `output`, if it is a call. The second part is the reason why it was not answered.
+    /// Carries out `output`, if it is a call. Returns the input for the agent, and the error if there was no response.
     ///
-    /// Each answer arrives within half a `lease`, as the agent requires.
+    /// Each response arrives within half a `lease`, as the agent requires.
     pub(super) async fn call(
         self,
         node: NodeId,
@@ -96,7 +96,7 @@ impl<S: LockService> Group<S> {
         within(lease / 2, self.service.release(&self.name_of(lock, node), ticket)).await
     }
 
-    /// Waits for a change after `seen`, but not longer than `wait`. Then reads the common knowledge.
+    /// Waits for a change after `seen`, but not longer than `wait`. Then reads the record and the locks.
     pub(super) async fn look(&self, seen: u64, wait: Duration) -> Result<View, Unanswered> {
         let service = &self.service;
         let prefix = reserved_names::failover_prefix(&self.name);

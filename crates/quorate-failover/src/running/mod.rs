@@ -27,8 +27,10 @@ use crate::view::View;
 
 /// Failover on this node, over any lock service. Cheap to clone.
 ///
-/// All nodes of a group use the same service and different node ids. Services that share a lock service need
-/// different [groups](FailoverOptions::group).
+/// All nodes of a group use the same service and different node IDs. Services that share a lock service need different
+/// [groups](FailoverOptions::group).
+///
+/// All methods are cancel safe unless they say otherwise.
 pub struct Failover<S> {
     /// The task of the agent, or the reason why there is none.
     commands: Result<mpsc::Sender<Command<S>>, Arc<str>>,
@@ -37,7 +39,7 @@ pub struct Failover<S> {
     failure: Arc<OnceLock<Unanswered>>,
 }
 
-/// The part of a node in failover.
+/// How a node takes part in failover.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FailoverOptions {
     /// Default secondary.
@@ -84,10 +86,6 @@ impl<S: LockService + Clone + 'static> Failover<S> {
     /// Starts the agent of `node` on the current tokio runtime. The node can become primary only while a
     /// program waits in [`run`](Self::run) or [`primary`](Self::primary).
     ///
-    /// # Errors
-    ///
-    /// [`PolicyError`].
-    ///
     /// # Panics
     ///
     /// Outside of a tokio runtime with time enabled.
@@ -105,7 +103,7 @@ impl<S: LockService + Clone + 'static> Failover<S> {
         Ok(Self { commands: Ok(commands), lease, failure })
     }
 
-    /// Failover that is not enabled. Each call fails with `reason`, which names the fix.
+    /// Failover that is not enabled. Each call fails with `reason`, which should say how to enable it.
     #[must_use]
     pub fn off(reason: &str) -> Self {
         Self { commands: Err(reason.into()), lease: Duration::ZERO, failure: Arc::default() }
@@ -119,10 +117,6 @@ impl<S: LockService + Clone + 'static> Failover<S> {
     }
 
     /// Why the last call to the lock service failed, or `None` if it succeeded.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
     pub async fn problem(&self) -> Option<Unanswered> {
         let (answer, problem) = oneshot::channel();
         self.send(Command::Problem(answer)).await.ok()?;
@@ -139,10 +133,6 @@ impl<S: LockService + Clone + 'static> Failover<S> {
     ///
     /// [`Unanswered::Stopped`] if this node or the lock service stops, and [`Unanswered::Refused`] if
     /// failover is off.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
     pub async fn primary(&self) -> Result<Lock<S>, Unanswered> {
         Ok(self.granted().await?.guard)
     }
@@ -154,8 +144,8 @@ impl<S: LockService + Clone + 'static> Failover<S> {
         granted.await.map_err(|_| Unanswered::Stopped)
     }
 
-    /// Runs `work` each time this node becomes primary. If the role is lost, the future of `work` is
-    /// dropped. Tasks and threads that it started go on; only their writes through `Lock::state` fail.
+    /// Runs `work` each time this node becomes primary. If the role is lost, the future of `work` is dropped. Tasks and
+    /// threads that it started keep running; only their writes through `Lock::state` fail.
     ///
     /// If `work` returns by itself, another ready node takes over, and this node waits for the role again one
     /// second later. Each further run that returns within a second doubles this pause, up to 30 s.
@@ -223,17 +213,13 @@ impl<S: LockService + Clone + 'static> Failover<S> {
         }
     }
 
-    /// The state of failover, with the reason in words if no node is primary. If the lock service does not
-    /// answer within a second, the state is that of its last answer.
+    /// The state of failover, with an explanation if no node is primary. If the lock service does not respond within a
+    /// second, the state is that of its last response.
     ///
     /// # Errors
     ///
     /// [`Unanswered::Stopped`] if this node or the lock service has stopped, and [`Unanswered::Refused`] if
     /// failover is off.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
     pub async fn status(&self) -> Result<FailoverStatus, Unanswered> {
         let group = self.group().await?;
         let wait = STATUS_MAX.min(self.lease / 3);
@@ -242,16 +228,8 @@ impl<S: LockService + Clone + 'static> Failover<S> {
         self.status_in(fresh).await
     }
 
-    /// The state of failover as this node has last seen it, for probes that need an answer at once. It is up
-    /// to one interval old.
-    ///
-    /// # Errors
-    ///
-    /// As [`status`](Self::status).
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
+    /// The state of failover as this node has last seen it, for probes that need a response at once. It is up to one
+    /// interval old. Fails as [`status`](Self::status) does.
     pub async fn last_status(&self) -> Result<FailoverStatus, Unanswered> {
         self.status_in(None).await
     }
@@ -273,7 +251,7 @@ impl<S: LockService + Clone + 'static> Failover<S> {
         let _ = self.send(Command::Healthy(is_healthy)).await;
     }
 
-    /// Gives up the role and stays away from it. Returns when another node can take over: the program has
+    /// Gives up the role and no longer competes for it. Returns when another node can take over: the program has
     /// finished, or has lost the role after 10 s.
     ///
     /// # Cancel safety
@@ -312,15 +290,15 @@ impl<S> Drop for Left<'_, S> {
     }
 }
 
-/// The longest wait for the lock service in [`Failover::status`], which must answer during an outage, too.
+/// The longest wait for the lock service in [`Failover::status`], which must respond during an outage, too.
 const STATUS_MAX: Duration = Duration::from_secs(1);
 
-/// More commands wait at their callers.
+/// The capacity of the task's queue. Further callers wait for room.
 const COMMANDS_MAX: usize = 64;
 
 /// The shortest time between two starts of the program. A program that ends by itself after less time has
 /// failed, which doubles the time until its next start.
 const RESTART_MIN: Duration = Duration::from_secs(1);
 
-/// No start of the program waits longer.
+/// The longest pause before the program is started again.
 const RESTART_MAX: Duration = Duration::from_secs(30);

@@ -1,4 +1,4 @@
-//! Manual moves of the role.
+//! The commands of operators: switchover, manual failover and failback, pause and resume.
 
 use std::time::Duration;
 
@@ -44,13 +44,13 @@ pub enum MoveError {
     /// Nothing was changed: failover is off, or this node stops.
     #[error(transparent)]
     NotRunning(#[from] Unanswered),
-    /// The role may still move: ask for the status. Name the node if you repeat the order, because without
-    /// a node it may move the role once more.
+    /// The role may still move, so check the status. Name the node if you repeat the order, because without a node it
+    /// may move the role once more.
     #[error("the outcome is unknown after {waited:?}: check the status before you retry ({cause})")]
     Unknown {
         /// How long the call has waited.
         waited: Duration,
-        /// The last trouble.
+        /// The last error.
         cause: String,
     },
 }
@@ -64,10 +64,6 @@ impl<S: LockService + Clone + 'static> Failover<S> {
     /// Moves the role to `to`, or to the best ready node, and makes that node the home. Returns when its
     /// program acts.
     ///
-    /// # Errors
-    ///
-    /// [`MoveError`].
-    ///
     /// # Cancel safety
     ///
     /// Dropping the future does not cancel the move.
@@ -78,10 +74,6 @@ impl<S: LockService + Clone + 'static> Failover<S> {
     /// Moves the role to `to`, or to the best ready node. The home stays, and gets the role back when it has
     /// been ready for `recovery_wait_time`.
     ///
-    /// # Errors
-    ///
-    /// [`MoveError`].
-    ///
     /// # Cancel safety
     ///
     /// Dropping the future does not cancel the move.
@@ -90,10 +82,6 @@ impl<S: LockService + Clone + 'static> Failover<S> {
     }
 
     /// Moves the role home. If the home is primary already, returns the last change.
-    ///
-    /// # Errors
-    ///
-    /// [`MoveError`].
     ///
     /// # Cancel safety
     ///
@@ -145,10 +133,6 @@ impl<S: LockService + Clone + 'static> Failover<S> {
 
     /// As [`switch_over`](Self::switch_over) and the others, with a reason for the history.
     ///
-    /// # Errors
-    ///
-    /// [`MoveError`].
-    ///
     /// # Cancel safety
     ///
     /// Dropping the future does not cancel the move.
@@ -159,7 +143,7 @@ impl<S: LockService + Clone + 'static> Failover<S> {
         reason: &str,
     ) -> Result<Change, MoveError> {
         let end = BootClock.now() + self.patience();
-        // Once chosen, the target stays: a repeated call must not move the role a second time.
+        // Once chosen, the target is fixed, because a retry must not move the role a second time.
         let mut target = to;
         let before = self
             .edit(end, |view, record| {
@@ -211,7 +195,7 @@ impl<S: LockService + Clone + 'static> Failover<S> {
         HANDOVER + self.lease * 3
     }
 
-    /// Changes the record. If the answer is lost, the same change is made again.
+    /// Changes the record. If the response is lost, the same change is made again.
     async fn edit<T>(
         &self,
         end: Instant,
@@ -232,7 +216,7 @@ impl<S: LockService + Clone + 'static> Failover<S> {
         }
     }
 
-    /// Reads the common knowledge, again and again until `end` if the service does not answer.
+    /// Reads the shared view, and retries until `end` if the service does not respond.
     async fn look(
         &self,
         group: &Group<S>,

@@ -47,7 +47,7 @@ struct Program {
     is_ending: Option<watch::Sender<bool>>,
 }
 
-/// The answer for the agent, and the reason if the service gave none.
+/// The response for the agent, and the reason if the service gave none.
 type Answer = (Option<Input>, Option<Unanswered>);
 
 pub(super) struct Task<S> {
@@ -61,7 +61,7 @@ pub(super) struct Task<S> {
     calls: JoinSet<Answer>,
     /// The task ends only after these.
     releases: JoinSet<Answer>,
-    /// Why the service does not answer.
+    /// Why the service does not respond.
     trouble: Option<Unanswered>,
     is_stopping: bool,
     has_service_stopped: bool,
@@ -131,7 +131,7 @@ impl<S: LockService + Clone + 'static> Task<S> {
     }
 
     fn answered(&mut self, answer: Result<Answer, JoinError>) {
-        // An error means that the call panicked. The agent would wait for its answer for ever.
+        // An error means that the call panicked. The agent would wait for its response for ever.
         let (input, error) = answer.unwrap_or((None, Some(Unanswered::Stopped)));
         // The locks may work while the record is refused, so only reading it ends a refusal.
         let is_refused = matches!(self.trouble, Some(Unanswered::Refused(_)));
@@ -173,7 +173,7 @@ impl<S: LockService + Clone + 'static> Task<S> {
             Some(Command::Group(answer)) => drop(answer.send(self.group.clone())),
             Some(Command::Problem(answer)) => drop(answer.send(self.trouble.clone())),
             Some(Command::Stop) => self.stop(),
-            // A program may go on with its guard alone.
+            // A program may keep running with only its guard.
             None => self.has_handles = false,
         }
     }
@@ -185,7 +185,7 @@ impl<S: LockService + Clone + 'static> Task<S> {
         self.tell(Input::Stop);
     }
 
-    /// Remembers why the service does not answer.
+    /// Remembers why the service does not respond.
     fn note(&mut self, error: Option<Unanswered>) {
         let Some(error) = error else {
             self.trouble = None;

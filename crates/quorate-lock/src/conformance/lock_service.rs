@@ -69,8 +69,8 @@ struct Pair<'a> {
 }
 
 impl<'a> Pair<'a> {
-    /// Makes four concurrent calls, two on each connection. `call` gets the name of the caller, which is also
-    /// returned with each answer.
+    /// Makes four concurrent calls, two on each connection. `call` gets the name of the caller, which is also returned
+    /// with each response.
     async fn race<T, F>(
         self,
         call: impl Fn(&'a dyn LockService, &'static str) -> F,
@@ -107,7 +107,7 @@ impl<'a> Pair<'a> {
     }
 }
 
-/// An answer, or the reason why there is none.
+/// A response, or the reason why there is none.
 fn ok<T>(answer: Result<T, Unanswered>) -> Result<T, String> {
     answer.map_err(|error| error.to_string())
 }
@@ -288,7 +288,7 @@ async fn changes(Pair { one, other }: Pair<'_>, name: &str) -> Result<(), String
     let seen = promptly(wait(0), "0 returns at once").await?;
     let ticket = acquire(other, name, LONG_TTL).await?;
     let seen = promptly(wait(seen), "a new holder is a change").await?;
-    // An unknown later change of other names may wake the call, so only the end counts.
+    // A change of other names may wake this call early, so the suite only checks that it returns.
     let seen = ok(one.changed(name, seen, Duration::from_millis(200)).await)?;
     let release = async {
         tokio::task::yield_now().await;

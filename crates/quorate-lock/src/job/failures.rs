@@ -1,4 +1,4 @@
-//! The errors and panics of a job's work as text, and the pauses after them.
+//! Turns the errors and panics of a job's work into text, and computes the backoff before a retry.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
@@ -43,7 +43,7 @@ pub(super) async fn catch<W: Future>(work: W) -> Result<W::Output, String> {
     .await
 }
 
-/// The pause after so many failed attempts in a row: it doubles from one second to five minutes.
+/// The pause after `failures` failed attempts in a row. It doubles from one second to five minutes.
 pub(super) fn backoff(failures: u32) -> Duration {
     Duration::from_secs(1_u64 << failures.saturating_sub(1).min(9)).min(BACKOFF_MAX)
 }

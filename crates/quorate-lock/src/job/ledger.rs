@@ -1,4 +1,4 @@
-//! [`Ledger`]: the holder's access to the record of its job.
+//! [`Ledger`]: how the holder of a job reads and writes its record, by compare-and-swap.
 
 use quorate_core::{LockService, Unanswered, reserved_names};
 use tokio::sync::Mutex;
@@ -35,7 +35,7 @@ pub(super) struct Stored {
     last_version: Option<u64>,
 }
 
-/// Why the holder cannot go on.
+/// Why the holder cannot continue.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum LedgerError {
     #[error("another node has changed the job's record")]

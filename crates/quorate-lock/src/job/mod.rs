@@ -36,10 +36,10 @@ use self::rules::{Rules, Schedule};
 pub use self::status::{CurrentRun, JobState, JobStatus, LastSuccess};
 use crate::guard::Lock;
 
-/// The error of a run or of a step: any error, also text.
+/// The error of a run or a step. Any error converts into it, and so does a string.
 pub type RunError = Box<dyn std::error::Error + Send + Sync>;
 
-/// A job that several nodes offer to run, and one of them runs. If that node dies, another one takes
+/// A job that several nodes offer to run, and that runs on one of them at a time. If that node dies, another one takes
 /// over within the TTL of the job's lock.
 #[must_use = "a job runs only after `run` was called"]
 pub struct Job<S> {
@@ -121,7 +121,7 @@ impl<S: LockService + Clone + 'static> Job<S> {
         self
     }
 
-    /// Shuts the job down when `signal` completes. A job of a node or a runner also shuts down with that.
+    /// Shuts the job down when `signal` completes. The job of a node or a runner also shuts down together with it.
     pub fn until(mut self, signal: impl Future + Send + 'static) -> Self {
         self.until = Mutex::new(Some(Box::pin(async {
             signal.await;
@@ -132,9 +132,10 @@ impl<S: LockService + Clone + 'static> Job<S> {
     /// Offers to run the job until it is shut down. Whenever it is this node's turn, `work` is called with the job's
     /// lock: once per [period](Self::every), or else one second after it has returned.
     ///
-    /// If the lock is lost, the future of `work` is dropped. Tasks and threads that it started go on; only their writes
-    /// through [`Lock::state`] fail. After a panic or the death of its node, a run is retried, perhaps on another node,
-    /// with pauses that double from 1 s to 5 minutes. For work that can fail, use [`try_run`](Self::try_run).
+    /// If the lock is lost, the future of `work` is dropped. Tasks and threads that it started keep running; only their
+    /// writes through [`Lock::state`] fail. After a panic or the death of its node, a run is retried, perhaps on
+    /// another node, with pauses that double from 1 s to 5 minutes. For work that can fail, use
+    /// [`try_run`](Self::try_run).
     ///
     /// # Errors
     ///
@@ -158,15 +159,8 @@ impl<S: LockService + Clone + 'static> Job<S> {
         })
     }
 
-    /// Like [`run`](Self::run), for work that returns a `Result`. An error fails the attempt.
-    ///
-    /// # Errors
-    ///
-    /// As [`run`](Self::run).
-    ///
-    /// # Cancel safety
-    ///
-    /// As [`run`](Self::run).
+    /// Like [`run`](Self::run), for work that returns a `Result`. An error fails the attempt. Errors of the service and
+    /// cancellation are handled as in `run`.
     pub fn try_run<F, W>(self, mut work: F) -> impl Future<Output = Result<(), Unanswered>> + Send
     where
         F: FnMut(Arc<Lock<S>>) -> W + Send,

@@ -14,8 +14,8 @@ use super::store::edit;
 
 /// Lists and controls the jobs in a lock service, from any process.
 ///
-/// A command returns once it is stored. The node that holds the job acts on it a moment later, or else the next one that
-/// takes over.
+/// A command returns once it is stored. The node that holds the job acts on it a moment later, or else the next one
+/// that takes over. Every command can fail as [`get`](Self::get) does.
 ///
 /// # Cancel safety
 ///
@@ -52,11 +52,8 @@ impl<S: LockService> Jobs<S> {
         Self { service }
     }
 
-    /// All jobs, by name. Of the jobs that only release `fda78c76` has run, it finds only those with a cron schedule.
-    ///
-    /// # Errors
-    ///
-    /// [`JobError::Unanswered`].
+    /// All jobs, by name. A job that has only ever run under release `fda78c76` is listed only if it has a cron
+    /// schedule.
     pub async fn list(&self) -> Result<Vec<JobStatus>, JobError> {
         let names = Vec::from_iter(self.names().await?);
         let mut jobs = Vec::new();
@@ -82,10 +79,6 @@ impl<S: LockService> Jobs<S> {
 
     /// Lets the current attempt finish and starts no other, even after restarts. A continuous job is stopped as in a
     /// shutdown.
-    ///
-    /// # Errors
-    ///
-    /// As [`get`](Self::get).
     pub async fn pause(&self, name: &str) -> Result<(), JobError> {
         self.get(name).await?;
         self.command(name, |commands| {
@@ -99,20 +92,12 @@ impl<S: LockService> Jobs<S> {
     }
 
     /// Ends a pause. Its due times count as missed, as after an outage.
-    ///
-    /// # Errors
-    ///
-    /// As [`get`](Self::get).
     pub async fn resume(&self, name: &str) -> Result<(), JobError> {
         self.get(name).await?;
         self.command(name, |commands| commands.paused = false).await
     }
 
     /// Retries a waiting run at once, or else asks for one extra run, even while the job is paused. Pending requests merge.
-    ///
-    /// # Errors
-    ///
-    /// As [`get`](Self::get).
     pub async fn run_now(&self, name: &str) -> Result<(), JobError> {
         self.get(name).await?;
         let id = entropy();

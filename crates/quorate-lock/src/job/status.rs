@@ -35,7 +35,7 @@ pub struct JobStatus {
     /// Whether the holder runs an older release, which leaves commands pending. This is also set for a moment after a
     /// takeover.
     pub ignores_commands: bool,
-    /// The last ten runs, the newest first. A continuous job lists only those that did not end well.
+    /// The last ten runs, the newest first. A continuous job lists only those that did not succeed.
     pub history: Vec<PastRun>,
 }
 

@@ -22,11 +22,7 @@ impl<S: LockService> Store<S> {
         Self { service, job: job.into(), has_responded: Arc::default() }
     }
 
-    /// Repeats `call` until it gets a response.
-    ///
-    /// # Errors
-    ///
-    /// As [`Retries::after`].
+    /// Repeats `call` until it gets a response, or until [`Retries::after`] gives up.
     pub(super) async fn patiently<'a, T>(
         &self,
         call: impl Fn() -> Asked<'a, T>,
@@ -71,7 +67,7 @@ impl Retries<'_> {
     /// # Errors
     ///
     /// The service has stopped, or refuses before it has ever responded. A later refusal, such as an expired password,
-    /// is somebody's mistake that will be fixed, so it must not end the job on all nodes.
+    /// is a misconfiguration that will be fixed, so it must not end the job on all nodes.
     pub(super) async fn after<T>(
         &mut self,
         result: Result<T, Unanswered>,

@@ -74,11 +74,7 @@ fn without_bad_values<T>(event: Event<Result<T, Error>>) -> Vec<Result<Event<T>,
 }
 
 impl<T> Events<T> {
-    /// The next event.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
+    /// The next event. This is cancel safe.
     pub async fn next(&mut self) -> Option<Result<Event<T>, Error>> {
         self.0.next().await
     }

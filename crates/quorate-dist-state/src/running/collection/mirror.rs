@@ -17,8 +17,9 @@ use crate::running::link::Link;
 /// A local cache of a collection, which a background task keeps up to date: see [`Collection::mirror`]. Clones share
 /// the cache, and the task ends with the last one.
 ///
-/// Reads wait for the first listing, so a new mirror never looks empty. After that they never wait and never touch
-/// the node. They may be stale: usually by milliseconds, but during an outage for as long as it lasts.
+/// Reads wait for the first listing, so a new mirror never looks empty. After that they never wait and never touch the
+/// node. They may be stale: usually by milliseconds, but during an outage for as long as it lasts. All methods are
+/// cancel safe.
 #[derive(Clone)]
 pub struct Mirror<T> {
     cache: watch::Receiver<Cache<T>>,
@@ -115,10 +116,6 @@ impl<T: Clone> Mirror<T> {
     ///
     /// [`Decode`](ErrorKind::Decode), or [`Unavailable`](ErrorKind::Unavailable) if the first listing does not arrive
     /// within the timeout of the collection.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
     pub async fn get(&self, key: &str) -> Result<Option<T>, Error> {
         self.read(|values| values.get(key).cloned()).await?.transpose()
     }
@@ -128,10 +125,6 @@ impl<T: Clone> Mirror<T> {
     /// # Errors
     ///
     /// [`Unavailable`](ErrorKind::Unavailable), as for [`get`](Self::get).
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
     pub async fn list(&self) -> Result<BTreeMap<String, T>, Error> {
         let valid = |(key, value): (&String, &Result<T, Error>)| {
             Some((key.clone(), value.as_ref().ok()?.clone()))
@@ -144,10 +137,6 @@ impl<T: Clone> Mirror<T> {
     /// # Errors
     ///
     /// [`Unavailable`](ErrorKind::Unavailable) if the node in this process has stopped.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
     pub async fn changed(&mut self) -> Result<(), Error> {
         self.cache
             .changed()

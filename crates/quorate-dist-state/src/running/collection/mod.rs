@@ -25,9 +25,10 @@ use super::link::Link;
 ///
 /// A value is stored as plain JSON at the prefix followed by its key, so other languages and `quoratectl` can read it.
 /// Calls need a tokio runtime, and have the timeout of the handle that created the collection; `list` has it for each
-/// page of 1,000 keys. Writes are
-/// [retried safely](State::with_retries): `Ok` means that a write took effect exactly once,
-/// [`Unknown`](ErrorKind::Unknown) at most once, and any other error not at all.
+/// page of 1,000 keys. Writes are [retried safely](State::with_retries): `Ok` means that a write took effect exactly
+/// once, [`Unknown`](ErrorKind::Unknown) at most once, and any other error not at all.
+///
+/// Reads are cancel safe. If the future of a write is dropped, the write takes effect at most once.
 ///
 /// ```no_run
 /// # use quorate_dist_state::running::{Error, Link, State};
@@ -62,10 +63,6 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     /// # Errors
     ///
     /// [`Decode`](ErrorKind::Decode) or [`Unavailable`](ErrorKind::Unavailable).
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
     pub async fn get(&self, key: &str) -> Result<Option<T>, Error> {
         let key = self.full(key);
         let item = self.state.get(&key).await.map_err(|error| L::read_error(error).at(&key))?;
@@ -78,10 +75,6 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     /// # Errors
     ///
     /// As [`get`](Self::get). One undecodable value fails the call.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
     pub async fn list(&self) -> Result<BTreeMap<String, T>, Error> {
         let listing = self.state.list(self.full("")).await.map_err(L::read_error)?;
         listing
@@ -91,8 +84,8 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
             .collect()
     }
 
-    /// Sets `key` to `value`. It replaces any old value, also one that cannot be decoded. JSON has no NaN or
-    /// infinity, so a value with such a number cannot be read back.
+    /// Sets `key` to `value`. It replaces any old value, even one that cannot be decoded. JSON has no NaN or infinity,
+    /// so a value with such a number cannot be read back.
     ///
     /// # Errors
     ///
@@ -112,10 +105,6 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     /// # Errors
     ///
     /// [`AlreadyExists`](ErrorKind::AlreadyExists), and as [`set`](Self::set).
-    ///
-    /// # Cancel safety
-    ///
-    /// As [`set`](Self::set).
     pub async fn create(&self, key: &str, value: &T) -> Result<(), Error> {
         let key = self.full(key);
         match self.state.compare_and_swap(&key, None, Some(encode(&key, value)?)).await {
@@ -126,14 +115,6 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     }
 
     /// Deletes `key`; returns whether it existed.
-    ///
-    /// # Errors
-    ///
-    /// As [`set`](Self::set).
-    ///
-    /// # Cancel safety
-    ///
-    /// As [`set`](Self::set).
     pub async fn delete(&self, key: &str) -> Result<bool, Error> {
         let key = self.full(key);
         self.state.delete(&key).await.map_err(|error| L::write_error(error).at(&key))

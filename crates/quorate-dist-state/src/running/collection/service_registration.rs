@@ -34,7 +34,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     ///
     /// # Errors
     ///
-    /// [`Rejected`](ErrorKind::Rejected), also if the node in this process has failed, and
+    /// [`Rejected`](ErrorKind::Rejected), including when the node in this process has failed, and
     /// [`LockLost`](ErrorKind::LockLost) in a fenced collection. Outages are retried and logged.
     ///
     /// # Cancel safety
@@ -128,7 +128,7 @@ impl<L: Link> Registration<L> {
         }
     }
 
-    /// Writes the key when that is due.
+    /// Writes the key: at once the first time, and later when it has been deleted.
     async fn register(&mut self) -> Result<(), Error> {
         if self.has_written {
             self.deleted().await?;

@@ -46,10 +46,6 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     /// # Errors
     ///
     /// As [`update`](Self::update), except for `NotFound`.
-    ///
-    /// # Cancel safety
-    ///
-    /// As [`update`](Self::update).
     pub async fn update_or_default(
         &self,
         key: &str,
@@ -62,15 +58,8 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
         Ok(value)
     }
 
-    /// As [`update`](Self::update), but `change` may refuse. Then nothing is written, and the inner result is its error.
-    ///
-    /// # Errors
-    ///
-    /// As [`update`](Self::update).
-    ///
-    /// # Cancel safety
-    ///
-    /// As [`update`](Self::update).
+    /// As [`update`](Self::update), with the same errors, but `change` may refuse. Then nothing is written, and the
+    /// inner result is its error.
     pub async fn try_update<E>(
         &self,
         key: &str,

@@ -32,25 +32,20 @@ use crate::protocol::reply::{LockReply, Reply};
 use crate::protocol::request::{Query, ReadLevel};
 
 impl<L: Link> State<L> {
-    /// The same handle with a name for its caller. Locks that are acquired through handles with one
-    /// name belong to one owner, and a deadlock of owners is refused. Without it each call is an
-    /// owner.
+    /// The same handle with a named owner. Locks that are acquired through handles with the same name belong to one
+    /// owner, and a call that would deadlock with other owners is refused. Without a name, each call is its own owner.
     ///
-    /// One owner does not exclude itself: it gets a lock that it holds again, and others get the lock after the last
-    /// of its guards. Give tasks that must exclude one another different names.
+    /// Locks are reentrant for an owner: it can acquire a lock that it already holds, and others get the lock once its
+    /// last guard is gone. Give tasks that must exclude one another different names.
     #[must_use]
     pub fn owner(mut self, name: impl Into<String>) -> Self {
         self.owner = Some(Arc::from(name.into()));
         self
     }
 
-    /// Waits for the lock `name`, as long as [`within`](Self::within) says, and holds it until the
-    /// guard is released or dropped. Waiters get the lock in the order of their calls. If the process
-    /// dies, the lock is free after `ttl`, which is 100 ms to 24 h.
-    ///
-    /// # Errors
-    ///
-    /// [`LockError`].
+    /// Waits for the lock `name` up to the [timeout](Self::within) of this handle, and holds it until the guard is
+    /// released or dropped. Waiters get the lock in the order of their calls. If the process dies, the lock is free
+    /// after `ttl`, which is 100 ms to 24 h.
     ///
     /// # Cancel safety
     ///
@@ -73,8 +68,8 @@ impl<L: Link> State<L> {
         Ok(lock)
     }
 
-    /// Runs `work` while the lock `name` is held. If the lock is lost, the work is dropped. Tasks and
-    /// threads that the work started go on; only their writes through [`Lock::state`] fail.
+    /// Runs `work` while the lock `name` is held. If the lock is lost, the work is dropped. Tasks and threads that the
+    /// work started keep running; only their writes through [`Lock::state`] fail.
     ///
     /// # Errors
     ///
@@ -95,13 +90,9 @@ impl<L: Link> State<L> {
         lock.run(work).await.ok_or(LockError::Lost)
     }
 
-    /// Acquires the lock `name` for `ttl`, and waits for it up to `timeout`. Returns its id, or `None`
-    /// if others held it all the time, or if the [`owner`](Self::owner) of this handle holds it for a
-    /// shorter TTL. It does not extend the lock: prefer [`lock`](Self::lock).
-    ///
-    /// # Errors
-    ///
-    /// [`LockError`].
+    /// Acquires the lock `name` for `ttl`, and waits for it up to `timeout`. Returns its ID, or `None` if others held
+    /// it the whole time, or if the [`owner`](Self::owner) of this handle holds it for a shorter TTL. It does not
+    /// extend the lock: prefer [`lock`](Self::lock).
     ///
     /// # Cancel safety
     ///
@@ -120,16 +111,9 @@ impl<L: Link> State<L> {
         Ok(lasts_long_enough.then_some(taken.ticket))
     }
 
-    /// As [`acquire_lock`](Self::acquire_lock), but an [`owner`](Self::owner) that holds the lock for a
-    /// shorter TTL gets it, too. Returns the id, and how long the lock lasts.
-    ///
-    /// # Errors
-    ///
-    /// [`LockError`].
-    ///
-    /// # Cancel safety
-    ///
-    /// As [`acquire_lock`](Self::acquire_lock).
+    /// As [`acquire_lock`](Self::acquire_lock), but an [`owner`](Self::owner) that holds the lock for a shorter TTL
+    /// gets it, too. Returns the ID, and how long the lock lasts. Dropping the future has the same effect as for
+    /// `acquire_lock`.
     pub async fn acquire_lock_up_to(
         &self,
         name: impl Into<String> + Send,
@@ -167,14 +151,6 @@ impl<L: Link> State<L> {
     }
 
     /// Extends the lock `name`. Returns whether `id` still held it.
-    ///
-    /// # Errors
-    ///
-    /// As [`set`](Self::set).
-    ///
-    /// # Cancel safety
-    ///
-    /// As [`set`](Self::set).
     pub async fn extend_lock(
         &self,
         name: impl AsRef<str> + Send,
@@ -185,14 +161,6 @@ impl<L: Link> State<L> {
     }
 
     /// Releases the lock `name`. If `id` does not hold it, nothing changes.
-    ///
-    /// # Errors
-    ///
-    /// As [`set`](Self::set).
-    ///
-    /// # Cancel safety
-    ///
-    /// As [`set`](Self::set).
     pub async fn release_lock(
         &self,
         name: impl AsRef<str> + Send,
@@ -204,14 +172,6 @@ impl<L: Link> State<L> {
     }
 
     /// Executes a single operation on a lock.
-    ///
-    /// # Errors
-    ///
-    /// As [`set`](Self::set).
-    ///
-    /// # Cancel safety
-    ///
-    /// As [`set`](Self::set).
     pub async fn run_on_lock(&self, op: LockOp) -> Result<LockReply, L::WriteError> {
         match self.run(Op::Lock(op)).await? {
             Reply::Lock(reply) => Ok(reply),
@@ -240,8 +200,8 @@ impl<L: Link> State<L> {
         Self { finds_locally: true, ..self.clone() }.jobs()
     }
 
-    /// The handle for the calls of a lock, which need time for answers also if the caller does not wait for
-    /// locks.
+    /// The handle that renews and releases a lock. These calls need time for a response even if the caller's timeout is
+    /// zero.
     fn for_lock(&self) -> Self {
         let wait = self.wait.max(ANSWER_WITHIN);
         Self { link: self.link.delaying_stop(true), under: None, wait, ..self.clone() }
@@ -254,7 +214,7 @@ impl<L: Link> State<L> {
     }
 }
 
-/// A lock that others hold is no error for callers that try again.
+/// Maps a lock that others hold to `None`, because that is not an error for callers that retry.
 fn unless_held<T>(taken: Result<T, LockError>) -> Result<Option<T>, LockError> {
     match taken {
         Ok(taken) => Ok(Some(taken)),

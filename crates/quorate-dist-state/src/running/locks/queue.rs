@@ -59,10 +59,6 @@ pub enum Turn {
 /// The caller's own process keeps its place in the queue alive and claims its turn. A waiter that dies therefore
 /// loses its place, while one that moves to another node keeps it.
 ///
-/// # Errors
-///
-/// [`LockError`].
-///
 /// # Cancel safety
 ///
 /// Dropping the future gives the place in the queue back, or the lock if it was just acquired.
@@ -71,15 +67,8 @@ pub async fn take_lock<L: LockQueue>(link: &L, call: TakeLock) -> Result<TakenLo
 }
 
 /// As [`take_lock`], optionally on behalf of a remote client. If the future is dropped or the node stops, the client's
-/// place stays until `reconnected` returns, so that the client can continue at another node.
-///
-/// # Errors
-///
-/// [`LockError`].
-///
-/// # Cancel safety
-///
-/// As [`take_lock`].
+/// place stays until `reconnected` returns, so that the client can continue at another node. Otherwise, dropping the
+/// future has the same effect as for `take_lock`.
 pub async fn take_lock_for<L: LockQueue>(
     link: &L,
     call: TakeLock,
@@ -113,11 +102,7 @@ pub async fn take_lock_for<L: LockQueue>(
 }
 
 /// Implements [`LockQueue::turn`] by querying the leader, for nodes that cannot report a turn: witnesses and older
-/// releases.
-///
-/// # Cancel safety
-///
-/// Safe.
+/// releases. It is cancel safe.
 pub async fn poll_turn(link: &impl Link, place: &QueuePlace, wait: Duration) -> Turn {
     let end = BootClock.now() + wait;
     let mut seen = 0;

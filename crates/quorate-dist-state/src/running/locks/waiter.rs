@@ -1,4 +1,4 @@
-//! [`Waiter`]: one call's way through the queue of a lock.
+//! [`Waiter`]: takes one call through the queue of a lock, from enqueueing to holding the lock.
 //!
 //! The waiter takes a place that lasts for [`CLAIM`] at most, and renews it while it waits. The places of all dead
 //! waiters therefore expire during the first unclaimed turn, and together they block the lock only once.
@@ -139,7 +139,7 @@ impl<L: LockQueue> Waiter<L> {
         self.wait(Instant::ZERO, caller).await
     }
 
-    /// Takes or renews a place and waits for its turn, again and again until `until`.
+    /// Takes or renews a place and waits for its turn, repeatedly, until `until`.
     async fn wait(&mut self, until: Instant, caller: &mut Caller) -> Result<TakenLock, LockError> {
         loop {
             let enqueued = self.enqueue(until, caller).await?;
@@ -196,7 +196,7 @@ impl<L: LockQueue> Waiter<L> {
                     continue;
                 }
                 LockError::Failed(Failure::Stopping | Failure::Rejected(_)) => false,
-                // A waiter that has a place goes on waiting during an outage.
+                // A waiter that has a place keeps waiting during an outage.
                 LockError::Failed(_) => self.in_doubt || !self.places.is_empty(),
                 _ => self.in_doubt,
             };

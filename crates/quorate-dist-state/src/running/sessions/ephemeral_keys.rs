@@ -26,14 +26,11 @@ pub struct Entry {
 pub(super) type Kept = watch::Sender<Vec<(Bytes, watch::Sender<bool>)>>;
 
 impl Entry {
-    /// Returns when the key is gone, or its session may have ended: write it again in a new session.
+    /// Returns when the key is gone, or its session may have ended: write it again in a new session. This is cancel
+    /// safe.
     ///
     /// Each renewal of the session checks the key. An overwrite does not count as a loss, because two live processes
     /// would keep evicting each other.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
     pub async fn lost(&self) {
         let mut is_gone = self.is_gone.clone();
         tokio::select! {

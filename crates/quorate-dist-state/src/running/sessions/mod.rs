@@ -21,7 +21,7 @@ use crate::protocol::answer::NotDone;
 use crate::protocol::command::{Command, Op, SessionId, Tag};
 use crate::protocol::reply::Reply;
 
-/// A session of the cluster. [`State::session`] opens it.
+/// A session of the cluster, opened by [`State::session`]. Its methods fail as [`State::set`] does.
 #[derive(Debug)]
 pub struct Session<L> {
     state: State<L>,
@@ -48,7 +48,7 @@ impl<L: Link> Session<L> {
         }
     }
 
-    /// The id of the session. The cluster chose it.
+    /// The ID of the session. The cluster assigns it.
     #[must_use]
     pub const fn id(&self) -> SessionId {
         self.id
@@ -59,17 +59,17 @@ impl<L: Link> Session<L> {
         self.numbers.next()
     }
 
-    /// Runs `op` with the sequence number `seq`. If that number has taken effect before, the call changes
-    /// nothing and returns the first answer.
+    /// Runs `op` with the sequence number `seq`. If that number has taken effect before, the call changes nothing and
+    /// returns the first response.
     ///
-    /// `acked` is the highest number up to which you have received all answers. It must be below `seq`: if you
-    /// write sequentially, pass `seq - 1`. The cluster may forget these answers. It refuses a `seq` more than
-    /// 256 above `acked`.
+    /// `acked` is the highest number up to which you have received all responses. It must be below `seq`: if you write
+    /// sequentially, pass `seq - 1`. The cluster may forget these responses. It refuses a `seq` more than 256 above
+    /// `acked`.
     ///
     /// # Errors
     ///
-    /// As [`State::set`]. After `Unknown`, call again with the same `seq` and `op`. All other errors include
-    /// earlier attempts.
+    /// As [`State::set`]. After `Unknown`, call again with the same `seq` and `op`. Any other error means that no
+    /// earlier attempt took effect either.
     ///
     /// # Cancel safety
     ///
@@ -82,15 +82,11 @@ impl<L: Link> Session<L> {
         ran.await.map(|ran| ran.reply)
     }
 
-    /// Renews the session. Returns how long it lives after its last use.
+    /// Renews the session. Returns how long it lives after its last use. This is cancel safe.
     ///
     /// # Errors
     ///
     /// As [`State::set`]. `Unknown` also if the session has expired.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe.
     pub async fn keep_alive(&self) -> Result<Duration, L::WriteError> {
         match self.state.run(Op::KeepAlive { session: self.id }).await? {
             Reply::Session { ttl_ms, .. } => Ok(Duration::from_millis(ttl_ms)),
@@ -100,10 +96,6 @@ impl<L: Link> Session<L> {
 
     /// Ends the session now instead of after its `ttl`, and deletes the keys of [`keep`](Self::keep). Its other
     /// writes remain.
-    ///
-    /// # Errors
-    ///
-    /// As [`State::set`].
     ///
     /// # Cancel safety
     ///

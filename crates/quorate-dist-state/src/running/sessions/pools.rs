@@ -1,4 +1,4 @@
-//! [`Pools`]: what all handles of one link share.
+//! [`Pools`]: the pool of idle sessions and the per-key queues of updates, which all handles of one link share.
 
 use std::collections::BTreeMap;
 use std::panic::{RefUnwindSafe, UnwindSafe};

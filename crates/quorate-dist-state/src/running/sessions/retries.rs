@@ -129,7 +129,7 @@ pub(in crate::running) fn has_session_ended<L: Link>(error: &L::WriteError) -> b
     error.unknown_outcome() == Some(&UnknownOutcome::Session(Rejection::SessionExpired))
 }
 
-/// Returns the session to the pool, also if the write is cancelled.
+/// Returns the session to the pool, even if the write is cancelled.
 struct Borrowed<'a> {
     pools: Option<&'a Pools>,
     session: PooledSession,

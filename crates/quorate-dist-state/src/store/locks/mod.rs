@@ -22,8 +22,8 @@ use crate::protocol::limits::{CALLS_MAX, TICKETS_MAX};
 use crate::protocol::lock_op::{DEFAULT_CALL, LockOp};
 use crate::protocol::reply::{LockReply, Rejection};
 
-/// A waiter that becomes the holder must extend the lock within this time, also if its TTL
-/// is shorter: first it must learn that it holds the lock.
+/// A waiter that becomes the holder must extend the lock within this time, even if its TTL is shorter, because it first
+/// has to learn that it holds the lock.
 pub const CLAIM: Duration = Duration::from_secs(10);
 
 /// A ticket in the queue of a lock.
@@ -70,7 +70,7 @@ impl LockImage {
             .filter(move |(name, _)| last.replace(*name) != Some(*name))
     }
 
-    /// Lists the locks with other tickets than in `before`, by name. O(tickets).
+    /// Lists the locks whose tickets differ from those in `before`, by name. O(tickets).
     pub fn changed_since<'a>(&'a self, before: &'a Self) -> impl Iterator<Item = &'a Bytes> {
         self.changed_places(before).map(|(name, _)| name)
     }
@@ -206,13 +206,13 @@ impl Locks {
         &self.calls
     }
 
-    /// Changes with each change of a ticket, also if a new ticket has gone again.
+    /// A number that changes with every change of a ticket, even if a new ticket has already been removed again.
     pub(crate) const fn sum(&self) -> u64 {
         self.sum.wrapping_add(self.last.0)
     }
 
-    /// Adds the locks to the digest of the store. A store that never had a lock has the digest of
-    /// releases without locks.
+    /// Adds the locks to the digest of the store. If the store never had a lock, its digest equals that of releases
+    /// that had no locks.
     pub(crate) const fn digest(&self, digest: Digest) -> Digest {
         if self.last.0 == 0 { digest } else { digest.word(self.last.0).word(self.sum) }
     }
@@ -300,8 +300,8 @@ impl Locks {
                 return Err(Rejection::TooManyLocks { limit: CALLS_MAX as u64 });
             }
         }
-        // A repetition may ask for another TTL, and an earlier answer may still count. Also, several callers
-        // use call 0: each of them can rely on the TTL that it asked for.
+        // The TTL never shrinks. A retry may request a different one while the caller still relies on an earlier
+        // response, and each of the callers that share call 0 relies on the TTL that it requested.
         let ttl_ms = known.map_or(0, |known| known.ttl_ms).max(ttl_ms);
         let waits_until = now + Duration::from_millis(wait_ms);
         let until = known.map_or(waits_until, |known| known.until.max(waits_until));
@@ -311,7 +311,7 @@ impl Locks {
         Ok(LockReply::Acquired { ticket, holds })
     }
 
-    /// The answer to a command that does not wait for the lock `name`; `None` if the lock is free.
+    /// The response to a command that does not wait for the lock `name`; `None` if the lock is free.
     fn held(&self, now: ClusterTime, name: &Bytes) -> Option<LockReply> {
         let (ticket, Place { owner, until, .. }) = self.holder(name)?;
         let expires_in_ms = ms_between(now, *until);
@@ -327,7 +327,7 @@ impl Locks {
         if has_room { Ok(()) } else { Err(Rejection::TooManyLocks { limit: TICKETS_MAX as u64 }) }
     }
 
-    /// Starts the TTL of a call again. Returns whether it holds the lock.
+    /// Restarts the TTL of a call. Returns whether it holds the lock.
     fn extend(&mut self, now: ClusterTime, id: &CallId) -> bool {
         let (name, ticket, _) = id;
         let Some(call) = self.calls.get(id) else { return false };
@@ -341,8 +341,8 @@ impl Locks {
 
     /// Begins a log entry at `now`: ends the calls that are due. O(ended x log calls).
     ///
-    /// Before format 4 the next ticket in a queue holds the lock from the moment at which the ticket before it
-    /// expired. So one entry can end a whole queue, if there was none for a while.
+    /// Before format 4 the next ticket in a queue holds the lock from the moment at which the ticket before it expired.
+    /// After a long time without entries, a single entry can therefore expire a whole queue.
     pub(crate) fn begin_entry(&mut self, format: u32, now: ClusterTime) {
         self.changed.clear();
         while let Some(due) = self.calls.next_due().filter(|(until, _)| *until <= now) {
@@ -378,8 +378,8 @@ impl Locks {
         self.owners.range(first..=last).next().map(|(.., ticket)| *ticket)
     }
 
-    /// Applies `act` to the call `id`, or to all calls of a ticket that never had a call 0, if that is the number.
-    /// Returns whether `act` did for any.
+    /// Applies `act` to the call `id`. If `id` names call 0 and its ticket never had one, applies it to all calls of
+    /// the ticket instead. Returns whether `act` returned `true` for any call.
     fn for_calls(&mut self, id: &CallId, act: impl Fn(&mut Self, &CallId) -> bool) -> bool {
         let (name, ticket, call) = id;
         if *call != DEFAULT_CALL || self.calls.had_call_0(name, *ticket) {

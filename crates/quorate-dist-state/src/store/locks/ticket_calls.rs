@@ -27,7 +27,7 @@ impl Call {
     }
 }
 
-/// In place of a call 0 that has ended before the other calls of its ticket.
+/// A tombstone for a call 0 that has ended before the other calls of its ticket.
 pub(crate) const ENDED: Call = Call { ttl_ms: 0, until: ClusterTime(u64::MAX) };
 
 /// A ticket by the name of its lock, and the number of a call.

@@ -184,5 +184,5 @@ const LATE_MAX: u64 = 60_000;
 
 const SKIPPED_MAX: usize = 16;
 
-/// No more missed times are counted at once, because each takes a search in the calendar.
+/// At most this many missed times are counted at once, because each takes a search in the calendar.
 const COUNTED_MAX: usize = 10_000;

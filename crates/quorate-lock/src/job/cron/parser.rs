@@ -7,8 +7,8 @@ use jiff::{Timestamp, ZonedDateTime};
 
 /// A cron expression in a time zone. Times are in milliseconds since 1970.
 ///
-/// A schedule with fixed hours follows the clock on the wall: a time that daylight saving skips becomes the next one that
-/// exists, and a time that comes twice counts once. With `*` or `/` in its hour field, it follows real time instead.
+/// A schedule with fixed hours follows the wall clock: a time that daylight saving skips becomes the next one that
+/// exists, and a time that occurs twice counts once. With `*` or `/` in its hour field, it follows real time instead.
 #[derive(Debug, Clone)]
 pub(in crate::job) struct Calendar {
     cron: Cron,

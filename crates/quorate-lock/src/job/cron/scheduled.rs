@@ -36,8 +36,8 @@ impl<S: LockService + Clone + 'static> Job<S> {
     /// night at 02:00. The fields are minute, hour, day of the month, month and weekday (0 or 7 is Sunday). With six
     /// fields, the first is the second, and a seventh is the year.
     ///
-    /// If the hours are fixed, a time that daylight saving skips runs at the next one that exists, and a time that comes
-    /// twice runs once. With `*` or `/` in the hour field, the job follows real time.
+    /// If the hours are fixed, a time that daylight saving skips runs at the next one that exists, and a time that
+    /// occurs twice runs once. With `*` or `/` in the hour field, the job follows real time.
     pub fn cron(self, expression: &str, zone: &str) -> Scheduled<S> {
         let calendar = Calendar::new(expression, zone);
         Scheduled { job: self, calendar, missed: Missed::default() }
@@ -79,15 +79,12 @@ impl<S: LockService + Clone + 'static> Scheduled<S> {
     /// Offers to run the job until it is shut down. Call it on every node.
     ///
     /// Each due time starts at most one run. If `work` returns an error or panics, or its node dies, the run is retried
-    /// with pauses that double from 1 s to 5 minutes. Finished [steps](Run::step) are not repeated.
+    /// with pauses that double from 1 s to 5 minutes. Finished [steps](Run::step) are not repeated. Dropping the future
+    /// has the same effect as for [`Job::run`].
     ///
     /// # Errors
     ///
     /// As [`Job::run`], and [`Unanswered::Refused`] for a schedule that cannot be read or is never due.
-    ///
-    /// # Cancel safety
-    ///
-    /// As [`Job::run`].
     pub fn run<F, W>(self, mut work: F) -> impl Future<Output = Result<(), Unanswered>> + Send
     where
         F: FnMut(Run<S>) -> W + Send,
