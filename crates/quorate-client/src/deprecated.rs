@@ -1,20 +1,13 @@
-//! The former names of public types and methods.
+//! The old names of renamed items, so that programs written for them keep compiling.
 
-use crate::error::WriteError;
+use quorate_core::renamed;
+pub use quorate_dist_state::Ticket;
 use quorate_dist_state::UnknownOutcome;
 
-pub use quorate_dist_state::Ticket;
+use crate::error::WriteError;
 
-/// See [`UnknownOutcome`].
-#[deprecated(note = "renamed to `UnknownOutcome`")]
-pub type Doubt = UnknownOutcome;
+renamed!(type Doubt = UnknownOutcome);
 
-#[doc(hidden)]
 impl WriteError {
-    /// See [`Self::unknown_outcome`].
-    #[deprecated(note = "renamed to `unknown_outcome`")]
-    #[must_use]
-    pub const fn doubt(&self) -> Option<&UnknownOutcome> {
-        self.unknown_outcome()
-    }
+    renamed!(#[must_use] const fn doubt(&self) -> Option<&UnknownOutcome> = unknown_outcome);
 }

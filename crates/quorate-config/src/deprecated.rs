@@ -1,9 +1,6 @@
-//! Old names of public items, so that programs written for them still compile.
+//! The old names of renamed items, so that programs written for them keep compiling.
 
-#[expect(non_upper_case_globals, reason = "the name was that of a variant")]
+use quorate_core::renamed;
 impl crate::error::ConfigError {
-    /// See [`ArbiterWithDataDir`](Self::ArbiterWithDataDir).
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to `ArbiterWithDataDir`")]
-    pub const ArbiterWithFolder: Self = Self::ArbiterWithDataDir;
+    renamed!(const ArbiterWithFolder = ArbiterWithDataDir);
 }

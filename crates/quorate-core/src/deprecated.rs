@@ -7,7 +7,10 @@ use crate::consensus::disk_loss::DiskLossRisk;
 use crate::consensus::read_lease::LeaseTiming;
 use crate::consensus::vote_count::{CurrentTerm, LeadershipProof, VoteCount};
 use crate::coordination::master_source::MasterNomination;
+#[cfg(not(feature = "rare"))]
+use crate::fault_injection::buggify::{buggify, should_diverge};
 use crate::id::{DiskId, LogIndex, NodeId, Term};
+use crate::renamed;
 use crate::sans_io::contract_check::ContractViolation;
 use crate::sans_io::machine::Machine;
 use crate::sans_io::persist_barrier::{PersistBarrier, Token};
@@ -15,62 +18,23 @@ use crate::storage::bootstrap_promise::{BootstrapBallot, BootstrapPromise, Boots
 use crate::storage::format_version::newest_format;
 use crate::storage::journal_record::RolledBackEntries;
 use crate::time::Instant;
+pub use crate::{
+    FencingToken as Ticket, MasterSource as EpochSource, RawStateMachine as StateMachine,
+};
 
-pub use crate::FencingToken as Ticket;
-pub use crate::MasterSource as EpochSource;
-pub use crate::RawStateMachine as StateMachine;
-
-/// Renamed to [`BootstrapPromise`].
-#[deprecated(note = "renamed to `BootstrapPromise`")]
-pub type Pledge = BootstrapPromise;
-
-/// Renamed to [`BootstrapBallot`].
-#[deprecated(note = "renamed to `BootstrapBallot`")]
-pub type PledgeBallot = BootstrapBallot;
-
-/// Renamed to [`BootstrapProposal`].
-#[deprecated(note = "renamed to `BootstrapProposal`")]
-pub type Proposal = BootstrapProposal;
-
-/// Renamed to [`RolledBackEntries`].
-#[deprecated(note = "renamed to `RolledBackEntries`")]
-pub type Rejected = RolledBackEntries;
-
-/// Renamed to [`MemberKind`].
-#[deprecated(note = "renamed to `MemberKind`")]
-pub type Kind = MemberKind;
-
-/// Renamed to [`DiskLossRisk`].
-#[deprecated(note = "renamed to `DiskLossRisk`")]
-pub type Need = DiskLossRisk;
-
-/// Renamed to [`PersistBarrier`].
-#[deprecated(note = "renamed to `PersistBarrier`")]
-pub type Hold<E> = PersistBarrier<E>;
-
-/// Renamed to [`CurrentTerm`].
-#[deprecated(note = "renamed to `CurrentTerm`")]
-pub type TermGate = CurrentTerm;
-
-/// Renamed to [`VoteCount`].
-#[deprecated(note = "renamed to `VoteCount`")]
-pub type Tally = VoteCount;
-
-/// Renamed to [`LeadershipProof`].
-#[deprecated(note = "renamed to `LeadershipProof`")]
-pub type Mandate = LeadershipProof;
-
-/// Renamed to [`LeaseTiming`].
-#[deprecated(note = "renamed to `LeaseTiming`")]
-pub type LeaseTerms = LeaseTiming;
-
-/// Renamed to [`MasterNomination`].
-#[deprecated(note = "renamed to `MasterNomination`")]
-pub type EpochOnly = MasterNomination;
-
-/// Renamed to [`ContractViolation`].
-#[deprecated(note = "renamed to `ContractViolation`")]
-pub type LawBroken = ContractViolation;
+renamed!(type Pledge = BootstrapPromise);
+renamed!(type PledgeBallot = BootstrapBallot);
+renamed!(type Proposal = BootstrapProposal);
+renamed!(type Rejected = RolledBackEntries);
+renamed!(type Kind = MemberKind);
+renamed!(type Need = DiskLossRisk);
+renamed!(type Hold<E> = PersistBarrier);
+renamed!(type TermGate = CurrentTerm);
+renamed!(type Tally = VoteCount);
+renamed!(type Mandate = LeadershipProof);
+renamed!(type LeaseTerms = LeaseTiming);
+renamed!(type EpochOnly = MasterNomination);
+renamed!(type LawBroken = ContractViolation);
 
 /// See [`newest_format`].
 #[deprecated(note = "use `newest_format`")]
@@ -86,151 +50,60 @@ pub fn simulate_old_release(simulate: bool) -> bool {
     crate::storage::format_version::simulate_newest_format(if simulate { 2 } else { 4 }) == 2
 }
 
-#[allow(non_upper_case_globals, reason = "the old names of enum variants")]
-#[doc(hidden)]
 impl DiskLossRisk {
-    /// Renamed to [`DiskLossRisk::Quorum`].
-    #[deprecated(note = "renamed to `Quorum`")]
-    pub const Vote: Self = Self::Quorum;
-    /// Renamed to [`DiskLossRisk::OnlyCopy`].
-    #[deprecated(note = "renamed to `OnlyCopy`")]
-    pub const Copy: Self = Self::OnlyCopy;
-    /// Renamed to [`DiskLossRisk::UnnamedDisk`].
-    #[deprecated(note = "renamed to `UnnamedDisk`")]
-    pub const Name: Self = Self::UnnamedDisk;
+    renamed!(const Vote = Quorum);
+    renamed!(const Copy = OnlyCopy);
+    renamed!(const Name = UnnamedDisk);
 }
 
-#[doc(hidden)]
 impl MemberKind {
-    /// Renamed to [`MemberKind::counts_for_strong`].
-    #[deprecated(note = "renamed to `counts_for_strong`")]
-    #[must_use]
-    pub const fn is_waited_for(self) -> bool {
-        self.counts_for_strong()
-    }
+    renamed!(#[must_use] const fn is_waited_for(self) -> bool = counts_for_strong);
 }
 
-#[doc(hidden)]
 impl Configuration {
-    /// Renamed to [`Configuration::disk_loss_risk`].
-    #[deprecated(note = "renamed to `disk_loss_risk`")]
-    #[must_use]
-    pub fn need_of(
-        &self,
-        id: &NodeId,
-        is_available: impl Fn(&NodeId) -> bool,
-    ) -> Option<DiskLossRisk> {
-        self.disk_loss_risk(id, is_available)
-    }
-
-    /// Renamed to [`Configuration::depends_on_one_disk`].
-    #[deprecated(note = "renamed to `depends_on_one_disk`")]
-    #[must_use]
-    pub fn rests_on_one_disk(&self) -> bool {
-        self.depends_on_one_disk()
-    }
-
-    /// Renamed to [`Configuration::accepts_disk`].
-    #[deprecated(note = "renamed to `accepts_disk`")]
-    #[must_use]
-    pub fn speaks_for(&self, id: &NodeId, disk: DiskId) -> bool {
-        self.accepts_disk(id, disk)
-    }
-
-    /// Renamed to [`Configuration::without_outgoing`].
-    #[deprecated(note = "renamed to `without_outgoing`")]
-    #[must_use]
-    pub fn settled(&self) -> Self {
-        self.without_outgoing()
-    }
-
-    /// Renamed to [`Configuration::tracks_in_sync`].
-    #[deprecated(note = "renamed to `tracks_in_sync`")]
-    #[must_use]
-    pub fn is_watched(&self) -> bool {
-        self.tracks_in_sync()
-    }
-
-    /// Renamed to [`Configuration::with_in_sync`].
-    #[deprecated(note = "renamed to `with_in_sync`")]
-    #[must_use]
-    pub fn synced(&self, in_sync: impl Fn(&NodeId) -> bool) -> Option<Self> {
-        self.with_in_sync(in_sync)
-    }
-
-    /// Renamed to [`Configuration::stored_by_data_voters`].
-    #[deprecated(note = "renamed to `stored_by_data_voters`")]
-    pub fn copied(&self, reached: impl Fn(&NodeId) -> LogIndex) -> LogIndex {
-        self.stored_by_data_voters(reached)
-    }
-
-    /// Renamed to [`Configuration::differs_only_in_sync`].
-    #[deprecated(note = "renamed to `differs_only_in_sync`")]
-    #[must_use]
-    pub fn differs_in_sync_alone(&self, other: &Self) -> bool {
-        self.differs_only_in_sync(other)
-    }
+    renamed!(
+        #[must_use]
+        fn need_of(&self, id: &NodeId, is_available: impl Fn(&NodeId) -> bool) -> Option<DiskLossRisk>
+            = disk_loss_risk
+    );
+    renamed!(#[must_use] fn rests_on_one_disk(&self) -> bool = depends_on_one_disk);
+    renamed!(#[must_use] fn speaks_for(&self, id: &NodeId, disk: DiskId) -> bool = accepts_disk);
+    renamed!(#[must_use] fn settled(&self) -> Self = without_outgoing);
+    renamed!(#[must_use] fn is_watched(&self) -> bool = tracks_in_sync);
+    renamed!(
+        #[must_use]
+        fn synced(&self, in_sync: impl Fn(&NodeId) -> bool) -> Option<Self> = with_in_sync
+    );
+    renamed!(
+        fn copied(&self, reached: impl Fn(&NodeId) -> LogIndex) -> LogIndex = stored_by_data_voters
+    );
+    renamed!(
+        #[must_use] fn differs_in_sync_alone(&self, other: &Self) -> bool = differs_only_in_sync
+    );
 }
 
-#[doc(hidden)]
 impl LeaseTiming {
-    /// Renamed to [`LeaseTiming::expires_after`].
-    #[deprecated(note = "renamed to `expires_after`")]
-    #[must_use]
-    pub fn over_after(self) -> std::time::Duration {
-        self.expires_after()
-    }
+    renamed!(#[must_use] fn over_after(self) -> std::time::Duration = expires_after);
 }
 
-#[doc(hidden)]
 impl CurrentTerm {
-    /// Renamed to [`CurrentTerm::advance_to`].
-    #[deprecated(note = "renamed to `advance_to`")]
-    pub fn raise(&mut self, term: Term) -> bool {
-        self.advance_to(term)
-    }
+    renamed!(fn raise(&mut self, term: Term) -> bool = advance_to);
 }
 
-#[doc(hidden)]
 impl LeadershipProof {
-    /// Renamed to [`LeadershipProof::is_current`].
-    #[deprecated(note = "renamed to `is_current`")]
-    #[must_use]
-    pub fn holds(&self, current: &CurrentTerm) -> bool {
-        self.is_current(current)
-    }
+    renamed!(#[must_use] fn holds(&self, current: &CurrentTerm) -> bool = is_current);
 }
 
-#[doc(hidden)]
 impl crate::coordination::master_source::NamedMaster {
-    /// Renamed to [`NamedMaster::nomination`](crate::NamedMaster::nomination).
-    #[deprecated(note = "renamed to `nomination`")]
-    #[must_use]
-    pub fn word(&self) -> Option<MasterNomination> {
-        self.nomination()
-    }
+    renamed!(#[must_use] fn word(&self) -> Option<MasterNomination> = nomination);
 }
 
-#[doc(hidden)]
 impl<E> PersistBarrier<E> {
-    /// Renamed to [`PersistBarrier::depend_on`].
-    #[deprecated(note = "renamed to `depend_on`")]
-    pub fn rest_on(&mut self, token: Token) {
-        self.depend_on(token);
-    }
-
-    /// Renamed to [`PersistBarrier::waiting`].
-    #[deprecated(note = "renamed to `waiting`")]
-    pub fn held(&self) -> impl Iterator<Item = (Token, &E)> {
-        self.waiting()
-    }
+    renamed!(fn rest_on(&mut self, token: Token) = depend_on);
+    renamed!(fn held(&self) -> impl Iterator<Item = (Token, &E)> = waiting);
 }
 
 /// Renamed to [`check_contract`](crate::check_contract).
-///
-/// # Errors
-///
-/// Those of `check_contract`.
 #[deprecated(note = "renamed to `check_contract`")]
 pub fn check_laws<M>(
     make: impl FnMut() -> M,
@@ -244,57 +117,24 @@ where
     crate::sans_io::contract_check::check_contract(make, script)
 }
 
-/// Renamed to [`buggify`](crate::buggify()).
 #[cfg(not(feature = "rare"))]
-#[deprecated(note = "renamed to `buggify`")]
-#[must_use]
-pub const fn rare(name: &'static str) -> bool {
-    crate::buggify(name)
-}
-
-/// Renamed to [`should_diverge`](crate::should_diverge).
+renamed!(#[must_use] const fn rare(name: &'static str) -> bool = buggify);
 #[cfg(not(feature = "rare"))]
-#[deprecated(note = "renamed to `should_diverge`")]
-#[must_use]
-pub const fn goes_astray() -> bool {
-    crate::fault_injection::buggify::should_diverge()
-}
+renamed!(#[must_use] const fn goes_astray() -> bool = should_diverge);
 
 #[cfg(feature = "rare")]
 pub use simulated::*;
 
 #[cfg(feature = "rare")]
 mod simulated {
-    /// Renamed to [`buggify`](crate::buggify()).
-    #[deprecated(note = "renamed to `buggify`")]
-    #[must_use]
-    pub fn rare(name: &'static str) -> bool {
-        crate::buggify(name)
-    }
+    use crate::fault_injection::buggify::{
+        buggify, buggify_counts, enable_buggify, inject_divergence, should_diverge,
+    };
+    use crate::renamed;
 
-    /// Renamed to [`should_diverge`](crate::should_diverge).
-    #[deprecated(note = "renamed to `should_diverge`")]
-    #[must_use]
-    pub fn goes_astray() -> bool {
-        crate::fault_injection::buggify::should_diverge()
-    }
-
-    /// Renamed to [`inject_divergence`](crate::inject_divergence).
-    #[deprecated(note = "renamed to `inject_divergence`")]
-    pub fn lead_astray(diverge: bool) -> bool {
-        crate::fault_injection::buggify::inject_divergence(diverge)
-    }
-
-    /// Renamed to [`enable_buggify`](crate::enable_buggify).
-    #[deprecated(note = "renamed to `enable_buggify`")]
-    pub fn play_rare(seed: Option<u64>) {
-        crate::fault_injection::buggify::enable_buggify(seed);
-    }
-
-    /// Renamed to [`buggify_counts`](crate::buggify_counts).
-    #[deprecated(note = "renamed to `buggify_counts`")]
-    #[must_use]
-    pub fn rare_taken() -> Vec<(&'static str, u64)> {
-        crate::fault_injection::buggify::buggify_counts()
-    }
+    renamed!(#[must_use] fn rare(name: &'static str) -> bool = buggify);
+    renamed!(#[must_use] fn goes_astray() -> bool = should_diverge);
+    renamed!(fn lead_astray(diverge: bool) -> bool = inject_divergence);
+    renamed!(fn play_rare(seed: Option<u64>) = enable_buggify);
+    renamed!(#[must_use] fn rare_taken() -> Vec<(&'static str, u64)> = buggify_counts);
 }

@@ -59,6 +59,7 @@ pub mod descriptors;
 mod fault_injection;
 mod id;
 mod panic_message;
+mod renamed;
 #[doc(hidden)]
 pub mod reserved_names;
 mod rng;

@@ -1,9 +1,8 @@
-//! Former names of public items. Programs that use them compile, with a warning.
-
-#![allow(non_upper_case_globals, reason = "these constants were enum variants")]
+//! The old names of renamed items, so that programs written for them keep compiling.
 
 use quorate_core::{
     Configuration, CurrentTerm, Instant, LogIndex, MasterNomination, Outbox, RawStateMachine,
+    renamed,
 };
 
 use crate::io::{Input, Output, ProposeRefused};
@@ -15,107 +14,51 @@ use crate::replicator::Replicator;
 
 #[doc(hidden)]
 impl Input {
-    /// See [`Input::CancelTransfer`].
-    #[deprecated(note = "renamed to `CancelTransfer`")]
-    pub const Keep: Self = Self::CancelTransfer;
+    renamed!(const Keep = CancelTransfer);
+
     /// See [`Input::BeginFormat`].
     #[deprecated(note = "use `BeginFormat(3)`")]
+    #[allow(non_upper_case_globals, reason = "it was an enum variant")]
     pub const BeginFormat3: Self = Self::BeginFormat(3);
 }
 
-#[doc(hidden)]
 impl MastershipOutput {
-    /// See [`MastershipOutput::CancelTransfer`].
-    #[deprecated(note = "renamed to `CancelTransfer`")]
-    pub const Keep: Self = Self::CancelTransfer;
+    renamed!(const Keep = CancelTransfer);
 }
 
-#[doc(hidden)]
 impl ProposeRefused {
-    /// See [`ProposeRefused::LeadershipTransfer`].
-    #[deprecated(note = "renamed to `LeadershipTransfer`")]
-    pub const HandingOver: Self = Self::LeadershipTransfer;
+    renamed!(const HandingOver = LeadershipTransfer);
 }
 
-#[doc(hidden)]
 impl Replicator {
-    /// See [`Replicator::bootstrap`].
-    #[deprecated(note = "renamed to `bootstrap`")]
-    pub fn found(
-        &mut self,
-        now: Instant,
-        configuration: Configuration,
-        out: &mut Outbox<Output>,
-    ) -> bool {
-        self.bootstrap(now, configuration, out)
-    }
-
-    /// See [`Replicator::is_transferring_leadership`].
-    #[deprecated(note = "renamed to `is_transferring_leadership`")]
-    #[must_use]
-    pub fn is_handing_over(&self) -> bool {
-        self.is_transferring_leadership()
-    }
-
-    /// See [`Replicator::quorum_lag`].
-    #[deprecated(note = "renamed to `quorum_lag`")]
-    #[must_use]
-    pub fn others_wait(&self, now: Instant) -> std::time::Duration {
-        self.quorum_lag(now)
-    }
-
-    /// See [`Replicator::has_one_copy`].
-    #[deprecated(note = "renamed to `has_one_copy`")]
-    #[must_use]
-    pub fn is_lone_copy(&self, index: LogIndex) -> bool {
-        self.has_one_copy(index)
-    }
+    renamed!(
+        fn found(&mut self, now: Instant, configuration: Configuration, out: &mut Outbox<Output>) -> bool
+            = bootstrap
+    );
+    renamed!(#[must_use] fn is_handing_over(&self) -> bool = is_transferring_leadership);
+    renamed!(#[must_use] fn others_wait(&self, now: Instant) -> std::time::Duration = quorum_lag);
+    renamed!(#[must_use] fn is_lone_copy(&self, index: LogIndex) -> bool = has_one_copy);
 }
 
-#[doc(hidden)]
 impl Log {
-    /// See [`Log::tolerates_lost_tail`].
-    #[deprecated(note = "renamed to `tolerates_lost_tail`")]
-    #[must_use]
-    pub fn may_forget(&self, marked: LogIndex) -> bool {
-        self.tolerates_lost_tail(marked)
-    }
+    renamed!(#[must_use] fn may_forget(&self, marked: LogIndex) -> bool = tolerates_lost_tail);
 }
 
-#[doc(hidden)]
 impl Mastership {
-    /// See [`Mastership::current_term`].
-    #[deprecated(note = "renamed to `current_term`")]
-    #[must_use]
-    pub const fn gate(&self) -> &CurrentTerm {
-        self.current_term()
-    }
-
-    /// See [`Mastership::nomination`].
-    #[deprecated(note = "renamed to `nomination`")]
-    #[must_use]
-    pub const fn word(&self) -> Option<&MasterNomination> {
-        self.nomination()
-    }
+    renamed!(#[must_use] const fn gate(&self) -> &CurrentTerm = current_term);
+    renamed!(#[must_use] const fn word(&self) -> Option<&MasterNomination> = nomination);
 }
 
-#[doc(hidden)]
 impl<S: RawStateMachine> Replicated<S> {
-    /// See [`Replicated::bootstrap`].
-    #[deprecated(note = "renamed to `bootstrap`")]
-    pub fn found(
-        &mut self,
-        now: Instant,
-        members: Configuration,
-        out: &mut Outbox<ReplicatedOutput>,
-    ) -> bool {
-        self.bootstrap(now, members, out)
-    }
+    renamed!(
+        fn found(&mut self, now: Instant, members: Configuration, out: &mut Outbox<ReplicatedOutput>) -> bool
+            = bootstrap
+    );
 }
 
 #[cfg(feature = "tokio")]
 mod running {
-    use quorate_core::NodeId;
+    use quorate_core::{NodeId, renamed};
 
     use crate::running::{Options, Running};
 
@@ -140,12 +83,7 @@ mod running {
         }
     }
 
-    #[doc(hidden)]
     impl<S: 'static> Running<S> {
-        /// See [`Running::wait_for_leader`].
-        #[deprecated(note = "renamed to `wait_for_leader`")]
-        pub async fn led_by(&self, node: &NodeId) -> bool {
-            self.wait_for_leader(node).await
-        }
+        renamed!(async fn led_by(&self, node: &NodeId) -> bool = wait_for_leader);
     }
 }

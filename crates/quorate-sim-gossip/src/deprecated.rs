@@ -1,4 +1,6 @@
-//! Old names of public items, so that programs written for them still compile.
+//! The old names of renamed items, so that programs written for them keep compiling.
+
+use quorate_core::renamed;
 
 use crate::beliefs::BeliefChange;
 use crate::checks::CheckedInvariants;
@@ -8,64 +10,15 @@ use crate::scenarios::Scenario;
 use crate::sim::MembershipSim;
 
 impl Scenario {
-    /// See [`TwoClusters`](Self::TwoClusters).
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to `TwoClusters`")]
-    #[allow(non_upper_case_globals, reason = "the name was that of a variant")]
-    pub const Strangers: Self = Self::TwoClusters;
-
-    /// See [`invariants`](Self::invariants).
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to `invariants`")]
-    #[must_use]
-    pub const fn promises(self) -> CheckedInvariants {
-        self.invariants()
-    }
+    renamed!(const Strangers = TwoClusters);
+    renamed!(#[must_use] const fn promises(self) -> CheckedInvariants = invariants);
 }
 
 impl<G: Gossiper> MembershipSim<G> {
-    /// See [`check_invariants`](Self::check_invariants).
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to `check_invariants`")]
-    pub const fn promise(&mut self, invariants: CheckedInvariants) {
-        self.check_invariants(invariants);
-    }
-
-    /// See [`wrong_beliefs`](Self::wrong_beliefs).
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to `wrong_beliefs`")]
-    #[must_use]
-    pub const fn astray(&self) -> u64 {
-        self.wrong_beliefs()
-    }
-
-    /// See [`wrong_beliefs_about`](Self::wrong_beliefs_about).
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to `wrong_beliefs_about`")]
-    #[must_use]
-    pub fn misjudged(&self, node: u32) -> u32 {
-        self.wrong_beliefs_about(node)
-    }
-
-    /// See [`live_declared_dead`](Self::live_declared_dead).
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to `live_declared_dead`")]
-    #[must_use]
-    pub fn buried_alive(&self) -> usize {
-        self.live_declared_dead()
-    }
-
-    /// See [`belief_changes`](Self::belief_changes).
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to `belief_changes`")]
-    pub fn sightings(&mut self) -> Vec<BeliefChange> {
-        self.belief_changes()
-    }
-
-    /// See [`set_links`](Self::set_links).
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to `set_links`")]
-    pub const fn set_weather(&mut self, links: Links) {
-        self.set_links(links);
-    }
+    renamed!(const fn promise(&mut self, invariants: CheckedInvariants) = check_invariants);
+    renamed!(#[must_use] const fn astray(&self) -> u64 = wrong_beliefs);
+    renamed!(#[must_use] fn misjudged(&self, node: u32) -> u32 = wrong_beliefs_about);
+    renamed!(#[must_use] fn buried_alive(&self) -> usize = live_declared_dead);
+    renamed!(fn sightings(&mut self) -> Vec<BeliefChange> = belief_changes);
+    renamed!(const fn set_weather(&mut self, links: Links) = set_links);
 }

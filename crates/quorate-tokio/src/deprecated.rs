@@ -1,53 +1,25 @@
-//! Old names of public items, so that programs written for them still compile.
+//! The old names of renamed items, so that programs written for them keep compiling.
+
+use quorate_core::renamed;
+use quorate_storage::DataDirError;
 
 use crate::boxed_future::BoxedFuture;
 use crate::ended::Ended;
 use crate::event_loop::WithPermit;
 use crate::state_dir::StateDir;
 use crate::transport::{ClientGone, ClientStream, MemoryPermit};
-use quorate_storage::DataDirError;
 
-/// See [`BoxedFuture`].
-#[deprecated(note = "renamed to `BoxedFuture`")]
-pub type Boxed<T> = BoxedFuture<T>;
+renamed!(type Boxed<T> = BoxedFuture);
+renamed!(type FolderError = DataDirError);
+renamed!(type Held<I> = WithPermit);
+renamed!(type Room = MemoryPermit);
+renamed!(type StateFolder = StateDir);
 
-/// See [`DataDirError`].
-#[deprecated(note = "renamed to `DataDirError`")]
-pub type FolderError = DataDirError;
-
-/// See [`WithPermit`].
-#[deprecated(note = "renamed to `WithPermit`")]
-pub type Held<I> = WithPermit<I>;
-
-/// See [`MemoryPermit`].
-#[deprecated(note = "renamed to `MemoryPermit`")]
-pub type Room = MemoryPermit;
-
-/// See [`StateDir`].
-#[deprecated(note = "renamed to `StateDir`")]
-pub type StateFolder = StateDir;
-
-#[doc(hidden)]
 impl ClientStream {
-    /// See [`Self::count_violation`].
-    #[deprecated(note = "renamed to `count_violation`")]
-    pub fn broke(&self, why: &'static str) -> ClientGone {
-        self.count_violation(why)
-    }
+    renamed!(fn broke(&self, why: &'static str) -> ClientGone = count_violation);
 }
 
-#[doc(hidden)]
 impl<E: Clone> Ended<E> {
-    /// See [`Self::set`].
-    #[deprecated(note = "renamed to `set`")]
-    pub fn tell(&self, why: E) {
-        self.set(why);
-    }
-
-    /// See [`Self::is_set`].
-    #[deprecated(note = "renamed to `is_set`")]
-    #[must_use]
-    pub fn is_told(&self) -> bool {
-        self.is_set()
-    }
+    renamed!(fn tell(&self, why: E) = set);
+    renamed!(#[must_use] fn is_told(&self) -> bool = is_set);
 }

@@ -38,6 +38,7 @@
 //! assert_eq!(found.broken.unwrap().actions.len(), 6);
 //! ```
 
+mod deprecated;
 mod explorer;
 mod fingerprint;
 mod report;
@@ -46,7 +47,7 @@ mod visited_set;
 mod world;
 
 #[allow(deprecated, reason = "programs written for the old names must compile")]
-pub use crate::deprecated::exhaust::{Broken, Memory};
+pub use deprecated::{Broken, Memory};
 pub use explorer::{Limits, explore, replay};
 pub use fingerprint::{Fingerprint, fingerprint};
 pub use report::{Counterexample, Counts, Exploration};

@@ -80,15 +80,16 @@
 //! minimised plan and an HTML page.
 
 mod actions;
+mod deprecated;
 mod live;
 mod node;
 mod start;
 mod workload;
 mod world;
 
-#[allow(deprecated, reason = "programs written for the old names must compile")]
-pub use crate::deprecated::machine::{Happened, Live, Told, Wants};
 pub use actions::Actions;
+#[allow(deprecated, reason = "programs written for the old names must compile")]
+pub use deprecated::{Happened, Live, Told, Wants};
 pub use live::{ClientAnswer, LiveNodes};
 pub use node::MachineNode;
 pub use start::{MachineEvent, Start};

@@ -19,7 +19,4 @@ pub use state_machine::state_machine;
 #[cfg(feature = "service")]
 pub use upgrade::{Rollout, upgrade};
 
-/// See [`Delivery`].
-#[doc(hidden)]
-#[deprecated(note = "renamed to `Delivery`")]
-pub type Post = Delivery;
+quorate_core::renamed!(type Post = Delivery);
