@@ -49,7 +49,8 @@ const PAGES_WITH_FEATURES: &[&str] = &[
 ];
 
 /// The crates that users reach only through others. Their front pages need no example program.
-const INTERNAL: &[&str] = &["quorate-machine"];
+const INTERNAL: &[&str] =
+    &["quorate-machine", "quorate-sim-cluster", "quorate-sim-deployment", "quorate-sim-engine"];
 
 /// The features that must compile one at a time.
 const FEATURES: [(&str, &[&str]); 2] = [

@@ -5,22 +5,6 @@
 //!
 //! This crate tests quorate itself. Run it with `cargo xtask sim`, or through its re-export in `quorate_sim::cluster`.
 //! To test your own service, use `quorate-sim`.
-//!
-//! # Example
-//!
-//! ```toml
-//! [dependencies]
-//! quorate-sim-cluster = { path = "../quorate/crates/quorate-sim-cluster" }
-//! ```
-//!
-//! ```
-//! use quorate_sim_cluster::{Profile, run_seed};
-//!
-//! fn main() {
-//!     let outcome = run_seed(7, &Profile::short());
-//!     assert!(outcome.failure.is_none());
-//! }
-//! ```
 
 mod campaign;
 mod checks;

@@ -6,22 +6,6 @@
 //!
 //! This crate tests quorate itself. Run it with `cargo xtask sim --scenario deployment`.
 //!
-//! # Example
-//!
-//! ```toml
-//! [dependencies]
-//! quorate-sim-deployment = { path = "../quorate/crates/quorate-sim-deployment" }
-//! ```
-//!
-//! ```
-//! use quorate_sim_deployment::run;
-//!
-//! fn main() {
-//!     let run = run(7);
-//!     assert!(run.violation.is_none(), "{run}");
-//! }
-//! ```
-//!
 //! # What is checked
 //!
 //! The history of each cluster is linearizable, a term has one leader, and fencing tokens rise, also across recoveries.

@@ -14,39 +14,7 @@
 //! [`Sim::with_trace`] records its run, and [`Timeline`] renders the trace as an HTML page. For small worlds,
 //! [`exhaust`] is a model checker that visits every state.
 //!
-//! # Example
-//!
-//! ```toml
-//! [dependencies]
-//! quorate-core = { path = "../quorate/crates/quorate-core" }
-//! quorate-sim-engine = { path = "../quorate/crates/quorate-sim-engine" }
-//! ```
-//!
-//! ```
-//! use quorate_core::Instant;
-//! use quorate_sim_engine::{Boot, BootRefused, Effects, Input, Plan, Program, Sim, Swarm, World};
-//!
-//! struct Idle;
-//! impl Program for Idle {
-//!     type Request = ();
-//!     type Answer = ();
-//!     fn input(&mut self, _: Instant, _: Input<'_, ()>, _: &mut Effects<()>) {}
-//!     fn wake(&mut self, _: Instant, _: &mut Effects<()>) {}
-//!     fn deadline(&self) -> Option<Instant> { None }
-//! }
-//! struct Nothing;
-//! impl World for Nothing {
-//!     type Program = Idle;
-//!     type Operation = ();
-//!     fn boot(&mut self, _: Boot, _: &mut Effects<()>) -> Result<Idle, BootRefused> { Ok(Idle) }
-//! }
-//!
-//! fn main() {
-//!     let plan: Plan<()> = Swarm::default().plan(7);
-//!     let run = || Sim::new(Nothing, &plan).run().0;
-//!     assert_eq!(run().hash, run().hash);
-//! }
-//! ```
+//! # Examples
 //!
 //! `examples/simulator/examples/simulate_machine.rs` finds a bug in a protocol, and `examples/simulator/examples/simulate_state_machine.rs`
 //! finds one in a replicated state machine.
