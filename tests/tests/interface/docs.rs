@@ -77,7 +77,7 @@ fn without_links(markdown: &str) -> String {
 #[test]
 fn routes_have_rows() {
     let page = "docs/reference/http.md";
-    let router = read("crates/quorate-api/src/routes.rs");
+    let router = read("crates/quorate-api/src/routes/mod.rs");
     let mut routes = Vec::new();
     for route in router.split(".route(\"").skip(1) {
         let (path, handlers) = route.split_once('"').unwrap();
@@ -99,7 +99,7 @@ fn http_errors_have_rows() {
         status.parse::<u16>().ok()?;
         rest.split('"').next().map(str::to_owned)
     };
-    let problems = read("crates/quorate-api/src/problem.rs");
+    let problems = read("crates/quorate-api/src/http/problem.rs");
     compare(page, rows(page, "## Errors"), problems.split('(').filter_map(code));
 }
 
@@ -148,21 +148,8 @@ fn metrics_have_rows() {
         let ending = ["_total", "_info", "_seconds"].iter().find_map(|it| name.strip_suffix(it));
         ending.unwrap_or(name).to_owned()
     };
-    let folder = "crates/quorate-api/src";
-    let parts = [
-        "gossip_metrics",
-        "lock_metrics",
-        "job_metrics",
-        "limit_metrics",
-        "failover_metrics",
-        "merged_metrics",
-        "certificates",
-    ];
-    let code = ["metrics"]
-        .iter()
-        .chain(&parts)
-        .map(|file| read(&format!("{folder}/{file}.rs")))
-        .collect::<Vec<_>>();
+    let files = ["mod", "gossip", "locks", "jobs", "limits", "failover", "merged", "certificates"];
+    let code = files.map(|file| read(&format!("crates/quorate-api/src/metrics/{file}.rs")));
     let names =
         code.iter().flat_map(|text| text.split('"')).filter(|it| it.starts_with("quorate_"));
     compare(page, rows(page, "# Metrics").iter().map(|row| base(row)).collect(), names.map(base));
@@ -200,7 +187,7 @@ fn limits_quote_the_code() {
         let is_there = read(file).contains(limit);
         assert!(is_there, "{page} quotes `{limit}`, which {file} lacks: correct the row");
     }
-    for line in read("crates/quorate-dist-state/src/limits.rs").lines() {
+    for line in read("crates/quorate-dist-state/src/protocol/limits.rs").lines() {
         let limit = line.strip_prefix("    pub ").and_then(|field| field.strip_suffix(": u64,"));
         let is_there = limit.is_none_or(|limit| text.contains(&format!("`{limit}: ")));
         assert!(is_there, "{page} lacks a limit: add a row for {}", line.trim());

@@ -89,7 +89,8 @@ impl Batch {
             let changes = KeyChange::of(&command.op, &reply, revision).into_iter().chain(ended);
             for (change, part) in changes.zip(0..) {
                 let item = self.store.get(&change.key);
-                let create_revision = item.as_ref().map_or(0, |item| bigint(item.create_revision.0));
+                let create_revision =
+                    item.as_ref().map_or(0, |item| bigint(item.create_revision.0));
                 let version = item.map_or(0, |item| bigint(item.version));
                 let session = self.store.session_of(&change.key).map(|id| bigint(id.0));
                 self.changes.push(Change { change, part, create_revision, version, session });

@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::schema::{elements, fields, resolve, validate};
 
 pub(super) static DOCUMENT: LazyLock<Value> = LazyLock::new(|| {
-    let text = include_str!("../../../../crates/quorate-api/src/openapi.json");
+    let text = include_str!("../../../../crates/quorate-api/src/routes/openapi.json");
     serde_json::from_str(text).expect("openapi.json is JSON")
 });
 

@@ -26,7 +26,7 @@ fn call(cluster: &Cluster, method: &str, path: &str, head: &str, body: &str) -> 
 fn paths_and_methods_are_those_of_the_router() {
     let cluster = single_node();
     // A router cannot list its paths, but it names the methods of a path when it refuses another.
-    let source = include_str!("../../../../crates/quorate-api/src/routes.rs");
+    let source = include_str!("../../../../crates/quorate-api/src/routes/mod.rs");
     let paths = source.split(".route(").skip(1).filter_map(|route| route.split('"').nth(1));
     let mut real = BTreeSet::new();
     for path in paths {

@@ -191,20 +191,20 @@ fn every_call_survives_cancellation_and_lost_responses_in_a_client() {
 fn the_table_has_a_row_for_every_public_async_fn() {
     let sources = [
         ("State", "quorate-dist-state/src/running/mod.rs"),
-        ("State", "quorate-dist-state/src/running/locks.rs"),
-        ("Transaction", "quorate-dist-state/src/commands/transaction.rs"),
-        ("Session", "quorate-dist-state/src/running/session.rs"),
-        ("Session", "quorate-dist-state/src/running/entry.rs"),
+        ("State", "quorate-dist-state/src/running/locks/mod.rs"),
+        ("Transaction", "quorate-dist-state/src/caller/transaction.rs"),
+        ("Session", "quorate-dist-state/src/running/sessions/mod.rs"),
+        ("Session", "quorate-dist-state/src/running/sessions/ephemeral_keys.rs"),
         ("Collection", "quorate-dist-state/src/running/collection/mod.rs"),
         ("Collection", "quorate-dist-state/src/running/collection/update.rs"),
         ("Events", "quorate-dist-state/src/running/collection/events.rs"),
         ("Mirror", "quorate-dist-state/src/running/collection/mirror.rs"),
-        ("Changes", "quorate-dist-state/src/running/changes.rs"),
-        ("Lock", "quorate-lock/src/lock.rs"),
+        ("Changes", "quorate-dist-state/src/running/watch.rs"),
+        ("Lock", "quorate-lock/src/guard.rs"),
         ("Watch", "quorate/src/runtime/link/watches.rs"),
         ("Watch", "quorate-client/src/watch.rs"),
         ("Failover", "quorate-failover/src/running/mod.rs"),
-        ("Failover", "quorate-failover/src/running/orders.rs"),
+        ("Failover", "quorate-failover/src/running/switchover.rs"),
     ];
     let rows: Vec<&str> = rows::table::<Remote>().into_iter().map(|(row, _)| row).collect();
     for (owner, file) in sources {
