@@ -12,7 +12,7 @@ use quorate_machine::{
 };
 use quorate_replication::ConsistencyLevel;
 
-use crate::members::{FIRST, Scene};
+use crate::cluster::members::{FIRST, Scene};
 use crate::stock::{Stock, sell_3, stock};
 use crate::test_node::{TestNode, id};
 

@@ -8,7 +8,7 @@ use quorate_election::{Message as Vote, Role};
 use quorate_machine::{Effect, NodeInput, PeerMessage};
 use quorate_replication::{Config, Message as Log};
 
-use crate::levels::elect;
+use crate::requests::levels::elect;
 use crate::test_node::{LATE, TestNode, get, id, set};
 
 #[test]

@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_core::{ClusterTime, LogId, LogIndex, LogView as _, Payload, Rng, Term};
 use quorate_replication::{Config, Input, Message, ReadId};
 
-use crate::harness::{Harness, append, appended};
+use crate::support::harness::{Harness, append, appended};
 
 /// A lease of 100 ms among equal clocks.
 fn config() -> Config {

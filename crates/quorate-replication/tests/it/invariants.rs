@@ -9,9 +9,9 @@ use quorate_core::{LogIndex, LogView as _, Rng};
 use quorate_replication::Config;
 use quorate_testnet::World as _;
 
-use crate::cluster::{Cluster, Marks, run};
-use crate::faults::Faults;
-use crate::harness::{Harness, append, appended};
+use crate::support::cluster::{Cluster, Marks, run};
+use crate::support::faults::Faults;
+use crate::support::harness::{Harness, append, appended};
 
 /// Two leaders with the default drift, while chrony corrects their clocks by up to 8.3 %, and any delay
 /// of messages. The first leader's lease must end before the second leader commits.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_core::{Instant, LogIndex};
 use quorate_replication::{Config, Input, Position, Replica};
 
-use crate::harness::{Harness, appended, id};
+use crate::support::harness::{Harness, appended, id};
 
 /// `a` leads `b` and `c`. All nodes hold all entries and know that they are committed.
 fn calm(config: Config) -> Harness {

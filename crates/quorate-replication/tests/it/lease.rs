@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_core::{LogId, LogIndex, LogView as _, Payload, Term};
 use quorate_replication::{Config, Input, Message, ReadId};
 
-use crate::harness::{Harness, append, appended, id};
+use crate::support::harness::{Harness, append, appended, id};
 
 /// A lease of 100 ms with clocks that drift apart by a tenth.
 fn config() -> Config {

@@ -9,7 +9,7 @@ use quorate_replication::{
     Config, ConsistencyLevel as Level, Holder, Input, ProposalId, WriteState,
 };
 
-use crate::harness::{Harness, appended, id};
+use crate::support::harness::{Harness, appended, id};
 
 /// `a` leads `b` and `c` and has committed its first entry. A write at 1-3 is on the leader's disk.
 fn with_a_write() -> Harness {

@@ -11,7 +11,7 @@ use quorate_replication::{
     Config, ConfigError, EpochTable, Input, Message, Output, ProposalId, Replicator, SnapshotHead,
 };
 
-use crate::harness::{Harness, append, appended, id, proposal};
+use crate::support::harness::{Harness, append, appended, id, proposal};
 
 #[test]
 fn a_full_backlog_refuses_proposals_until_a_commit() {
@@ -133,7 +133,7 @@ fn malformed_entries_change_nothing() {
             prev: LogId::new(0, 1),
             commit: LogIndex(1),
             attempt: 0,
-            entries: crate::harness::entries(3, &[1]),
+            entries: crate::support::harness::entries(3, &[1]),
         },
     ];
     for message in malformed {
@@ -143,7 +143,7 @@ fn malformed_entries_change_nothing() {
     // The time goes back within the entries, or from the entry before them.
     b.receive("a", append(1, (0, 1), 1, &[1]));
     for times in [[3, 2], [1, 3]] {
-        let mut entries = crate::harness::entries(3, &[1, 1]);
+        let mut entries = crate::support::harness::entries(3, &[1, 1]);
         for (entry, time) in entries.iter_mut().zip(times) {
             entry.time = ClusterTime(time);
         }

@@ -2,15 +2,10 @@
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
-mod cluster;
-mod faults;
 mod format;
-mod harness;
 mod invariants;
-mod journal;
 mod lag;
 mod lease;
-mod ledger;
 mod levels;
 mod limits;
 mod membership;
@@ -22,7 +17,6 @@ mod running;
 mod scenarios;
 mod snapshot_resume;
 mod state_digests;
-mod trio;
 mod witness;
 
 #[cfg(feature = "tokio")]
@@ -31,3 +25,4 @@ mod clocks;
 #[cfg(feature = "tokio")]
 #[path = "../../../quorate-core/tests/support/loopback.rs"]
 mod loopback;
+mod support;

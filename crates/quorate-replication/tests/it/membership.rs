@@ -6,7 +6,7 @@ use quorate_core::{
 };
 use quorate_replication::{Config, Input, ProposalId, Replicator};
 
-use crate::harness::{Harness, append, appended, id, proposal};
+use crate::support::harness::{Harness, append, appended, id, proposal};
 
 const fn learner() -> Member {
     Member { kind: MemberKind::Learner, priority: 100, address: String::new(), disk: DiskId::NONE }

@@ -3,9 +3,9 @@
 use quorate_core::{choose_mutant, mutant_reached};
 use quorate_testnet::catch_violation;
 
-use crate::cluster::run;
-use crate::faults::Faults;
 use crate::named_master::of_three;
+use crate::support::cluster::run;
+use crate::support::faults::Faults;
 
 const MUTANTS: [&str; 12] = [
     "append-ignores-prev",

@@ -15,9 +15,9 @@ use quorate_replication::{
 };
 use quorate_testnet::World as _;
 
-use crate::cluster::{Cluster, Marks, run};
-use crate::faults::Faults;
-use crate::ledger::Ledger;
+use crate::support::cluster::{Cluster, Marks, run};
+use crate::support::faults::Faults;
+use crate::support::ledger::Ledger;
 
 /// Random faults in a cluster of three first members.
 pub(crate) fn of_three(seed: u64) -> Faults {

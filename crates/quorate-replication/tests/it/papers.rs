@@ -3,7 +3,7 @@
 use quorate_core::{LogIndex, LogView};
 use quorate_replication::Config;
 
-use crate::harness::{Harness, append, appended, diverged};
+use crate::support::harness::{Harness, append, appended, diverged};
 
 /// Ongaro and Ousterhout 2014, figure 8: S1 leads term 4 and replicates its entry of term 2 to a
 /// majority. Counting must not commit it, because S5 could still overwrite it with term 3.

@@ -16,8 +16,8 @@ use quorate_replication::{
 };
 
 use crate::clocks::without_stalls;
-use crate::ledger::{Ledger, encode};
 use crate::loopback::own_address;
+use crate::support::ledger::{Ledger, encode};
 
 /// The deadline of every call. Only a failing test waits this long.
 const PATIENCE: Duration = Duration::from_secs(60);

@@ -9,7 +9,7 @@ use quorate_core::{
 };
 use quorate_replication::{Config, Input, Message, SnapshotHead};
 
-use crate::harness::{Harness, append, appended, diverged, entries, id, proposal};
+use crate::support::harness::{Harness, append, appended, diverged, entries, id, proposal};
 
 fn check(actual: &str, expected: &Expect) {
     expected.assert_eq(actual);

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use quorate_core::{ClusterTime, LogId, Recovered, Snapshot};
 use quorate_replication::{Config, Input, Output};
 
-use crate::harness::id;
-use crate::trio::{NAMES, Trio, members};
+use crate::support::harness::id;
+use crate::support::trio::{NAMES, Trio, members};
 
 /// `a` and `b` hold snapshots of the same index with these states; `c` has no log.
 fn trio(states: [Bytes; 2], config: &Config) -> Trio {

@@ -5,8 +5,8 @@ use std::time::Duration;
 use quorate_core::{ClusterTime, Entry, LogId, Payload, Recovered};
 use quorate_replication::Config;
 
-use crate::harness::id;
-use crate::trio::{Trio, members};
+use crate::support::harness::id;
+use crate::support::trio::{Trio, members};
 
 /// Three nodes of a new cluster that compare their states once a second.
 fn trio() -> Trio {

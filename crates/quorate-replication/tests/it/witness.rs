@@ -9,7 +9,7 @@ use quorate_replication::{
     SnapshotHead,
 };
 
-use crate::harness::{Harness, append, appended, diverged, id, proposal};
+use crate::support::harness::{Harness, append, appended, diverged, id, proposal};
 
 /// `a` and `b` hold data, `w` is a witness.
 fn members() -> Configuration {

@@ -10,7 +10,7 @@ use quorate_sim::{Direction, Fault, Latency, Seat};
 use quorate_storage::SimDisk;
 use tokio::task::JoinSet;
 
-use crate::scene::{Actor, FOREVER, Notes, at, crash, nanos, note, now, partition, play};
+use crate::support::scene::{Actor, FOREVER, Notes, at, crash, nanos, note, now, partition, play};
 
 /// The three machines can each run several nodes on different ports, but these cannot connect to each other.
 fn address(machine: usize, port: u16) -> String {

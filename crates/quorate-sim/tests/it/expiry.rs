@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate::{Command, Found, Lock, LockError, Op, Query, ReadLevel, State, Watch, Watched};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::scene::{Actor, client_of, node, note, play};
+use crate::support::scene::{Actor, client_of, node, note, play};
 
 const TTL: Duration = Duration::from_secs(6);
 const SESSION_TTL: Duration = Duration::from_secs(1);

@@ -6,7 +6,7 @@ use quorate::{Config, FailoverRole, Unanswered};
 use quorate_sim::{Direction, Fault};
 use tokio::time::sleep;
 
-use crate::scene::{at, node_with, note, partition, play, seat};
+use crate::support::scene::{at, node_with, note, partition, play, seat};
 
 #[test]
 fn a_leader_that_stops_receiving_does_not_cost_another_node_its_role() {

@@ -10,7 +10,7 @@ use quorate_sim::{Plan, service};
 use quorate_testnet::seeds;
 use tokio::time::sleep;
 
-use crate::scene::{
+use crate::support::scene::{
     FOREVER, at, correct_wall_clock, drift_max, nanos, node, note, now, play, wall_clock,
 };
 

@@ -9,7 +9,7 @@ use quorate_lock::MemoryLocks;
 use quorate_sim::{Direction, Fault};
 use tokio::time::{sleep, timeout};
 
-use crate::scene::{
+use crate::support::scene::{
     Actor, FOREVER, at, client_of, crash, nanos, node, note, now, partition, play, seat,
 };
 

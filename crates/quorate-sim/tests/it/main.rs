@@ -7,32 +7,23 @@
 extern crate self as quorate_kubernetes;
 
 mod cancellation;
-mod collections;
-mod collections_under_faults;
 mod deployments;
-mod direct_reads;
 mod examples;
 mod expiry;
 mod failover;
-mod false_passes;
-mod faults;
 mod jobs;
-mod link_suite;
 mod locks;
 mod merged;
 mod node;
 mod outside_failover;
 mod promises;
-mod reads_in_the_loop;
-#[cfg(feature = "cluster")]
-mod replicas;
 mod runner;
-mod scene;
 #[cfg(feature = "axum")]
 mod shop;
 mod sources;
-mod tricky_link;
-mod upgrade;
+mod state;
+mod support;
+mod test_kit;
 mod verdict;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

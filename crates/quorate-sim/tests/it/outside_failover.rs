@@ -7,7 +7,7 @@ use quorate::parts::{Asked, MemoryLocks};
 use quorate::{Config, ErrorKind, FencingToken, LockService, Node};
 use quorate_sim::Direction;
 
-use crate::scene::{Actor, at, crash, note, partition, play};
+use crate::support::scene::{Actor, at, crash, note, partition, play};
 
 const PRIMARY: &str = "\0quorate/failover-quorate:/primary";
 
@@ -170,7 +170,7 @@ fn a_holder_that_pauses_while_it_fences_never_displaces_a_later_one() {
         let notes = play((1, 20), &[], move |me| {
             let store = store.clone();
             async move {
-                let node = crate::scene::node(&me).await?;
+                let node = crate::support::scene::node(&me).await?;
                 let pauses = if me.index() == 0 { vec![8_000] } else { Vec::new() };
                 let slow = Arc::new(Slow(store.clone(), Arc::new(pauses.into())));
                 let outside = node

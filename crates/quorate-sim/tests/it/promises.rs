@@ -13,7 +13,7 @@ use quorate_sim::{Hunt, service};
 use quorate_testnet::seeds;
 use tokio::time::sleep;
 
-use crate::scene::{correct_wall_clock, drift_max, wall_clock};
+use crate::support::scene::{correct_wall_clock, drift_max, wall_clock};
 
 const SECOND: Duration = Duration::from_secs(1);
 

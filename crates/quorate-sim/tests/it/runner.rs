@@ -8,8 +8,8 @@ use quorate_dist_state::running::{Link, State};
 use quorate_failover::{Failover, FailoverOptions};
 use tokio::time::{sleep, timeout};
 
-use crate::scene::{Actor, FOREVER, at, client_of, node, node_with, note, play};
-use crate::tricky_link::{Trick, Tricky};
+use crate::support::scene::{Actor, FOREVER, at, client_of, node, node_with, note, play};
+use crate::support::tricky_link::{Trick, Tricky};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -215,7 +215,7 @@ fn the_runner_of_a_client_returns_only_after_its_job_has_released_its_lock() {
             let job = client.job("job").run(|lock| async move { lock.ends().await });
             client.runner().task("job", job).run_until(at(5_000)).await?;
             // The release takes a round trip to the leader, and one from there to a follower.
-            assert!((5_003..5_100).contains(&crate::scene::now()));
+            assert!((5_003..5_100).contains(&crate::support::scene::now()));
             assert_eq!(node.state().holder("\0quorate/job/job").await?, None);
             note(&me, "done");
         }
@@ -226,7 +226,8 @@ fn the_runner_of_a_client_returns_only_after_its_job_has_released_its_lock() {
 
 #[test]
 fn a_runner_reports_the_failure_of_its_node() {
-    let faults = [(5_000, quorate_sim::Fault::SyncFails { target: crate::scene::seat(1) })];
+    let faults =
+        [(5_000, quorate_sim::Fault::SyncFails { target: crate::support::scene::seat(1) })];
     let notes = play((1, 20), &faults, |me| async move {
         let node = node(&me).await?;
         let job = node.job("job").run(|lock| async move { lock.ends().await });

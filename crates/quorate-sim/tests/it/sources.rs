@@ -10,7 +10,7 @@ use quorate::{Config, Node, NodeId};
 use quorate_storage::SimDisk;
 use tokio::time::sleep;
 
-use crate::scene::{Actor, FOREVER, at, note, play};
+use crate::support::scene::{Actor, FOREVER, at, note, play};
 
 /// Starts a node without seeds on `port`.
 async fn start(
@@ -120,7 +120,7 @@ struct Outage(Registry<MemoryLocks>, bool);
 
 impl PeerSource for Outage {
     fn peers<'a>(&'a self, me: &'a NodeId, address: &'a str) -> Asked<'a, Vec<String>> {
-        match (crate::scene::now(), self.1) {
+        match (crate::support::scene::now(), self.1) {
             (10_000..40_000, true) => Box::pin(std::future::pending()),
             (10_000..40_000, false) => {
                 Box::pin(async { Err(Unanswered::Refused("wrong password".to_owned())) })

@@ -20,7 +20,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use self::lossy::Lossy;
-use crate::scene::{self, client_of, note, play};
+use crate::support::scene::{self, client_of, note, play};
 
 /// What happens to the first attempt of a call.
 #[derive(Debug, Clone, Copy)]

@@ -15,9 +15,9 @@ use quorate_replication::{
 };
 use quorate_testnet::{Links, Net, World, node_id, node_index};
 
-use crate::faults::Faults;
-use crate::journal::{last_entry, replay};
-use crate::ledger::{Ledger, encode};
+use crate::support::faults::Faults;
+use crate::support::journal::{last_entry, replay};
+use crate::support::ledger::{Ledger, encode};
 
 /// Runs a cluster for each seed: first under faults, then without. Returns the sum of their marks.
 pub(crate) fn run(seeds: Range<u64>, faults: impl Fn(u64) -> Faults) -> Marks {

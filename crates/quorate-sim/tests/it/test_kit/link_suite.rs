@@ -10,7 +10,7 @@ use quorate_dist_state::{
     Command, Condition, Expected, Found, LockError, Op, Query, Ran, ReadLevel, Revision, Seen,
 };
 
-use crate::scene::{client_of, node, note, now, play};
+use crate::support::scene::{client_of, node, note, now, play};
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Defect {

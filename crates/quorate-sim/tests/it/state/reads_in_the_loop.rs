@@ -3,7 +3,7 @@
 use quorate::{Applied, Config, StateMachine, Timing};
 use serde::{Deserialize, Serialize};
 
-use crate::scene::{at, note, play};
+use crate::support::scene::{at, note, play};
 
 #[derive(Clone, Serialize, Deserialize)]
 struct Nothing;

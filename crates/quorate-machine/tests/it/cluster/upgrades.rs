@@ -9,7 +9,7 @@ use quorate_raft::{StateMachine, finalization};
 use quorate_replication::ConsistencyLevel;
 use serde::{Deserialize, Serialize};
 
-use crate::members::{FIRST, Scene};
+use crate::cluster::members::{FIRST, Scene};
 use crate::seeded_bugs::assert_found;
 use crate::test_node::{LATE, TestNode, id};
 

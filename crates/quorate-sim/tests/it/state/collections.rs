@@ -11,8 +11,8 @@ use quorate_sim::Direction;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use crate::scene::{at, client_of, crash, node, note, now, partition, play};
-use crate::tricky_link::{Trick, Tricky};
+use crate::support::scene::{at, client_of, crash, node, note, now, partition, play};
+use crate::support::tricky_link::{Trick, Tricky};
 
 const SECOND: Duration = Duration::from_secs(1);
 

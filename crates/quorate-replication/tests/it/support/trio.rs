@@ -9,7 +9,7 @@ use quorate_core::{
 };
 use quorate_replication::{Config, Input, Message, Output, ProposalId, Replicator};
 
-use crate::harness::id;
+use crate::support::harness::id;
 
 pub(crate) const NAMES: [&str; 3] = ["a", "b", "c"];
 

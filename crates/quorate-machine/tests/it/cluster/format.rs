@@ -11,7 +11,7 @@ use quorate_dist_state::{Answer, Command, Failure, LockOp, Op, Request};
 use quorate_machine::{AutopilotConfig, NodeError, NodeMachine};
 use quorate_replication::{Config, ConsistencyLevel};
 
-use crate::members::{FIRST, Scene};
+use crate::cluster::members::{FIRST, Scene};
 use crate::test_node::{DISK, LATE, TestNode, id, set};
 
 /// The data directory of the only voter `a` with these entries, all committed.

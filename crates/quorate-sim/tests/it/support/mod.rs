@@ -1,0 +1,4 @@
+//! Helpers that several tests share.
+
+pub(crate) mod scene;
+pub(crate) mod tricky_link;

@@ -1,0 +1,8 @@
+//! Tests of the test kit itself: it injects the faults that it promises, and finds planted bugs.
+
+pub(crate) mod false_passes;
+pub(crate) mod faults;
+pub(crate) mod link_suite;
+#[cfg(feature = "cluster")]
+pub(crate) mod replicas;
+pub(crate) mod upgrade;
