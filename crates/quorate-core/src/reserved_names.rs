@@ -10,7 +10,8 @@ macro_rules! reserved {
     };
 }
 
-/// The prefix of all reserved names. Users can't list, watch or write such keys, or take such locks.
+/// The prefix of all reserved names. The API of the shared state keeps users from listing, watching or writing such
+/// keys, and from taking such locks.
 pub const PREFIX: &str = reserved!("");
 
 /// The key with the ID of a lock store.

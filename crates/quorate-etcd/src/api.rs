@@ -59,7 +59,7 @@ impl CallError {
 }
 
 impl Connection {
-    /// Connects to one node at `address`, which is `host:port`.
+    /// Connects to one node at `address`, which is `host:port`. It is cancel safe.
     pub async fn open(address: &str) -> Result<Self, String> {
         let wrong = |error: tonic::transport::Error| format!("etcd at {address}: {error}");
         let endpoint = endpoint(format!("http://{address}")).map_err(wrong)?;
@@ -120,7 +120,8 @@ impl Connection {
         answer.map(tonic::Response::into_inner).map_err(|status| CallError::of_status(&status))
     }
 
-    /// Sends one request that etcd answers with a stream, and returns the stream.
+    /// Sends one request that etcd answers with a stream, and returns the stream. As with [`call`](Self::call), the
+    /// request may take effect even after an error, or if the future is dropped.
     pub async fn stream<Q, A>(
         &mut self,
         path: PathAndQuery,

@@ -30,14 +30,16 @@ const NAME_MAX: usize = 253;
 
 /// Encodes a name or a prefix. Different names stay different, and prefixes stay prefixes.
 pub(crate) fn encode(name: &str) -> String {
-    name.bytes().fold("quorate-".to_owned(), |mut encoded, byte| {
-        match byte {
-            b'a'..=b'z' | b'0'..=b'9' => encoded.push(byte.into()),
+    let mut encoded = "quorate-".to_owned();
+    for byte in name.bytes() {
+        if byte.is_ascii_lowercase() || byte.is_ascii_digit() {
+            encoded.push(byte.into());
+        } else {
             // Writing to a string cannot fail.
-            _ => _ = write!(encoded, "-{byte:02x}"),
+            let _ = write!(encoded, "-{byte:02x}");
         }
-        encoded
-    })
+    }
+    encoded
 }
 
 /// The name of the object for a lock or a record.

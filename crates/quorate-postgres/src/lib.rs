@@ -106,7 +106,7 @@ pub type Collection<T> = running::Collection<T, Postgres>;
 ///
 /// `url` is a connection string of libpq or sqlx, such as `postgresql://shop@db/shop?sslmode=verify-full` or
 /// `host=db user=shop`. The `PG*` variables and `~/.pgpass` supply what it leaves out. Of several hosts, the one that
-/// accepts writes is used.
+/// accepts writes is used. Connecting is cancel safe.
 ///
 /// # Errors
 ///

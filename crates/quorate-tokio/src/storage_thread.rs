@@ -36,9 +36,9 @@ use crate::simulated::{DiskWork, SimulatedHost};
 /// # Failure
 ///
 /// An error is the last report. After it nothing is written, and queued records are dropped without
-/// a report. Later submissions fail with [`StorageEnded`], and the node must stop. The thread
-/// cannot be restarted on the same journal, because the content of the disk is unknown after a
-/// failed sync.
+/// a report. The node must stop. Once the thread has ended, submissions fail with [`StorageEnded`].
+/// The thread cannot be restarted on the same journal, because the content of the disk is
+/// unknown after a failed sync.
 #[derive(Debug)]
 pub struct StorageThread {
     /// Dropping the sender ends the thread after all submitted records.

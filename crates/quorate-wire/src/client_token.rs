@@ -6,7 +6,9 @@ use std::hint::black_box;
 use quorate_core::bare;
 use serde::{Deserialize, Serialize};
 
-/// The access token of clients. `Debug` does not show it. Comparisons take constant time, however many bytes match.
+/// The access token of clients. `Debug` does not show it. The time of a comparison doesn't depend on how many
+/// bytes match.
+///
 /// White space and quotes around a token are ignored, because a file or a variable may add them on one side only.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(transparent)]

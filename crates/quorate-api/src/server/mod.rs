@@ -38,13 +38,15 @@ use crate::app::App;
 /// When the node shuts down, the API keeps accepting connections for `api.drain_grace`, so that load balancers notice
 /// the shutdown. It then gives open requests up to 15 s to finish.
 ///
+/// Dropping the future has the same effect as it has for [`NodeBuilder::start`].
+///
 /// # Errors
 ///
 /// Returns a [`StartError`] whose message says how to fix the problem. Nothing is left running.
 ///
 /// # Panics
 ///
-/// Panics in the same cases as [`NodeBuilder::start`], and has the same cancel safety.
+/// In the same cases as [`NodeBuilder::start`].
 pub async fn start<S>(node: NodeBuilder<S>) -> Result<Node<S>, StartError> {
     Server::bind(node.config()).await?.start(node).await
 }

@@ -62,7 +62,8 @@ impl Default for FailoverOptions {
 }
 
 impl FailoverOptions {
-    /// The key of the group's record in the lock service.
+    /// The key of the group's record in the lock service. No agent becomes primary unless it can read and write this
+    /// record, so a group that has moved to another store leaves the ID of that store here.
     #[doc(hidden)]
     #[must_use]
     pub fn record_key(&self) -> String {

@@ -23,8 +23,8 @@ use crate::master::MultiMaster;
 /// A handle to the multi-master data of a running master. Clones refer to the same master, which stops when the last
 /// one is dropped.
 ///
-/// Every write fails with a [`WriteError`], which says whether the value was written. Dropping the future of a write
-/// does not cancel the write. [`wait_until`](Self::wait_until) and [`ended`](Self::ended) are cancel safe.
+/// A write that fails returns a [`WriteError`], which says whether the value was written. Dropping the future of a
+/// write does not cancel the write. [`wait_until`](Self::wait_until) and [`ended`](Self::ended) are cancel safe.
 #[derive(Clone)]
 pub struct Merged {
     pub(super) shared: Arc<Shared>,

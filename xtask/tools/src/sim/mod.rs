@@ -220,7 +220,9 @@ impl Sim {
             return ExitCode::from(USAGE);
         }
         table::print_results(&campaign);
-        if let (Some(file), Some(state)) = (&self.state, &mut state) {
+        if let Some(file) = &self.state
+            && let Some(state) = &mut state
+        {
             state.add(&campaign);
             say(&state.summary());
             if let Err(error) = state.write(file) {

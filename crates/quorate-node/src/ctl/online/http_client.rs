@@ -320,7 +320,7 @@ fn addresses(text: &str) -> impl Iterator<Item = &str> {
     text.split(',').map(str::trim).filter(|address| !address.is_empty())
 }
 
-/// The addresses to try for `address`. One without a port is tried at port 80, and then at the port of [`LOCAL`].
+/// The addresses to try for `address`. One without a port is tried at its scheme's default port, and then at the port of [`LOCAL`].
 fn with_ports(address: &str) -> impl Iterator<Item = String> {
     let has_no_port = address.parse::<Authority>().is_ok_and(|address| address.port().is_none());
     let usual = has_no_port.then(|| format!("{address}:8080"));

@@ -19,8 +19,8 @@ use crate::runtime::inner::Inner;
 /// Among them are writes that only a lost leader had on disk, including acknowledged
 /// [`Eventual`](ConsistencyLevel::Eventual) ones, and writes with an unknown outcome.
 ///
-/// Every method fails with [`Stopping`](Failure::Stopping) if the node is stopping. The methods are cancel safe unless they
-/// say otherwise.
+/// Unless they say otherwise, the methods are cancel safe, and fail only with [`Stopping`](Failure::Stopping) if the
+/// node is stopping.
 #[derive(Debug, Clone)]
 pub struct RolledBackWrites {
     inner: Arc<Inner>,
