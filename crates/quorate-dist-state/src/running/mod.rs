@@ -31,8 +31,10 @@ pub use self::conformance::check_link;
 pub use self::error::{Error, ErrorKind};
 pub use self::link::{CopyState, Dial, Link, TakeLock, TakenLock, WriteFailure};
 pub use self::locks::call_number::new_call;
-use self::locks::external_store::ExternalStore;
-pub use self::locks::queue::{LockQueue, QueuePlace, Turn, poll_turn, take_lock, take_lock_for};
+use self::locks::failover_fencing::FailoverStore;
+pub use self::locks::take_lock::{
+    LockQueue, QueuePlace, Turn, poll_turn, take_lock, take_lock_for,
+};
 pub use self::runner::{BoxError, Runner, RunnerError, Shutdown};
 pub use self::sessions::Session;
 pub use self::sessions::ephemeral_keys::Entry;
@@ -63,7 +65,7 @@ pub struct State<L> {
     /// Writes take effect only while this lock is held.
     under: Option<FencingLock>,
     /// Where this handle keeps locks and records as a `LockService`, if not in the shared state.
-    external: Option<Arc<ExternalStore>>,
+    external: Option<Arc<FailoverStore>>,
     /// The owner of locks that are acquired through this handle.
     owner: Option<Arc<str>>,
     /// The number of the call for which this handle extends and releases a lock.
@@ -80,7 +82,7 @@ struct FencingLock {
     name: Bytes,
     ticket: FencingToken,
     /// The store of the lock, if that is not the shared state.
-    external: Option<Arc<ExternalStore>>,
+    external: Option<Arc<FailoverStore>>,
 }
 
 impl<L: fmt::Debug> fmt::Debug for State<L> {

@@ -1,21 +1,21 @@
 //! Jobs that run on one node only.
 //!
-//! All kinds of job share one `record` and one loop, the `holder`. The decisions of that loop are the pure functions in
+//! All kinds of job share one `record` and one `main_loop`. The decisions of that loop are the pure functions in
 //! `rules`. Operators read the record and write commands through `operator`.
 
 mod clocks;
 #[cfg(feature = "cron")]
 mod cron;
 mod failures;
-mod holder;
-mod ledger;
+mod job_lock;
+mod main_loop;
 mod operator;
 mod owner_name;
 mod record;
+mod record_writer;
 mod rules;
 mod status;
-mod store;
-mod tenancy;
+mod store_retries;
 
 use std::fmt;
 use std::sync::{Arc, Mutex};
@@ -24,12 +24,12 @@ use std::time::Duration;
 use quorate_core::{BoxFuture, LockService, Unanswered};
 
 #[cfg(feature = "cron")]
-pub use self::cron::due_times::Missed;
+pub use self::cron::missed_runs::Missed;
 #[cfg(feature = "cron")]
 pub use self::cron::scheduled::{Scheduled, check_schedule};
 #[cfg(feature = "cron")]
 pub use self::cron::steps::Run;
-use self::holder::Attempt;
+use self::main_loop::Attempt;
 pub use self::operator::{JobError, Jobs};
 pub use self::record::{Outcome, PastRun};
 use self::rules::{Rules, Schedule};
@@ -176,7 +176,7 @@ impl<S: LockService + Clone + 'static> Job<S> {
         W: Future<Output = Result<(), String>> + Send,
     {
         let rules = Rules { schedule, attempts: self.attempts };
-        holder::offer(self, rules, work).await
+        main_loop::offer(self, rules, work).await
     }
 }
 

@@ -10,7 +10,7 @@ use super::clocks::wall_clock;
 use super::owner_name::owner_name;
 use super::record::{Commands, Record};
 use super::status::JobStatus;
-use super::store::edit;
+use super::store_retries::edit;
 
 /// Lists and controls the jobs in a lock service, from any process.
 ///

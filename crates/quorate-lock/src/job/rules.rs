@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_core::millis;
 
 #[cfg(feature = "cron")]
-use super::cron::due_times::{self, Cron};
+use super::cron::missed_runs::{self, Cron};
 use super::failures::backoff;
 use super::record::{Commands, OpenRun, Outcome, Record, Success};
 
@@ -152,7 +152,7 @@ impl Rules {
             #[cfg(feature = "cron")]
             Schedule::Cron(_) if commands.paused => None,
             #[cfg(feature = "cron")]
-            Schedule::Cron(_) => due_times::doubt(record, now),
+            Schedule::Cron(_) => missed_runs::doubt(record, now),
         }
     }
 
@@ -306,7 +306,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::job::cron::due_times::Missed;
+    use crate::job::cron::missed_runs::Missed;
     use crate::job::cron::parser::Calendar;
 
     const MINUTE: u64 = 60_000;

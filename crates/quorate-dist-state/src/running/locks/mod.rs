@@ -4,9 +4,9 @@
 //! `quorate-lock` renews the lock through `lock_service`.
 
 pub(super) mod call_number;
-pub(super) mod external_store;
+pub(super) mod failover_fencing;
 mod lock_service;
-pub(super) mod queue;
+pub(super) mod take_lock;
 mod waiter;
 
 use std::sync::Arc;

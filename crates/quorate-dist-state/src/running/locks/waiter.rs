@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 use tokio::time::sleep;
 
 use super::call_number::{CallNumber, new_call};
-use super::queue::{LockQueue, QueuePlace, Turn};
+use super::take_lock::{LockQueue, QueuePlace, Turn};
 use crate::caller::lock_calls;
 use crate::protocol::answer::{Found, LockInfo, TicketState};
 use crate::protocol::failure::Failure;

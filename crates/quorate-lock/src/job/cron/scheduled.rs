@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_core::{LockService, Unanswered};
 
-use super::due_times::{Cron, Missed};
+use super::missed_runs::{Cron, Missed};
 use super::parser::Calendar;
 use super::steps::Run;
 use crate::job::clocks::wall_clock;

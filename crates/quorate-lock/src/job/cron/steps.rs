@@ -13,14 +13,14 @@ use serde::de::DeserializeOwned;
 
 use crate::guard::Lock;
 use crate::job::RunError;
-use crate::job::holder::Attempt;
-use crate::job::ledger::{Ledger, LedgerError};
+use crate::job::main_loop::Attempt;
 use crate::job::record::{OpenRun, Record};
+use crate::job::record_writer::{RecordError, RecordWriter};
 
 /// One run of a job at one due time, with the [`Lock`] of the job.
 pub struct Run<S> {
     lock: Arc<Lock<S>>,
-    ledger: Arc<Ledger<S>>,
+    writer: Arc<RecordWriter<S>>,
     job: Arc<str>,
     due: u64,
     attempt: u32,
@@ -31,7 +31,7 @@ impl<S> Clone for Run<S> {
     fn clone(&self) -> Self {
         Self {
             lock: Arc::clone(&self.lock),
-            ledger: Arc::clone(&self.ledger),
+            writer: Arc::clone(&self.writer),
             job: Arc::clone(&self.job),
             due: self.due,
             attempt: self.attempt,
@@ -58,9 +58,9 @@ impl<S> Deref for Run<S> {
 
 impl<S> Run<S> {
     pub(super) fn new(job: Arc<str>, attempt: Attempt<S>) -> (Self, Steps) {
-        let Attempt { lock, ledger, due, number } = attempt;
+        let Attempt { lock, writer, due, number } = attempt;
         let names = Arc::default();
-        let run = Self { lock, ledger, job, due, attempt: number, names: Arc::clone(&names) };
+        let run = Self { lock, writer, job, due, attempt: number, names: Arc::clone(&names) };
         (run, Steps(names))
     }
 
@@ -127,7 +127,7 @@ impl<S: LockService> Run<S> {
         E: Into<RunError>,
         W: Future<Output = Result<T, E>>,
     {
-        let mut record = self.ledger.record().await;
+        let mut record = self.writer.record().await;
         let run = self.own(&mut record).ok_or(HAS_ENDED)?;
         let unreadable = |why: &dyn fmt::Display| {
             format!(
@@ -161,8 +161,8 @@ impl<S: LockService> Run<S> {
                     run.steps.insert(name.to_owned(), value);
                     Ok(())
                 };
-                match self.ledger.try_change(add).await {
-                    Err(LedgerError::Store(Unanswered::Refused(why))) => why,
+                match self.writer.try_change(add).await {
+                    Err(RecordError::Store(Unanswered::Refused(why))) => why,
                     added => return added?,
                 }
             }
@@ -178,7 +178,7 @@ impl<S: LockService> Run<S> {
             run.steps_without_result.insert(name.to_owned());
             Ok(())
         };
-        self.ledger.change(add).await?
+        self.writer.change(add).await?
     }
 
     /// The open run, unless this attempt has ended.

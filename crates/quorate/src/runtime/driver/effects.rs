@@ -306,7 +306,7 @@ impl Perform<NodeMachine> for Performer {
             runs.saw_active(version);
         }
         self.inner.waits.locks().follow(machine);
-        self.inner.waits.newest_state().serve(machine);
+        self.inner.waits.revision_waiters().serve(machine);
         let status = machine.status();
         self.warn_if_alone(&status);
         if !matches!(status.bootstrap, BootstrapStatus::Formed(_)) {

@@ -74,7 +74,7 @@ impl Inner {
     /// Ends the events and publishes why the node has stopped.
     pub(crate) fn end(&self, reason: StopReason) {
         self.published.close_events();
-        self.waits.newest_state().end();
+        self.waits.revision_waiters().end();
         self.stop.ended().set(reason);
     }
 }

@@ -2,8 +2,8 @@
 
 mod backup;
 mod locks;
-mod newest_state;
 mod prefix_changes;
+mod read_in_loop;
 mod state_machine;
 mod watches;
 

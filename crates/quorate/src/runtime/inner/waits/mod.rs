@@ -1,11 +1,11 @@
 //! [`Waits`]: the callers that wait for a change in the state of this node.
 
 mod lock_waiters;
-mod newest_state;
+mod revision_waiters;
 mod watch_buffer;
 
 use self::lock_waiters::LockTurns;
-use self::newest_state::NewestStateCalls;
+use self::revision_waiters::RevisionWaiters;
 use self::watch_buffer::Changes;
 
 pub use self::lock_waiters::LockStats;
@@ -16,7 +16,7 @@ pub(crate) use self::watch_buffer::{Reading, change_size};
 pub(crate) struct Waits {
     keys: Changes,
     locks: LockTurns,
-    newest_state: NewestStateCalls,
+    revision_waiters: RevisionWaiters,
 }
 
 impl Waits {
@@ -28,7 +28,7 @@ impl Waits {
         &self.locks
     }
 
-    pub(crate) const fn newest_state(&self) -> &NewestStateCalls {
-        &self.newest_state
+    pub(crate) const fn revision_waiters(&self) -> &RevisionWaiters {
+        &self.revision_waiters
     }
 }

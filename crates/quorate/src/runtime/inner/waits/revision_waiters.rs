@@ -12,12 +12,12 @@ pub(crate) type Call = Box<dyn FnMut(Option<&NodeMachine>) -> bool + Send>;
 
 /// The calls that wait, each with the revision that it needs.
 #[derive(Default)]
-pub(crate) struct NewestStateCalls(Mutex<Vec<(Revision, Call)>>);
+pub(crate) struct RevisionWaiters(Mutex<Vec<(Revision, Call)>>);
 
 /// How many calls may wait for the state.
 const CALLS_MAX: usize = 4_096;
 
-impl NewestStateCalls {
+impl RevisionWaiters {
     /// Adds a call; `false` if too many wait.
     pub(crate) fn add(&self, revision: Revision, call: Call) -> bool {
         let mut calls = self.0.lock();
@@ -49,8 +49,8 @@ impl NewestStateCalls {
     }
 }
 
-impl fmt::Debug for NewestStateCalls {
+impl fmt::Debug for RevisionWaiters {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("NewestStateCalls").field(&self.0.lock().len()).finish()
+        f.debug_tuple("RevisionWaiters").field(&self.0.lock().len()).finish()
     }
 }

@@ -1,14 +1,14 @@
-//! [`Ledger`]: how the holder of a job reads and writes its record, by compare-and-swap.
+//! [`RecordWriter`]: how the holder of a job reads and writes its record, by compare-and-swap.
 
 use quorate_core::{LockService, Unanswered, reserved_names};
 use tokio::sync::Mutex;
 
 use super::record::{Record, to_json};
-use super::store::Store;
+use super::store_retries::RetryingStore;
 
 /// The record of a job, as its holder knows it.
-pub(super) struct Ledger<S> {
-    store: Store<S>,
+pub(super) struct RecordWriter<S> {
+    store: RetryingStore<S>,
     known: Mutex<Known>,
 }
 
@@ -37,7 +37,7 @@ pub(super) struct Stored {
 
 /// Why the holder cannot continue.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum LedgerError {
+pub(super) enum RecordError {
     #[error("another node has changed the job's record")]
     Moved,
     #[error("the job's record is damaged or from a later release: {0}")]
@@ -48,9 +48,9 @@ pub(super) enum LedgerError {
 
 impl Stored {
     pub(super) async fn read(
-        store: &Store<impl LockService>,
+        store: &RetryingStore<impl LockService>,
         is_periodic: bool,
-    ) -> Result<Self, LedgerError> {
+    ) -> Result<Self, RecordError> {
         let (text, version) = store.read(&reserved_names::job_record(&store.job)).await?;
         let record = if version > 0 { Some(Record::parse(&text)?) } else { None };
         let mut last = None;
@@ -64,19 +64,19 @@ impl Stored {
     }
 }
 
-impl<S: LockService> Ledger<S> {
+impl<S: LockService> RecordWriter<S> {
     /// Replaces what is `stored` with the first record of a new holder.
     pub(super) async fn open(
-        store: Store<S>,
+        store: RetryingStore<S>,
         stored: &Stored,
         first: Record,
-    ) -> Result<Self, LedgerError> {
+    ) -> Result<Self, RecordError> {
         let done = stored.last.unwrap_or(0);
         let last = stored.last_version.map(|version| LastRunKey { done, version });
         let known = Known { record: Record::default(), version: stored.version, last };
-        let ledger = Self { store, known: Mutex::new(known) };
-        ledger.change(|record| *record = first).await?;
-        Ok(ledger)
+        let writer = Self { store, known: Mutex::new(known) };
+        writer.change(|record| *record = first).await?;
+        Ok(writer)
     }
 
     pub(super) async fn record(&self) -> Record {
@@ -87,7 +87,7 @@ impl<S: LockService> Ledger<S> {
     pub(super) async fn change<T>(
         &self,
         edit: impl FnOnce(&mut Record) -> T + Send,
-    ) -> Result<T, LedgerError> {
+    ) -> Result<T, RecordError> {
         self.write(edit, false).await
     }
 
@@ -96,7 +96,7 @@ impl<S: LockService> Ledger<S> {
     pub(super) async fn try_change<T>(
         &self,
         edit: impl FnOnce(&mut Record) -> T + Send,
-    ) -> Result<T, LedgerError> {
+    ) -> Result<T, RecordError> {
         self.write(edit, true).await
     }
 
@@ -104,7 +104,7 @@ impl<S: LockService> Ledger<S> {
         &self,
         edit: impl FnOnce(&mut Record) -> T + Send,
         may_refuse: bool,
-    ) -> Result<T, LedgerError> {
+    ) -> Result<T, RecordError> {
         let mut known = self.known.lock().await;
         let mut record = known.record.clone();
         let result = edit(&mut record);
@@ -140,7 +140,7 @@ impl<S: LockService> Ledger<S> {
         text: &[u8],
         is_own: impl Fn(&[u8]) -> bool + Send,
         may_refuse: bool,
-    ) -> Result<u64, LedgerError> {
+    ) -> Result<u64, RecordError> {
         let mut retries = self.store.retries();
         loop {
             let is_swapped =
@@ -155,7 +155,7 @@ impl<S: LockService> Ledger<S> {
             }
             let was_overwritten = is_swapped == Some(true);
             if was_overwritten || (found_version != version && !is_own(&found)) {
-                return Err(LedgerError::Moved);
+                return Err(RecordError::Moved);
             }
             version = found_version;
         }

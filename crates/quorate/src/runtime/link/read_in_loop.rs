@@ -30,7 +30,7 @@ impl Local {
             }
             caller.as_ref().is_none_or(oneshot::Sender::is_closed)
         };
-        if !self.inner.waits.newest_state().add(newest, Box::new(call)) {
+        if !self.inner.waits.revision_waiters().add(newest, Box::new(call)) {
             return Err(ReadError::Failed(Failure::Overloaded));
         }
         // This read must go through the loop, because the call runs in the turn that answers it. The published view

@@ -13,19 +13,19 @@ use tracing::Instrument as _;
 use super::Job;
 use super::clocks::Clocks;
 use super::failures::{backoff, catch};
-use super::ledger::{Ledger, LedgerError, Stored};
+use super::job_lock::JobLock;
 use super::owner_name::owner_name;
 use super::record::{Commands, OpenRun, Outcome, Record};
+use super::record_writer::{RecordError, RecordWriter, Stored};
 use super::rules::{Ending, Inherited, Rules, Schedule, Step};
-use super::store::{Store, edit};
-use super::tenancy::Tenancy;
+use super::store_retries::{RetryingStore, edit};
 use crate::guard::Lock;
 
 /// What the work of a job gets for one attempt.
 #[cfg_attr(not(feature = "cron"), expect(dead_code))]
 pub(super) struct Attempt<S> {
     pub(super) lock: Arc<Lock<S>>,
-    pub(super) ledger: Arc<Ledger<S>>,
+    pub(super) writer: Arc<RecordWriter<S>>,
     pub(super) due: u64,
     pub(super) number: u32,
 }
@@ -40,7 +40,7 @@ where
     let Job { service, name, node, ttl, timeout, finish_within, until, .. } = job;
     let default = if rules.is_continuous() { RESTART } else { FINISH_WITHIN };
     let finish_within = finish_within.unwrap_or(default);
-    let store = Store::new(service, &name);
+    let store = RetryingStore::new(service, &name);
     let offer = Offer {
         store,
         rules,
@@ -76,7 +76,7 @@ where
 
 /// One process's offer to run a job. It lasts until the job is shut down, whether or not the process holds the lock.
 struct Offer<S> {
-    store: Store<S>,
+    store: RetryingStore<S>,
     rules: Rules,
     node: Option<String>,
     ttl: Duration,
@@ -101,25 +101,25 @@ impl<S: LockService + Clone + 'static> Offer<S> {
                     sleep(pause).await;
                 }
                 let owner = owner_name(self.node.as_deref(), instance, number);
-                Tenancy::acquire(&self.store, owner, self.ttl).await
+                JobLock::acquire(&self.store, owner, self.ttl).await
             };
-            let tenancy = tokio::select! {
+            let job_lock = tokio::select! {
                 biased;
                 () = self.stopping() => break,
-                tenancy = acquire => tenancy?,
+                job_lock = acquire => job_lock?,
             };
             let stop_within = self.finish_within.saturating_add(RECORD_WITHIN * 2);
             let _delay = self.store.service.delay_stop(stop_within);
             let holder =
-                JobHolder { offer: self, tenancy: &tenancy, commands_changed: Notify::new() };
+                JobHolder { offer: self, job_lock: &job_lock, commands_changed: Notify::new() };
             let held = holder.hold(work, &mut clocks).await;
-            tenancy.release().await;
+            job_lock.release().await;
             pause = match held {
                 Ok(pause) => pause,
-                Err(LedgerError::Store(error)) => return Err(error),
+                Err(RecordError::Store(error)) => return Err(error),
                 Err(error) => {
                     tracing::error!(job = &*self.store.job, %error, "this node is giving up the job for a while");
-                    let failures = if matches!(error, LedgerError::Moved) { 1 } else { 5 };
+                    let failures = if matches!(error, RecordError::Moved) { 1 } else { 5 };
                     backoff(failures)
                 }
             };
@@ -152,7 +152,7 @@ struct Decision {
 /// An [`Offer`] while it holds the job's lock.
 struct JobHolder<'a, S> {
     offer: &'a Offer<S>,
-    tenancy: &'a Tenancy<S>,
+    job_lock: &'a JobLock<S>,
     commands_changed: Notify,
 }
 
@@ -162,14 +162,14 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
     }
 
     /// Runs the job while this process holds the lock. Returns how long to pause before competing for it again.
-    async fn hold<F, W>(&self, work: &mut F, clocks: &mut Clocks) -> Result<Duration, LedgerError>
+    async fn hold<F, W>(&self, work: &mut F, clocks: &mut Clocks) -> Result<Duration, RecordError>
     where
         F: FnMut(Attempt<S>) -> W + Send,
         W: Future<Output = Result<(), String>> + Send,
     {
         let shutdown = async {
             self.offer.stopping().await;
-            self.tenancy.end();
+            self.job_lock.end();
             // A store that does not respond must not delay the shutdown without limit.
             sleep(self.offer.finish_within.saturating_add(RECORD_WITHIN)).await;
             tracing::warn!(
@@ -178,7 +178,7 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
             );
         };
         // Runs don't wait for the contended index, but a job that stops at once must still be listed.
-        let registered = async { Ok::<_, LedgerError>(self.register().await?) };
+        let registered = async { Ok::<_, RecordError>(self.register().await?) };
         let held = async { tokio::try_join!(biased; self.follow(work, clocks), registered) };
         tokio::select! {
             biased;
@@ -220,7 +220,7 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
     async fn while_held<T>(&self, step: impl Future<Output = T>) -> Option<T> {
         tokio::select! {
             biased;
-            () = self.tenancy.lock.lost(), if !mutant!("job-outlives-lock") => {
+            () = self.job_lock.guard.lost(), if !mutant!("job-outlives-lock") => {
                 tracing::warn!(job = self.job(), "this node has lost the job's lock");
                 None
             }
@@ -230,7 +230,7 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
 
     /// Takes the job over, and then carries out one decision after the other. Returns the same pause as
     /// [`hold`](Self::hold).
-    async fn follow<F, W>(&self, work: &mut F, clocks: &mut Clocks) -> Result<Duration, LedgerError>
+    async fn follow<F, W>(&self, work: &mut F, clocks: &mut Clocks) -> Result<Duration, RecordError>
     where
         F: FnMut(Attempt<S>) -> W + Send,
         W: Future<Output = Result<(), String>> + Send,
@@ -238,12 +238,12 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
         let Some(taken_over) = self.while_held(self.take_over(clocks)).await else {
             return Ok(Duration::ZERO);
         };
-        let Some(ledger) = taken_over? else { return Ok(YIELD_FOR) };
-        let ledger = Arc::new(ledger);
+        let Some(writer) = taken_over? else { return Ok(YIELD_FOR) };
+        let writer = Arc::new(writer);
         while let Some(commands) = self.while_held(self.commands()).await {
             let commands = commands?;
-            let before = ledger.record().await;
-            if self.tenancy.lock.is_ending() {
+            let before = writer.record().await;
+            if self.job_lock.guard.is_ending() {
                 break;
             }
             if clocks.should_yield(self.job(), &self.offer.rules, &before, commands) {
@@ -255,7 +255,7 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
                 Step::Wait(wait) if after == before => self.idle(wait, clocks).await,
                 Step::Wait(_) | Step::Attempt => {
                     let decision = Decision { step, commands, before, after };
-                    let carried_out = self.carry_out(decision, &ledger, work, clocks);
+                    let carried_out = self.carry_out(decision, &writer, work, clocks);
                     self.while_held(carried_out).await.unwrap_or(Ok(AfterStep::ReleaseLock))?
                 }
             };
@@ -270,19 +270,19 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
     async fn idle(&self, wait: Duration, clocks: &mut Clocks) -> AfterStep {
         tokio::select! {
             biased;
-            () = self.tenancy.lock.told_to_end_or_lost() => AfterStep::ReleaseLock,
+            () = self.job_lock.guard.told_to_end_or_lost() => AfterStep::ReleaseLock,
             () = self.commands_changed.notified() => AfterStep::KeepLock,
             () = clocks.sleep(wait) => AfterStep::KeepLock,
         }
     }
 
     /// Writes the first record of this holder. Returns `None` if it should yield instead.
-    async fn take_over(&self, clocks: &mut Clocks) -> Result<Option<Ledger<S>>, LedgerError> {
+    async fn take_over(&self, clocks: &mut Clocks) -> Result<Option<RecordWriter<S>>, RecordError> {
         let Offer { store, rules, .. } = self.offer;
         let is_periodic = matches!(rules.schedule, Schedule::Every(_));
         let stored = Stored::read(store, is_periodic).await?;
         let commands = self.commands().await?;
-        let token = self.tenancy.lock.token();
+        let token = self.job_lock.guard.token();
         let before = stored.record.clone().unwrap_or_default();
         clocks.take_over();
         if clocks.should_yield(self.job(), rules, &before, commands) {
@@ -290,20 +290,20 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
         }
         let inherited = Inherited { record: stored.record.clone(), last: stored.last, commands };
         let first = rules.take_over(inherited, token.0, clocks.read().wall);
-        let ledger = Ledger::open(store.clone(), &stored, first.clone()).await?;
+        let writer = RecordWriter::open(store.clone(), &stored, first.clone()).await?;
         tracing::info!(job = self.job(), %token, "this node runs the job");
         report(self.job(), &before, &first);
-        Ok(Some(ledger))
+        Ok(Some(writer))
     }
 
     /// Stores the decision, and then runs the attempt that it calls for, if any.
     async fn carry_out<F, W>(
         &self,
         decision: Decision,
-        ledger: &Arc<Ledger<S>>,
+        writer: &Arc<RecordWriter<S>>,
         work: &mut F,
         clocks: &mut Clocks,
-    ) -> Result<AfterStep, LedgerError>
+    ) -> Result<AfterStep, RecordError>
     where
         F: FnMut(Attempt<S>) -> W + Send,
         W: Future<Output = Result<(), String>> + Send,
@@ -313,10 +313,10 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
             && let Some(run) = &mut after.run
         {
             run.node = self.offer.node.clone().unwrap_or_default();
-            run.token = self.tenancy.lock.token().0;
+            run.token = self.job_lock.guard.token().0;
             clocks.attempt_begins();
         }
-        ledger.change(|record| record.clone_from(&after)).await?;
+        writer.change(|record| record.clone_from(&after)).await?;
         report(self.job(), &before, &after);
         if step != Step::Attempt {
             return Ok(AfterStep::KeepLock);
@@ -327,15 +327,15 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
         }
 
         // A shutdown may have begun during these writes.
-        let (ending, after_step) = if self.tenancy.lock.is_ending() {
+        let (ending, after_step) = if self.job_lock.guard.is_ending() {
             (Ending::Interrupted, AfterStep::ReleaseLock)
         } else {
-            self.attempt(run, commands.paused, ledger, work).await?
+            self.attempt(run, commands.paused, writer, work).await?
         };
         let pauses_before_restart = ending == Ending::Succeeded && self.offer.rules.is_continuous();
-        self.record_ending(ending, ledger, clocks).await?;
+        self.record_ending(ending, writer, clocks).await?;
         if pauses_before_restart {
-            let _ = tokio::time::timeout(RESTART, self.tenancy.lock.told_to_end_or_lost()).await;
+            let _ = tokio::time::timeout(RESTART, self.job_lock.guard.told_to_end_or_lost()).await;
         }
         Ok(after_step)
     }
@@ -356,17 +356,17 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
     async fn record_ending(
         &self,
         mut ending: Ending,
-        ledger: &Ledger<S>,
+        writer: &RecordWriter<S>,
         clocks: &mut Clocks,
-    ) -> Result<(), LedgerError> {
+    ) -> Result<(), RecordError> {
         if ending == Ending::Succeeded && mutant!("job-not-recorded") {
             ending = Ending::Interrupted;
         }
         let rules = &self.offer.rules;
-        let before = ledger.record().await;
+        let before = writer.record().await;
         let now = clocks.read().wall;
-        ledger.change(|record| rules.end_attempt(record, ending, now)).await?;
-        report(self.job(), &before, &ledger.record().await);
+        writer.change(|record| rules.end_attempt(record, ending, now)).await?;
+        report(self.job(), &before, &writer.record().await);
         clocks.attempt_ends();
         Ok(())
     }
@@ -377,18 +377,18 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
         &self,
         run: &OpenRun,
         was_paused: bool,
-        ledger: &Arc<Ledger<S>>,
+        writer: &Arc<RecordWriter<S>>,
         work: &mut F,
-    ) -> Result<(Ending, AfterStep), LedgerError>
+    ) -> Result<(Ending, AfterStep), RecordError>
     where
         F: FnMut(Attempt<S>) -> W + Send,
         W: Future<Output = Result<(), String>> + Send,
     {
         let Offer { timeout, finish_within, .. } = self.offer;
-        let lock = &self.tenancy.lock;
+        let lock = &self.job_lock.guard;
         let attempt = Attempt {
             lock: lock.clone(),
-            ledger: ledger.clone(),
+            writer: writer.clone(),
             due: run.due,
             number: run.attempt,
         };
@@ -416,7 +416,7 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
                 cancelled?;
                 (Ending::Cancelled, AfterStep::ReleaseLock)
             }
-            Err(error) = self.forgive_failures(ledger) => return Err(error),
+            Err(error) = self.forgive_failures(writer) => return Err(error),
         })
     }
 
@@ -430,14 +430,14 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
                 return Ok(());
             }
             if commands.paused && !was_paused && self.offer.rules.is_continuous() {
-                self.tenancy.end();
+                self.job_lock.end();
             }
             was_paused = commands.paused;
         }
     }
 
     /// Forgets the failures of a continuous job once it has run for a while.
-    async fn forgive_failures(&self, ledger: &Ledger<S>) -> Result<(), LedgerError> {
+    async fn forgive_failures(&self, writer: &RecordWriter<S>) -> Result<(), RecordError> {
         if !self.offer.rules.is_continuous() {
             return Ok(());
         }
@@ -448,7 +448,7 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
                 run.error = None;
             }
         };
-        ledger.change(forgive).await
+        writer.change(forgive).await
     }
 }
 

@@ -1,4 +1,4 @@
-//! [`ExternalStore`]: the locks of a failover group in another store, and how they fence the shared state.
+//! [`FailoverStore`]: the locks of a failover group in another store, and how they fence the shared state.
 //!
 //! The shared state cannot check a lock in another store. The holder therefore also takes the lock of the same name in
 //! the cluster, its *proxy*, and its writes depend on that. It does so before its first read or write, so nothing that
@@ -22,7 +22,7 @@ use crate::protocol::request::{Query, ReadLevel};
 use crate::running::State;
 use crate::running::link::Link;
 
-pub(in crate::running) struct ExternalStore {
+pub(in crate::running) struct FailoverStore {
     store: Arc<dyn LockService>,
     /// The key in the shared state that binds the group to one store.
     binding: String,
@@ -52,7 +52,7 @@ impl<L: Link> State<L> {
     #[doc(hidden)]
     #[must_use]
     pub fn locks_in(self, store: Arc<dyn LockService>, binding: String) -> Self {
-        let external = ExternalStore {
+        let external = FailoverStore {
             store,
             binding,
             bound_id: Mutex::new(None),
@@ -65,9 +65,9 @@ impl<L: Link> State<L> {
 }
 
 // Keeps `State` unwind-safe. A panic leaves nothing half-changed here, because each field is replaced as a whole.
-impl std::panic::RefUnwindSafe for ExternalStore {}
+impl std::panic::RefUnwindSafe for FailoverStore {}
 
-impl ExternalStore {
+impl FailoverStore {
     pub(super) fn election_max(&self) -> Duration {
         self.store.election_max()
     }

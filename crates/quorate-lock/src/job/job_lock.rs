@@ -1,4 +1,4 @@
-//! [`Tenancy`]: waits for the lock of a job, holds it, and gives it up.
+//! [`JobLock`]: waits for the lock of a job, holds it, and gives it up.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -10,13 +10,13 @@ use quorate_core::{
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
-use super::store::Store;
+use super::store_retries::RetryingStore;
 use crate::guard::{Lock, RELEASE_WITHIN, keep_until};
 use crate::renewal::refresh;
 
 /// The held lock of a job. Dropping it releases the lock once the work has dropped its guards, too.
-pub(super) struct Tenancy<S> {
-    pub(super) lock: Arc<Lock<S>>,
+pub(super) struct JobLock<S> {
+    pub(super) guard: Arc<Lock<S>>,
     orders: watch::Sender<Order>,
     keeping: JoinHandle<()>,
 }
@@ -29,10 +29,10 @@ enum Order {
     Release,
 }
 
-impl<S: LockService + Clone + 'static> Tenancy<S> {
+impl<S: LockService + Clone + 'static> JobLock<S> {
     /// Waits for the lock of the job. Each acquisition needs a new `owner`.
     pub(super) async fn acquire(
-        store: &Store<S>,
+        store: &RetryingStore<S>,
         owner: String,
         ttl: Duration,
     ) -> Result<Self, Unanswered> {
@@ -46,8 +46,8 @@ impl<S: LockService + Clone + 'static> Tenancy<S> {
         let service = &store.service;
         let mut seen = 0;
         loop {
-            if let Some(tenancy) = claim.clone().try_in_task().await? {
-                return Ok(tenancy);
+            if let Some(job_lock) = claim.clone().try_in_task().await? {
+                return Ok(job_lock);
             }
             // Reading is cheaper than trying.
             loop {
@@ -76,7 +76,7 @@ impl<S: LockService + Clone + 'static> Tenancy<S> {
 /// The attempts of one owner to get the lock.
 #[derive(Clone)]
 struct Claim<S> {
-    store: Store<S>,
+    store: RetryingStore<S>,
     name: String,
     owner: String,
     ttl: Duration,
@@ -86,7 +86,7 @@ struct Claim<S> {
 
 impl<S: LockService + Clone + 'static> Claim<S> {
     /// Tries in a task, so that the lock is released if this future is dropped while the outcome is unknown.
-    async fn try_in_task(self) -> Result<Option<Tenancy<S>>, Unanswered> {
+    async fn try_in_task(self) -> Result<Option<JobLock<S>>, Unanswered> {
         let (mut caller, result) = oneshot::channel();
         tokio::spawn(async move {
             let abandoned = async {
@@ -106,8 +106,8 @@ impl<S: LockService + Clone + 'static> Claim<S> {
         })
     }
 
-    async fn try_once(&self) -> Result<Option<Tenancy<S>>, Unanswered> {
-        let Self { store: Store { service, .. }, name, owner, ttl, since } = self;
+    async fn try_once(&self) -> Result<Option<JobLock<S>>, Unanswered> {
+        let Self { store: RetryingStore { service, .. }, name, owner, ttl, since } = self;
         let Some(token) = service.try_lock(name, owner, *ttl).await? else { return Ok(None) };
         let lease = Lease::new(*ttl, *since);
         let deadline = BootClock.now() + *ttl;
@@ -115,7 +115,7 @@ impl<S: LockService + Clone + 'static> Claim<S> {
         Ok(since.map(|since| self.hold(token, since)))
     }
 
-    fn hold(&self, token: FencingToken, since: Instant) -> Tenancy<S> {
+    fn hold(&self, token: FencingToken, since: Instant) -> JobLock<S> {
         let service = self.store.service.clone();
         let name = self.name.clone();
         let until = Lease::new(self.ttl, since).until();
@@ -125,11 +125,11 @@ impl<S: LockService + Clone + 'static> Claim<S> {
         let release = ordered(orders.subscribe(), Order::Release);
         let keep = keep_until(service, (name, token), self.ttl, keeper.aligned(), end, release);
         let keeping = tokio::spawn(keep);
-        Tenancy { lock: Arc::new(lock), orders, keeping }
+        JobLock { guard: Arc::new(lock), orders, keeping }
     }
 }
 
-/// Returns once the order is `wanted` or a later one. Never returns if the tenancy is dropped before that.
+/// Returns once the order is `wanted` or a later one. Never returns if the [`JobLock`] is dropped before that.
 async fn ordered(mut orders: watch::Receiver<Order>, wanted: Order) {
     if orders.wait_for(|order| *order >= wanted).await.is_err() {
         pending::<()>().await;

@@ -1,4 +1,4 @@
-//! [`Store`]: the lock service as a job uses it, with one policy for all retries.
+//! [`RetryingStore`]: the lock service as a job uses it, with one policy for all retries.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,13 +11,13 @@ use serde::de::DeserializeOwned;
 use super::record::to_json;
 
 #[derive(Clone)]
-pub(super) struct Store<S> {
+pub(super) struct RetryingStore<S> {
     pub(super) service: S,
     pub(super) job: Arc<str>,
     has_responded: Arc<AtomicBool>,
 }
 
-impl<S: LockService> Store<S> {
+impl<S: LockService> RetryingStore<S> {
     pub(super) fn new(service: S, job: &str) -> Self {
         Self { service, job: job.into(), has_responded: Arc::default() }
     }
