@@ -14,7 +14,9 @@ pub(super) struct Clocks {
     ended: Instant,
     /// The last readings of both clocks.
     last: (Instant, u64),
-    /// Whether the wall clock has been accepted since the takeover, and since it was last set.
+    /// How far the wall clock jumped, relative to the monotonic clock, between the last two readings.
+    last_jump: Duration,
+    /// Whether the wall clock has been accepted. A takeover or a jump of more than a minute resets this.
     is_trusted: bool,
     yielded_at: Option<Instant>,
 }
@@ -26,6 +28,7 @@ impl Clocks {
             began: now,
             ended: now,
             last: (now, wall_clock()),
+            last_jump: Duration::ZERO,
             is_trusted: false,
             yielded_at: None,
         }
@@ -44,29 +47,32 @@ impl Clocks {
     }
 
     pub(super) fn read(&mut self) -> Now {
-        self.drift();
+        self.update_readings();
         let (now, wall) = self.last;
         Now { wall, since_begin: now.since(self.began), since_end: now.since(self.ended) }
     }
 
-    /// Reads both clocks, and returns by how many milliseconds they have moved apart since the last reading.
-    fn drift(&mut self) -> u64 {
+    /// Reads both clocks, and notices if the wall clock has jumped since the last reading.
+    fn update_readings(&mut self) {
         let now = BootClock.now();
         let wall = wall_clock();
         let (then, wall_then) = std::mem::replace(&mut self.last, (now, wall));
         let expected_wall = wall_then.saturating_add(millis(now.since(then)));
-        let drift = wall.abs_diff(expected_wall);
-        if drift > millis(MINUTE) {
+        self.last_jump = Duration::from_millis(wall.abs_diff(expected_wall));
+        if self.last_jump > MINUTE {
             self.is_trusted = false;
         }
-        drift
     }
 
-    /// Sleeps for `wait`, but at most for a minute, and only until the wall clock is set.
+    /// Sleeps for `wait`, but at most for a minute, and wakes early if the wall clock jumps.
     pub(super) async fn sleep(&mut self, wait: Duration) {
         // Tokio's timers stop in suspend, so the boot clock decides.
         let end = BootClock.now() + wait.min(MINUTE);
-        while BootClock.now() < end && self.drift() < millis(LOOK_AGAIN) / 100 {
+        while BootClock.now() < end {
+            self.update_readings();
+            if self.last_jump >= JUMP_MIN {
+                return;
+            }
             tokio::time::sleep(end.since(BootClock.now()).min(LOOK_AGAIN)).await;
         }
     }
@@ -109,6 +115,9 @@ pub(super) fn wall_clock() -> u64 {
 }
 
 const MINUTE: Duration = Duration::from_secs(60);
+
+/// A smaller difference between the clocks is drift, and does not end a sleep.
+const JUMP_MIN: Duration = Duration::from_millis(100);
 
 /// How long a job sleeps without reading the wall clock.
 const LOOK_AGAIN: Duration = Duration::from_secs(10);

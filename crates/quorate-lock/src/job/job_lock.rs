@@ -49,7 +49,7 @@ impl<S: LockService + Clone + 'static> JobLock<S> {
             if let Some(job_lock) = claim.clone().try_in_task().await? {
                 return Ok(job_lock);
             }
-            // Reading is cheaper than trying.
+            // Wait until the lock looks free before the next try, because a read is cheaper than a failed acquisition.
             loop {
                 seen = store.patiently(|| service.changed(&claim.name, seen, ttl)).await?;
                 let holder = store.patiently(|| service.holder(&claim.name)).await?;

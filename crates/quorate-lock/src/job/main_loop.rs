@@ -12,7 +12,7 @@ use tracing::Instrument as _;
 
 use super::Job;
 use super::clocks::Clocks;
-use super::failures::{backoff, catch};
+use super::failures::catch;
 use super::job_lock::JobLock;
 use super::owner_name::owner_name;
 use super::record::{Commands, OpenRun, Outcome, Record};
@@ -119,8 +119,11 @@ impl<S: LockService + Clone + 'static> Offer<S> {
                 Err(RecordError::Store(error)) => return Err(error),
                 Err(error) => {
                     tracing::error!(job = &*self.store.job, %error, "this node is giving up the job for a while");
-                    let failures = if matches!(error, RecordError::Moved) { 1 } else { 5 };
-                    backoff(failures)
+                    if matches!(error, RecordError::Conflict) {
+                        PAUSE_AFTER_CONFLICT
+                    } else {
+                        PAUSE_AFTER_UNREADABLE
+                    }
                 }
             };
         }
@@ -177,15 +180,28 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
                 "could not record the end of an attempt before the shutdown"
             );
         };
-        // Runs don't wait for the contended index, but a job that stops at once must still be listed.
-        let registered = async { Ok::<_, RecordError>(self.register().await?) };
-        let held = async { tokio::try_join!(biased; self.follow(work, clocks), registered) };
         tokio::select! {
             biased;
             () = shutdown => Ok(Duration::ZERO),
-            held = held => held.map(|(pause, ())| pause),
+            pause = self.follow_and_register(work, clocks) => pause,
             Err(error) = self.watch_commands() => Err(error.into()),
         }
+    }
+
+    /// Runs the job, and meanwhile adds it to the index of all jobs. Many jobs may be competing to write the index, so
+    /// runs don't wait for that. This function does, because a job that stops at once must still be listed.
+    async fn follow_and_register<F, W>(
+        &self,
+        work: &mut F,
+        clocks: &mut Clocks,
+    ) -> Result<Duration, RecordError>
+    where
+        F: FnMut(Attempt<S>) -> W + Send,
+        W: Future<Output = Result<(), String>> + Send,
+    {
+        let register = async { self.register().await.map_err(RecordError::Store) };
+        let (pause, ()) = tokio::try_join!(biased; self.follow(work, clocks), register)?;
+        Ok(pause)
     }
 
     /// Adds the job to the index.
@@ -288,7 +304,11 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
         if clocks.should_yield(self.job(), rules, &before, commands) {
             return Ok(None);
         }
-        let inherited = Inherited { record: stored.record.clone(), last: stored.last, commands };
+        let inherited = Inherited {
+            record: stored.record.clone(),
+            last_run_began: stored.last_run_began,
+            commands,
+        };
         let first = rules.take_over(inherited, token.0, clocks.read().wall);
         let writer = RecordWriter::open(store.clone(), &stored, first.clone()).await?;
         tracing::info!(job = self.job(), %token, "this node runs the job");
@@ -498,6 +518,12 @@ const FORGIVE_AFTER: Duration = Duration::from_secs(60);
 
 /// How long one request waits for a change of the commands.
 const WATCH_FOR: Duration = Duration::from_secs(50);
+
+/// How long a process stays away from the lock after another node has changed the record under it.
+const PAUSE_AFTER_CONFLICT: Duration = Duration::from_secs(1);
+
+/// How long a process that cannot read the record leaves the lock to nodes that may be able to.
+const PAUSE_AFTER_UNREADABLE: Duration = Duration::from_secs(16);
 
 /// How long a holder that distrusts its clock leaves the lock to other nodes.
 const YIELD_FOR: Duration = Duration::from_secs(1);

@@ -1,7 +1,8 @@
 //! Jobs that run on one node only.
 //!
-//! All kinds of job share one `record` and one `main_loop`. The decisions of that loop are the pure functions in
-//! `rules`. Operators read the record and write commands through `operator`.
+//! All kinds of job share one `record` and one `main_loop`. The process that has the `job_lock` is the job's *holder*.
+//! Its decisions are the pure functions in `rules`, and it stores them through the `record_writer`. Operators read the
+//! record and write commands through `operator`.
 
 mod clocks;
 #[cfg(feature = "cron")]

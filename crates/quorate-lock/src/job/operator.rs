@@ -91,7 +91,7 @@ impl<S: LockService> Jobs<S> {
         .await
     }
 
-    /// Ends a pause. Its due times count as missed, as after an outage.
+    /// Resumes a paused job. The times at which it was due during the pause count as missed, as after an outage.
     pub async fn resume(&self, name: &str) -> Result<(), JobError> {
         self.get(name).await?;
         self.command(name, |commands| commands.paused = false).await

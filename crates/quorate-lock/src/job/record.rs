@@ -10,15 +10,18 @@ use serde::{Deserialize, Serialize};
 /// The record of a job. Only the holder of the job's lock writes it.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 pub(super) struct Record {
-    /// For cron, each due time up to this one has had its run opened or lies in `skipped`, and it never goes down.
-    /// For a periodic job, it is when the last finished run began.
+    /// How far the schedule has advanced. The stored format uses this one field for two purposes:
+    ///
+    /// - Cron job: a high-water mark that never decreases. A due time up to it can still get a run only if it
+    ///   lies in `runnable`.
+    /// - Periodic job: the time at which the last finished run began.
     pub(super) done: u64,
     /// The run that has begun and not ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) run: Option<OpenRun>,
     /// The last run that succeeded.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) last: Option<Success>,
+    #[serde(rename = "last", default, skip_serializing_if = "Option::is_none")]
+    pub(super) last_success: Option<Success>,
     /// The first due time after `done`.
     #[serde(default)]
     pub(super) next: Option<u64>,
@@ -31,9 +34,10 @@ pub(super) struct Record {
     /// The earliest due time of an earlier schedule that no run has followed yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) owed: Option<u64>,
-    /// The times that `done` has passed without a run. A range excludes its start and includes its end.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(super) skipped: Vec<(u64, u64)>,
+    /// The times that `done` has passed without a run. They can still get one, in case the clock that passed them was
+    /// wrong. Despite the stored name, this has nothing to do with [`Outcome::Skipped`].
+    #[serde(rename = "skipped", default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) runnable: Vec<TimeRange>,
     /// How many due times have been missed in all.
     #[serde(default)]
     pub(super) missed: u64,
@@ -43,6 +47,37 @@ pub(super) struct Record {
     /// The latest runs, the newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) history: Vec<PastRun>,
+}
+
+/// The times after `after`, up to and including `through`. It is stored as a pair.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[serde(from = "(u64, u64)", into = "(u64, u64)")]
+pub(super) struct TimeRange {
+    pub(super) after: u64,
+    pub(super) through: u64,
+}
+
+#[cfg(feature = "cron")]
+impl TimeRange {
+    pub(super) const fn contains(self, time: u64) -> bool {
+        self.after < time && time <= self.through
+    }
+
+    pub(super) const fn length(self) -> u64 {
+        self.through.saturating_sub(self.after)
+    }
+}
+
+impl From<(u64, u64)> for TimeRange {
+    fn from((after, through): (u64, u64)) -> Self {
+        Self { after, through }
+    }
+}
+
+impl From<TimeRange> for (u64, u64) {
+    fn from(range: TimeRange) -> Self {
+        (range.after, range.through)
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
@@ -156,9 +191,17 @@ impl Record {
             && let Some(run) = &mut record.run
         {
             run.running = run.error.is_none();
-            run.failures = run.attempt.saturating_sub(run.running.into());
+            // Every attempt has failed, except the one that is still running.
+            run.failures = if run.running { run.attempt.saturating_sub(1) } else { run.attempt };
         }
         Ok(record)
+    }
+
+    /// Adds the open run to the history, and leaves it open.
+    pub(super) fn remember_open_run(&mut self, outcome: Outcome, now: u64) {
+        if let Some(run) = self.run.clone() {
+            self.remember(&run, outcome, now);
+        }
     }
 
     /// Adds `run` to the history.

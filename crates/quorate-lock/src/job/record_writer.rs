@@ -17,7 +17,7 @@ struct Known {
     /// The version of the record in the store, or of an earlier one of this holder.
     version: u64,
     /// `None` unless the job is periodic.
-    last: Option<LastRunKey>,
+    last_run_key: Option<LastRunKey>,
 }
 
 /// The separate key of a periodic job, which repeats the record's `done` for older releases.
@@ -30,16 +30,46 @@ struct LastRunKey {
 /// What a new holder reads.
 pub(super) struct Stored {
     pub(super) record: Option<Record>,
-    pub(super) last: Option<u64>,
-    version: u64,
-    last_version: Option<u64>,
+    /// The time in the [`LastRunKey`], if the job is periodic and has finished a run.
+    pub(super) last_run_began: Option<u64>,
+    record_version: u64,
+    /// `None` unless the job is periodic.
+    last_run_key_version: Option<u64>,
+}
+
+/// What a write does if the store refuses it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum OnRefusal {
+    Retry,
+    Fail,
+}
+
+/// What a write does if the key has a later version than expected.
+#[derive(Clone, Copy)]
+enum OnConflict {
+    Fail,
+    /// Overwrites a record of this holder, which a cancelled write may have left. Fails for any other value.
+    OverwriteOwnRecord {
+        holder: Option<u64>,
+    },
+}
+
+impl OnConflict {
+    fn may_overwrite(self, found: &[u8]) -> bool {
+        match self {
+            Self::Fail => false,
+            Self::OverwriteOwnRecord { holder } => {
+                Record::parse(found).is_ok_and(|found| found.holder == holder)
+            }
+        }
+    }
 }
 
 /// Why the holder cannot continue.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum RecordError {
     #[error("another node has changed the job's record")]
-    Moved,
+    Conflict,
     #[error("the job's record is damaged or from a later release: {0}")]
     Unreadable(#[from] serde_json::Error),
     #[error(transparent)]
@@ -53,14 +83,14 @@ impl Stored {
     ) -> Result<Self, RecordError> {
         let (text, version) = store.read(&reserved_names::job_record(&store.job)).await?;
         let record = if version > 0 { Some(Record::parse(&text)?) } else { None };
-        let mut last = None;
-        let mut last_version = None;
+        let mut last_run_began = None;
+        let mut last_run_key_version = None;
         if is_periodic {
             let (text, version) = store.read(&reserved_names::job_last_run(&store.job)).await?;
-            last = String::from_utf8_lossy(&text).parse().ok();
-            last_version = Some(version);
+            last_run_began = String::from_utf8_lossy(&text).parse().ok();
+            last_run_key_version = Some(version);
         }
-        Ok(Self { record, last, version, last_version })
+        Ok(Self { record, last_run_began, record_version: version, last_run_key_version })
     }
 }
 
@@ -71,9 +101,10 @@ impl<S: LockService> RecordWriter<S> {
         stored: &Stored,
         first: Record,
     ) -> Result<Self, RecordError> {
-        let done = stored.last.unwrap_or(0);
-        let last = stored.last_version.map(|version| LastRunKey { done, version });
-        let known = Known { record: Record::default(), version: stored.version, last };
+        let done = stored.last_run_began.unwrap_or(0);
+        let last_run_key = stored.last_run_key_version.map(|version| LastRunKey { done, version });
+        let known =
+            Known { record: Record::default(), version: stored.record_version, last_run_key };
         let writer = Self { store, known: Mutex::new(known) };
         writer.change(|record| *record = first).await?;
         Ok(writer)
@@ -88,7 +119,7 @@ impl<S: LockService> RecordWriter<S> {
         &self,
         edit: impl FnOnce(&mut Record) -> T + Send,
     ) -> Result<T, RecordError> {
-        self.write(edit, false).await
+        self.write(edit, OnRefusal::Retry).await
     }
 
     /// Like [`change`](Self::change), but fails if the record gets too large or the store refuses it.
@@ -97,13 +128,13 @@ impl<S: LockService> RecordWriter<S> {
         &self,
         edit: impl FnOnce(&mut Record) -> T + Send,
     ) -> Result<T, RecordError> {
-        self.write(edit, true).await
+        self.write(edit, OnRefusal::Fail).await
     }
 
     async fn write<T>(
         &self,
         edit: impl FnOnce(&mut Record) -> T + Send,
-        may_refuse: bool,
+        on_refusal: OnRefusal,
     ) -> Result<T, RecordError> {
         let mut known = self.known.lock().await;
         let mut record = known.record.clone();
@@ -112,40 +143,43 @@ impl<S: LockService> RecordWriter<S> {
             return Ok(result);
         }
         let text = to_json(&record);
-        if may_refuse {
+        if on_refusal == OnRefusal::Fail {
             check_storable(&text)?;
         }
         // This key comes first, so that an older release never repeats a run that the record shows as finished.
-        if let Some(last) = known.last
-            && last.done != record.done
+        if let Some(last_run_key) = known.last_run_key
+            && last_run_key.done != record.done
         {
             let key = reserved_names::job_last_run(&self.store.job);
             let done = record.done.to_string().into_bytes();
-            let version = self.replace(&key, last.version, &done, |_| false, false).await?;
-            known.last = Some(LastRunKey { done: record.done, version });
+            let version = self
+                .replace(&key, last_run_key.version, &done, OnConflict::Fail, OnRefusal::Retry)
+                .await?;
+            known.last_run_key = Some(LastRunKey { done: record.done, version });
         }
         let key = reserved_names::job_record(&self.store.job);
-        let is_own =
-            |found: &[u8]| Record::parse(found).is_ok_and(|found| found.holder == record.holder);
-        known.version = self.replace(&key, known.version, &text, is_own, may_refuse).await?;
+        let on_conflict = OnConflict::OverwriteOwnRecord { holder: record.holder };
+        known.version = self.replace(&key, known.version, &text, on_conflict, on_refusal).await?;
         known.record = record;
         Ok(result)
     }
 
-    /// Replaces `version` of `key`, or a later value that `is_own`. Returns the new version.
+    /// Replaces `version` of `key` with `text`, and retries until the outcome is known. Returns the new version.
     async fn replace(
         &self,
         key: &str,
         mut version: u64,
         text: &[u8],
-        is_own: impl Fn(&[u8]) -> bool + Send,
-        may_refuse: bool,
+        on_conflict: OnConflict,
+        on_refusal: OnRefusal,
     ) -> Result<u64, RecordError> {
         let mut retries = self.store.retries();
         loop {
             let is_swapped =
                 match self.store.service.compare_and_swap(key, version, text.to_vec()).await {
-                    Err(error @ Unanswered::Refused(_)) if may_refuse => return Err(error.into()),
+                    Err(error @ Unanswered::Refused(_)) if on_refusal == OnRefusal::Fail => {
+                        return Err(error.into());
+                    }
                     swapped => retries.after(swapped).await?,
                 };
             let (found, found_version) = self.store.read(key).await?;
@@ -153,9 +187,13 @@ impl<S: LockService> RecordWriter<S> {
             if found == text {
                 return Ok(found_version);
             }
-            let was_overwritten = is_swapped == Some(true);
-            if was_overwritten || (found_version != version && !is_own(&found)) {
-                return Err(RecordError::Moved);
+            // The swap succeeded, so another node must have written the key since then.
+            if is_swapped == Some(true) {
+                return Err(RecordError::Conflict);
+            }
+            let is_conflict = found_version != version;
+            if is_conflict && !on_conflict.may_overwrite(&found) {
+                return Err(RecordError::Conflict);
             }
             version = found_version;
         }

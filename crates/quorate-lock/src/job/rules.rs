@@ -9,7 +9,8 @@ use super::cron::missed_runs::{self, Cron};
 use super::failures::backoff;
 use super::record::{Commands, OpenRun, Outcome, Record, Success};
 
-/// After a takeover, a continuous job waits at most this long before it runs again.
+/// If the previous holder of a continuous job left an attempt running, the new one retries within this time. The
+/// backoff after an attempt that failed by itself is not shortened.
 const TAKEOVER_PAUSE_MS_MAX: u64 = 10_000;
 
 /// When a job is due.
@@ -56,6 +57,28 @@ pub(super) enum Step {
     Wait(Duration),
 }
 
+/// When the next attempt is due, if no operator intervenes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Due {
+    Now,
+    In(Duration),
+    Never,
+}
+
+impl Due {
+    pub(super) const fn after(wait: Duration) -> Self {
+        if wait.is_zero() { Self::Now } else { Self::In(wait) }
+    }
+
+    const fn time_left(self) -> Duration {
+        match self {
+            Self::Now => Duration::ZERO,
+            Self::In(wait) => wait,
+            Self::Never => Duration::MAX,
+        }
+    }
+}
+
 /// How an attempt has ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Ending {
@@ -70,7 +93,7 @@ pub(super) enum Ending {
 pub(super) struct Inherited {
     pub(super) record: Option<Record>,
     /// When the last finished run of a periodic job began, according to its separate key.
-    pub(super) last: Option<u64>,
+    pub(super) last_run_began: Option<u64>,
     pub(super) commands: Commands,
 }
 
@@ -81,8 +104,8 @@ impl Rules {
 
     /// The first record that the holder with `token` writes.
     pub(super) fn take_over(&self, inherited: Inherited, token: u64, now: u64) -> Record {
-        let Inherited { record, last, commands } = inherited;
-        let mut record = self.adopt(record, last, now);
+        let Inherited { record, last_run_began, commands } = inherited;
+        let mut record = self.adopt(record, last_run_began, now);
         record.holder = Some(token);
         self.recover_attempt(&mut record, commands, now);
         if let Some(run) = &mut record.run {
@@ -93,7 +116,7 @@ impl Rules {
     }
 
     /// Brings the inherited record in line with this holder's schedule.
-    fn adopt(&self, record: Option<Record>, last: Option<u64>, now: u64) -> Record {
+    fn adopt(&self, record: Option<Record>, last_run_began: Option<u64>, now: u64) -> Record {
         match &self.schedule {
             Schedule::Continuous => Record {
                 schedule: Some("continuous".to_owned()),
@@ -102,13 +125,13 @@ impl Rules {
             },
             Schedule::Every(period) => {
                 let mut record = record.unwrap_or_default();
-                if last.is_some_and(|last| last != record.done) {
+                if last_run_began.is_some_and(|began| began != record.done) {
                     // The holder crashed between its two writes, or an older release has run the job.
                     self.end_run(&mut record, Outcome::Succeeded, now);
                 }
-                let next = last.map(|last| last.saturating_add(millis(*period)));
+                let next = last_run_began.map(|began| began.saturating_add(millis(*period)));
                 Record {
-                    done: last.unwrap_or(0),
+                    done: last_run_began.unwrap_or(0),
                     next,
                     schedule: Some(format!("every {period:?}")),
                     ..record
@@ -158,79 +181,89 @@ impl Rules {
 
     /// Decides on the next step, and changes `record` accordingly. No attempt is running.
     pub(super) fn next_step(&self, record: &mut Record, commands: Commands, now: Now) -> Step {
-        if record.run.as_ref().is_some_and(|run| Some(run.due) == commands.cancel) {
+        let is_cancelled = record.run.as_ref().is_some_and(|run| Some(run.due) == commands.cancel);
+        if is_cancelled {
             self.end_attempt(record, Ending::Cancelled, now.wall);
+            // Store that, and decide again at once.
             return Step::Wait(Duration::ZERO);
         }
-        let wait = if commands.paused {
-            Duration::MAX
-        } else if let Some(run) = &record.run {
-            until_retry(run, now)
-        } else {
-            self.open_due_run(record, now)
-        };
-        // A request retries a waiting run. A scheduled run that is due anyway does not satisfy it, so it stays pending.
-        let is_new = record.run.as_ref().is_some_and(|run| run.attempt == 0);
-        let request = if is_new && !self.is_continuous() { None } else { commands.run };
-        if request.is_some() && record.run.is_none() {
-            record.run = Some(OpenRun {
-                due: unused_time(record, now.wall),
-                manual: true,
-                ..OpenRun::default()
-            });
-            record.owed = None;
-        }
-        let is_due = wait.is_zero() || request.is_some();
-        if is_due && let Some(run) = &mut record.run {
+
+        let due = if commands.paused { Due::Never } else { self.follow_schedule(record, now) };
+        let request = self.accept_request(record, commands, now.wall);
+
+        let should_start = due == Due::Now || request.is_some();
+        if should_start && let Some(run) = &mut record.run {
             begin_attempt(run, request, now.wall);
             if self.is_continuous() {
                 record.gave_up = 0;
             }
             return Step::Attempt;
         }
-        Step::Wait(wait)
+        Step::Wait(due.time_left())
     }
 
-    /// Opens the run that is due, if there is one. Returns the time until the next decision.
-    fn open_due_run(&self, record: &mut Record, now: Now) -> Duration {
-        let wait = match &self.schedule {
-            Schedule::Continuous if record.gave_up > 0 => Duration::MAX,
-            Schedule::Continuous => Duration::ZERO,
+    /// Returns when the open run is retried. If no run is open, it opens the one that is due.
+    fn follow_schedule(&self, record: &mut Record, now: Now) -> Due {
+        match &record.run {
+            Some(run) => retry_due(run, now),
+            None => self.open_due_run(record, now),
+        }
+    }
+
+    /// Returns the operator's request to run now, if the next attempt fulfils it. That attempt retries the open run,
+    /// or else belongs to a manual run, which this opens.
+    fn accept_request(&self, record: &mut Record, commands: Commands, now: u64) -> Option<u64> {
+        let request = commands.run?;
+        let Some(run) = &record.run else {
+            open_manual_run(record, now);
+            return Some(request);
+        };
+        // A scheduled run that is about to start anyway is not the extra run, so the request stays pending.
+        let is_new_scheduled_run = run.attempt == 0 && !self.is_continuous();
+        if is_new_scheduled_run { None } else { Some(request) }
+    }
+
+    /// Opens the run that is due, if there is one. Returns when the next run is due.
+    fn open_due_run(&self, record: &mut Record, now: Now) -> Due {
+        let due = match &self.schedule {
+            Schedule::Continuous if record.gave_up > 0 => Due::Never,
+            Schedule::Continuous => Due::Now,
             Schedule::Every(period) => {
                 let by_wall_clock = now.until(record.next);
                 let by_monotonic_clock = period.saturating_sub(now.since_begin);
-                by_wall_clock.min(by_monotonic_clock)
+                Due::after(by_wall_clock.min(by_monotonic_clock))
             }
+            // A cron schedule opens its own runs, because their due times identify them.
             #[cfg(feature = "cron")]
             Schedule::Cron(cron) => return cron.open_due_run(record, now.wall),
         };
-        if wait.is_zero() {
+        if due == Due::Now {
             record.run = Some(OpenRun { due: unused_time(record, now.wall), ..OpenRun::default() });
         }
-        wait
+        due
     }
 
     /// Records how the running attempt has ended. The run stays open if it needs another attempt.
     pub(super) fn end_attempt(&self, record: &mut Record, ending: Ending, now: u64) {
         let Some(run) = &mut record.run else { return };
         run.running = false;
-        let history_entry = match ending {
-            Ending::Succeeded => return self.end_run(record, Outcome::Succeeded, now),
-            Ending::Cancelled => return self.end_run(record, Outcome::Cancelled, now),
-            Ending::Interrupted => (!self.is_continuous()).then_some(Outcome::Interrupted),
-            Ending::Failed(error) => {
-                run.error = Some(error.chars().take(ERROR_MAX).collect());
-                run.failures = run.failures.saturating_add(1);
-                run.retry_at = Some(now.saturating_add(millis(backoff(run.failures))));
-                if self.attempts.is_some_and(|limit| run.failures >= limit) {
-                    return self.end_run(record, Outcome::GaveUp, now);
+        match ending {
+            Ending::Succeeded => self.end_run(record, Outcome::Succeeded, now),
+            Ending::Cancelled => self.end_run(record, Outcome::Cancelled, now),
+            Ending::Interrupted => {
+                // For a continuous job, this is the normal way to end.
+                if !self.is_continuous() {
+                    record.remember_open_run(Outcome::Interrupted, now);
                 }
-                self.is_continuous().then_some(Outcome::Failed)
             }
-        };
-        if let Some(outcome) = history_entry {
-            let run = run.clone();
-            record.remember(&run, outcome, now);
+            Ending::Failed(error) => {
+                schedule_retry(run, &error, now);
+                if self.attempts.is_some_and(|limit| run.failures >= limit) {
+                    self.end_run(record, Outcome::GaveUp, now);
+                } else if self.is_continuous() {
+                    record.remember_open_run(Outcome::Failed, now);
+                }
+            }
         }
     }
 
@@ -239,7 +272,7 @@ impl Rules {
         let Some(run) = record.run.take() else { return };
         record.gave_up = if outcome == Outcome::GaveUp { run.failures } else { 0 };
         if outcome == Outcome::Succeeded {
-            record.last = Some(Success { due: run.due, at: now, node: run.node.clone() });
+            record.last_success = Some(Success { due: run.due, at: now, node: run.node.clone() });
         }
         if outcome != Outcome::Succeeded || !self.is_continuous() {
             record.remember(&run, outcome, now);
@@ -271,11 +304,25 @@ const fn begin_attempt(run: &mut OpenRun, request: Option<u64>, now: u64) {
     run.attempt = run.attempt.saturating_add(1);
 }
 
-/// The time until the next attempt of `run`.
-fn until_retry(run: &OpenRun, now: Now) -> Duration {
+/// Opens the extra run that an operator has asked for. It also stands in for a run that is owed.
+fn open_manual_run(record: &mut Record, now: u64) {
+    let due = unused_time(record, now);
+    record.run = Some(OpenRun { due, manual: true, ..OpenRun::default() });
+    record.owed = None;
+}
+
+/// Counts a failed attempt of `run`, and sets the time of the next one.
+fn schedule_retry(run: &mut OpenRun, error: &str, now: u64) {
+    run.error = Some(error.chars().take(ERROR_MAX).collect());
+    run.failures = run.failures.saturating_add(1);
+    run.retry_at = Some(now.saturating_add(millis(backoff(run.failures))));
+}
+
+/// When the next attempt of `run` is due.
+fn retry_due(run: &OpenRun, now: Now) -> Due {
     let by_wall_clock = now.until(run.retry_at);
     let by_monotonic_clock = backoff(run.failures).saturating_sub(now.since_end);
-    by_wall_clock.min(by_monotonic_clock)
+    Due::after(by_wall_clock.min(by_monotonic_clock))
 }
 
 /// Brings a scheduled retry forward to `latest`. A run without one is retried at once anyway.
@@ -286,10 +333,12 @@ fn retry_no_later_than(run: &mut OpenRun, latest: u64) {
 /// A due time near `now` that identifies a new run. It is odd, so it is never a time of a cron schedule.
 fn unused_time(record: &Record, now: u64) -> u64 {
     let mut used: Vec<u64> = record.history.iter().map(|past| past.due_ms).collect();
-    if let Some(last) = &record.last {
-        used.push(last.due);
+    if let Some(success) = &record.last_success {
+        used.push(success.due);
     }
-    (now | 1..).step_by(2).find(|time| !used.contains(time)).unwrap_or(now)
+    let first_odd = if now.is_multiple_of(2) { now + 1 } else { now };
+    let mut odd_times = (first_odd..).step_by(2);
+    odd_times.find(|time| !used.contains(time)).unwrap_or(now)
 }
 
 const NODE_DIED: &str = "the node died or lost the job's lock";
@@ -307,7 +356,7 @@ mod tests {
 
     use super::*;
     use crate::job::cron::missed_runs::Missed;
-    use crate::job::cron::parser::Calendar;
+    use crate::job::cron::next_due_time::Calendar;
 
     const MINUTE: u64 = 60_000;
     const HOUR: u64 = 60 * MINUTE;
@@ -340,8 +389,11 @@ mod tests {
         fn hold(&mut self, rules: &Rules, wall: u64, mut writes: u32) -> Option<()> {
             let mut survive = || writes.checked_sub(1).map(|left| writes = left);
             self.token += 1;
-            let inherited =
-                Inherited { record: self.record.take(), last: None, commands: self.commands };
+            let inherited = Inherited {
+                record: self.record.take(),
+                last_run_began: None,
+                commands: self.commands,
+            };
             let record = self.record.insert(rules.take_over(inherited, self.token, wall));
             loop {
                 survive()?;
@@ -456,7 +508,7 @@ mod tests {
             world.hold(&rules, now, 2);
             let inherited = Inherited {
                 record: world.record.take(),
-                last: None,
+                last_run_began: None,
                 commands: Commands::default(),
             };
             let mut record = world.record.insert(rules.take_over(inherited, 99, now)).clone();
@@ -483,7 +535,7 @@ mod tests {
             world.hold(&rules, now, 2);
             let inherited = Inherited {
                 record: world.record.take(),
-                last: None,
+                last_run_began: None,
                 commands: Commands::default(),
             };
             let mut record = world.record.insert(rules.take_over(inherited, 99, now)).clone();
@@ -518,7 +570,7 @@ mod tests {
         let record = Some(Record { run: Some(run), ..Record::default() });
         let rules = Rules { schedule: Schedule::Continuous, attempts: None };
         let first = rules.take_over(
-            Inherited { record, last: None, commands: Commands::default() },
+            Inherited { record, last_run_began: None, commands: Commands::default() },
             1,
             START,
         );
@@ -532,7 +584,7 @@ mod tests {
             let run = Some(OpenRun { running: true, ..OpenRun::default() });
             let record = Some(Record { done: START, run, ..Record::default() });
             let record = rules.take_over(
-                Inherited { record, last: Some(last), commands: Commands::default() },
+                Inherited { record, last_run_began: Some(last), commands: Commands::default() },
                 1,
                 last,
             );

@@ -89,7 +89,7 @@ impl JobStatus {
         commands: Commands,
         holder: Option<(String, FencingToken)>,
     ) -> Self {
-        let Record { run, last, gave_up, .. } = &record;
+        let Record { run, last_success, gave_up, .. } = &record;
         let state = match run {
             Some(run) if run.running && holder.is_some() => JobState::Running,
             _ if commands.paused => JobState::Paused,
@@ -112,7 +112,7 @@ impl JobStatus {
                 error: run.error.clone(),
                 retry_ms: run.retry_at,
             }),
-            last: last
+            last: last_success
                 .as_ref()
                 .map(|last| LastSuccess { ended_ms: last.at, node: last.node.clone() }),
             failed_attempts: if commands.paused { 0 } else { failures },

@@ -1,14 +1,15 @@
-//! Which due times of a cron schedule get a run. Each starts at most one, whatever the clocks say.
+//! Decides which due times of a cron schedule get a run after an outage, a change of the schedule or a clock error.
+//! No due time ever starts more than one run, even if clocks are wrong.
 //!
-//! `done` never goes down, so nothing runs twice. On its own, that would let a clock that is a year ahead silence the job
-//! for a year. Whatever `done` passes without a run is therefore kept in `skipped`, and a holder whose clock is behind
-//! `done` runs those times as it reaches them.
+//! The record's high-water mark `done` never decreases, so nothing runs twice. On its own, that would let a clock that
+//! is a year ahead silence the job for a year. The times that `done` passes without a run are therefore kept in
+//! `runnable`, and a holder whose clock is behind `done` runs them as it reaches them.
 
 use std::time::Duration;
 
-use super::parser::Calendar;
-use crate::job::record::{OpenRun, Outcome, Record};
-use crate::job::rules::Doubt;
+use super::next_due_time::Calendar;
+use crate::job::record::{OpenRun, Outcome, Record, TimeRange};
+use crate::job::rules::{Doubt, Due};
 
 /// What happens to the due times that passed while the job could not run: during an outage, a pause or an earlier run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -38,7 +39,7 @@ impl Cron {
                 done: now,
                 next: self.calendar.next(now),
                 schedule,
-                skipped: vec![(0, now)],
+                runnable: vec![TimeRange { after: 0, through: now }],
                 ..Record::default()
             };
         };
@@ -59,45 +60,44 @@ impl Cron {
         record
     }
 
-    /// Opens the run that is due, if there is one. Returns the time until the next decision.
-    pub(in crate::job) fn open_due_run(&self, record: &mut Record, now: u64) -> Duration {
+    /// Opens the run that is due, if there is one. Returns when the next run is due.
+    pub(in crate::job) fn open_due_run(&self, record: &mut Record, now: u64) -> Due {
         if let Some(owed) = record.owed
             && owed <= now
-            && is_skipped(record, owed)
+            && is_runnable(record, owed)
             && !self.is_too_late(owed, now)
         {
-            return self.open(record, owed, 0);
+            return self.open_run(record, owed, 0);
         }
         if doubt(record, now) == Some(Doubt::Behind) {
-            return self.open_skipped_run(record, now);
+            return self.open_run_behind_done(record, now);
         }
         let Some(next) = record.next.filter(|next| *next <= now) else {
-            return until(record.next, now);
+            return due_at(record.next, now);
         };
         let latest = self.calendar.latest(now).unwrap_or(next).max(next);
         let due = if self.missed == Missed::All { next } else { latest };
-        let earlier = std::iter::successors(Some(next), |time| self.calendar.next(*time));
-        let missed = earlier.take_while(|time| *time < due).take(COUNTED_MAX).count() as u64;
+        let missed = self.count_due_times(next, due);
         if !self.is_too_late(due, now) {
-            return self.open(record, due, missed);
+            return self.open_run(record, due, missed);
         }
-        self.pass(record, due);
+        self.advance_without_run(record, due);
         record.missed += missed + 1;
         let run = OpenRun { due, began: now, missed, ..OpenRun::default() };
         record.remember(&run, Outcome::Skipped, now);
-        until(record.next, now)
+        due_at(record.next, now)
     }
 
     /// For a holder whose clock is behind `done`: opens a run for the time that it has just reached, if an earlier
     /// holder passed that time without one.
-    fn open_skipped_run(&self, record: &mut Record, now: u64) -> Duration {
+    fn open_run_behind_done(&self, record: &mut Record, now: u64) -> Due {
         if let Some(due) = self.calendar.latest(now)
             && now - due <= LATE_MAX
-            && is_skipped(record, due)
+            && is_runnable(record, due)
         {
-            return self.open(record, due, 0);
+            return self.open_run(record, due, 0);
         }
-        until(self.calendar.next(now), now)
+        due_at(self.calendar.next(now), now)
     }
 
     /// Lets the holder's schedule apply from `now` on. The next due time of the earlier schedule still gets its run.
@@ -105,40 +105,53 @@ impl Cron {
     /// Without that, a rollout from 02:00 to 03:00 would skip a day if the new version held the job at 02:00 and the
     /// old one at 03:00.
     fn change_schedule(&self, record: &mut Record, now: u64) {
-        record.owed = record.owed.into_iter().chain(record.next).min();
+        if let Some(next) = record.next
+            && record.owed.is_none_or(|owed| next < owed)
+        {
+            record.owed = Some(next);
+        }
         record.schedule = Some(self.calendar.name().to_owned());
-        self.pass(record, now);
+        self.advance_without_run(record, now);
+    }
+
+    /// The number of due times from `first` on that lie before `end`.
+    fn count_due_times(&self, first: u64, end: u64) -> u64 {
+        let times = std::iter::successors(Some(first), |time| self.calendar.next(*time));
+        times.take_while(|time| *time < end).take(COUNTED_MAX).count() as u64
     }
 
     fn is_too_late(&self, due: u64, now: u64) -> bool {
         self.missed == Missed::Skip && now - due > LATE_MAX
     }
 
-    /// Raises `done` to `time` without a run.
-    fn pass(&self, record: &mut Record, time: u64) {
-        skip(record, (record.done, time));
+    /// Raises `done` to `time`. The times in between stay runnable.
+    fn advance_without_run(&self, record: &mut Record, time: u64) {
+        keep_runnable(record, TimeRange { after: record.done, through: time });
         record.done = record.done.max(time);
         record.next = self.calendar.next(record.done);
     }
 
-    /// Opens the run for `due`, which is above `done` or in `skipped`, and makes sure that it is neither from now on.
-    fn open(&self, record: &mut Record, due: u64, missed: u64) -> Duration {
-        let around = record.skipped.iter().position(|range| contains(*range, due));
-        let (from, to) = match around {
-            Some(index) => record.skipped.remove(index),
-            None => (record.done, due),
+    /// Opens the run for `due`, which is above `done` or in `runnable`, and makes sure that it is neither from now on.
+    fn open_run(&self, record: &mut Record, due: u64, missed: u64) -> Due {
+        let around = match record.runnable.iter().position(|range| range.contains(due)) {
+            Some(index) => record.runnable.remove(index),
+            None => TimeRange { after: record.done, through: due },
         };
-        // Both halves matter: the clocks that passed them may have been wrong by different amounts.
-        if self.calendar.next(from).is_some_and(|first| first < due) {
-            skip(record, (from, due - 1));
+        // The times on both sides of `due` stay runnable: the clocks that passed them may have been wrong by different
+        // amounts.
+        let has_earlier_due_time =
+            self.calendar.next(around.after).is_some_and(|first| first < due);
+        if has_earlier_due_time {
+            keep_runnable(record, TimeRange { after: around.after, through: due - 1 });
         }
-        skip(record, (due, to));
+        keep_runnable(record, TimeRange { after: due, through: around.through });
+
         record.done = record.done.max(due);
         record.next = self.calendar.next(record.done);
         record.owed = None;
         record.missed += missed;
         record.run = Some(OpenRun { due, missed, ..OpenRun::default() });
-        Duration::ZERO
+        Due::Now
     }
 }
 
@@ -151,38 +164,37 @@ pub(in crate::job) fn doubt(record: &Record, now: u64) -> Option<Doubt> {
     is_overdue.then_some(Doubt::Ahead)
 }
 
-/// Adds a range to `skipped`, unless it is empty.
-fn skip(record: &mut Record, (from, to): (u64, u64)) {
-    if from >= to {
+/// Adds `range` to `runnable`, unless it is empty.
+fn keep_runnable(record: &mut Record, range: TimeRange) {
+    if range.length() == 0 {
         return;
     }
-    let ranges = &mut record.skipped;
-    let length = |(from, to): (u64, u64)| to.saturating_sub(from);
+    let ranges = &mut record.runnable;
     // Evict the shortest range. The oldest one may be the year that a fast clock has passed.
-    if ranges.len() >= SKIPPED_MAX
-        && let Some(shortest) = (0..ranges.len()).min_by_key(|index| length(ranges[*index]))
+    if ranges.len() >= RUNNABLE_RANGES_MAX
+        && let Some(shortest) = (0..ranges.len()).min_by_key(|index| ranges[*index].length())
     {
         ranges.remove(shortest);
     }
-    ranges.push((from, to));
+    ranges.push(range);
 }
 
-fn is_skipped(record: &Record, time: u64) -> bool {
-    record.skipped.iter().any(|range| contains(*range, time))
+fn is_runnable(record: &Record, time: u64) -> bool {
+    record.runnable.iter().any(|range| range.contains(time))
 }
 
-const fn contains((from, to): (u64, u64), time: u64) -> bool {
-    from < time && time <= to
-}
-
-fn until(time: Option<u64>, now: u64) -> Duration {
-    time.map_or(Duration::MAX, |time| Duration::from_millis(time.saturating_sub(now)))
+const fn due_at(time: Option<u64>, now: u64) -> Due {
+    match time {
+        Some(time) => Due::after(Duration::from_millis(time.saturating_sub(now))),
+        None => Due::Never,
+    }
 }
 
 /// How late a run may start and still be on time, and by how much clocks may differ, in milliseconds.
 const LATE_MAX: u64 = 60_000;
 
-const SKIPPED_MAX: usize = 16;
+/// How many ranges `runnable` can hold.
+const RUNNABLE_RANGES_MAX: usize = 16;
 
 /// At most this many missed times are counted at once, because each takes a search in the calendar.
 const COUNTED_MAX: usize = 10_000;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_core::{LockService, Unanswered};
 
 use super::missed_runs::{Cron, Missed};
-use super::parser::Calendar;
+use super::next_due_time::Calendar;
 use super::steps::Run;
 use crate::job::clocks::wall_clock;
 use crate::job::failures::described;

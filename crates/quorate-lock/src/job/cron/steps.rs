@@ -80,7 +80,7 @@ impl<S> Run<S> {
     /// An idempotency key for `step`, which is the same in every attempt and different for each run. Pass it to a
     /// service that deduplicates requests, such as a payment API.
     ///
-    /// The same `step` always gives the same key, so in a loop, name the item: `run.key(&format!("pay/{ID}"))`.
+    /// The same `step` always gives the same key, so in a loop, name the item: `run.key(&format!("pay/{id}"))`.
     #[must_use]
     pub fn key(&self, step: &str) -> String {
         format!("{}/{}/{step}", self.job, self.due)
@@ -91,7 +91,7 @@ impl<S: LockService> Run<S> {
     /// Runs a part of the work and records its result. A later attempt of this run, here or on another node, gets the
     /// result without repeating the work. If a node dies during a step, the step runs again: see [`key`](Self::key).
     ///
-    /// The name identifies the step, so each step of a run needs its own: in a loop, use `pay/{ID}` instead of `pay`.
+    /// The name identifies the step, so each step of a run needs its own: in a loop, use `pay/{id}` instead of `pay`.
     /// Reusing the name of a finished or running step fails the attempt. A step that failed can be tried again.
     ///
     /// Keep the results small. A step whose result cannot be stored, because it is NaN or the record would exceed 768 KiB,
