@@ -1,38 +1,39 @@
 //! [`Store`]: the deterministic state machine that every replica runs. It applies commands, serves reads, and creates
 //! and restores snapshots.
 //!
-//! Keys, sessions and locks each have their own module and keep their own share of the digest. This file combines them.
+//! Keys, sessions and locks each have their own module and keep their own share of the digest. This file combines them,
+//! and dispatches each command.
 
 pub(crate) mod applied_commands;
+mod compare_and_swap;
 pub(crate) mod deduplication;
+mod fencing;
 pub(crate) mod inline_key;
 pub(crate) mod keys;
 pub(crate) mod locks;
 pub(crate) mod rows;
+mod session_expiry;
 pub(crate) mod session_keys;
 pub(crate) mod sessions;
+mod size_limit;
 pub(crate) mod snapshot;
 mod sorted;
+mod transactions;
 
-use std::collections::BTreeMap;
 use std::fmt;
-use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{Applied, ClusterTime, FencingToken, LogId, mutant};
 
 use self::applied_commands::{AppliedCommands, CommandOutcome};
-use self::deduplication::AnswerMap;
-use self::keys::{Keys, KeysView, NUMBERS_BYTES, size};
-use self::locks::ticket_calls::CallImage;
-use self::locks::{LockImage, Locks, Place};
-use self::session_keys::{SessionKeys, SessionKeysImage};
+use self::keys::{Keys, KeysView};
+use self::locks::{Locks, Place};
+use self::session_keys::SessionKeys;
 use self::sessions::{Session, Sessions};
-use self::snapshot::{Image, ImageParts, RestoreError};
 use crate::digest::Digest;
-use crate::protocol::command::{Command, Condition, Expected, Op, SessionId, Tag};
+use crate::protocol::command::{Command, Op, SessionId, Tag};
 use crate::protocol::item::{Item, Page, Revision};
-use crate::protocol::limits::{EXPIRE_MAX, Limits, SESSION_KEYS_MAX};
+use crate::protocol::limits::Limits;
 use crate::protocol::reply::{Rejection, Reply};
 use crate::protocol::state_machine::{RunStateMachine, StateMachineOp, StateMachineRecord};
 
@@ -171,15 +172,7 @@ impl Store {
             }
             Op::Lock(op) => Reply::Lock(self.locks.execute(self.format, at, op)?),
             Op::Txn { conditions, then, otherwise } => {
-                let succeeded = self.evaluate(&conditions)? || mutant!("txn-ignores-conditions");
-                let ops = if succeeded { then } else { otherwise };
-                let replies = match ops.as_slice() {
-                    [Op::StateMachine(op)] => {
-                        vec![self.run_state_machine(at, op, state_machine)?]
-                    }
-                    _ => self.change_keys(at.time, ops)?,
-                };
-                Reply::Txn { succeeded, replies, revision: self.revision() }
+                self.run_transaction(at, &conditions, then, otherwise, state_machine)?
             }
             Op::OpenSession { ttl_ms } => {
                 let ttl_ms = self.limits.granted_ttl_ms(ttl_ms);
@@ -206,29 +199,6 @@ impl Store {
         })
     }
 
-    /// Whether all conditions of a transaction are true. A lost lock refuses the whole transaction instead, even if
-    /// an earlier condition is false.
-    fn evaluate(&self, conditions: &[Condition]) -> Result<bool, Rejection> {
-        let mut succeeded = true;
-        for condition in conditions {
-            match condition {
-                Condition::Key { key, expected } => {
-                    succeeded &= self.keys.matches(key, expected);
-                }
-                Condition::Lock { name, ticket } => {
-                    self.check_fencing_token(name, *ticket)?;
-                }
-            }
-        }
-        Ok(succeeded)
-    }
-
-    /// A write under a lock takes effect only while its fencing token, the ticket, holds the lock.
-    fn check_fencing_token(&self, name: &Bytes, ticket: FencingToken) -> Result<(), Rejection> {
-        let is_held = self.locks.is_held_by(name, ticket) || mutant!("lost-lock-writes");
-        if is_held { Ok(()) } else { Err(Rejection::LockLost) }
-    }
-
     fn run_state_machine(
         &mut self,
         at: Applied,
@@ -251,74 +221,6 @@ impl Store {
             (_, StateMachineOp::Apply { .. }) => return Err(Rejection::NoStateMachine),
         };
         Ok(Reply::StateMachine { answer, revision: self.revision() })
-    }
-
-    /// Changes the keys of a transaction, all in one revision.
-    fn change_keys(&mut self, time: ClusterTime, ops: Vec<Op>) -> Result<Vec<Reply>, Rejection> {
-        self.check_sessions(&ops)?;
-        let now = self.revision().next();
-        let has_items = ops.len() == 1 || self.format < 4;
-        let replies = ops.into_iter().map(|op| match self.change_key(time, now, op) {
-            // Together, the items could be larger than a response may be.
-            Reply::Swapped { swapped, revision, .. } if !has_items => {
-                Reply::Swapped { swapped, current: None, revision }
-            }
-            reply => reply,
-        });
-        Ok(replies.collect())
-    }
-
-    /// Checks that `ops` can add keys to their sessions.
-    fn check_sessions(&self, ops: &[Op]) -> Result<(), Rejection> {
-        let mut new_keys: BTreeMap<SessionId, usize> = BTreeMap::new();
-        for op in ops {
-            let Op::Keep { session, key, .. } = op else { continue };
-            if !self.sessions.map().contains_key(session) {
-                return Err(Rejection::SessionExpired);
-            }
-            let is_new = self.session_keys.session_of(key) != Some(*session);
-            *new_keys.entry(*session).or_default() += usize::from(is_new);
-        }
-        let is_full = |(session, new): (SessionId, usize)| {
-            new > 0 && self.session_keys.of(session).count() + new > SESSION_KEYS_MAX
-        };
-        if new_keys.into_iter().any(is_full) {
-            return Err(Rejection::TooManySessionKeys { limit: SESSION_KEYS_MAX as u64 });
-        }
-        Ok(())
-    }
-
-    /// Deletes the keys that end with `sessions`, which have ended, all in one revision.
-    fn delete_keys_of(&mut self, sessions: &[SessionId]) {
-        let now = self.revision().next();
-        for session in sessions {
-            let keys: Vec<Bytes> = self.session_keys.of(*session).collect();
-            for key in keys {
-                if mutant!("session-keys-stay") {
-                    continue;
-                }
-                self.session_keys.remove(&key);
-                self.keys.delete(now, &key);
-            }
-        }
-    }
-
-    /// The keys that will be deleted if `op` ends their sessions. Compare them with the keys after the command to
-    /// report deletions.
-    #[must_use]
-    pub fn keys_of_ending(&self, op: &Op) -> Vec<Bytes> {
-        let sessions = match op {
-            Op::CloseSession { session } => std::slice::from_ref(session),
-            Op::ExpireSessions { sessions, .. } => sessions.as_slice(),
-            _ => &[],
-        };
-        sessions.iter().flat_map(|session| self.session_keys.of(*session)).collect()
-    }
-
-    /// The session with which `key` ends; `None` if the key is permanent or does not exist.
-    #[must_use]
-    pub fn session_of(&self, key: &[u8]) -> Option<SessionId> {
-        self.session_keys.session_of(key)
     }
 
     /// Sets, deletes, or compares and swaps a key in revision `now`.
@@ -354,35 +256,6 @@ impl Store {
         }
     }
 
-    fn compare_and_swap(
-        &mut self,
-        now: Revision,
-        key: Bytes,
-        expected: &Expected,
-        new: Option<Bytes>,
-    ) -> Reply {
-        let swapped = self.keys.matches(&key, expected) || mutant!("cas-always-swaps");
-        if swapped {
-            self.make_permanent(&key);
-            match new {
-                Some(value) => {
-                    self.keys.put(now, key.clone(), value);
-                }
-                None => {
-                    self.keys.delete(now, &key);
-                }
-            }
-        }
-        Reply::Swapped { swapped, current: self.get(&key), revision: self.revision() }
-    }
-
-    /// `key` no longer ends with a session, because another operation writes or deletes it.
-    fn make_permanent(&mut self, key: &[u8]) {
-        if !mutant!("written-key-ends-with-session") {
-            self.session_keys.remove(key);
-        }
-    }
-
     /// The item of `key`; `None` if the key does not exist. O(log keys).
     #[must_use]
     pub fn get(&self, key: &[u8]) -> Option<Item> {
@@ -409,44 +282,6 @@ impl Store {
     #[must_use]
     pub fn len(&self) -> usize {
         self.keys.map().len()
-    }
-
-    /// An upper bound for the size of the encoded image with its locks and session keys, in bytes. O(1).
-    #[must_use]
-    pub fn bytes(&self) -> u64 {
-        let answers = self.sessions.answers();
-        let numbered = answers.map().len() + self.sessions_len();
-        let keys = self.keys.bytes() + self.session_keys.bytes() + self.locks.bytes();
-        keys + answers.value_bytes() + numbered as u64 * NUMBERS_BYTES
-    }
-
-    /// Checks that the state stays within `bytes_max` after `op`. Call it before you propose the
-    /// command. The store does not check this limit when it applies commands. O(log keys).
-    ///
-    /// Locks may take an eighth of `bytes_max` even in a full state, so that failover and jobs keep working.
-    ///
-    /// # Errors
-    ///
-    /// [`Rejection::Full`].
-    pub fn has_room_for(&self, op: &Op, bytes_max: u64) -> Result<(), Rejection> {
-        let has_room = |more: u64| self.bytes().saturating_add(more) <= bytes_max;
-        // An item can always replace an item of at least the same size.
-        let replaces = |(key, value): (&Bytes, &Bytes)| {
-            let old = self.keys.get(key);
-            old.is_some_and(|item| size(key, &item.value) >= size(key, value))
-        };
-        let fits = match op {
-            Op::Lock(_) if self.locks.bytes() < bytes_max / 8 => true,
-            Op::Lock(op) => {
-                let more = self.locks.growth(op);
-                more == 0 || has_room(more)
-            }
-            _ => {
-                has_room(op.puts().map(|(key, value)| size(key, value)).sum())
-                    || op.puts().all(replaces)
-            }
-        };
-        if fits { Ok(()) } else { Err(Rejection::Full { limit: bytes_max }) }
     }
 
     /// The number of calls that hold or wait for a lock.
@@ -556,77 +391,6 @@ impl Store {
         self.sessions.answers().map().len()
     }
 
-    /// The sessions that have expired at `now`, the earliest deadline first, at most
-    /// [`EXPIRE_MAX`](crate::EXPIRE_MAX). O(log sessions + due).
-    pub fn sessions_due(&self, now: ClusterTime) -> impl Iterator<Item = SessionId> {
-        self.sessions.due(now).take(EXPIRE_MAX)
-    }
-
-    /// The sessions for which a leader proposes the next [`Op::ExpireSessions`], `since_election` after it was elected.
-    /// Also returns whether more sessions are due. O(log sessions + due).
-    ///
-    /// The clients of a session could not use it while there was no leader, so each session gets its whole TTL after
-    /// the election. At most [`SESSION_KEYS_MAX`] keys expire with these sessions.
-    #[must_use]
-    pub fn sessions_to_end(
-        &self,
-        now: ClusterTime,
-        since_election: Duration,
-    ) -> (Vec<SessionId>, bool) {
-        self.idle_sessions(now, |_| since_election)
-    }
-
-    /// Like [`sessions_to_end`](Self::sessions_to_end), for a leader that knows about earlier terms.
-    /// `available_since` tells for how long the cluster has had a leader since a given time. Only that time counts
-    /// towards the TTL of a session.
-    #[must_use]
-    pub fn idle_sessions(
-        &self,
-        now: ClusterTime,
-        available_since: impl Fn(ClusterTime) -> Duration,
-    ) -> (Vec<SessionId>, bool) {
-        let had_time = |id: &SessionId| {
-            let Some(Session { ttl_ms, deadline, .. }) = self.session(*id) else { return true };
-            let used_at = ClusterTime(deadline.0.saturating_sub(ttl_ms.saturating_mul(1_000)));
-            Duration::from_millis(ttl_ms) <= available_since(used_at)
-                || mutant!("sessions-end-after-outage")
-        };
-        let mut ending = Vec::new();
-        let mut keys = 0;
-        for id in self.sessions.due(now).filter(had_time) {
-            keys += self.session_keys.of(id).count();
-            if ending.len() == EXPIRE_MAX || keys > SESSION_KEYS_MAX {
-                return (ending, true);
-            }
-            ending.push(id);
-        }
-        (ending, false)
-    }
-
-    /// The earliest deadline of a session. Any command can change it.
-    #[must_use]
-    pub fn session_deadline(&self) -> Option<ClusterTime> {
-        self.sessions.deadline()
-    }
-
-    /// What [`image`](Self::image) does not contain. O(1).
-    #[must_use]
-    pub fn image_parts(&self) -> ImageParts {
-        ImageParts {
-            format: self.format,
-            locks: self.locks.image(),
-            calls: self.locks.calls().image(),
-            session_keys: self.session_keys.image(),
-            state_machine: self.state_machine.clone(),
-        }
-    }
-
-    /// The locks, which [`image`](Self::image) does not contain. O(1).
-    #[must_use]
-    pub fn lock_image(&self) -> LockImage {
-        self.locks.image()
-    }
-
     /// The tickets that the last command added, extended, gave their turn or ended, with the names of their locks.
     /// A ticket may be listed twice.
     #[must_use]
@@ -638,105 +402,6 @@ impl Store {
     #[must_use]
     pub const fn lock_digest(&self) -> u64 {
         self.locks.sum()
-    }
-
-    /// An image of the current state, without its [additional parts](Self::image_parts). O(1); encoding the image is
-    /// O(state).
-    #[must_use]
-    pub fn image(&self) -> Image {
-        Image {
-            limits: self.limits.clone(),
-            revision: self.revision(),
-            items: self.keys.map().clone(),
-            session_last: self.sessions.last(),
-            sessions: self.sessions.map().clone(),
-            answers: self.sessions.answers().map().clone(),
-            past: self.past.clone(),
-            past_digest: self.past.digest(),
-            digest: self.digest(),
-        }
-    }
-
-    /// Restores the store from an image of a state without locks. O(state).
-    ///
-    /// # Errors
-    ///
-    /// [`RestoreError`] if the image is damaged or inconsistent.
-    pub fn restore(image: Image) -> Result<Self, RestoreError> {
-        Self::restore_with_locks(image, LockImage::default())
-    }
-
-    /// Restores the store from the images of its state and of its locks. O(state).
-    ///
-    /// # Errors
-    ///
-    /// [`RestoreError`] if an image is damaged or inconsistent.
-    pub fn restore_with_locks(image: Image, locks: LockImage) -> Result<Self, RestoreError> {
-        Self::restore_with(image, locks, None)
-    }
-
-    /// Restores the store from the images of its state and of its locks, and the record of the
-    /// program's state machine, all before format 4. O(state).
-    ///
-    /// # Errors
-    ///
-    /// [`RestoreError`] if one of them is damaged or inconsistent.
-    pub fn restore_with(
-        image: Image,
-        locks: LockImage,
-        state_machine: Option<StateMachineRecord>,
-    ) -> Result<Self, RestoreError> {
-        let calls = CallImage::default();
-        let session_keys = SessionKeysImage::default();
-        let parts = ImageParts { format: 3, locks, calls, session_keys, state_machine };
-        Self::restore_parts(image, parts)
-    }
-
-    /// Restores the store from an image and its additional parts. O(state).
-    ///
-    /// # Errors
-    ///
-    /// [`RestoreError`] if one of them is damaged or inconsistent.
-    pub fn restore_parts(image: Image, parts: ImageParts) -> Result<Self, RestoreError> {
-        image.check()?;
-        let expected = image.digest;
-        let expected_past = image.past_digest;
-        let ImageParts { format, locks, calls, session_keys, state_machine } = parts;
-        let mut store = Self {
-            locks: Locks::restore(locks, calls),
-            session_keys: SessionKeys::restore(session_keys),
-            state_machine,
-            format,
-            ..Self::from_parts(image)
-        };
-        for (expected, found) in [(expected, store.digest()), (expected_past, store.past.digest())]
-        {
-            if found != expected {
-                return Err(RestoreError::Damaged { expected, found });
-            }
-        }
-        if mutant!("dedup-not-in-image") {
-            let image = Image { answers: AnswerMap::new(), ..store.image() };
-            store = Self { sessions: Self::from_parts(image).sessions, ..store };
-        }
-        if mutant!("revision-not-restored") {
-            let image = Image { revision: Revision::ZERO, ..store.image() };
-            store = Self { keys: Self::from_parts(image).keys, ..store };
-        }
-        Ok(store)
-    }
-
-    fn from_parts(image: Image) -> Self {
-        Self {
-            limits: image.limits,
-            keys: Keys::restore(image.items, image.revision),
-            sessions: Sessions::restore(image.sessions, image.session_last, image.answers),
-            past: image.past.restored(),
-            locks: Locks::default(),
-            session_keys: SessionKeys::default(),
-            state_machine: None,
-            format: 2,
-        }
     }
 }
 

@@ -1,20 +1,21 @@
-//! The image (snapshot) of the store, for the disk or for another replica.
+//! The image (snapshot) of the store, for the disk or for another replica: how it is taken, checked and restored.
 
 use std::fmt;
 use std::ops::{Bound, Deref};
 use std::sync::Arc;
 
 use imbl::OrdMap;
+use quorate_core::mutant;
 use serde::{Deserialize, Serialize};
 
 use super::applied_commands::AppliedCommands;
 use super::deduplication::AnswerMap;
-use super::keys::ItemMap;
-use super::locks::LockImage;
+use super::keys::{ItemMap, Keys};
 use super::locks::ticket_calls::CallImage;
-use super::session_keys::SessionKeysImage;
-use super::sessions::Session;
-use super::sorted;
+use super::locks::{LockImage, Locks};
+use super::session_keys::{SessionKeys, SessionKeysImage};
+use super::sessions::{Session, Sessions};
+use super::{Store, sorted};
 use crate::protocol::command::SessionId;
 use crate::protocol::item::{Item, Revision};
 use crate::protocol::limits::{Limits, SEQ_WINDOW};
@@ -129,7 +130,7 @@ impl Image {
 /// image, they share their memory with the store.
 #[derive(Debug, Clone)]
 pub struct ImageParts {
-    /// The format of the state: see [`Store::format`](crate::Store::format).
+    /// The format of the state: see [`Store::format`].
     pub format: u32,
     /// The tickets of all locks.
     pub locks: LockImage,
@@ -179,5 +180,124 @@ pub enum RestoreError {
 impl From<RestoreError> for quorate_core::RestoreError {
     fn from(error: RestoreError) -> Self {
         Self(error.to_string())
+    }
+}
+
+impl Store {
+    /// An image of the current state, without its [additional parts](Self::image_parts). O(1); encoding the image is
+    /// O(state).
+    #[must_use]
+    pub fn image(&self) -> Image {
+        Image {
+            limits: self.limits.clone(),
+            revision: self.revision(),
+            items: self.keys.map().clone(),
+            session_last: self.sessions.last(),
+            sessions: self.sessions.map().clone(),
+            answers: self.sessions.answers().map().clone(),
+            past: self.past.clone(),
+            past_digest: self.past.digest(),
+            digest: self.digest(),
+        }
+    }
+
+    /// What [`image`](Self::image) does not contain. O(1).
+    #[must_use]
+    pub fn image_parts(&self) -> ImageParts {
+        ImageParts {
+            format: self.format,
+            locks: self.locks.image(),
+            calls: self.locks.calls().image(),
+            session_keys: self.session_keys.image(),
+            state_machine: self.state_machine.clone(),
+        }
+    }
+
+    /// The locks, which [`image`](Self::image) does not contain. O(1).
+    #[must_use]
+    pub fn lock_image(&self) -> LockImage {
+        self.locks.image()
+    }
+
+    /// Restores the store from an image of a state without locks. O(state).
+    ///
+    /// # Errors
+    ///
+    /// [`RestoreError`] if the image is damaged or inconsistent.
+    pub fn restore(image: Image) -> Result<Self, RestoreError> {
+        Self::restore_with_locks(image, LockImage::default())
+    }
+
+    /// Restores the store from the images of its state and of its locks. O(state).
+    ///
+    /// # Errors
+    ///
+    /// [`RestoreError`] if an image is damaged or inconsistent.
+    pub fn restore_with_locks(image: Image, locks: LockImage) -> Result<Self, RestoreError> {
+        Self::restore_with(image, locks, None)
+    }
+
+    /// Restores the store from the images of its state and of its locks, and the record of the
+    /// program's state machine, all before format 4. O(state).
+    ///
+    /// # Errors
+    ///
+    /// [`RestoreError`] if one of them is damaged or inconsistent.
+    pub fn restore_with(
+        image: Image,
+        locks: LockImage,
+        state_machine: Option<StateMachineRecord>,
+    ) -> Result<Self, RestoreError> {
+        let calls = CallImage::default();
+        let session_keys = SessionKeysImage::default();
+        let parts = ImageParts { format: 3, locks, calls, session_keys, state_machine };
+        Self::restore_parts(image, parts)
+    }
+
+    /// Restores the store from an image and its additional parts. O(state).
+    ///
+    /// # Errors
+    ///
+    /// [`RestoreError`] if one of them is damaged or inconsistent.
+    pub fn restore_parts(image: Image, parts: ImageParts) -> Result<Self, RestoreError> {
+        image.check()?;
+        let expected = image.digest;
+        let expected_past = image.past_digest;
+        let ImageParts { format, locks, calls, session_keys, state_machine } = parts;
+        let mut store = Self {
+            locks: Locks::restore(locks, calls),
+            session_keys: SessionKeys::restore(session_keys),
+            state_machine,
+            format,
+            ..Self::from_parts(image)
+        };
+        for (expected, found) in [(expected, store.digest()), (expected_past, store.past.digest())]
+        {
+            if found != expected {
+                return Err(RestoreError::Damaged { expected, found });
+            }
+        }
+        if mutant!("dedup-not-in-image") {
+            let image = Image { answers: AnswerMap::new(), ..store.image() };
+            store = Self { sessions: Self::from_parts(image).sessions, ..store };
+        }
+        if mutant!("revision-not-restored") {
+            let image = Image { revision: Revision::ZERO, ..store.image() };
+            store = Self { keys: Self::from_parts(image).keys, ..store };
+        }
+        Ok(store)
+    }
+
+    fn from_parts(image: Image) -> Self {
+        Self {
+            limits: image.limits,
+            keys: Keys::restore(image.items, image.revision),
+            sessions: Sessions::restore(image.sessions, image.session_last, image.answers),
+            past: image.past.restored(),
+            locks: Locks::default(),
+            session_keys: SessionKeys::default(),
+            state_machine: None,
+            format: 2,
+        }
     }
 }

@@ -1,0 +1,48 @@
+//! The size of the state, and whether a command still fits within its limit.
+
+use bytes::Bytes;
+
+use super::Store;
+use super::keys::{NUMBERS_BYTES, size};
+use crate::protocol::command::Op;
+use crate::protocol::reply::Rejection;
+
+impl Store {
+    /// An upper bound for the size of the encoded image with its locks and session keys, in bytes. O(1).
+    #[must_use]
+    pub fn bytes(&self) -> u64 {
+        let answers = self.sessions.answers();
+        let numbered = answers.map().len() + self.sessions_len();
+        let keys = self.keys.bytes() + self.session_keys.bytes() + self.locks.bytes();
+        keys + answers.value_bytes() + numbered as u64 * NUMBERS_BYTES
+    }
+
+    /// Checks that the state stays within `bytes_max` after `op`. Call it before you propose the
+    /// command. The store does not check this limit when it applies commands. O(log keys).
+    ///
+    /// Locks may take an eighth of `bytes_max` even in a full state, so that failover and jobs keep working.
+    ///
+    /// # Errors
+    ///
+    /// [`Rejection::Full`].
+    pub fn has_room_for(&self, op: &Op, bytes_max: u64) -> Result<(), Rejection> {
+        let has_room = |more: u64| self.bytes().saturating_add(more) <= bytes_max;
+        // An item can always replace an item of at least the same size.
+        let replaces = |(key, value): (&Bytes, &Bytes)| {
+            let old = self.keys.get(key);
+            old.is_some_and(|item| size(key, &item.value) >= size(key, value))
+        };
+        let fits = match op {
+            Op::Lock(_) if self.locks.bytes() < bytes_max / 8 => true,
+            Op::Lock(op) => {
+                let more = self.locks.growth(op);
+                more == 0 || has_room(more)
+            }
+            _ => {
+                has_room(op.puts().map(|(key, value)| size(key, value)).sum())
+                    || op.puts().all(replaces)
+            }
+        };
+        if fits { Ok(()) } else { Err(Rejection::Full { limit: bytes_max }) }
+    }
+}
