@@ -1,4 +1,4 @@
-//! [`FailoverStore`]: the locks of a failover group in another store, and how they fence the shared state.
+//! Fencing for a failover group that keeps its locks in an external store: [`FailoverStore`].
 //!
 //! The shared state cannot check a lock in another store. The holder therefore also takes the lock of the same name in
 //! the cluster, its *proxy*, and its writes depend on that. It does so before its first read or write, so nothing that
@@ -121,7 +121,8 @@ impl FailoverStore {
         self.proxy.lock().take_if(|proxy| proxy.external == external);
     }
 
-    /// The ticket on which writes under the lock `external` depend. If that lock is lost, it is one that holds nothing.
+    /// The ticket of the proxy, on which writes under the lock `external` depend. If that lock is lost, this returns a
+    /// ticket that never holds a lock, so that the store refuses those writes.
     pub(in crate::running) async fn proxy_ticket<L: Link>(
         &self,
         link: &L,
@@ -180,7 +181,8 @@ impl FailoverStore {
             Ok::<_, Unanswered>(holder.is_some_and(|(_, ticket)| ticket == external))
         };
         let ticket = loop {
-            // In this order, the proxy that we release can only be that of an earlier holder.
+            // Read the proxy first, and check the external lock afterwards. If we still hold that lock, the proxy
+            // cannot belong to a later holder, so it is safe to release.
             let before = lock_calls::holder(state, name).await?;
             if !holds().await? {
                 return Ok(None);

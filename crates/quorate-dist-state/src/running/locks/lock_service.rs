@@ -4,13 +4,11 @@
 
 use std::time::Duration;
 
-use quorate_core::{Asked, BoxFuture, Fenced, FencingToken, LockService, Unanswered};
+use quorate_core::{Asked, BoxFuture, FencingToken, LockService, Unanswered};
 
-use super::bytes;
 use crate::caller::lock_calls;
-use crate::protocol::lock_op::DEFAULT_CALL;
+use crate::running::State;
 use crate::running::link::Link;
-use crate::running::{FencingLock, State};
 
 impl<L: Link> State<L> {
     /// The store that serves the calls of [`LockService`] in place of the shared state, if there is one.
@@ -130,14 +128,5 @@ impl<L: Link> LockService for State<L> {
 
     fn delay_stop(&self, max: Duration) -> Box<dyn Send> {
         self.link.delay_stop(max)
-    }
-}
-
-impl<L: Link> Fenced for State<L> {
-    fn under_lock(&self, name: &str, ticket: FencingToken) -> Self {
-        let under = FencingLock { name: bytes(name), ticket, external: self.external.clone() };
-        // The program may keep this handle for longer than the lock.
-        let link = self.link.delaying_stop(false);
-        Self { link, under: Some(under), external: None, call: DEFAULT_CALL, ..self.clone() }
     }
 }

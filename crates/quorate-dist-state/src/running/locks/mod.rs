@@ -1,10 +1,22 @@
-//! Distributed locks for the users of a [`State`], and its entry points for jobs and transactions.
+//! Distributed locks for the users of a [`State`].
 //!
-//! `queue` starts a `waiter` for each call, which takes a place in the lock's queue and claims its turn. From then on,
-//! `quorate-lock` renews the lock through `lock_service`.
+//! `take_lock` starts a `waiter` for each call, which takes a place in the lock's queue and claims its turn. From then
+//! on, `quorate-lock` renews the lock through `lock_service`, and `fencing` makes writes depend on it.
+//!
+//! # Terms
+//!
+//! - A *ticket* is one owner's entry in the queue of a lock. The first ticket holds the lock, and its number is the
+//!   fencing token.
+//! - A *call* is one acquisition by that owner. All its calls for one lock share the ticket, and a `call_number` tells
+//!   them apart.
+//! - A *place* is one call's share of a ticket: what a waiter takes, renews and gives back.
+//! - A ticket's *turn* comes when it reaches the front of the queue.
+//! - The waiter must then *claim* the lock by extending it within [`CLAIM`](crate::CLAIM). Otherwise the ticket
+//!   expires, so that a dead waiter does not block the lock for its whole TTL.
 
 pub(super) mod call_number;
 pub(super) mod failover_fencing;
+pub(super) mod fencing;
 mod lock_service;
 pub(super) mod take_lock;
 mod waiter;
@@ -13,23 +25,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{BootClock, Clock as _, FencingToken, Lease, Unanswered, millis};
-use quorate_lock::{Job, Jobs, Lock};
+use quorate_core::{BootClock, Clock as _, FencingToken, Lease, millis};
+use quorate_lock::Lock;
 use tracing::Instrument as _;
 use tracing::field::Empty;
 
 use self::call_number::{CallNumber, new_call};
-use self::waiter::ANSWER_WITHIN;
+use self::waiter::RESPONSE_TIMEOUT_MIN;
 use super::link::{Link, TakeLock, TakenLock};
 use super::{State, unexpected};
-use crate::caller::Commands;
-use crate::caller::transaction::Transaction;
-use crate::protocol::answer::Found;
-use crate::protocol::command::{Command, Op};
+use crate::protocol::command::Op;
 use crate::protocol::lock_error::LockError;
 use crate::protocol::lock_op::{DEFAULT_CALL, LockOp};
 use crate::protocol::reply::{LockReply, Reply};
-use crate::protocol::request::{Query, ReadLevel};
 
 impl<L: Link> State<L> {
     /// The same handle with a named owner. Locks that are acquired through handles with the same name belong to one
@@ -106,7 +114,7 @@ impl<L: Link> State<L> {
     ) -> Result<Option<FencingToken>, LockError> {
         let taken = self.take_lock(name.into(), ttl, timeout, self.call_of_ticket()).await;
         let Some(taken) = unless_held(taken)? else { return Ok(None) };
-        // Locks have whole milliseconds.
+        // The store keeps TTLs in whole milliseconds, so ignore any fraction.
         let lasts_long_enough = millis(taken.ttl) >= millis(ttl);
         Ok(lasts_long_enough.then_some(taken.ticket))
     }
@@ -126,8 +134,9 @@ impl<L: Link> State<L> {
         Ok(Some((taken.ticket, left)))
     }
 
-    /// The number of a call that returns only a ticket. With an owner, all such calls are one call. Otherwise no
-    /// other call has the ticket, and an operation without a number concerns this one.
+    /// The call number for an acquisition that returns only a ticket. The caller later extends and releases the lock
+    /// without a call number. With a named owner, all such acquisitions therefore share the default call. Without one,
+    /// the ticket has only this call, so any number will do.
     fn call_of_ticket(&self) -> u64 {
         if self.owner.is_some() { DEFAULT_CALL } else { new_call() }
     }
@@ -179,38 +188,11 @@ impl<L: Link> State<L> {
         }
     }
 
-    /// A job that runs in one process only. Call it in each process that may run the job. `docs/guides/jobs.md` has
-    /// examples.
-    pub fn job(&self, name: impl AsRef<str>) -> Job<Self> {
-        let job = Job::new(self.for_lock(), name);
-        match self.link.node_here() {
-            Some(node) => job.on(node.as_str()),
-            None => job,
-        }
-    }
-
-    /// Lists and controls the jobs of the cluster.
-    pub fn jobs(&self) -> Jobs<Self> {
-        Jobs::new(Self { under: None, ..self.clone() })
-    }
-
-    /// As [`jobs`](Self::jobs), but it reads the local replica, so that metrics work without a leader.
-    #[doc(hidden)]
-    pub fn jobs_as_known_here(&self) -> Jobs<Self> {
-        Self { finds_locally: true, ..self.clone() }.jobs()
-    }
-
     /// The handle that renews and releases a lock. These calls need time for a response even if the caller's timeout is
     /// zero.
-    fn for_lock(&self) -> Self {
-        let wait = self.wait.max(ANSWER_WITHIN);
+    pub(super) fn for_lock(&self) -> Self {
+        let wait = self.wait.max(RESPONSE_TIMEOUT_MIN);
         Self { link: self.link.delaying_stop(true), under: None, wait, ..self.clone() }
-    }
-
-    /// Begins a transaction: up to 128 conditions and changes, 2 MiB in all, and each key changed at most
-    /// once. All changes have one revision.
-    pub fn transaction(&self) -> Transaction<Self> {
-        Transaction::new(self.clone())
     }
 }
 
@@ -220,29 +202,6 @@ fn unless_held<T>(taken: Result<T, LockError>) -> Result<Option<T>, LockError> {
         Ok(taken) => Ok(Some(taken)),
         Err(LockError::Held { .. } | LockError::TimedOut) => Ok(None),
         Err(error) => Err(error),
-    }
-}
-
-impl<L: Link> Commands for State<L> {
-    type Error = L::WriteError;
-
-    async fn execute(&self, op: Op) -> Result<Reply, L::WriteError> {
-        let command = Command { tag: None, op };
-        let ran = match command.op {
-            Op::Txn { .. } => self.write(command).await,
-            // Jobs and failover write reserved keys.
-            _ => self.write_any(command).await,
-        };
-        ran.map(|ran| ran.reply)
-    }
-
-    async fn find(&self, query: Query) -> Result<Found, Unanswered> {
-        let level = if self.finds_locally { ReadLevel::Local } else { ReadLevel::Linearizable };
-        self.read(query, level).await.map_err(Into::into)
-    }
-
-    fn unexpected(reply: &Reply) -> L::WriteError {
-        unexpected(reply)
     }
 }
 

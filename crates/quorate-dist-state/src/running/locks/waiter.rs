@@ -37,7 +37,7 @@ pub(super) struct Waiter<L> {
     /// Whether the caller chose the owner, so that other calls may share the ticket.
     is_named: bool,
     /// Whether the caller is a remote client, which may continue at another node.
-    is_proxy: bool,
+    is_remote: bool,
     ttl: Duration,
     /// The call under which this waiter currently asks for the lock.
     call: CallNumber,
@@ -66,15 +66,15 @@ impl<L: LockQueue> Waiter<L> {
     pub(super) fn new(
         link: &L,
         TakeLock { name, owner, ttl, wait, call }: TakeLock,
-        is_proxy: bool,
+        is_remote: bool,
     ) -> Self {
         let began = BootClock.now();
         let process = link.node_here().map_or("client", |node| node.as_str());
         let is_named = owner.is_some();
         let anonymous = || format!("{process}/{:x}", entropy());
         Self {
-            state: State::over(link.delaying_stop(!is_proxy)),
-            is_proxy,
+            state: State::over(link.delaying_stop(!is_remote)),
+            is_remote,
             name,
             is_named,
             owner: owner.map_or_else(anonymous, |owner| owner.to_string()).into(),
@@ -82,7 +82,7 @@ impl<L: LockQueue> Waiter<L> {
             call: CallNumber::from_wire(call, is_named),
             began,
             wait_until: began + wait,
-            deadline: began + wait.max(ANSWER_WITHIN),
+            deadline: began + wait.max(RESPONSE_TIMEOUT_MIN),
             places: Vec::new(),
             in_doubt: false,
             unextended: None,
@@ -97,7 +97,7 @@ impl<L: LockQueue> Waiter<L> {
             self.wait(self.wait_until, caller).await
         };
         let Err(error) = taken else { return taken };
-        if self.is_proxy && (caller.is_closed() || error == LockError::Failed(Failure::Stopping)) {
+        if self.is_remote && (caller.is_closed() || error == LockError::Failed(Failure::Stopping)) {
             return Err(error);
         }
         self.release_places_except(None).await;
@@ -121,22 +121,34 @@ impl<L: LockQueue> Waiter<L> {
         matches!(self.call, CallNumber::Shared)
     }
 
-    /// A shared call could not leave the queue, so it waits under a number of its own and then joins as call 0.
+    /// Takes the lock for the shared call, which must never stand in the queue: it would be unable to leave again,
+    /// because other callers may rely on the same place.
     async fn wait_for_shared_call(&mut self, caller: &mut Caller) -> Result<TakenLock, LockError> {
-        match self.wait(Instant::ZERO, caller).await {
-            Err(LockError::Held { .. } | LockError::TimedOut)
-                if BootClock.now() < self.wait_until => {}
-            taken => return taken,
+        let first_try = self.try_without_waiting(caller).await;
+        let is_busy = matches!(first_try, Err(LockError::Held { .. } | LockError::TimedOut));
+        let should_wait = is_busy && BootClock.now() < self.wait_until;
+        if !should_wait {
+            return first_try;
         }
+
+        // Wait under a call number of our own, which we are free to release.
         self.call = CallNumber::Own(new_call());
         let taken = self.wait(self.wait_until, caller).await?;
         // In a cluster before format 4, `wait` has already fallen back to the shared call.
         if self.is_shared() || caller.is_closed() {
             return Ok(taken);
         }
+
+        // The owner now holds the lock, so the shared call can join its ticket at once.
         self.call = CallNumber::Shared;
         self.unextended = None;
-        self.wait(Instant::ZERO, caller).await
+        self.try_without_waiting(caller).await
+    }
+
+    /// Takes the lock only if that is possible at once.
+    async fn try_without_waiting(&mut self, caller: &mut Caller) -> Result<TakenLock, LockError> {
+        let already_passed = Instant::ZERO;
+        self.wait(already_passed, caller).await
     }
 
     /// Takes or renews a place and waits for its turn, repeatedly, until `until`.
@@ -149,10 +161,11 @@ impl<L: LockQueue> Waiter<L> {
                 () = caller.closed() => return Err(LockError::TimedOut),
                 taken = self.claim(enqueued, until) => taken?,
             };
-            match taken {
-                Some(taken) => return Ok(taken),
-                None if BootClock.now() >= until => return Err(LockError::TimedOut),
-                None => {}
+            if let Some(taken) = taken {
+                return Ok(taken);
+            }
+            if BootClock.now() >= until {
+                return Err(LockError::TimedOut);
             }
         }
     }
@@ -161,49 +174,69 @@ impl<L: LockQueue> Waiter<L> {
     /// unknown.
     async fn enqueue(&mut self, until: Instant, caller: &Caller) -> Result<Enqueued, LockError> {
         loop {
-            let sent = BootClock.now();
-            // Before format 4 a place cannot be renewed.
-            let longest =
-                if self.call.is_own() { CLAIM } else { Duration::from_millis(LOCK_TTL_MS_MAX) };
-            let wait = until.since(sent).min(longest);
-            let error = match self.until(self.response_by()).run_on_lock(self.acquire(wait)).await {
-                Ok(LockReply::Acquired { ticket, holds }) => {
-                    let place = self.place(ticket);
-                    if !self.is_shared() && !self.places.contains(&place) {
-                        self.places.push(place.clone());
-                    }
-                    self.in_doubt = false;
-                    return Ok(Enqueued { place, sent, waits_for: (!holds).then_some(wait) });
-                }
-                Ok(LockReply::Held { owner, expires_in_ms, .. }) => held(&owner, expires_in_ms),
-                Ok(LockReply::Deadlock { owners }) => {
-                    LockError::Deadlock { owners: owners.iter().map(text).collect() }
-                }
-                Err(error) if error.unknown_outcome().is_none() => L::lock_error(error),
-                Ok(_) | Err(_) => {
-                    self.in_doubt = true;
-                    self.unknown()
-                }
+            let error = match self.request_place(until).await {
+                Ok(enqueued) => return Ok(enqueued),
+                Err(error) => error,
             };
             let left = self.deadline.since(BootClock.now());
-            let tries_again = match &error {
-                // A refusal at the deadline only means that a new format did not begin in time.
-                LockError::Failed(Failure::OlderRelease)
-                    if self.call.is_own() && self.places.is_empty() && left > GRACE =>
-                {
-                    self.call = CallNumber::from_wire(DEFAULT_CALL, self.is_named);
-                    self.in_doubt = false;
-                    continue;
-                }
-                LockError::Failed(Failure::Stopping | Failure::Rejected(_)) => false,
-                // A waiter that has a place keeps waiting during an outage.
-                LockError::Failed(_) => self.in_doubt || !self.places.is_empty(),
-                _ => self.in_doubt,
-            };
-            if !tries_again || left.is_zero() || caller.is_closed() {
+            if self.needs_older_format(&error, left) {
+                self.call = CallNumber::from_wire(DEFAULT_CALL, self.is_named);
+                self.in_doubt = false;
+                continue;
+            }
+            if !self.should_retry(&error) || left.is_zero() || caller.is_closed() {
                 return Err(error);
             }
             sleep(RETRY).await;
+        }
+    }
+
+    /// Sends one request for a place, and records its outcome in `places` and `in_doubt`.
+    async fn request_place(&mut self, until: Instant) -> Result<Enqueued, LockError> {
+        let sent = BootClock.now();
+        // Before format 4 a place cannot be renewed.
+        let longest =
+            if self.call.is_own() { CLAIM } else { Duration::from_millis(LOCK_TTL_MS_MAX) };
+        let wait = until.since(sent).min(longest);
+        let state = self.state_with_deadline(self.request_deadline());
+        match state.run_on_lock(self.acquire(wait)).await {
+            Ok(LockReply::Acquired { ticket, holds }) => {
+                let place = self.place(ticket);
+                if !self.is_shared() && !self.places.contains(&place) {
+                    self.places.push(place.clone());
+                }
+                self.in_doubt = false;
+                let waits_for = if holds { None } else { Some(wait) };
+                Ok(Enqueued { place, sent, waits_for })
+            }
+            Ok(LockReply::Held { owner, expires_in_ms, .. }) => Err(held(&owner, expires_in_ms)),
+            Ok(LockReply::Deadlock { owners }) => {
+                Err(LockError::Deadlock { owners: owners.iter().map(text).collect() })
+            }
+            Err(error) if error.unknown_outcome().is_none() => Err(L::lock_error(error)),
+            Ok(_) | Err(_) => {
+                self.in_doubt = true;
+                Err(self.unknown())
+            }
+        }
+    }
+
+    /// Whether the cluster has refused the call number because it is older than format 4, so that the waiter must do
+    /// without one. A refusal with little time `left` only means that a new format did not begin before the deadline.
+    fn needs_older_format(&self, error: &LockError, left: Duration) -> bool {
+        matches!(error, LockError::Failed(Failure::OlderRelease))
+            && self.call.is_own()
+            && self.places.is_empty()
+            && left > GRACE
+    }
+
+    /// Whether a request for a place is repeated after `error`, if there is time.
+    const fn should_retry(&self, error: &LockError) -> bool {
+        match error {
+            LockError::Failed(Failure::Stopping | Failure::Rejected(_)) => false,
+            // A waiter that has a place keeps waiting during an outage.
+            LockError::Failed(_) => self.in_doubt || self.has_place(),
+            _ => self.in_doubt,
         }
     }
 
@@ -233,10 +266,10 @@ impl<L: LockQueue> Waiter<L> {
     ) -> Result<Option<TakenLock>, LockError> {
         let lease = match waits_for {
             None => Some(Lease::new(self.ttl, sent)),
-            Some(wait) => self.turn(&place, Lease::new(wait, sent), until).await?,
+            Some(wait) => self.wait_for_lease(&place, Lease::new(wait, sent), until).await?,
         };
         let Some(lease) = lease else { return Ok(None) };
-        let since = match refresh(lease, self.response_by(), || self.extend(&place)).await {
+        let since = match refresh(lease, self.request_deadline(), || self.extend(&place)).await {
             Ok(Some(since)) => since,
             Ok(None) => return Ok(None),
             Err(_) if self.is_shared() => return Err(self.unknown()),
@@ -249,41 +282,70 @@ impl<L: LockQueue> Waiter<L> {
     }
 
     /// Waits for the turn of `place`, which stays in the queue for the lease `queued`. Returns the lease of the lock.
-    async fn turn(
+    async fn wait_for_lease(
         &mut self,
         place: &QueuePlace,
         queued: Lease,
         until: Instant,
     ) -> Result<Option<Lease>, LockError> {
+        match self.wait_for_turn(place, queued, until).await? {
+            Turn::Holds { ttl, .. } if self.is_shared() => Ok(self.shared_lease(place, ttl).await),
+            Turn::Holds { since, .. } => Ok(Some(self.unshared_lease(queued, since))),
+            Turn::NotYet => Ok(None),
+            Turn::Interrupted => {
+                if self.call.is_own() {
+                    self.call = CallNumber::Own(new_call());
+                }
+                Ok(None)
+            }
+        }
+    }
+
+    /// Waits for the turn of `place` until `until`, or until the place must be renewed.
+    async fn wait_for_turn(
+        &self,
+        place: &QueuePlace,
+        queued: Lease,
+        until: Instant,
+    ) -> Result<Turn, LockError> {
         let link = self.state.link();
         let needs_renewal = self.call.is_own() && queued.ttl() == CLAIM;
         let end = if needs_renewal { queued.renew_at().min(until) } else { until };
-        let turn = tokio::select! {
+        tokio::select! {
             biased;
-            turn = link.turn(place, end.since(BootClock.now())) => turn?,
-            () = link.stopping() => return Err(LockError::Failed(Failure::Stopping)),
-        };
-        let Turn::Holds { since, ttl } = turn else {
-            if turn == Turn::Interrupted && self.call.is_own() {
-                self.call = CallNumber::Own(new_call());
-            }
-            return Ok(None);
-        };
-        if self.is_shared() {
-            // Before format 4, an owner that already has a ticket keeps the TTL of that ticket.
-            let ttl = if ttl.is_some() { ttl } else { self.measure_ttl(place).await };
-            return Ok(ttl.map(|ttl| Lease::unconfirmed(ttl.min(self.ttl))));
+            turn = link.turn(place, end.since(BootClock.now())) => turn,
+            () = link.stopping() => Err(LockError::Failed(Failure::Stopping)),
         }
-        // The turn came after the request was sent, and gives `CLAIM` to every call that was still in the queue. If
-        // that covers the TTL, no extension is needed.
-        let is_covered =
+    }
+
+    /// The lease of a shared call whose turn has come. Before format 4, an owner that already has a ticket keeps the
+    /// TTL of that ticket, which may be shorter than the one that the caller asked for.
+    async fn shared_lease(
+        &self,
+        place: &QueuePlace,
+        reported_ttl: Option<Duration>,
+    ) -> Option<Lease> {
+        let ticket_ttl = match reported_ttl {
+            Some(ttl) => ttl,
+            None => self.measure_ttl(place).await?,
+        };
+        Some(Lease::unconfirmed(ticket_ttl.min(self.ttl)))
+    }
+
+    /// The lease of any other call whose turn has come. It is unconfirmed if the lock must be extended before use.
+    ///
+    /// A turn gives [`CLAIM`] to every call that is still in the queue, and it came after the request was sent. If
+    /// that covers the TTL, no extension is needed.
+    fn unshared_lease(&self, queued: Lease, reported_since: Option<Instant>) -> Lease {
+        let claim_covers_ttl =
             self.call.is_own() && self.ttl <= CLAIM && BootClock.now() < queued.until();
-        // The link derives `since` from the ticket, which other calls of a named owner may have extended.
-        let since = if self.is_named { queued.since() } else { queued.since().max(since) };
-        if is_covered && let Some(since) = since {
-            return Ok(Some(Lease::new(self.ttl, since)));
+        // The link derives its time from the ticket, which other calls of a named owner may have extended.
+        let before_turn =
+            if self.is_named { queued.since() } else { queued.since().max(reported_since) };
+        match before_turn {
+            Some(since) if claim_covers_ttl => Lease::new(self.ttl, since),
+            _ => Lease::unconfirmed(self.ttl),
         }
-        Ok(Some(Lease::unconfirmed(self.ttl)))
     }
 
     /// A lower bound for the TTL of the ticket: how long the lock lasts after an extension.
@@ -295,7 +357,8 @@ impl<L: LockQueue> Waiter<L> {
         (holder.ticket == place.ticket).then(|| Duration::from_millis(holder.expires_in_ms))
     }
 
-    /// Finishes after the caller has received the lock, and gives back all other places.
+    /// Runs once the caller has received the lock. Extends the lock to its TTL if that is still needed, and gives back
+    /// all other places.
     pub(super) async fn hand_over(mut self) {
         self.places.retain(|place| place.call != self.call.to_wire());
         if let Some(place) = &self.unextended {
@@ -336,7 +399,7 @@ impl<L: LockQueue> Waiter<L> {
     async fn release_places_except(&mut self, kept: Option<&QueuePlace>) {
         for place in std::mem::take(&mut self.places) {
             let QueuePlace { name, ticket, call } = &place;
-            let state = self.until(BootClock.now().min(self.deadline) + GRACE);
+            let state = self.state_with_deadline(self.release_deadline());
             if Some(&place) == kept
                 || lock_calls::release_call(&state, name, *ticket, *call).await.is_err()
             {
@@ -346,24 +409,32 @@ impl<L: LockQueue> Waiter<L> {
     }
 
     async fn extend(&self, place: &QueuePlace) -> Result<bool, Unanswered> {
-        let state = self.until(self.response_by());
+        let state = self.state_with_deadline(self.request_deadline());
         lock_calls::extend_call(&state, &self.name, place.ticket, place.call).await
     }
 
     async fn holder(&self, level: ReadLevel) -> Option<LockInfo> {
         let query = Query::Locks { prefix: self.name.clone().into(), after: None };
-        let found = self.until(self.deadline + GRACE).read(query, level).await;
+        let found = self.state_with_deadline(self.deadline + GRACE).read(query, level).await;
         let Ok(Found::Locks { locks, .. }) = found else { return None };
         locks.into_iter().next().filter(|lock| lock.name == self.name)
     }
 
-    /// The deadline of a request that begins now. Half of the grace period stays free to give the place back.
-    fn response_by(&self) -> Instant {
-        self.deadline.max(BootClock.now().min(self.deadline) + GRACE / 2)
+    /// The deadline of a request that begins now. That is the caller's deadline, but a late request may use the first
+    /// half of the grace period. The second half stays free to give the place back.
+    fn request_deadline(&self) -> Instant {
+        let wanted = BootClock.now() + GRACE / 2;
+        wanted.clamp(self.deadline, self.deadline + GRACE / 2)
+    }
+
+    /// The deadline of a release that begins now. It gets [`GRACE`], but must end within the grace period.
+    fn release_deadline(&self) -> Instant {
+        let wanted = BootClock.now() + GRACE;
+        wanted.min(self.deadline + GRACE)
     }
 
     /// A handle whose calls end by `deadline`.
-    fn until(&self, deadline: Instant) -> State<L> {
+    fn state_with_deadline(&self, deadline: Instant) -> State<L> {
         self.state.clone().within(deadline.since(BootClock.now()))
     }
 
@@ -380,8 +451,8 @@ fn text(owner: &Bytes) -> String {
     String::from_utf8_lossy(owner).into_owned()
 }
 
-/// How long a command on a lock may take, even if the caller does not wait for the lock.
-pub(super) const ANSWER_WITHIN: Duration = Duration::from_secs(5);
+/// A command on a lock gets at least this long for its response, even if the caller does not wait for the lock.
+pub(super) const RESPONSE_TIMEOUT_MIN: Duration = Duration::from_secs(5);
 
 /// The time after the deadline in which a waiter can still claim a turn that has just come, or leave the queue.
 const GRACE: Duration = Duration::from_secs(1);

@@ -191,6 +191,10 @@ fn every_call_survives_cancellation_and_lost_responses_in_a_client() {
 fn the_table_has_a_row_for_every_public_async_fn() {
     let sources = [
         ("State", "quorate-dist-state/src/running/mod.rs"),
+        ("State", "quorate-dist-state/src/running/reads.rs"),
+        ("State", "quorate-dist-state/src/running/writes.rs"),
+        ("State", "quorate-dist-state/src/running/compare_and_swap.rs"),
+        ("State", "quorate-dist-state/src/running/remote_client.rs"),
         ("State", "quorate-dist-state/src/running/locks/mod.rs"),
         ("Transaction", "quorate-dist-state/src/caller/transaction.rs"),
         ("Session", "quorate-dist-state/src/running/sessions/mod.rs"),

@@ -1,0 +1,31 @@
+//! Compare-and-swap of one key.
+
+use bytes::Bytes;
+
+use super::link::Link;
+use super::{State, unexpected};
+use crate::caller::into_key::IntoKey;
+use crate::protocol::command::{Expected, Op};
+use crate::protocol::reply::Reply;
+use crate::protocol::write_result::Swapped;
+
+impl<L: Link> State<L> {
+    /// Sets `key` to `new` if it holds `expected`. In both, `None` means that the key does not
+    /// exist.
+    ///
+    /// # Errors
+    ///
+    /// As [`set`](Self::set). A different value is not an error: see [`Swapped`].
+    pub async fn compare_and_swap<M>(
+        &self,
+        key: impl IntoKey<M> + Send,
+        expected: Option<Bytes>,
+        new: Option<Bytes>,
+    ) -> Result<Swapped, L::WriteError> {
+        let expected = expected.map_or(Expected::Absent, Expected::Value);
+        match self.run(Op::CompareAndSwap { key: key.into_key(), expected, new }).await? {
+            Reply::Swapped { swapped, current, .. } => Ok(Swapped { swapped, current }),
+            other => Err(unexpected(&other)),
+        }
+    }
+}

@@ -1,0 +1,157 @@
+//! Reads of keys and prefixes, at each consistency level.
+
+use bytes::Bytes;
+use tracing::Instrument as _;
+use tracing::field::Empty;
+
+use super::State;
+use super::link::Link;
+use crate::caller::into_key::IntoKey;
+use crate::protocol::answer::{Found, NotDone};
+use crate::protocol::failure::Failure;
+use crate::protocol::item::{Item, Listing, Page, Revision};
+use crate::protocol::request::{Query, ReadLevel, Staleness};
+
+impl<L: Link> State<L> {
+    /// The item of `key`. Includes every write acknowledged before the call.
+    ///
+    /// # Errors
+    ///
+    /// A failed read changes nothing.
+    pub async fn get<M>(&self, key: impl IntoKey<M> + Send) -> Result<Option<Item>, L::ReadError> {
+        self.item(key.into_key(), ReadLevel::Linearizable).await
+    }
+
+    /// Like [`get`](Self::get), but without a round trip to a majority while the leader holds a
+    /// lease. Relies on clocks that drift apart by no more than `election.drift`.
+    pub async fn get_by_lease<M>(
+        &self,
+        key: impl IntoKey<M> + Send,
+    ) -> Result<Option<Item>, L::ReadError> {
+        self.item(key.into_key(), ReadLevel::Lease).await
+    }
+
+    /// The item of `key` from the state of the queried node, no older than `staleness` permits: a maximum age, and
+    /// optionally a number of newest writes that may be missing. Costs a round trip to the leader if the node does not
+    /// know that its state is fresh enough.
+    pub async fn get_bounded<M>(
+        &self,
+        key: impl IntoKey<M> + Send,
+        staleness: impl Into<Staleness> + Send,
+    ) -> Result<Option<Item>, L::ReadError> {
+        self.item(key.into_key(), staleness.into().into()).await
+    }
+
+    /// The item that `key` will have if all entries of the leader are committed. It may be rolled
+    /// back. Use it to see your own writes at [`Eventual`](quorate_core::ConsistencyLevel::Eventual).
+    pub async fn get_dirty<M>(
+        &self,
+        key: impl IntoKey<M> + Send,
+    ) -> Result<Option<Item>, L::ReadError> {
+        self.item(key.into_key(), ReadLevel::Dirty).await
+    }
+
+    /// The item of `key` from the state of the queried node, as soon as that includes the revision `seen`. Pass the
+    /// highest [`seen`](Self::seen) of the handles that you used before: you then read your own writes and never an
+    /// older state.
+    ///
+    /// # Errors
+    ///
+    /// As [`get`](Self::get); [`Behind`](Failure::Behind) if the node does not catch up in time.
+    pub async fn get_since<M>(
+        &self,
+        key: impl IntoKey<M> + Send,
+        seen: Revision,
+    ) -> Result<Option<Item>, L::ReadError> {
+        self.item(key.into_key(), ReadLevel::Session { seen }).await
+    }
+
+    async fn item(&self, key: Bytes, level: ReadLevel) -> Result<Option<Item>, L::ReadError> {
+        match self.read(Query::Get { key }, level).await? {
+            Found::Item(item) => Ok(item),
+            _ => Err(wrong_answer()),
+        }
+    }
+
+    /// Up to `limit` keys that start with `prefix` and follow `after`, in order.
+    pub async fn range<M>(
+        &self,
+        prefix: impl IntoKey<M> + Send,
+        after: Option<Bytes>,
+        limit: u32,
+    ) -> Result<Page, L::ReadError> {
+        let query = Query::Range { prefix: prefix.into_key(), after, limit };
+        match self.read(query, ReadLevel::Linearizable).await? {
+            Found::Page { items, more } => Ok(Page { items, more }),
+            _ => Err(wrong_answer()),
+        }
+    }
+
+    /// All keys that start with `prefix`, in order. To follow them, [watch](Self::watch_since) from the revision of
+    /// the listing. If a key changes meanwhile, the listing may have the change already, and the watch repeats it.
+    pub async fn list<M>(&self, prefix: impl IntoKey<M> + Send) -> Result<Listing, L::ReadError> {
+        let (listing, _) = self.list_pages(prefix.into_key()).await?;
+        Ok(listing)
+    }
+
+    /// The listing, and for each of its pages the key after which it begins and the revision at which it was read.
+    pub(super) async fn list_pages(
+        &self,
+        prefix: Bytes,
+    ) -> Result<(Listing, Vec<(Option<Bytes>, Revision)>), L::ReadError> {
+        let mut pages = Vec::new();
+        let mut all = Vec::new();
+        loop {
+            let after = all.last().map(|(key, _): &(Bytes, Item)| key.clone());
+            let query =
+                Query::Range { prefix: prefix.clone(), after: after.clone(), limit: u32::MAX };
+            let (found, revision) = self.read_at(query, ReadLevel::Linearizable).await?;
+            let Found::Page { items, more } = found else { return Err(wrong_answer()) };
+            pages.push((after, revision));
+            all.extend(items);
+            if !more {
+                // The keys of the first page may have changed before the last page was read.
+                return Ok((Listing { items: all, revision: pages[0].1 }, pages));
+            }
+        }
+    }
+
+    /// Runs a read at any level.
+    pub async fn read(&self, query: Query, level: ReadLevel) -> Result<Found, L::ReadError> {
+        self.read_at(query, level).await.map(|(found, _)| found)
+    }
+
+    /// As [`read`](Self::read), with the revision of the state that was read.
+    pub async fn read_at(
+        &self,
+        query: Query,
+        level: ReadLevel,
+    ) -> Result<(Found, Revision), L::ReadError> {
+        let mut wait = self.wait;
+        if let Some(under) = &self.under {
+            self.fence(under, &mut wait).await?;
+        }
+        let key = || match &query {
+            Query::Get { key } | Query::Range { prefix: key, .. } => {
+                Some(tracing::field::debug(key))
+            }
+            _ => None,
+        };
+        let span = tracing::debug_span!(
+            "quorate.read",
+            key = key(),
+            attempts = 1,
+            outcome = Empty,
+            revision = Empty
+        );
+        let found = self.link.read(query, level, wait).instrument(span.clone()).await;
+        span.record("outcome", if found.is_ok() { "ok" } else { "failed" });
+        span.record("revision", found.as_ref().ok().map(|(_, revision)| revision.0));
+        found
+    }
+}
+
+/// The error for a read that got the response to another request, which is a bug.
+fn wrong_answer<E: From<NotDone>>() -> E {
+    NotDone::Failed(Failure::ForwardLost).into()
+}

@@ -1,0 +1,43 @@
+//! The entry point for transactions, and how a [`State`] executes the [`Commands`] of transactions and lock services.
+
+use quorate_core::Unanswered;
+
+use super::link::Link;
+use super::{State, unexpected};
+use crate::caller::Commands;
+use crate::caller::transaction::Transaction;
+use crate::protocol::answer::Found;
+use crate::protocol::command::{Command, Op};
+use crate::protocol::reply::Reply;
+use crate::protocol::request::{Query, ReadLevel};
+
+impl<L: Link> State<L> {
+    /// Begins a transaction: up to 128 conditions and changes, 2 MiB in all, and each key changed at most
+    /// once. All changes have one revision.
+    pub fn transaction(&self) -> Transaction<Self> {
+        Transaction::new(self.clone())
+    }
+}
+
+impl<L: Link> Commands for State<L> {
+    type Error = L::WriteError;
+
+    async fn execute(&self, op: Op) -> Result<Reply, L::WriteError> {
+        let command = Command { tag: None, op };
+        let ran = match command.op {
+            Op::Txn { .. } => self.write(command).await,
+            // Jobs and failover write reserved keys.
+            _ => self.write_any(command).await,
+        };
+        ran.map(|ran| ran.reply)
+    }
+
+    async fn find(&self, query: Query) -> Result<Found, Unanswered> {
+        let level = if self.finds_locally { ReadLevel::Local } else { ReadLevel::Linearizable };
+        self.read(query, level).await.map_err(Into::into)
+    }
+
+    fn unexpected(reply: &Reply) -> L::WriteError {
+        unexpected(reply)
+    }
+}

@@ -1,0 +1,129 @@
+//! Setting and deleting keys, and the path that every write takes to the [`Link`].
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use tracing::Instrument as _;
+use tracing::field::Empty;
+
+use super::link::{Link, WriteFailure as _};
+use super::{State, unexpected};
+use crate::caller::into_key::IntoKey;
+use crate::protocol::answer::NotDone;
+use crate::protocol::command::{Command, Op};
+use crate::protocol::failure::Failure;
+use crate::protocol::lock_op::LockOp;
+use crate::protocol::reply::Reply;
+use crate::protocol::write_result::{Ran, Written};
+
+impl<L: Link> State<L> {
+    /// Sets `key` to `value`.
+    ///
+    /// # Errors
+    ///
+    /// After `Unknown`, the write may have taken effect, or may still do so. After any other error it had no
+    /// effect and will have none.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future does not cancel the write.
+    pub async fn set<M>(
+        &self,
+        key: impl IntoKey<M> + Send,
+        value: impl Into<Bytes> + Send,
+    ) -> Result<Written, L::WriteError> {
+        let op = Op::Set { key: key.into_key(), value: value.into() };
+        let ran = self.write(Command { tag: None, op }).await?;
+        ran.into_written().map_err(|reply| unexpected(&reply))
+    }
+
+    /// Deletes `key`; returns whether it existed.
+    pub async fn delete<M>(&self, key: impl IntoKey<M> + Send) -> Result<bool, L::WriteError> {
+        match self.run(Op::Delete { key: key.into_key() }).await? {
+            Reply::Deleted { deleted, .. } => Ok(deleted),
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    /// Runs a command; the other writes are built on it.
+    pub async fn write(&self, command: Command) -> Result<Ran, L::WriteError> {
+        let refused = |why| L::WriteError::from(NotDone::Failed(Failure::Rejected(why)));
+        command.op.check_reserved().map_err(refused)?;
+        self.write_any(command).await
+    }
+
+    pub(super) async fn run(&self, op: Op) -> Result<Reply, L::WriteError> {
+        Ok(self.write(Command { tag: None, op }).await?.reply)
+    }
+
+    /// Like [`write`](Self::write), but reserved keys are allowed.
+    pub(super) async fn write_any(&self, command: Command) -> Result<Ran, L::WriteError> {
+        let key = || match &command.op {
+            Op::Lock(op) => op.name().map(tracing::field::debug),
+            op => op.key_write().map(|write| tracing::field::debug(write.key)),
+        };
+        let span = tracing::debug_span!(
+            "quorate.write",
+            op = op_name(&command.op),
+            key = key(),
+            attempts = 1,
+            outcome = Empty,
+            revision = Empty
+        );
+        let is_retried = self.retries
+            && command.tag.is_none()
+            && matches!(
+                command.op,
+                Op::Set { .. } | Op::Delete { .. } | Op::CompareAndSwap { .. } | Op::Txn { .. }
+            );
+        let ran = if is_retried {
+            self.write_in_session(command.op, &span).instrument(span.clone()).await
+        } else {
+            self.write_once(command, self.wait).instrument(span.clone()).await
+        };
+        let outcome = match &ran {
+            Ok(_) => "ok",
+            Err(error) if error.unknown_outcome().is_some() => "unknown",
+            Err(_) => "failed",
+        };
+        let revision = ran.as_ref().ok().and_then(|ran| ran.reply.revision());
+        span.record("outcome", outcome);
+        span.record("revision", revision.map(|revision| revision.0));
+        ran
+    }
+
+    pub(super) async fn write_once(
+        &self,
+        command: Command,
+        mut wait: Duration,
+    ) -> Result<Ran, L::WriteError> {
+        let (command, is_wrapped) = match &self.under {
+            Some(under) => command.under_lock(&under.name, self.fence(under, &mut wait).await?),
+            None => (command, false),
+        };
+        let mut ran = self.link.write(command, self.level, wait).await?;
+        if is_wrapped && let Reply::Txn { replies, .. } = &mut ran.reply {
+            ran.reply = replies.swap_remove(0);
+        }
+        Ok(ran)
+    }
+}
+
+/// The name of an operation in a span.
+const fn op_name(op: &Op) -> &'static str {
+    match op {
+        Op::Set { .. } => "set",
+        Op::Delete { .. } => "delete",
+        Op::CompareAndSwap { .. } => "compare_and_swap",
+        Op::Txn { .. } => "transaction",
+        Op::Keep { .. } => "keep",
+        Op::StateMachine(_) => "execute",
+        Op::Lock(LockOp::Extend { .. } | LockOp::ExtendCall { .. }) => "extend_lock",
+        Op::Lock(LockOp::Release { .. } | LockOp::ReleaseCall { .. }) => "release_lock",
+        Op::Lock(_) => "try_lock",
+        Op::OpenSession { .. }
+        | Op::KeepAlive { .. }
+        | Op::CloseSession { .. }
+        | Op::ExpireSessions { .. } => "session",
+    }
+}
