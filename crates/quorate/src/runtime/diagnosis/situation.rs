@@ -188,9 +188,9 @@ impl Situation {
 
 fn pending_upgrade(node: &Node) -> Option<String> {
     let runs = node.inner.dry_runs.as_ref()?;
-    let name = runs.own.name();
+    let name = runs.state_machine.name();
     let active = runs.active();
-    let supported = runs.own.supported_version();
+    let supported = runs.state_machine.supported_version();
     (1..supported).contains(&active).then(|| {
         format!("the state machine {name} is at version {active}: call `finalize_upgrade` to activate version {supported}")
     })

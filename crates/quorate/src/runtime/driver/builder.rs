@@ -25,7 +25,7 @@ pub struct NodeBuilder<S = ()> {
 /// What the program has plugged in.
 #[derive(Debug)]
 pub(super) struct Parts {
-    pub(super) own: Option<NamedStateMachine>,
+    pub(super) state_machine: Option<NamedStateMachine>,
     pub(super) disk: Option<Part<dyn Disk>>,
     pub(super) founders: Option<BootstrapProposal>,
     pub(super) initial_format: u32,
@@ -77,7 +77,7 @@ impl Node {
 impl NodeBuilder {
     pub(super) const fn new(config: Config) -> Self {
         let parts = Parts {
-            own: None,
+            state_machine: None,
             disk: None,
             founders: None,
             initial_format: 2,
@@ -99,7 +99,7 @@ impl NodeBuilder {
     pub fn state_machine<S: StateMachine>(self, name: impl AsRef<str>, state: S) -> NodeBuilder<S> {
         let mut builder = self.typed();
         builder.config.state.enabled = true;
-        builder.parts.own = Some(NamedStateMachine::new(name, state));
+        builder.parts.state_machine = Some(NamedStateMachine::new(name, state));
         builder
     }
 }

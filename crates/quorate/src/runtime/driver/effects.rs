@@ -35,7 +35,7 @@ pub(super) struct Performer {
     pub(super) inner: Arc<Inner>,
     pub(super) storage: Storage,
     /// Stops the node.
-    pub(super) failed: mpsc::Sender<StopReason>,
+    pub(super) stop_sender: mpsc::Sender<StopReason>,
     pub(super) resolver: Resolver,
     pub(super) lookups: Arc<Mutex<Lookups>>,
     pub(super) size_log: SizeLog,
@@ -103,13 +103,13 @@ impl Performer {
     /// Decodes a snapshot outside of the loop, and passes the state to the node.
     fn decode_in_background(&self, state: EncodedState) {
         let inputs = self.inner.calls.inputs().clone();
-        let failed = self.failed.clone();
+        let stop_sender = self.stop_sender.clone();
         tokio::spawn(async move {
             match blocking(|| catching(|| state.decode())).await {
                 Ok(Ok(state)) => drop(inputs.send(NodeInput::Decoded(state).into()).await),
                 // Without this state the node can apply nothing more.
-                Ok(Err(panic)) => drop(failed.try_send(panic)),
-                Err(_) => drop(failed.try_send(StopReason::RuntimeEnded)),
+                Ok(Err(panic)) => drop(stop_sender.try_send(panic)),
+                Err(_) => drop(stop_sender.try_send(StopReason::RuntimeEnded)),
             }
         });
     }

@@ -52,11 +52,11 @@ pub(super) async fn run(
     mut resources: Resources,
     mut machine: NodeMachine,
     first: Vec<Effect>,
-    mut failure: mpsc::Receiver<StopReason>,
+    mut stop_receiver: mpsc::Receiver<StopReason>,
 ) {
     let inner = resources.stopped.0.clone();
     let ended = {
-        let mut serving = pin!(serve(&mut resources, &mut machine, first, &mut failure));
+        let mut serving = pin!(serve(&mut resources, &mut machine, first, &mut stop_receiver));
         poll_fn(|context| {
             catching(|| serving.as_mut().poll(context))
                 .unwrap_or_else(|panic| Poll::Ready(Err(panic)))
@@ -89,7 +89,7 @@ pub(super) async fn run(
     let reason = close_journal(performer, reason, has_snapshot).await;
     inner.stop.release_ports().await;
     // The last writes may have failed.
-    inner.end(match (reason, failure.try_recv()) {
+    inner.end(match (reason, stop_receiver.try_recv()) {
         (StopReason::Asked, Ok(why @ (StopReason::Storage(_) | StopReason::DiskFull))) => why,
         (reason, _) => reason,
     });
@@ -120,7 +120,7 @@ async fn close_journal(
     let recovers = reason == StopReason::Asked && inner.stop.is_recovering();
     // A leader may have returned while this node drained.
     let is_due = recovers && live_recovery::is_still_due(inner);
-    let own = inner.dry_runs.as_ref().map(|runs| runs.own.clone());
+    let state_machine = inner.dry_runs.as_ref().map(|runs| runs.state_machine.clone());
     // Joining the thread blocks on the disk, so do it outside of the runtime's threads.
     let stop = move || {
         let mut journal = storage.and_then(StorageThread::stop).ok_or("the journal has failed")?;
@@ -131,7 +131,7 @@ async fn close_journal(
             mark.end(&journal);
         }
         if is_due {
-            recover(journal, own)
+            recover(journal, state_machine)
         } else {
             Err("the cluster has a leader again".to_owned())
         }
@@ -147,9 +147,9 @@ async fn close_journal(
 }
 
 /// Turns the data of a stopped ephemeral node into a new cluster. Blocks.
-fn recover(journal: Journal, own: Option<NamedStateMachine>) -> Result<(), String> {
-    let statement =
-        Recovery::prepare_ephemeral(journal.into_disk(), own).and_then(Recovery::carry_out);
+fn recover(journal: Journal, state_machine: Option<NamedStateMachine>) -> Result<(), String> {
+    let statement = Recovery::prepare_ephemeral(journal.into_disk(), state_machine)
+        .and_then(Recovery::carry_out);
     let statement = statement.map_err(|error| error.to_string())?;
     tracing::warn!(%statement, "recovered the cluster from this node's data; replace all other old nodes");
     Ok(())
@@ -160,7 +160,7 @@ async fn serve(
     Resources { inputs, performer, stopped: StoppedOnDrop(inner) }: &mut Resources,
     machine: &mut NodeMachine,
     first: Vec<Effect>,
-    failure: &mut mpsc::Receiver<StopReason>,
+    stop_receiver: &mut mpsc::Receiver<StopReason>,
 ) -> Result<(), StopReason> {
     let clock = BootClock;
     let pulse = inner.published.pulse();
@@ -172,9 +172,15 @@ async fn serve(
         }
     }
     if ended.is_ok() {
-        ended =
-            quorate_tokio::run(machine, inputs, performer, pulse, inner.stop.ordered(), failure)
-                .await;
+        ended = quorate_tokio::run(
+            machine,
+            inputs,
+            performer,
+            pulse,
+            inner.stop.ordered(),
+            stop_receiver,
+        )
+        .await;
     }
     // Resign and answer all open requests. After a failed write only the responses are sent.
     let mut out = Outbox::new();

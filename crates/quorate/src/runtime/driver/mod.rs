@@ -1,6 +1,7 @@
 //! Drives the [`NodeMachine`](crate::NodeMachine): starts it, feeds it inputs, carries out its effects, and stops it.
 
 mod builder;
+mod disk_id;
 mod disk_lease;
 mod dns_lookups;
 mod effects;

@@ -12,17 +12,14 @@ use quorate_storage::Journal;
 use crate::runtime::inner::Symptoms;
 use crate::runtime::upgrades::DryRuns;
 
-/// Whether the data on the disk of `journal` is checked strictly. That of a new disk is. Blocks.
-pub(super) fn is_checked(journal: &mut Journal, is_new: bool) -> bool {
-    if is_new {
-        mark_checked(journal);
-    }
-    is_new || journal.has_flag(CHECKED)
+/// Whether the data on the disk of `journal` is marked as strictly checked. Blocks.
+pub(super) fn is_marked_checked(journal: &Journal) -> bool {
+    journal.has_flag(CHECKED)
 }
 
-/// Puts `own` under supervision. Blocks.
+/// Puts `state_machine` under supervision. Blocks.
 pub(super) fn supervise(
-    own: NamedStateMachine,
+    state_machine: NamedStateMachine,
     config: &Config,
     refuses_loss: bool,
     symptoms: Arc<Symptoms>,
@@ -34,7 +31,7 @@ pub(super) fn supervise(
         timer: Some(Box::new(Timer(symptoms))),
         ..Supervision::default()
     };
-    DryRuns::new(own.supervised(supervision), seed)
+    DryRuns::new(state_machine.supervised(supervision), seed)
 }
 
 /// Completes the snapshot that the node took at shutdown. Blocks.
@@ -51,7 +48,8 @@ pub(super) fn complete_snapshot(journal: &mut Journal) {
     }
 }
 
-fn mark_checked(journal: &mut Journal) {
+/// Marks the data on the disk of `journal` as strictly checked. A failure is only logged. Blocks.
+pub(super) fn mark_checked(journal: &mut Journal) {
     if let Err(error) = journal.set_flag(CHECKED) {
         tracing::warn!(%error, "could not mark the data of the state machine as checked");
     }

@@ -21,9 +21,9 @@ pub(super) async fn listen(
     mut events: mpsc::Receiver<TransportEvent>,
     inputs: mpsc::Sender<WithPermit<NodeInput>>,
     inner: Arc<Inner>,
-    failed: mpsc::Sender<StopReason>,
+    stop_sender: mpsc::Sender<StopReason>,
 ) {
-    let mut listener = Listener { inner, failed, warned_at: BTreeMap::new() };
+    let mut listener = Listener { inner, stop_sender, warned_at: BTreeMap::new() };
     loop {
         let event = tokio::select! {
             biased;
@@ -42,7 +42,7 @@ pub(super) async fn listen(
 struct Listener {
     inner: Arc<Inner>,
     /// Stops the node.
-    failed: mpsc::Sender<StopReason>,
+    stop_sender: mpsc::Sender<StopReason>,
     /// When each reason for a rejection was last logged.
     warned_at: BTreeMap<&'static str, Instant>,
 }
@@ -158,7 +158,7 @@ impl Listener {
         if matches!(refusal, Refusal::DuplicateId { .. }) {
             // The other process came first, or has replaced this one. An error means that the node is
             // already stopping.
-            let _ = self.failed.try_send(StopReason::DuplicateId(refusal.to_string()));
+            let _ = self.stop_sender.try_send(StopReason::DuplicateId(refusal.to_string()));
         }
     }
 }

@@ -26,7 +26,7 @@ use tokio::time::Sleep;
 use crate::runtime::error::StopReason;
 use crate::runtime::upgrades::{DryRuns, ThisNode};
 
-pub(crate) use self::calls::{Caller, Calls, Number, OwnCalls, Ready, Responses};
+pub(crate) use self::calls::{Caller, Calls, Number, Ready, Responses, StateMachineCalls};
 pub use self::calls::{OperationKindStats, OperationStats};
 pub(crate) use self::discovery::{CreationIntent, Discovery};
 pub(crate) use self::health_reports::NodeHealth;

@@ -17,7 +17,7 @@ use quorate_raft::{StateMachine, decode, finalization};
 
 use super::State;
 use crate::runtime::error::{ReadError, WriteError};
-use crate::runtime::inner::{Number, OwnCalls};
+use crate::runtime::inner::{Number, StateMachineCalls};
 use crate::runtime::upgrades;
 
 /// Why [`apply`](StateMachineHandle::apply) returned no reply, and whether the command took effect.
@@ -87,8 +87,8 @@ impl<S> StateMachineHandle<S> {
         Self { state: self.state.within(wait), of: PhantomData }
     }
 
-    fn calls(&self) -> &OwnCalls {
-        self.state.link().inner.calls.own()
+    fn calls(&self) -> &StateMachineCalls {
+        self.state.link().inner.calls.state_machine()
     }
 
     /// Repeats `command` until its outcome is known or the time is over. The command must take effect only

@@ -58,7 +58,7 @@ pub(crate) async fn agree_on(
         for (id, echo) in &echoes {
             let Some(echo) = echo else { continue };
             let is_lossless = |echo: &&Bytes| {
-                runs.own.recode(echo).is_ok_and(|read| is_same_data(&read, &original))
+                runs.state_machine.recode(echo).is_ok_and(|read| is_same_data(&read, &original))
             };
             match echo.command.as_ref().filter(|echo| **echo == original || is_lossless(echo)) {
                 Some(echo) if echo.len() < command.len() => command = echo.clone(),

@@ -38,7 +38,7 @@ pub(super) struct Echo {
 #[derive(Debug)]
 pub(crate) struct DryRuns {
     /// The state machine, in its initial state.
-    pub(crate) own: NamedStateMachine,
+    pub(crate) state_machine: NamedStateMachine,
     /// Identifies the executable and the type of the state machine.
     build: u32,
     active: AtomicU32,
@@ -50,11 +50,19 @@ pub(crate) struct DryRuns {
 
 impl DryRuns {
     /// `seed` keeps responses to an earlier process from matching. The first call reads the executable.
-    pub(crate) fn new(own: NamedStateMachine, seed: u64) -> Self {
-        let build = crc32c::crc32c_append(executable_checksum(), own.type_name().as_bytes());
+    pub(crate) fn new(state_machine: NamedStateMachine, seed: u64) -> Self {
+        let build =
+            crc32c::crc32c_append(executable_checksum(), state_machine.type_name().as_bytes());
         let active = AtomicU32::new(0);
         let next = AtomicU64::new(FIRST_ID + (seed >> 16));
-        Self { own, build, active, trusted: Mutex::default(), waiting: Mutex::default(), next }
+        Self {
+            state_machine,
+            build,
+            active,
+            trusted: Mutex::default(),
+            waiting: Mutex::default(),
+            next,
+        }
     }
 
     /// The highest version known to be active; 0 until the state machine has begun.
@@ -90,7 +98,7 @@ impl DryRuns {
         waiting.retain(|_, caller| !caller.is_closed());
         waiting.insert(id, answer);
         drop(waiting);
-        let name = self.own.name().to_owned();
+        let name = self.state_machine.name().to_owned();
         let command = [PREFIX, command].concat().into();
         let command =
             Command { tag: None, op: Op::StateMachine(StateMachineOp::Apply { name, command }) };
@@ -137,15 +145,15 @@ impl DryRuns {
 
     fn echo(&self, op: &Op) -> Option<Answer> {
         let Op::StateMachine(StateMachineOp::Apply { name, command }) = op else { return None };
-        if name != self.own.name() {
+        if name != self.state_machine.name() {
             return None;
         }
         let command = command.strip_prefix(PREFIX)?;
-        let recode = std::panic::AssertUnwindSafe(|| self.own.recode(command).ok());
+        let recode = std::panic::AssertUnwindSafe(|| self.state_machine.recode(command).ok());
         let command = std::panic::catch_unwind(recode).ok().flatten();
         let echo = Echo {
             build: self.build,
-            supported: self.own.supported_version(),
+            supported: self.state_machine.supported_version(),
             active: self.active(),
             command,
         };

@@ -6,11 +6,13 @@ use quorate_config::Config;
 use quorate_core::{Disk, Identity, Record, Recovered};
 use quorate_storage::{FileDisk, Journal, Options, PutAside};
 
-use super::identity::{handle_power_loss, identify, new_disk, wait_for_old_lease};
+use super::identity::identify;
+use super::lease_timing_change::wait_for_old_lease;
 use super::run_blocking;
 use crate::runtime::driver::builder::Part;
+use crate::runtime::driver::disk_id::new_disk;
 use crate::runtime::driver::known_peers::{Addresses, KnownPeers, Writer};
-use crate::runtime::driver::power_loss::PowerMark;
+use crate::runtime::driver::power_loss::{PowerMark, handle_power_loss};
 use crate::runtime::driver::start_error::StartError;
 use crate::runtime::driver::state_machine;
 
@@ -60,7 +62,12 @@ impl DataDir {
         let record = Record::Identity(identity.clone());
         let is_new = recovered.snapshot.is_none() && recovered.identity.is_none();
         let write_identity = move || {
-            let is_checked = has_state_machine && state_machine::is_checked(&mut journal, is_new);
+            // A new disk is checked strictly from the start.
+            if has_state_machine && is_new {
+                state_machine::mark_checked(&mut journal);
+            }
+            let is_checked =
+                has_state_machine && (is_new || state_machine::is_marked_checked(&journal));
             journal.write(&record)?;
             journal.sync()?;
             Ok::<_, StartError>((journal, is_checked))
@@ -69,7 +76,7 @@ impl DataDir {
         let was_used = recovered.identity.replace(identity.clone()).is_some();
         if let Some(mark) = &mut mark {
             let unwritten = |source| quorate_storage::WriteError::Disk { source };
-            mark.leave(durability).map_err(unwritten)?;
+            mark.write(durability).map_err(unwritten)?;
         }
         let stored = Stored { recovered, was_used, is_checked, known_peers: addresses };
         Ok((Self { journal, mark, known_peers, path, identity }, stored))

@@ -4,7 +4,9 @@
 
 mod cluster_port;
 mod data_dir;
+mod gossip_tags;
 mod identity;
+mod lease_timing_change;
 mod preflight;
 mod replay;
 mod wiring;
@@ -17,7 +19,7 @@ use quorate_tokio::{BoxedFuture, Joinable, blocking, entropy};
 
 use self::cluster_port::{ClusterPort, Credentials, close_on_error};
 use self::data_dir::DataDir;
-use self::preflight::gossip_tags;
+use self::gossip_tags::gossip_tags;
 use self::replay::{MachineOptions, replay};
 use self::wiring::WiredNode;
 use super::builder::{NodeBuilder, Part, Parts};
@@ -33,15 +35,25 @@ impl NodeBuilder {
     async fn launch(self) -> Result<Node, StartError> {
         self.check()?;
         let Self { config, parts, .. } = self;
-        let Parts { own_thread, initial_format, .. } = parts;
-        let Parts { own, disk, founders, api, master, disk_lease, peers, failover, .. } = parts;
+        let Parts {
+            state_machine,
+            disk,
+            founders,
+            api,
+            master,
+            disk_lease,
+            peers,
+            failover,
+            own_thread,
+            initial_format,
+        } = parts;
         for note in config.notes() {
             tracing::warn!("{note}");
         }
         let tags = gossip_tags(&config, api, peers.is_some());
         let credentials = Credentials::load(&config)?;
 
-        let (data_dir, stored) = DataDir::open(&config, disk, own.is_some()).await?;
+        let (data_dir, stored) = DataDir::open(&config, disk, state_machine.is_some()).await?;
         let identity = &data_dir.identity;
 
         let seed = entropy();
@@ -51,7 +63,7 @@ impl NodeBuilder {
             port.transport.set_joinable(Joinable::Nothing);
         }
 
-        let options = MachineOptions { own, founders, tags, initial_format, own_thread };
+        let options = MachineOptions { state_machine, founders, tags, initial_format, own_thread };
         let replayed = replay(&config, identity, stored, options, &port.transport, seed).await;
         let replayed = close_on_error(&port.transport, replayed).await?;
 

@@ -1,12 +1,10 @@
-//! The checks that a node passes before it touches its disk or the network, and the gossip tags that it starts with.
+//! The checks that a node passes before it touches its disk or the network.
 
 use quorate_config::{Config, ConfigError, ReplicationMode};
-use quorate_core::MemberKind;
-use quorate_membership::Tags;
 use quorate_tokio::Resolver;
 
+use super::gossip_tags::gossip_tags;
 use crate::runtime::driver::builder::NodeBuilder;
-use crate::runtime::driver::peer_discovery;
 use crate::runtime::driver::start_error::StartError;
 
 impl NodeBuilder {
@@ -22,8 +20,8 @@ impl NodeBuilder {
         // The public fields may have changed since `build`.
         config.check()?;
         check_features(config)?;
-        if let Some(own) = &parts.own {
-            own.check_start().map_err(StartError::StateMachine)?;
+        if let Some(state_machine) = &parts.state_machine {
+            state_machine.check_start().map_err(StartError::StateMachine)?;
         }
         gossip_tags(config, parts.api.clone(), parts.peers.is_some()).validate()?;
         let srv = config.cluster.seeds.iter().find(|seed| Resolver::is_srv(seed));
@@ -41,31 +39,10 @@ impl NodeBuilder {
     }
 }
 
-/// The tags with which the node starts.
-pub(super) fn gossip_tags(config: &Config, api: Option<String>, has_peer_source: bool) -> Tags {
-    let mut tags = Tags {
-        priority: config.election.priority,
-        api_address: api.or_else(|| config.api.advertise.clone()).unwrap_or_default(),
-        kind: match (config.cluster.witness, config.cluster.observer) {
-            (true, _) => MemberKind::Witness,
-            (false, true) => MemberKind::Observer,
-            (false, false) => MemberKind::Voter,
-        },
-        ..Tags::default()
-    };
-    if has_peer_source {
-        peer_discovery::forbid_bootstrap(config, &mut tags);
-    }
-    if let Some(replace_after) = config.ephemeral_replace_after() {
-        quorate_machine::make_ephemeral(&mut tags, replace_after);
-    }
-    tags
-}
-
 /// Another crate may have enabled a feature of `quorate-config` that this crate lacks.
 fn check_features(config: &Config) -> Result<(), ConfigError> {
-    let is_merged = config.replication.mode == ReplicationMode::MultiMaster;
-    let (key, feature) = if is_merged && !cfg!(feature = "multi-master") {
+    let is_multi_master = config.replication.mode == ReplicationMode::MultiMaster;
+    let (key, feature) = if is_multi_master && !cfg!(feature = "multi-master") {
         ("replication.mode", "multi-master")
     } else if !config.health.checks.is_empty() && !cfg!(feature = "health") {
         ("health.checks", "health")

@@ -11,16 +11,16 @@ use quorate_tokio::{BootClock, Transport};
 use super::data_dir::Stored;
 use super::run_blocking;
 use crate::runtime::driver::start_error::StartError;
-use crate::runtime::driver::state_machine;
+use crate::runtime::driver::state_machine::supervise;
 use crate::runtime::error::catching;
 #[cfg(feature = "multi-master")]
 use crate::runtime::inner::MergedData;
-use crate::runtime::inner::{OwnCalls, Symptoms};
+use crate::runtime::inner::{StateMachineCalls, Symptoms};
 use crate::runtime::upgrades::DryRuns;
 
 /// What the program has chosen for its [`NodeMachine`], apart from the configuration.
 pub(super) struct MachineOptions {
-    pub(super) own: Option<NamedStateMachine>,
+    pub(super) state_machine: Option<NamedStateMachine>,
     pub(super) founders: Option<BootstrapProposal>,
     pub(super) tags: Tags,
     pub(super) initial_format: u32,
@@ -36,7 +36,7 @@ pub(super) struct Replayed {
     /// Where other nodes reach this one.
     pub(super) address: String,
     pub(super) dry_runs: Option<DryRuns>,
-    pub(super) own_calls: OwnCalls,
+    pub(super) state_machine_calls: StateMachineCalls,
     pub(super) symptoms: Arc<Symptoms>,
     #[cfg(feature = "multi-master")]
     pub(super) merged: Option<MergedData>,
@@ -52,7 +52,7 @@ pub(super) async fn replay(
     seed: u64,
 ) -> Result<Replayed, StartError> {
     let Stored { recovered, was_used, is_checked, known_peers } = stored;
-    let MachineOptions { own, founders, tags, initial_format, own_thread } = options;
+    let MachineOptions { state_machine, founders, tags, initial_format, own_thread } = options;
     let clock = BootClock::new();
     let setup = NodeSetup {
         me: identity.node.clone(),
@@ -70,7 +70,8 @@ pub(super) async fn replay(
         autopilot: config.autopilot_config(),
     };
     let address = setup.membership.address.clone();
-    let own_calls = OwnCalls::new(own.as_ref().map_or("", NamedStateMachine::name));
+    let state_machine_calls =
+        StateMachineCalls::new(state_machine.as_ref().map_or("", NamedStateMachine::name));
     let symptoms = Arc::new(Symptoms::new(clock.now()));
 
     // Applying a large log takes seconds, so it runs outside of the runtime's threads.
@@ -78,14 +79,14 @@ pub(super) async fn replay(
         let config = config.clone();
         let symptoms = symptoms.clone();
         move || {
-            let dry_runs =
-                own.map(|own| state_machine::supervise(own, &config, is_checked, symptoms, seed));
-            let own = dry_runs.as_ref().map(|runs| runs.own.clone());
+            let dry_runs = state_machine
+                .map(|state_machine| supervise(state_machine, &config, is_checked, symptoms, seed));
+            let state_machine = dry_runs.as_ref().map(|runs| runs.state_machine.clone());
             let mut out = Outbox::new();
             let now = clock.now();
             let machine = NodeMachine::with_initial_format(
                 setup,
-                own,
+                state_machine,
                 initial_format,
                 &recovered,
                 seed,
@@ -99,7 +100,7 @@ pub(super) async fn replay(
     let NewMachine { mut machine, dry_runs, mut out, now } =
         caught.map_err(|panic| StartError::StateMachine(panic.to_string()))??;
     #[cfg(feature = "multi-master")]
-    let merged = start_merged(config, &identity.node).await?;
+    let merged = open_multi_master_data(config, &identity.node).await?;
 
     if own_thread {
         machine.run_commands_in_batches();
@@ -114,7 +115,7 @@ pub(super) async fn replay(
         started_at: now,
         address,
         dry_runs,
-        own_calls,
+        state_machine_calls,
         symptoms,
         #[cfg(feature = "multi-master")]
         merged,
@@ -131,7 +132,7 @@ struct NewMachine {
 
 /// `None` unless this node is one of several masters.
 #[cfg(feature = "multi-master")]
-async fn start_merged(
+async fn open_multi_master_data(
     config: &Config,
     me: &quorate_core::NodeId,
 ) -> Result<Option<MergedData>, StartError> {

@@ -41,9 +41,9 @@ const INPUTS_MAX: usize = 4_096;
 pub(super) struct WiredNode {
     inner: Arc<Inner>,
     storage: Storage,
-    /// Stops the node.
-    failed: mpsc::Sender<StopReason>,
-    failure: mpsc::Receiver<StopReason>,
+    /// Lets any part that has failed stop the node.
+    stop_sender: mpsc::Sender<StopReason>,
+    stop_receiver: mpsc::Receiver<StopReason>,
     inputs: mpsc::Receiver<WithPermit<NodeInput>>,
     first_effects: Vec<Effect>,
     machine: NodeMachine,
@@ -65,12 +65,12 @@ impl WiredNode {
         replayed: Replayed,
     ) -> Result<Self, StartError> {
         let (sender, inputs) = mpsc::channel(INPUTS_MAX);
-        let (failed, failure) = mpsc::channel(1);
+        let (stop_sender, stop_receiver) = mpsc::channel(1);
         let storage = start_storage(
             data_dir.journal,
             config.replication.durability,
             sender.clone(),
-            failed.clone(),
+            stop_sender.clone(),
             replayed.symptoms.clone(),
         )?;
         let identity = data_dir.identity;
@@ -78,7 +78,7 @@ impl WiredNode {
         let inner = Arc::new(Inner {
             config,
             me: identity.node,
-            calls: Calls::new(sender, replayed.own_calls, Handle::current()),
+            calls: Calls::new(sender, replayed.state_machine_calls, Handle::current()),
             dry_runs: replayed.dry_runs,
             published: Published::new(replayed.machine.status()),
             waits: Waits::default(),
@@ -99,8 +99,8 @@ impl WiredNode {
         Ok(Self {
             inner,
             storage,
-            failed,
-            failure,
+            stop_sender,
+            stop_receiver,
             inputs,
             first_effects: replayed.first_effects,
             machine: replayed.machine,
@@ -140,7 +140,7 @@ impl WiredNode {
             self.events,
             inner.calls.inputs().clone(),
             inner.clone(),
-            self.failed.clone(),
+            self.stop_sender.clone(),
         ));
         spawn_pollers(&node, master);
 
@@ -149,7 +149,7 @@ impl WiredNode {
         let performer = Performer {
             inner: inner.clone(),
             storage: self.storage,
-            failed: self.failed,
+            stop_sender: self.stop_sender,
             resolver: Resolver::new(inner.network.transport().local_addr()),
             lookups: Arc::default(),
             snapshots: Snapshots::default(),
@@ -162,11 +162,14 @@ impl WiredNode {
             disk_lease,
         };
         let resources = Resources { inputs: self.inputs, performer, stopped: StoppedOnDrop(inner) };
-        node_runtime.spawn(run(resources, self.machine, self.first_effects, self.failure));
+        node_runtime.spawn(run(resources, self.machine, self.first_effects, self.stop_receiver));
         if let Some(thread) = self.thread {
             // The thread ends with the node, or with the program's runtime.
             let node = node.clone();
-            tokio::spawn(async move { drop((node.stopped().await, thread)) });
+            tokio::spawn(async move {
+                let _ = node.stopped().await;
+                drop(thread);
+            });
         }
         tokio::spawn(shutdown::on_request(node.clone()));
         spawn_diagnosis(&node, self.directory);
@@ -174,12 +177,12 @@ impl WiredNode {
     }
 }
 
-/// Starts the thread that writes the journal. It reports durable records to `inputs`, and an error to `failed`.
+/// Starts the thread that writes the journal. It reports durable records to `inputs`, and an error to `stop_sender`.
 fn start_storage(
     journal: Journal,
     durability: Durability,
     inputs: mpsc::Sender<WithPermit<NodeInput>>,
-    failed: mpsc::Sender<StopReason>,
+    stop_sender: mpsc::Sender<StopReason>,
     symptoms: Arc<Symptoms>,
 ) -> Result<Storage, StartError> {
     let thread = StorageThread::start(journal, durability, move |done| match done {
@@ -193,7 +196,7 @@ fn start_storage(
                 drop(inputs.blocking_send(done));
             }
         }
-        Err(error) => drop(failed.try_send(storage_failed(&error))),
+        Err(error) => drop(stop_sender.try_send(storage_failed(&error))),
     });
     thread.map(Storage::new).map_err(StartError::Thread)
 }

@@ -142,7 +142,7 @@ pub(crate) async fn first_state(
         let creator = Creator { status: &status, disk, since_1970: since_1970() };
         return FirstState::empty(cluster, creator).map_err(InitError::InDoubt);
     };
-    let state_machine = inner.dry_runs.as_ref().map(|runs| runs.own.clone());
+    let state_machine = inner.dry_runs.as_ref().map(|runs| runs.state_machine.clone());
     let restored = quorate_tokio::blocking(move || {
         let creator = Creator { status: &status, disk, since_1970: since_1970() };
         FirstState::restored(cluster, creator, backup.snapshot(), state_machine)

@@ -134,14 +134,15 @@ impl Drop for RoundReply {
 
 #[cfg(test)]
 mod tests {
-    use super::super::OwnCalls;
+    use super::super::StateMachineCalls;
     use super::*;
 
     /// Its quorum may have answered before the later read began.
     #[tokio::test]
     async fn a_read_does_not_share_a_round_that_the_loop_may_have_taken() {
         let (inputs, queue) = tokio::sync::mpsc::channel(2);
-        let calls = Calls::new(inputs, OwnCalls::new(""), tokio::runtime::Handle::current());
+        let calls =
+            Calls::new(inputs, StateMachineCalls::new(""), tokio::runtime::Handle::current());
         let [first, second] = [(); 2].map(|()| calls.round(Duration::MAX));
         assert!(Arc::ptr_eq(&first, &second) && queue.len() == 1);
         calls.direct.withdraw();

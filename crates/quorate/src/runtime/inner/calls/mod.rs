@@ -25,7 +25,7 @@ use self::operation_stats::{Operation, OperationCounts};
 
 pub use self::operation_stats::{OperationKindStats, OperationStats};
 pub(crate) use self::responses::{Caller, Ready, Responses};
-pub(crate) use self::state_machine_sessions::{Number, OwnCalls};
+pub(crate) use self::state_machine_sessions::{Number, StateMachineCalls};
 
 /// The queue of the node's loop, and the callers that wait for answers.
 pub(crate) struct Calls {
@@ -36,7 +36,7 @@ pub(crate) struct Calls {
     seen: AtomicU64,
     operations: OperationCounts,
     direct: DirectReads,
-    own: OwnCalls,
+    state_machine: StateMachineCalls,
     pools: Pools,
     /// The node's runtime, for callers outside of any runtime.
     runtime: Handle,
@@ -45,7 +45,7 @@ pub(crate) struct Calls {
 impl Calls {
     pub(crate) fn new(
         inputs: mpsc::Sender<WithPermit<NodeInput>>,
-        own: OwnCalls,
+        state_machine: StateMachineCalls,
         runtime: Handle,
     ) -> Self {
         Self {
@@ -55,7 +55,7 @@ impl Calls {
             seen: AtomicU64::new(0),
             operations: OperationCounts::default(),
             direct: DirectReads::default(),
-            own,
+            state_machine,
             pools: Pools::default(),
             runtime,
         }
@@ -175,8 +175,8 @@ impl Calls {
         &self.pools
     }
 
-    pub(crate) const fn own(&self) -> &OwnCalls {
-        &self.own
+    pub(crate) const fn state_machine(&self) -> &StateMachineCalls {
+        &self.state_machine
     }
 
     /// The node's runtime, for callers outside of any runtime.

@@ -7,7 +7,7 @@ use quorate_dist_state::{SEQ_WINDOW, SessionId, Tag};
 
 /// The calls of a node to the state machine of its program.
 #[derive(Default)]
-pub(crate) struct OwnCalls {
+pub(crate) struct StateMachineCalls {
     /// The name of the state machine; empty if there is none.
     name: String,
     sessions: Mutex<Vec<OwnSession>>,
@@ -15,7 +15,7 @@ pub(crate) struct OwnCalls {
     opening: tokio::sync::Mutex<()>,
 }
 
-impl OwnCalls {
+impl StateMachineCalls {
     /// The name of the program's state machine.
     pub(crate) fn name(&self) -> &str {
         &self.name
@@ -73,7 +73,7 @@ impl OwnSession {
 
 /// The number of a command. When it is dropped, the command is not sent again.
 pub(crate) struct Number<'a> {
-    calls: &'a OwnCalls,
+    calls: &'a StateMachineCalls,
     pub(crate) tag: Tag,
 }
 
@@ -92,7 +92,7 @@ mod tests {
 
     #[test]
     fn a_session_gives_256_numbers_above_the_lowest_open_one() {
-        let calls = OwnCalls::new("stock");
+        let calls = StateMachineCalls::new("stock");
         assert!(calls.next_number().is_none());
         calls.opened(SessionId(7));
         let mut open: Vec<Number<'_>> = std::iter::from_fn(|| calls.next_number()).collect();
@@ -106,7 +106,7 @@ mod tests {
 
     #[test]
     fn a_late_answer_about_an_expired_session_keeps_the_new_one() {
-        let calls = OwnCalls::new("stock");
+        let calls = StateMachineCalls::new("stock");
         calls.opened(SessionId(1));
         calls.opened(SessionId(2));
         calls.expired(SessionId(2));

@@ -1,4 +1,5 @@
-//! Calls that need the newest state of this node: backups, and reads of the program's state machine.
+//! [`RevisionWaiters`]: calls that run in the node's loop once its state has reached a revision. They are backups, and
+//! reads of the program's state machine.
 
 use std::fmt;
 
