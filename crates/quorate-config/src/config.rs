@@ -22,7 +22,7 @@ use crate::sections::storage::StorageConfig;
 use crate::sections::store::StoreConfig;
 use crate::sources::host_names::address_to_bind;
 use crate::sources::layers::{Layers, Origin};
-use crate::sources::spelling::plain_error;
+use crate::sources::lenient_parsing::plain_error;
 
 /// A consistent configuration of a node. Everything is disabled by default.
 #[derive(Debug, Clone)]

@@ -57,4 +57,4 @@ pub use sections::state::{StateConfig, StateMachineConfig};
 pub use sections::storage::StorageConfig;
 pub use sections::store::{StoreConfig, StoreUse};
 pub use sources::layers::Origin;
-pub use sources::spelling::text_of_file;
+pub use sources::lenient_parsing::text_of_file;

@@ -101,7 +101,7 @@ mod election_timeout;
 mod fingerprint;
 mod leadership_transfer;
 mod message;
-mod message_handlers;
+mod message_dispatch;
 mod peer_memory;
 mod rollback_check;
 #[cfg(feature = "tokio")]

@@ -43,6 +43,6 @@
 
 pub mod api;
 mod locks;
-mod servers;
+mod retries_and_hedging;
 
 pub use locks::EtcdLocks;

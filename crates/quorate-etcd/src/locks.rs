@@ -11,7 +11,7 @@ use crate::api::{
     CallError, Compare, Delete, Done, Header, Item, LeaseAnswer, LeaseGrant, LeaseKeepAlive,
     LeaseRevoke, Put, Range, RangeAnswer, Request, Txn, TxnAnswer, Watch, WatchCreate, Watched,
 };
-use crate::servers::Servers;
+use crate::retries_and_hedging::Servers;
 
 /// Locks in an etcd cluster. Clones share their connections.
 ///

@@ -62,7 +62,6 @@
 //! The default thresholds are those of `haproxy` (`fall 3`, `rise 2`). The server checks follow each protocol's
 //! documentation, which is cited in the files under `running/servers`.
 
-mod component;
 mod monitor;
 mod overall;
 mod probe;
@@ -71,6 +70,7 @@ mod recovery_limit;
 mod running;
 mod settings;
 mod status;
+mod status_transitions;
 
 pub use monitor::{Input, Monitor, Output, Run};
 pub use overall::{ComponentHealth, Overall, overall_status};

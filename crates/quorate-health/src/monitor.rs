@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use quorate_core::{Instant, Machine, Outbox, Rng};
 
-use crate::component::Component;
 use crate::overall::ComponentHealth;
 use crate::recovery_limit::{RecoveryId, RecoveryLimit};
 use crate::settings::Settings;
 use crate::status::{Finding, HealthStatus};
+use crate::status_transitions::Component;
 
 /// One run of a check or of a recovery.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use crate::component::Component;
 use crate::status::{ComponentType, HealthStatus};
+use crate::status_transitions::Component;
 
 /// The health of one component.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]

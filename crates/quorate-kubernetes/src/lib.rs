@@ -60,7 +60,7 @@
 mod api;
 mod locks;
 mod objects;
-mod observed;
+mod watch_cache;
 
 pub use locks::KubernetesLocks;
 

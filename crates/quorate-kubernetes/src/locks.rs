@@ -14,7 +14,7 @@ use crate::api::Api;
 use crate::objects::{
     self, COUNTER, TOKEN, VERSION, blank, holder, number, object_name, set_number,
 };
-use crate::observed::Observed;
+use crate::watch_cache::Observed;
 
 /// Locks and records in one Kubernetes namespace. Clones share their connections and watches.
 #[derive(Clone)]

@@ -43,7 +43,6 @@ mod requests;
 mod running;
 mod setup;
 mod state_machine;
-mod state_size_limit;
 mod status;
 
 pub use applier::StateImage;

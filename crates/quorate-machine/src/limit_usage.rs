@@ -2,7 +2,7 @@
 
 use quorate_dist_state::{Store, TICKETS_MAX};
 
-use crate::state_size_limit::STATE_BYTES_MAX;
+use crate::requests::state_size_limit::STATE_BYTES_MAX;
 
 /// How much of a limit is in use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -9,9 +9,9 @@ use bytes::Bytes;
 use quorate_core::{NodeId, majority};
 use serde::{Deserialize, Serialize};
 
+use crate::crdt_store::Change;
 use crate::lww_cell::Conflict;
 use crate::message::Message;
-use crate::store::Change;
 
 /// How many masters must have a write on their disks before it is acknowledged.
 #[derive(

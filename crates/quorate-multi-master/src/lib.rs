@@ -87,20 +87,21 @@
 //! - Kulkarni et al. 2014, "Logical physical clocks".
 //! - Preguiça et al. 2010, "Dotted version vectors".
 
+mod crdt_store;
 mod hybrid_clock;
 mod io;
-mod lane;
 mod limits;
 mod lww_cell;
 mod master;
 mod message;
+mod ordered_delivery;
 mod peer;
 mod pending_writes;
 #[cfg(feature = "tokio")]
 mod running;
-mod store;
 mod version_vector;
 
+pub use crdt_store::{Change, Forgotten, Received, Store};
 pub use io::{ConsistencyLevel, Input, MasterStatus, Output, RequestId, Write, WriteError};
 pub use limits::{NAME_BYTES_MAX, VALUE_BYTES_MAX};
 pub use lww_cell::{Cell, Conflict, Key, Value};
@@ -108,5 +109,4 @@ pub use master::MultiMaster;
 pub use message::{Body, Message, Ticket};
 #[cfg(feature = "tokio")]
 pub use running::{End, Link, Merged, Options, StartError};
-pub use store::{Change, Forgotten, Received, Store};
 pub use version_vector::{Actor, VersionVector, WriteId};

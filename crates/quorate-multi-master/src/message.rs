@@ -3,8 +3,8 @@
 use quorate_core::NodeId;
 use serde::{Deserialize, Serialize};
 
+use crate::crdt_store::{Forgotten, Received};
 use crate::lww_cell::{Cell, Key};
-use crate::store::{Forgotten, Received};
 use crate::version_vector::{Actor, VersionVector};
 
 /// A message between two masters.

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use quorate_core::{Instant, NodeId};
 
-use crate::lane::Lane;
+use crate::crdt_store::Store;
 use crate::lww_cell::Key;
 use crate::message::{Body, Message};
-use crate::store::Store;
+use crate::ordered_delivery::Lane;
 use crate::version_vector::{Actor, VersionVector};
 
 /// Another master.

@@ -10,7 +10,7 @@ use quorate_storage::{DataDirView, Journal, OpenError, Torn};
 
 use crate::data_dir::log_of;
 use crate::error::OfflineError;
-use crate::statement::statements;
+use crate::recovery_report::statements;
 
 /// The contents of a data directory, as far as they can be read.
 #[derive(Debug)]

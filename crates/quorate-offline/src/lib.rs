@@ -46,8 +46,8 @@ mod data_dir;
 mod error;
 mod inspection;
 mod recovery;
+mod recovery_report;
 mod restore;
-mod statement;
 
 pub use backup_format::{Backup, InvalidBackup};
 pub use bootstrap_abort::BootstrapAbort;
@@ -55,5 +55,5 @@ pub use data_dir::{lock, log_of};
 pub use error::OfflineError;
 pub use inspection::{Aside, Inspection, inspect};
 pub use recovery::{Recovery, is_recovered};
+pub use recovery_report::Statement;
 pub use restore::{restore, restore_to, restore_with};
-pub use statement::Statement;

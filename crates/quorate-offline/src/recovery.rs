@@ -14,7 +14,7 @@ use quorate_storage::{Journal, Options};
 
 use crate::data_dir::{Contents, log_of, read};
 use crate::error::OfflineError;
-use crate::statement::{Statement, record_statement};
+use crate::recovery_report::{Statement, record_statement};
 
 /// How much higher the new term is than the last known one: 2^32.
 const TERM_STRIDE: u64 = 1 << 32;

@@ -2,8 +2,8 @@
 
 use quorate_core::{LogId, renamed};
 
-use crate::disk::cell_disk::CellDisk;
 use crate::disk::data_dir_view::DataDirView;
+use crate::disk::diskless::CellDisk;
 use crate::disk::file_disk::DataDirError;
 use crate::error::WriteError;
 use crate::journal::Journal;

@@ -84,9 +84,9 @@ mod journal;
 
 #[doc(hidden)]
 pub use deprecated::*;
-pub use disk::cell_disk::{Cell, CellDisk, CellError};
 pub use disk::conformance::check_disk;
 pub use disk::data_dir_view::DataDirView;
+pub use disk::diskless::{Cell, CellDisk, CellError};
 pub use disk::file_disk::{DataDirError, FileDisk};
 pub use disk::free_space::is_almost_full;
 pub use disk::sim_disk::{BitPlace, CrashMode, DiskCounters, DiskImage, Fault, SimDisk};
@@ -96,4 +96,4 @@ pub use journal::examine::Examined;
 pub use journal::options::Options;
 pub use journal::put_aside::PutAside;
 pub use journal::recovery::{Opened, Torn};
-pub use journal::remains::Remains;
+pub use journal::salvage::Remains;

@@ -44,7 +44,7 @@ mod tests {
     use quorate_tests::Authority;
 
     use crate::https::ServerTls;
-    use crate::peers::PeerTls;
+    use crate::mutual_tls::PeerTls;
 
     use super::*;
 

@@ -116,7 +116,7 @@ mod tests {
     use quorate_tests::{Authority, Certificates};
 
     use crate::https::ServerTls;
-    use crate::peers::PeerTls;
+    use crate::mutual_tls::PeerTls;
 
     /// By `openssl x509 -req` of release 3.0 without extensions. Its key was deleted.
     const VERSION_1: &str = "-----BEGIN CERTIFICATE-----

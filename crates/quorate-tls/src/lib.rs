@@ -51,7 +51,7 @@ mod error_hints;
 #[cfg(not(quorate_without_tls))]
 mod https;
 #[cfg(not(quorate_without_tls))]
-mod peers;
+mod mutual_tls;
 #[cfg(not(quorate_without_tls))]
 mod pem;
 #[cfg(not(quorate_without_tls))]
@@ -69,7 +69,7 @@ pub use error_hints::fix;
 #[cfg(not(quorate_without_tls))]
 pub use https::ServerTls;
 #[cfg(not(quorate_without_tls))]
-pub use peers::{PeerTls, connect};
+pub use mutual_tls::{PeerTls, connect};
 #[cfg(feature = "simulated")]
 pub use stream::SimulatedStream;
 pub use stream::Stream;

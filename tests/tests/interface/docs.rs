@@ -79,7 +79,8 @@ fn routes_have_rows() {
     let page = "docs/reference/http.md";
     let router = read("crates/quorate-api/src/routes/mod.rs");
     let mut routes = Vec::new();
-    for route in router.split(".route(\"").skip(1) {
+    for route in router.split(".route(").skip(1) {
+        let route = route.trim_start().strip_prefix('"').unwrap();
         let (path, handlers) = route.split_once('"').unwrap();
         // A probe answers GET, and other methods in the same way.
         let handlers = handlers.split("\n        .").next().unwrap().replace("probe(", "get(");
@@ -148,7 +149,8 @@ fn metrics_have_rows() {
         let ending = ["_total", "_info", "_seconds"].iter().find_map(|it| name.strip_suffix(it));
         ending.unwrap_or(name).to_owned()
     };
-    let files = ["mod", "gossip", "locks", "jobs", "limits", "failover", "merged", "certificates"];
+    let files =
+        ["mod", "gossip", "locks", "jobs", "limits", "failover", "multi_master", "certificates"];
     let code = files.map(|file| read(&format!("crates/quorate-api/src/metrics/{file}.rs")));
     let names =
         code.iter().flat_map(|text| text.split('"')).filter(|it| it.starts_with("quorate_"));

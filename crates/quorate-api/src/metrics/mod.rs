@@ -12,8 +12,8 @@ pub(crate) mod labels;
 mod limits;
 pub(crate) mod load_history;
 mod locks;
-mod merged;
 mod metric_set;
+mod multi_master;
 pub(crate) mod text_format;
 
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -38,8 +38,8 @@ use self::jobs::JobMetrics;
 use self::labels::{Peer, escaped};
 use self::limits::LimitMetrics;
 use self::locks::LockMetrics;
-use self::merged::MergedMetrics;
 use self::metric_set::metric_set;
+use self::multi_master::MergedMetrics;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct Status {

@@ -20,7 +20,7 @@ use self::cluster::{
 };
 use self::monitoring::{dashboard, events, health, history, metrics, probes};
 use self::replication::{lag, rolled_back, write_status};
-use self::state::{backup, jobs, kv, locks, merged, sessions, txn, watch};
+use self::state::{backup, jobs, kv, locks, multi_master, sessions, txn, watch};
 use crate::app::App;
 use crate::http::problem::Problem;
 
@@ -81,10 +81,16 @@ pub(crate) fn routes(app: App) -> Router {
         .route("/v1/locks/{name}/acquire", post(locks::acquire))
         .route("/v1/locks/{name}/extend", post(locks::extend))
         .route("/v1/locks/{name}/release", post(locks::release))
-        .route("/v1/merged", get(merged::status))
-        .route("/v1/merged/register/{name}", get(merged::register).post(merged::write_register))
-        .route("/v1/merged/counter/{name}", get(merged::counter).post(merged::write_counter))
-        .route("/v1/merged/set/{name}", get(merged::set).post(merged::write_set))
+        .route("/v1/merged", get(multi_master::status))
+        .route(
+            "/v1/merged/register/{name}",
+            get(multi_master::register).post(multi_master::write_register),
+        )
+        .route(
+            "/v1/merged/counter/{name}",
+            get(multi_master::counter).post(multi_master::write_counter),
+        )
+        .route("/v1/merged/set/{name}", get(multi_master::set).post(multi_master::write_set))
         .route("/v1/txn", post(txn::run))
         .route("/v1/watch", get(watch::stream))
         .route("/v1/writes/{log_id}", get(write_status::status))

@@ -6,6 +6,6 @@ mod file;
 mod flags;
 pub(crate) mod host_names;
 pub(crate) mod layers;
+pub(crate) mod lenient_parsing;
 mod presets;
-pub(crate) mod spelling;
 mod values;

@@ -3,7 +3,7 @@
 use quorate_core::bare;
 use toml::Value;
 
-use super::spelling::{duration, element, is_endpoint, whole, with_port};
+use super::lenient_parsing::{duration, element, is_endpoint, whole, with_port};
 use crate::error::ConfigError;
 use crate::option_table::{Key, Shape};
 

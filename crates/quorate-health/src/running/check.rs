@@ -9,7 +9,7 @@ use std::time::Duration;
 use quorate_core::BoxFuture;
 
 use super::command::Command;
-use super::disk::DiskCheck;
+use super::disk_space::DiskCheck;
 use super::servers::{Server, ServerCheck};
 use super::{Recovery, command, servers};
 use crate::settings::Settings;

@@ -3,7 +3,7 @@
 //!
 //! These parts read the [replica](crate::replica) and propose entries to it. They know nothing of client requests.
 
-mod apply_standings;
+mod apply_lag_comparison;
 pub(crate) mod autopilot;
 pub(crate) mod bootstrapping;
 pub(crate) mod format_activation;

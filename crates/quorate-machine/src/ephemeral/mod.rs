@@ -5,7 +5,7 @@
 //! cluster, or recover one.
 
 mod lifecycle;
-mod remedy;
+mod operator_advice;
 mod survey;
 pub(crate) mod voter_set;
 
@@ -15,7 +15,7 @@ use quorate_core::millis;
 use quorate_membership::Tags;
 
 pub(crate) use self::lifecycle::Lifecycle;
-pub use self::remedy::Remedy;
+pub use self::operator_advice::Remedy;
 pub use self::survey::{LEADERLESS_MIN, Report, Response, Survey};
 use crate::effect::NodeInput;
 

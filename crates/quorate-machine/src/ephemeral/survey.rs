@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_core::{ClusterId, Instant, LogId, MemberKind, NodeId, mutant};
 use serde::{Deserialize, Serialize};
 
-use super::remedy::{self, Remedy};
+use super::operator_advice::{self, Remedy};
 use super::{is_ephemeral, is_leaving};
 use crate::status::NodeStatus;
 
@@ -45,7 +45,7 @@ impl Report {
     /// The report of an older release, which only gossips its last log ID once it is ready for a recovery.
     fn from_gossip(status: &NodeStatus, node: &NodeId) -> Option<Self> {
         let tags = &status.neighbours.get(node)?.tags;
-        let last_log = remedy::last_log(tags)?;
+        let last_log = operator_advice::last_log(tags)?;
         Some(Self {
             leaderless_for: Some(LEADERLESS_MIN),
             last_log,

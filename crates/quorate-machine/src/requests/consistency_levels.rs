@@ -10,7 +10,7 @@ use quorate_replication::{ConsistencyLevel, Holder, WriteState, WriteStatus};
 
 use crate::replica::raft::RaftReplica;
 use crate::requests::context::RequestContext;
-use crate::requests::copies;
+use crate::requests::entry_holders;
 use crate::requests::pending::{Origin, Pending, Stage};
 
 /// How many requests may await a level at a leader.
@@ -160,7 +160,7 @@ impl Levels {
         pending: &mut Pending,
         ctx: &mut RequestContext<'_>,
     ) {
-        let status = copies::write_status(ctx.raft, at);
+        let status = entry_holders::write_status(ctx.raft, at);
         if status.settles(level) {
             return ctx.reply(origin, Answer::Status(status));
         }
@@ -210,7 +210,7 @@ impl Levels {
             let Some(open) = pending.remove(number) else { continue };
             let reply = Reply::Pending;
             let reached = ConsistencyLevel::Eventual;
-            let acked = copies::known_holders(ctx.raft, at.index);
+            let acked = entry_holders::known_holders(ctx.raft, at.index);
             ctx.reply(open.origin, Answer::Written { reply, at, reached, acked });
         }
     }
@@ -232,7 +232,7 @@ impl Levels {
             if !is_over || ctx.raft.replicator().has_one_copy(index) {
                 return;
             }
-            if !copies::missing(ctx.raft, holders, index).is_empty() {
+            if !entry_holders::missing(ctx.raft, holders, index).is_empty() {
                 // With unchanged members, all later entries need the same holders, so none of them
                 // can be answered either.
                 let newest = self.newest.as_ref();
@@ -245,7 +245,7 @@ impl Levels {
             self.strong.remove(&(index, number));
             let Some(open) = pending.remove(number) else { continue };
             let reached = ConsistencyLevel::Strong;
-            let acked = copies::known_holders(ctx.raft, index);
+            let acked = entry_holders::known_holders(ctx.raft, index);
             let answer = match open.stage {
                 Stage::Applied { at, reply } => Answer::Written { reply, at, reached, acked },
                 Stage::Awaiting { at: log_id, .. } => Answer::Status(WriteStatus {
@@ -277,7 +277,7 @@ impl Levels {
         let later = if is_new_term { BTreeSet::new() } else { self.undecided.split_off(&beyond) };
         for (_, number) in std::mem::replace(&mut self.undecided, later) {
             let Some(&Stage::Awaiting { at, level }) = pending.stage(number) else { continue };
-            let status = copies::write_status(ctx.raft, at);
+            let status = entry_holders::write_status(ctx.raft, at);
             if !status.settles(level) {
                 self.wait_on(number, &status, level, ctx.raft);
             } else if let Some(open) = pending.remove(number) {
@@ -299,11 +299,11 @@ impl Levels {
         let holders = self.strong.remove(&(at.index, number));
         self.undecided.remove(&(at.index, number));
         self.waits.remove(&number);
-        let mut status = copies::write_status(raft, at);
+        let mut status = entry_holders::write_status(raft, at);
         if let Some(holders) = holders {
             // The log may have been compacted; `holders` still lists the members at that time.
-            status.missing = copies::missing(raft, &holders, at.index);
-            status.acked = copies::known_holders(raft, at.index);
+            status.missing = entry_holders::missing(raft, &holders, at.index);
+            status.acked = entry_holders::known_holders(raft, at.index);
         }
         let reached = status.reached.max(is_applied.then_some(ConsistencyLevel::Quorum));
         let WriteStatus { acked, missing, .. } = status;

@@ -6,7 +6,7 @@
 mod admission;
 mod consistency_levels;
 pub(crate) mod context;
-mod copies;
+mod entry_holders;
 mod follower_reads;
 mod forwarding;
 mod pending;
@@ -14,6 +14,7 @@ mod queued_commands;
 pub(crate) mod read_view;
 pub(crate) mod rolled_back_writes;
 mod second_copy;
+pub(crate) mod state_size_limit;
 
 use std::time::Duration;
 
@@ -47,7 +48,7 @@ use crate::requests::queued_commands::propose_queued;
 use crate::requests::read_view::ReadView;
 use crate::requests::rolled_back_writes::RolledBackWrites;
 use crate::requests::second_copy::{SecondCopies, awaits_second_copy};
-use crate::state_size_limit::STATE_BYTES_MAX;
+use crate::requests::state_size_limit::STATE_BYTES_MAX;
 
 /// How many requests a leader keeps open.
 const OPEN_MAX: usize = 65_536;
@@ -260,7 +261,7 @@ impl Requests {
                 self.levels.await_level(origin, deadline, awaited, &mut self.pending, ctx);
             }
             Request::WriteStatus { log_id } => {
-                let status = copies::write_status(ctx.raft, log_id);
+                let status = entry_holders::write_status(ctx.raft, log_id);
                 ctx.reply(origin, Answer::Status(status));
             }
             Request::Replicas => {
@@ -552,7 +553,7 @@ impl Requests {
                         Stage::Confirmed { at: id, reply }
                     }
                     _ => {
-                        let answer = copies::confirmed(ctx.raft, id, reply);
+                        let answer = entry_holders::confirmed(ctx.raft, id, reply);
                         return ctx.reply(open.origin, answer);
                     }
                 };
@@ -627,7 +628,7 @@ impl Requests {
                 Stage::Proposed { at, .. } | Stage::Applied { at, .. } => {
                     Answer::Unknown(UnknownOutcome::Deposed { at: Some(at) })
                 }
-                Stage::Confirmed { at, reply } => copies::confirmed(ctx.raft, at, reply),
+                Stage::Confirmed { at, reply } => entry_holders::confirmed(ctx.raft, at, reply),
                 Stage::Offered(_) | Stage::Reading(_) | Stage::Transferring => {
                     Answer::Failed(Failure::NotLeading)
                 }
@@ -671,7 +672,7 @@ impl Requests {
                 Stage::Applied { at, .. } => {
                     self.levels.indeterminate(number, at, ConsistencyLevel::Strong, true, ctx.raft)
                 }
-                Stage::Confirmed { at, reply } => copies::confirmed(ctx.raft, at, reply),
+                Stage::Confirmed { at, reply } => entry_holders::confirmed(ctx.raft, at, reply),
                 Stage::Awaiting { at, level } => {
                     self.levels.indeterminate(number, at, level, false, ctx.raft)
                 }

@@ -13,7 +13,7 @@ use quorate_replication::Progress;
 use crate::cluster::leadership_transfer::LeadershipTransfer;
 use crate::replica::raft::RaftReplica;
 use crate::requests::context::RequestContext;
-use crate::requests::copies::confirmed;
+use crate::requests::entry_holders::confirmed;
 use crate::requests::pending::{Pending, Stage};
 
 /// Committed writes that wait for a second copy, with the number of each request. Indexes rise.

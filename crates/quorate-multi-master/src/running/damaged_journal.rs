@@ -4,8 +4,8 @@ use quorate_core::{LogIndex, Payload};
 use quorate_tokio::{DecodeError, Remains, decode, decode_first};
 
 use super::journal::FORMAT;
+use crate::crdt_store::{Change, Received, Store};
 use crate::lww_cell::{Cell, Key};
-use crate::store::{Change, Received, Store};
 
 /// The readable data, and the index of the last readable change.
 ///

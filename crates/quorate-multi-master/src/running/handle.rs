@@ -13,8 +13,8 @@ use quorate_tokio::{Ended, WithPermit};
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 use tokio::time::timeout;
 
+use super::durability_barrier::Outlet;
 use super::error::End;
-use super::outlet::Outlet;
 use crate::hybrid_clock::is_ahead;
 use crate::io::{ConsistencyLevel, Input, MasterStatus, RequestId, Write, WriteError};
 use crate::lww_cell::Conflict;

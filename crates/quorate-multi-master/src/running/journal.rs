@@ -16,8 +16,8 @@ use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use super::damaged_journal;
 use super::error::StartError;
+use crate::crdt_store::{Change, Store};
 use crate::master::MultiMaster;
-use crate::store::{Change, Store};
 use crate::version_vector::Actor;
 
 /// An opened data directory.

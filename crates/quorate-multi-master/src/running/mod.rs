@@ -18,22 +18,22 @@ use crate::io::{Input, Output};
 use crate::master::MultiMaster;
 
 mod damaged_journal;
+mod durability_barrier;
 mod error;
 mod handle;
 mod journal;
 mod link;
 mod options;
-mod outlet;
 
 pub use error::{End, StartError};
 pub use handle::Merged;
 pub use link::Link;
 pub use options::Options;
 
+use durability_barrier::{Effect, Outlet, SendMessage};
 use handle::Shared;
 use journal::{Opened, Recorder};
 use link::listen;
-use outlet::{Effect, Outlet, SendMessage};
 
 impl MultiMaster {
     /// Opens the data directory and the port, and runs a master on the current tokio runtime. It

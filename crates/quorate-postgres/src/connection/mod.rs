@@ -1,13 +1,13 @@
 //! Connections to the database. Nothing relies on session state, so a pooler in transaction mode may be in between.
 
+mod connection_string;
 mod fault;
-mod params;
+mod multiple_hosts;
+mod reconnect;
 mod schema;
-mod servers;
-mod session;
+mod sql_parameters;
 #[cfg(feature = "tls")]
 mod tls;
-mod url;
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
@@ -18,11 +18,11 @@ use tokio::sync::OnceCell;
 use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
 use tokio_postgres::{Config, Row, Socket};
 
+pub(crate) use self::connection_string::malformed;
 pub(crate) use self::fault::{Fault, Kind};
-pub(crate) use self::params::{Param, param};
+use self::reconnect::Session;
 pub use self::schema::SETUP;
-use self::session::Session;
-pub(crate) use self::url::malformed;
+pub(crate) use self::sql_parameters::{Param, param};
 
 /// Opens connections to one database, and creates or migrates its tables before the first statement.
 #[derive(Clone)]
@@ -54,14 +54,14 @@ impl Database {
 
     /// The database of a connection string of libpq or sqlx.
     pub(crate) fn from_url(url: &str) -> Result<Self, Unanswered> {
-        let (config, tls) =
-            url::parse(url, |name| std::env::var(name).ok()).map_err(Unanswered::Refused)?;
+        let (config, tls) = connection_string::parse(url, |name| std::env::var(name).ok())
+            .map_err(Unanswered::Refused)?;
         #[cfg(feature = "tls")]
         return Ok(Self::new(config, tls::connector(&tls).map_err(Unanswered::Refused)?));
         #[cfg(not(feature = "tls"))]
         {
             let has_files = tls.root.is_some() || tls.cert.is_some() || tls.key.is_some();
-            if tls.mode > url::SslMode::Prefer || has_files {
+            if tls.mode > connection_string::SslMode::Prefer || has_files {
                 let why = "this connection string needs TLS: enable the feature `tls` of quorate-postgres";
                 return Err(Unanswered::Refused(why.to_owned()));
             }

@@ -6,7 +6,7 @@ use tokio::time::{Instant, sleep};
 use tokio_postgres::error::SqlState;
 
 use super::Fault;
-use super::session::Session;
+use super::reconnect::Session;
 
 /// The SQL script that creates or migrates this crate's tables and functions. It is idempotent. Connecting runs it for
 /// you; if your service's role may not create tables, run it in one transaction as the owner of the schema.

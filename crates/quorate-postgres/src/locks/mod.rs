@@ -1,7 +1,7 @@
 //! [`PostgresLocks`]: a lock is a row with its holder's token and a heartbeat counter.
 
 mod expiry;
-mod poller;
+mod renewal_and_waiting;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -18,7 +18,7 @@ use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
 use tokio_postgres::{Config, Row, Socket};
 
 use self::expiry::{Beat, Heartbeats};
-use self::poller::{Extend, Request, TICK, Wait};
+use self::renewal_and_waiting::{Extend, Request, TICK, Wait};
 use crate::connection::{Connection, Database, Fault, Kind, malformed, param};
 use crate::sql_values::{bigint, escape, unescape};
 
@@ -130,7 +130,7 @@ impl PostgresLocks {
             own: Mutex::default(),
         });
         let (poller, requests) = mpsc::channel(REQUESTS_MAX);
-        database.runtime.spawn(poller::run(Arc::clone(&table), requests));
+        database.runtime.spawn(renewal_and_waiting::run(Arc::clone(&table), requests));
         Self { table, poller }
     }
 

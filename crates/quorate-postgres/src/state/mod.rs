@@ -1,12 +1,12 @@
 //! [`Postgres`]: the shared state in a database, as a [`Link`].
 
-mod batch;
+mod apply_commands;
+mod expiry_sweeper;
 mod locks;
 mod reads;
 mod rows;
-mod sweeper;
 mod watches;
-mod writer;
+mod write_batching;
 
 use std::fmt;
 use std::sync::Arc;
@@ -26,7 +26,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use self::rows::limits;
 use self::watches::Watch;
-use self::writer::Writer;
+use self::write_batching::Writer;
 use crate::State;
 use crate::connection::{Connection, Database, Fault, Kind};
 use crate::locks::PostgresLocks;
@@ -66,7 +66,7 @@ impl Postgres {
         });
         // Reports a missing privilege now rather than in the first request.
         shared.revision().await?;
-        shared.runtime.spawn(sweeper::run(Arc::downgrade(&shared)));
+        shared.runtime.spawn(expiry_sweeper::run(Arc::downgrade(&shared)));
         Ok(State::over(Self(shared)))
     }
 

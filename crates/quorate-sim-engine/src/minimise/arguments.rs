@@ -1,6 +1,6 @@
 //! Minimiser: simplifies the arguments of faults, operations and latencies.
 
-use super::search::Search;
+use super::best_plan::Search;
 use crate::plan::{Direction, DiskLoss, Fault, Latency, Plan, Target};
 use crate::seat::Seat;
 

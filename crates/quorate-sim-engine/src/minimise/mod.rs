@@ -1,15 +1,15 @@
 //! [`Minimiser`]: shrinks a failing plan (delta debugging).
 
 mod arguments;
+mod best_plan;
 mod sample;
-mod search;
 mod subsets;
 mod times;
 
 use std::fmt;
 
+use best_plan::Search;
 use quorate_core::Rng;
-use search::Search;
 
 use crate::plan::Plan;
 use crate::report::Report;

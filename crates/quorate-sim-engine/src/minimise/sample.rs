@@ -3,7 +3,7 @@
 use quorate_core::Rng;
 
 use super::Goal;
-use super::search::Search;
+use super::best_plan::Search;
 use super::times::{MILLISECOND, START, shift};
 use crate::plan::Plan;
 

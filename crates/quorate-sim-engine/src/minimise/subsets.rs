@@ -1,6 +1,6 @@
 //! Minimiser: removes faults, operations and nodes.
 
-use super::search::Search;
+use super::best_plan::Search;
 use crate::plan::{Fault, PartitionShape, Plan, Target};
 use crate::seat::{Seat, SeatSet};
 

@@ -1,6 +1,6 @@
 //! Minimiser: shortens runs.
 
-use super::search::Search;
+use super::best_plan::Search;
 use crate::plan::Plan;
 
 /// Moves faults and operations towards the start, and the calm phase towards them.

@@ -1,10 +1,9 @@
 //! The implementations of [`Disk`](quorate_core::Disk) that a journal runs on: a data directory, a
 //! remote compare-and-swap cell, and a simulated disk. A conformance suite checks them all.
 
-mod cell_compression;
-pub(crate) mod cell_disk;
 pub(crate) mod conformance;
 pub(crate) mod data_dir_view;
+pub(crate) mod diskless;
 pub(crate) mod file_disk;
 pub(crate) mod free_space;
 mod path_error;

@@ -9,9 +9,9 @@ mod flags;
 pub(crate) mod options;
 pub(crate) mod put_aside;
 pub(crate) mod recovery;
-pub(crate) mod remains;
 mod replace_state;
 mod restore_backup;
+pub(crate) mod salvage;
 mod term_index;
 
 use std::collections::VecDeque;

@@ -6,7 +6,7 @@ mod execute;
 pub(crate) mod jobs;
 pub(crate) mod kv;
 pub(crate) mod locks;
-pub(crate) mod merged;
+pub(crate) mod multi_master;
 mod response_bodies;
 pub(crate) mod sessions;
 pub(crate) mod txn;

@@ -12,7 +12,7 @@ use quorate_core::is_address;
 
 use self::options::Options;
 use super::Check;
-use super::disk::Free;
+use super::disk_space::Free;
 
 /// Why a string cannot be parsed as a check.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::InvalidCheck;
 use super::shell_quoting::{last_unquoted, parameter_outside_quotes, without_quotes, word_is_url};
-use crate::running::disk::Free;
+use crate::running::disk_space::Free;
 use crate::running::{Check, Recovery};
 
 /// The options of a check.

@@ -9,7 +9,7 @@ use quorate_election::{self as election, LeaderHealth, Role, TransferPolicy};
 use quorate_membership::HealthDigest;
 use quorate_replication::{self as replication, PeerState, Progress};
 
-use crate::cluster::apply_standings::Standings;
+use crate::cluster::apply_lag_comparison::Standings;
 use crate::cluster::members::Members;
 use crate::cluster::peers::Peers;
 use crate::cluster::vote_transfer::Votes;

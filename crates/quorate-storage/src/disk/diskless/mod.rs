@@ -10,6 +10,8 @@
 //! 32  files
 //! ```
 
+mod compression;
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
@@ -20,7 +22,7 @@ use parking_lot::Mutex;
 use quorate_core::{Disk, DiskFile};
 use serde::{Deserialize, Serialize};
 
-use crate::disk::cell_compression::{compress, decompress};
+use crate::disk::diskless::compression::{compress, decompress};
 use crate::format::codec;
 use crate::format::file_names::Name;
 use crate::format::frame::{u32_at, u64_at};

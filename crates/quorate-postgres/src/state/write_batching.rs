@@ -10,7 +10,7 @@ use quorate_dist_state::{Command, Op, Reply};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 
-use super::batch::{Batch, Committed};
+use super::apply_commands::{Batch, Committed};
 use super::rows::{Wanted, from_base};
 use crate::connection::{Connection, Database, Fault, Kind};
 

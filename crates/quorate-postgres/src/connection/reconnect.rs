@@ -12,7 +12,7 @@ use tokio_postgres::config::TargetSessionAttrs;
 use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
 use tokio_postgres::{AsyncMessage, Client, Config, Error, Socket};
 
-use super::servers::{name, servers};
+use super::multiple_hosts::{name, servers};
 use super::{Fault, Kind};
 
 /// The newest connection with its number, or why there is none.

@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use quorate_core::{Instant, Machine, NodeId, Outbox, mutant};
 
+use crate::crdt_store::{Change, Forgotten, Received, Store};
 use crate::io::{ConsistencyLevel, Input, MasterStatus, Output, RequestId, Write, WriteError};
-use crate::lane::Arrival;
 use crate::limits::{NAME_BYTES_MAX, PENDING_MAX, VALUE_BYTES_MAX};
 use crate::lww_cell::{Cell, Key, Value};
 use crate::message::{Body, Message};
+use crate::ordered_delivery::Arrival;
 use crate::peer::{Peer, Pull};
 use crate::pending_writes::{PendingWrite, PendingWrites};
-use crate::store::{Change, Forgotten, Received, Store};
 use crate::version_vector::{Actor, VersionVector};
 
 /// One of several masters. Each accepts writes at any time, and all of them converge.
