@@ -4,10 +4,11 @@ use std::hash::{Hash, Hasher};
 
 use quorate_core::Instant;
 
-use crate::campaign::{PreVotes, State, Votes};
+use crate::campaign::{State, Votes};
 use crate::check_quorum::LeaderState;
 use crate::config::Config;
 use crate::election_timeout::Timer;
+use crate::pre_vote::PreVotes;
 use crate::voter::Voter;
 
 impl Voter {

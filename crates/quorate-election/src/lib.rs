@@ -99,15 +99,18 @@ mod config;
 mod deprecated;
 mod election_timeout;
 mod fingerprint;
+mod heartbeats;
 mod leadership_transfer;
 mod message;
 mod message_dispatch;
 mod peer_memory;
+mod pre_vote;
 mod rollback_check;
 #[cfg(feature = "tokio")]
 mod running;
 mod standalone;
 mod transfer_policy;
+mod vote_requests;
 mod vote_rule;
 mod voter;
 mod voter_io;

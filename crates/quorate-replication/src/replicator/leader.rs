@@ -1,4 +1,4 @@
-//! The leader: accepts proposals, replicates them and advances the commit index.
+//! The leader: accepts proposals, writes them to its disk and replicates them.
 
 use std::hash::{Hash, Hasher};
 use std::time::Duration;
@@ -31,7 +31,7 @@ pub(crate) struct LeaderState {
     /// The first entry that was not sent to the disk yet.
     unpersisted: LogIndex,
     /// The size of the entries after the commit index.
-    uncommitted_bytes: usize,
+    pub(super) uncommitted_bytes: usize,
     /// The size of the entries that are not on this node's disk yet.
     unwritten_bytes: usize,
     /// When followers without new entries are sent the commit index.
@@ -369,37 +369,6 @@ impl Replicator {
             self.depose(out);
             out.push(Output::Removed);
         }
-    }
-
-    /// Commits the entries that a quorum holds, if the last of them is of this leader's term. An
-    /// entry of an earlier term may be on a majority and still be replaced (Ongaro and Ousterhout
-    /// 2014, figure 8).
-    fn advance_commit(&mut self, out: &mut Outbox<Output>) {
-        let Some(leading) = &mut self.leading else { return };
-        if leading.commit_from.is_some_and(|from| self.now < from) {
-            return;
-        }
-        leading.commit_from = None;
-        let own = if mutant!("leader-counts-undurable-self") {
-            self.log.tip().index
-        } else {
-            self.log.durable().index
-        };
-        let held = |id: &NodeId| {
-            if *id == self.me {
-                return own;
-            }
-            leading.find_peer(id).map_or(LogIndex::ZERO, Peer::matched)
-        };
-        let reached = self.log.committable(self.log.configuration().committed(held), held);
-        let own_term = reached >= leading.first || mutant!("commit-older-term-by-counting");
-        if reached <= self.log.commit() || !own_term {
-            return;
-        }
-        let newly = self.log.sizes(self.log.commit(), reached);
-        leading.uncommitted_bytes = leading.uncommitted_bytes.saturating_sub(newly);
-        leading.notice_at.get_or_insert(self.now + self.config.commit_notice_after);
-        self.raise_commit(reached, out);
     }
 
     /// Writes the entries appended since the last flush, preceded by the commit index if it has

@@ -1,8 +1,8 @@
 //! [`Replicator`]: Raft log replication on one node, as leader or follower.
 //!
-//! This file dispatches inputs and timers, and persists the commit index. Each of the others
-//! implements one part of the protocol.
+//! This file dispatches inputs and timers. Each of the others implements one part of the protocol.
 
+mod commit_rule;
 mod compaction;
 pub(crate) mod consistency_level;
 mod follower;
@@ -384,25 +384,5 @@ impl Replicator {
             if mutant!("mark-ahead-of-commit") { self.log.tip().index } else { self.log.commit() };
         out.push(Output::Persist(Record::Commit(mark)));
         self.commit_persisted(self.log.commit());
-    }
-
-    /// Notes that a record on its way to the disk shows `index` as committed.
-    pub(crate) fn commit_persisted(&mut self, index: LogIndex) {
-        self.marked = self.marked.max(index);
-        if self.marked >= self.log.commit() {
-            self.mark_at = None;
-        }
-    }
-
-    pub(crate) fn raise_commit(&mut self, index: LogIndex, out: &mut Outbox<Output>) {
-        self.log.set_commit(index);
-        self.mark_at.get_or_insert(self.now + self.config.commit_mark_after);
-        if !self.snapshot_asked
-            && let Some(at) = self.snapshot_due()
-        {
-            self.snapshot_asked = true;
-            out.push(Output::SnapshotWanted { at });
-        }
-        out.push(Output::Committed(index));
     }
 }

@@ -1,21 +1,24 @@
-//! One follower as seen by its leader: match index, next index, flow control, and the sending of
-//! entries and snapshots.
+//! One follower as seen by its leader: its match index and next index, the probing of its log, and the choice of
+//! what to send to it next.
+
+mod conflict_backoff;
+mod flow_control;
+mod send_snapshot;
 
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use quorate_core::{
-    Entry, Instant, Lane, LogId, LogIndex, LogView, NodeId, Outbox, PeerState, SnapshotSource,
-    Term, buggify,
+    Entry, Instant, Lane, LogId, LogIndex, LogView, NodeId, Outbox, PeerState, Term,
 };
 
 use crate::config::Config;
 use crate::io::Output;
 use crate::log::Log;
-use crate::message::{EpochTable, Message, SnapshotHead};
+use crate::message::Message;
 use crate::replicator::lag::AppendTimes;
+use crate::replicator::peer::send_snapshot::SnapshotTransfer;
 
 /// The progress of a peer, as known to its leader.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -92,21 +95,6 @@ enum Mode {
     Probing,
     Streaming,
     Snapshot,
-}
-
-#[derive(Debug, Hash)]
-struct SnapshotTransfer {
-    snapshot: SnapshotSource,
-    /// The position of the next chunk; `None` when all chunks were sent.
-    next: Option<usize>,
-    /// The bytes that arrived without a gap.
-    received: usize,
-    /// Whether the peer has answered in this attempt.
-    answered: bool,
-    /// Whether the peer was asked in this attempt how much of the snapshot it has. It may have a
-    /// part from an earlier attempt, or from another leader with the same snapshot.
-    is_asked: bool,
-    head: SnapshotHead,
 }
 
 /// The parts of the leader's state that are needed for sending.
@@ -335,73 +323,6 @@ impl Peer {
         self.ask_at = Some(context.now + self.answer_timeout);
     }
 
-    /// The peer rejected an append because its log conflicts with the leader's. Moves the next index
-    /// back to the last common entry, which `table`, the last entry of each of the peer's terms, reveals.
-    pub(crate) fn back_off_after_conflict(
-        &mut self,
-        context: SendContext<'_>,
-        attempt: u64,
-        prev: LogIndex,
-        table: &EpochTable,
-    ) {
-        if attempt != self.attempt || self.mode == Mode::Snapshot {
-            return;
-        }
-        let agreed = context.log.last_common_index(table).max(self.matched);
-        if agreed >= prev {
-            // The peer refuses entries that it reports to have. Probing again at once could loop
-            // forever.
-            return;
-        }
-        self.adapt_timeout(context);
-        let is_fruitless = self.mode == Mode::Streaming && self.streamed_from == agreed.next();
-        self.fruitless += u32::from(is_fruitless);
-        if is_fruitless && self.fruitless > FRUITLESS_MAX {
-            // The peer may run an older release that cannot read the next entry. Send the log again at
-            // ever longer intervals, since it may be long.
-            let factor = 1 << (self.fruitless - FRUITLESS_MAX).min(DOUBLINGS_MAX);
-            self.start_over(Mode::Probing);
-            self.ask_at = Some(context.now + context.config.resend_after * factor);
-            return;
-        }
-        self.stream_from(agreed.next());
-    }
-
-    /// Processes a snapshot reply: the peer has the first `received` bytes.
-    ///
-    /// Answers may arrive out of order, so within an attempt only higher values count. The first
-    /// answer of an attempt counts as it is, since the peer may have lost data.
-    pub(crate) fn chunk_acked(
-        &mut self,
-        context: SendContext<'_>,
-        attempt: u64,
-        last: LogId,
-        received: u64,
-    ) {
-        if attempt != self.attempt || self.mode != Mode::Snapshot {
-            return;
-        }
-        let Some(transfer) = &mut self.transfer else { return };
-        if transfer.snapshot.last() != last {
-            return;
-        }
-        let total = transfer.snapshot.state_len();
-        let received = usize::try_from(received).unwrap_or(usize::MAX).min(total);
-        if transfer.answered && received <= transfer.received {
-            return;
-        }
-        let lost = received < transfer.received;
-        if lost || (transfer.is_asked && !transfer.answered) {
-            transfer.next = Some(received);
-        } else if let Some(next) = &mut transfer.next {
-            *next = received.max(*next);
-        }
-        transfer.answered = true;
-        transfer.received = received;
-        self.adapt_timeout(context);
-        self.await_answer(context);
-    }
-
     /// Messages in flight may be lost: probes the peer at the next flush.
     pub(crate) fn ask_now(&mut self) {
         self.start_over(Mode::Probing);
@@ -493,36 +414,6 @@ impl Peer {
         if may_know_all { end } else { end.min(log.commit()) }
     }
 
-    fn send_entries(&mut self, context: SendContext<'_>, out: &mut Outbox<Output>) {
-        let log = context.log;
-        let config = context.config;
-        let tip = self.send_limit(context);
-        while self.next <= tip
-            && self.inflight.len() < config.inflight_messages
-            && (self.inflight_bytes < config.inflight_bytes)
-            && (self.inflight.is_empty() || !buggify("one message on its way"))
-        {
-            let batch_bytes = if buggify("batch of one entry") { 1 } else { config.batch_bytes };
-            let (entries, size) = batch(log, self.next..=tip, batch_bytes, self.is_witness);
-            let Some(last) = entries.last().map(|entry| entry.id.index) else { return };
-            if self.inflight.is_empty() {
-                let live = self.next > self.end_at_last_flush || last == tip;
-                self.lane = if live { Lane::Live } else { Lane::CatchUp };
-            } else if self.lane == Lane::CatchUp && last == tip {
-                // The peer lacks only this batch. Wait until the slower lane is empty, then change
-                // the lane.
-                return;
-            }
-            let prev = self.next.previous();
-            let Some(term) = log.term_at(prev) else { return };
-            self.append(context, self.lane, LogId { term, index: prev }, entries, out);
-            self.commit_sent = self.commit_sent.max(log.commit().min(last));
-            self.next = last.next();
-            self.inflight.push_back((last, size));
-            self.inflight_bytes += size;
-        }
-    }
-
     /// Sends the commit index in an empty append. It follows an entry that the peer is known to
     /// have, so the peer never refuses it.
     fn send_notice(&mut self, context: SendContext<'_>, out: &mut Outbox<Output>) {
@@ -546,93 +437,11 @@ impl Peer {
         let message = Message::Append { term, prev, commit, attempt, entries };
         out.push(Output::Send { to: self.id.clone(), lane, message, overtakes: true });
     }
-
-    fn send_snapshot(&mut self, context: SendContext<'_>, out: &mut Outbox<Output>) {
-        let log = context.log;
-        let Some((newest, head)) = log.snapshot_source().zip(log.snapshot_head()) else { return };
-        // Finish a transfer in progress if the log still holds the entries after that snapshot.
-        let usable =
-            |transfer: &SnapshotTransfer| transfer.snapshot.last().index >= log.base().index;
-        let mut transfer =
-            self.transfer.take().filter(usable).unwrap_or_else(|| SnapshotTransfer {
-                snapshot: if self.is_witness { newest.without_state() } else { newest.clone() },
-                next: Some(0),
-                received: 0,
-                answered: false,
-                is_asked: false,
-                head: if self.is_witness { head.without_state() } else { head.clone() },
-            });
-        if self.mode != Mode::Snapshot {
-            // Resume an interrupted transfer at the last confirmed byte.
-            self.start_over(Mode::Snapshot);
-            transfer.next = Some(transfer.received);
-            transfer.answered = false;
-            transfer.is_asked = false;
-            self.ask_at = None;
-        }
-        let total = transfer.snapshot.state_len();
-        let tiny = total < 4_096 && buggify("tiny chunks of a snapshot");
-        let chunk = if tiny { 64 } else { context.config.snapshot_chunk_bytes };
-        let window = chunk * context.config.snapshot_chunks;
-        // The peer may have some chunks already. An empty chunk makes it report them.
-        let asks = !transfer.answered && total > chunk;
-        let may_be_sent = |offset: &usize| *offset < transfer.received + window;
-        while let Some(offset) = transfer.next.filter(may_be_sent) {
-            let end = if asks { offset } else { total.min(offset + chunk) };
-            let message = Message::SnapshotChunk {
-                term: context.term,
-                attempt: self.attempt,
-                head: transfer.head.clone(),
-                offset: offset as u64,
-                data: transfer.snapshot.read(offset..end),
-            };
-            let to = self.id.clone();
-            let lane = Lane::Snapshot;
-            out.push(Output::Send { to, lane, message, overtakes: true });
-            transfer.next = (end < total && !asks).then_some(end);
-            transfer.is_asked = asks;
-        }
-        self.transfer = Some(transfer);
-    }
-}
-
-/// The first entries of `range` up to a size of `batch_bytes`, at least one, and their size. For a
-/// witness the entries come without content, so that a whole backlog fits into one message. The
-/// witness needs the last entry of the backlog to let the rest commit.
-fn batch(
-    log: &Log,
-    range: RangeInclusive<LogIndex>,
-    batch_bytes: usize,
-    for_witness: bool,
-) -> (Vec<Entry>, usize) {
-    let mut entries = Vec::new();
-    let mut size = 0;
-    for entry in log.entries(range) {
-        let entry = if for_witness {
-            Entry { payload: entry.payload.for_witness(), ..*entry }
-        } else {
-            entry.clone()
-        };
-        if size > 0 && size + entry.size_bytes() > batch_bytes {
-            break;
-        }
-        size += entry.size_bytes();
-        entries.push(entry);
-    }
-    (entries, size)
 }
 
 /// The answer timeout grows up to this many times [`Config::resend_after`]. So a dead peer costs
 /// few messages, and a peer that returns without a new connection is found soon enough.
 const TIMEOUT_FACTOR_MAX: u32 = 8;
-
-/// If this many attempts fail in a row, the cause is not message loss: the peer cannot read the
-/// entries.
-const FRUITLESS_MAX: u32 = 8;
-
-/// The pause between refused attempts doubles this often: from 0.4 s to 51 s with the default
-/// [`Config::resend_after`].
-const DOUBLINGS_MAX: u32 = 8;
 
 /// A removed peer that stays silent is forgotten after this many times [`Config::resend_after`].
 const REMOVED_FACTOR_MAX: u32 = 50;
