@@ -1,7 +1,8 @@
 //! The node's part in its cluster: gossip and connections, the bootstrap, membership changes, leadership transfer, and
 //! the activation of features that every member must support.
 //!
-//! These parts read the [replica](crate::replica) and propose entries to it. They know nothing of client requests.
+//! These parts read the [replica](crate::replica) and propose entries to it. They don't track open requests,
+//! but some decide the answer to one, such as a request to transfer leadership.
 
 mod apply_lag_comparison;
 pub(crate) mod autopilot;

@@ -1,13 +1,20 @@
-//! Forwarded requests: requests of this node's clients that the leader must serve, either sent to
-//! it or queued until one is known.
+//! Forwarding: a follower sends the requests that only the leader can serve to it, or queues them until a leader is
+//! known. This file also receives them at the leader, and handles the answers.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use quorate_core::{Instant, NodeId, Term, buggify, mutant};
-use quorate_dist_state::Request;
+use quorate_core::{Change, Instant, NodeId, Outbox, Term, buggify, mutant};
+use quorate_dist_state::{Answer, Failure, Found, Request, UnknownOutcome};
 
+use crate::cluster::vote_transfer::VOTE_MOVES_MAX;
+use crate::effect::Effect;
+use crate::message::{FORWARD_LANE, PeerMessage};
 use crate::request_id::RequestId;
+use crate::requests::Requests;
+use crate::requests::context::RequestContext;
+use crate::requests::follower_reads::leader_request;
+use crate::requests::pending::Origin;
 
 /// The maximum number of queued requests, and also of forwarded ones.
 const WAITING_MAX: usize = 4_096;
@@ -208,5 +215,124 @@ impl Forwards {
 
     pub(crate) fn deadline(&self) -> Option<Instant> {
         self.deadlines.first().map(|(deadline, _)| *deadline)
+    }
+}
+
+/// How much before its deadline the leader answers a forwarded request that waits for copies, so
+/// that the list of missing nodes still reaches the client.
+const ANSWER_WITHIN: Duration = Duration::from_millis(50);
+
+impl Requests {
+    /// A peer forwards its client's request.
+    pub(crate) fn forwarded(
+        &mut self,
+        node: NodeId,
+        id: u64,
+        wait_ms: u32,
+        request: Request,
+        ctx: &mut RequestContext<'_>,
+    ) {
+        let origin = Origin::Peer { node, id };
+        if ctx.raft.is_leading() && !ctx.leadership.is_stopping() {
+            let deadline = ctx.now + Duration::from_millis(wait_ms.into());
+            self.serve(origin, deadline, request, ctx);
+        } else {
+            ctx.reply(origin, Answer::Failed(Failure::NotLeading));
+        }
+    }
+
+    pub(super) fn forward(&mut self, to: NodeId, waiting: Waiting, ctx: &mut RequestContext<'_>) {
+        let wait = waiting.deadline.since(ctx.now);
+        // The leader answers slightly before the deadline, so that the client learns which copies
+        // are missing, or that a member has an older release.
+        let may_be_held =
+            matches!(&waiting.request, Request::Write { command, .. } if command.op.format() > 2);
+        let margin = if waiting.request.waits_for_copies() || may_be_held {
+            ANSWER_WITHIN.min(wait / 4)
+        } else {
+            Duration::ZERO
+        };
+        let wait_ms = u32::try_from((wait - margin).as_millis()).unwrap_or(u32::MAX);
+        let request = leader_request(&waiting.request);
+        let id = self.forwards.sent(ctx.now, ctx.raft.voter().term(), to.clone(), waiting);
+        let message = PeerMessage::Forward { id, wait_ms, request };
+        ctx.out.push(Effect::Send { to, lane: FORWARD_LANE, message });
+    }
+
+    /// Asks the leader for a membership change. The log shows the result, so no request waits for the
+    /// answer.
+    pub(crate) fn ask_for(&mut self, leader: NodeId, change: Change, out: &mut Outbox<Effect>) {
+        let id = self.forwards.next_number();
+        let request = Request::Change(change);
+        let wait_ms = u32::try_from(VOTE_MOVES_MAX.as_millis()).unwrap_or(u32::MAX);
+        let message = PeerMessage::Forward { id, wait_ms, request };
+        out.push(Effect::Send { to: leader, lane: FORWARD_LANE, message });
+    }
+
+    /// A number that no forwarded request has.
+    pub(crate) const fn reserve_number(&mut self) -> u64 {
+        self.forwards.next_number()
+    }
+
+    /// The leader answered a forwarded request.
+    pub(crate) fn answered(
+        &mut self,
+        from: &NodeId,
+        id: u64,
+        answer: Answer,
+        ctx: &mut RequestContext<'_>,
+    ) {
+        let Some(sent) = self.forwards.answered(from, id) else { return };
+        let Sent { at: asked_at, term, waiting, .. } = sent;
+        if answer == Answer::Failed(Failure::NotLeading) {
+            // The request had no effect: forward it to the current leader. If `from` still seems to
+            // lead, wait for news instead of asking again at once, unless the news arrived before
+            // this answer.
+            let is_news = ctx.raft.voter().term() > term;
+            let leader = ctx.raft.leader().filter(|leader| *leader != from || is_news);
+            match leader.cloned() {
+                Some(leader) if leader != *ctx.raft.me() => self.forward(leader, waiting, ctx),
+                // This node leads now, so the news would never come.
+                Some(_) => {
+                    let Waiting { client, deadline, request } = waiting;
+                    self.serve(Origin::Client(client), deadline, request, ctx);
+                }
+                None => self.forwards.enqueue(waiting),
+            }
+        } else if let Answer::Found { found: Found::Revision, revision } = answer
+            && waiting.request != leader_request(&waiting.request)
+        {
+            self.follower_reads.leader_revision(asked_at, revision, waiting, ctx);
+        } else {
+            ctx.answer(waiting.client, answer);
+        }
+    }
+
+    /// If a leader is known, forwards the queued requests.
+    pub(crate) fn forward_queued(&mut self, ctx: &mut RequestContext<'_>) {
+        let Some(leader) = ctx.raft.leader().cloned() else { return };
+        self.forwards.take_back(ctx.now, &leader);
+        for waiting in self.forwards.take_queued() {
+            if leader == *ctx.raft.me() {
+                let Waiting { client, deadline, request } = waiting;
+                self.serve(Origin::Client(client), deadline, request, ctx);
+            } else {
+                self.forward(leader.clone(), waiting, ctx);
+            }
+        }
+    }
+
+    /// The stream to `peer` broke. The requests forwarded to it may or may not have taken effect.
+    pub(crate) fn peer_lost(&mut self, peer: &NodeId, ctx: &mut RequestContext<'_>) {
+        self.levels.drop_waits_of(peer, &mut self.pending);
+        for waiting in self.forwards.lost(peer) {
+            if waiting.request.mutates() && !mutant!("forward-retried-blindly") {
+                let answer = Answer::Unknown(UnknownOutcome::ForwardLost);
+                ctx.answer(waiting.client, answer);
+            } else {
+                self.forwards.enqueue(waiting);
+            }
+        }
+        self.forward_queued(ctx);
     }
 }

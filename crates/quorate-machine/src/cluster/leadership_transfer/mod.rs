@@ -1,6 +1,8 @@
 //! Leadership transfer: when a leader passes leadership on (on request, before it stops, when its
 //! disk or its state machine hangs, or to a better voter), and how that ends.
 
+mod slow_disk;
+
 use std::time::Duration;
 
 use quorate_core::{Change, Instant, LogIndex, LogView as _, MemberKind, NodeId, mutant};
@@ -10,6 +12,7 @@ use quorate_membership::HealthDigest;
 use quorate_replication::{self as replication, PeerState, Progress};
 
 use crate::cluster::apply_lag_comparison::Standings;
+use crate::cluster::leadership_transfer::slow_disk::FollowerLatency;
 use crate::cluster::members::Members;
 use crate::cluster::peers::Peers;
 use crate::cluster::vote_transfer::Votes;
@@ -52,24 +55,6 @@ struct Drain {
     until: Instant,
 }
 
-/// How long followers recently took to hold the leader's entries. A disk that is as slow as theirs
-/// does not hang.
-#[derive(Debug)]
-struct FollowerLatency {
-    /// The longest delay in the current period and in the one before.
-    longest: [Duration; 2],
-    /// When the period began.
-    since: Instant,
-}
-
-/// The leader's disk has not confirmed a write for at least an election timeout.
-#[derive(Debug, Clone, Copy)]
-struct DiskHang {
-    duration: Duration,
-    /// How long the disk may hang before another voter should lead.
-    patience: Duration,
-}
-
 impl LeadershipTransfer {
     pub(crate) fn new(now: Instant, is_managed: bool) -> Self {
         Self {
@@ -95,11 +80,6 @@ impl LeadershipTransfer {
         self.transfer_policy.rests_until()
     }
 
-    /// The disk has confirmed a record.
-    pub(crate) const fn disk_answered(&mut self) {
-        self.disk_waits_since = None;
-    }
-
     pub(crate) const fn is_stopping(&self) -> bool {
         self.is_stopping
     }
@@ -121,34 +101,6 @@ impl LeadershipTransfer {
         self.commit_before = NOT_CHECKED;
         self.commit_earlier = NOT_CHECKED;
         self.check_at = now + config.election_min / 2;
-    }
-
-    /// Notes whether the disk has confirmed all records.
-    pub(crate) fn watch_disk(&mut self, now: Instant, raft: &RaftReplica) {
-        if raft.records_in_flight() == 0 {
-            self.disk_waits_since = None;
-        } else {
-            self.disk_waits_since.get_or_insert(now);
-        }
-    }
-
-    /// `None` unless the leader's disk hangs.
-    fn disk_hang(&self, now: Instant, raft: &RaftReplica) -> Option<DiskHang> {
-        let duration = self.disk_waits_since.map_or(Duration::ZERO, |at| now.since(at));
-        let hangs = duration >= raft.config().election_max && !mutant!("disk-not-watched");
-        hangs.then(|| DiskHang { duration, patience: self.disk_patience(now, raft) })
-    }
-
-    /// Resigns if the disk has hung for too long and another voter could be elected. Returns whether it
-    /// did. A leader without a possible successor keeps leading.
-    pub(crate) fn resigns(&self, now: Instant, raft: &mut RaftReplica) -> bool {
-        let is_too_long = |hang: DiskHang| hang.duration >= hang.patience.saturating_mul(3) / 2;
-        let resigns = self.disk_hang(now, raft).is_some_and(is_too_long)
-            && transfer_candidates(raft).any(|(id, _)| raft.replicator().could_lead(id));
-        if resigns {
-            raft.vote(now, election::Input::Resign);
-        }
-        resigns
     }
 
     /// Checks regularly whether another voter should lead. Returns whether a transfer began.
@@ -192,25 +144,6 @@ impl LeadershipTransfer {
         let why = if unfit { TransferReason::Unwell } else { TransferReason::Preferred };
         self.transfer(now, to, why, raft);
         true
-    }
-
-    fn measure_followers(&mut self, now: Instant, hangs: bool, raft: &RaftReplica) {
-        let wait = raft.replicator().quorum_lag(now);
-        let latency = &mut self.follower_latency;
-        // Keep the delays while this node's disk hangs: it may be as slow as theirs.
-        if !hangs && now >= latency.since + raft.config().election_max * 2 {
-            latency.longest = [Duration::ZERO, latency.longest[0]];
-            latency.since = now;
-        }
-        latency.longest[0] = latency.longest[0].max(wait);
-    }
-
-    /// How long a leader's disk may hang before another voter should lead: the longest election
-    /// timeout, or 3 times as long as the followers take.
-    pub(crate) fn disk_patience(&self, now: Instant, raft: &RaftReplica) -> Duration {
-        let [this, before] = self.follower_latency.longest;
-        let others = this.max(before).max(raft.replicator().quorum_lag(now));
-        raft.config().election_max.max(others.saturating_mul(SLOWER_THAN_OTHERS))
     }
 
     /// The best transfer target: one whose state machine doesn't trail, then healthy before degraded, then by highest
@@ -488,5 +421,3 @@ fn transfer_candidates(raft: &RaftReplica) -> impl Iterator<Item = (&NodeId, u8)
 pub(crate) const DRAIN_MAX: Duration = STUCK;
 /// Stands for the commit index before the first check.
 const NOT_CHECKED: LogIndex = LogIndex(u64::MAX);
-/// A disk hangs if it is this many times slower than those of the followers.
-const SLOWER_THAN_OTHERS: u32 = 3;
