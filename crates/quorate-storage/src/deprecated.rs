@@ -4,7 +4,7 @@ use quorate_core::{LogId, renamed};
 
 use crate::disk::data_dir_view::DataDirView;
 use crate::disk::diskless::CellDisk;
-use crate::disk::file_disk::DataDirError;
+use crate::disk::file_disk::directory_lock::DataDirError;
 use crate::error::WriteError;
 use crate::journal::Journal;
 

@@ -111,7 +111,8 @@ pub use boxed_future::BoxedFuture;
 pub use deprecated::*;
 pub use ended::Ended;
 pub use event_loop::{DriveEnd, IDLE_MAX, Perform, Pulse, WithPermit, drive, run};
-pub use keyring::{Key, KeyError, KeyId, Keyring, KeyringError, OpenError, Plain, SealError};
+pub use keyring::encryption::{OpenError, SealError};
+pub use keyring::{Key, KeyError, KeyId, Keyring, KeyringError, Plain};
 pub use peer_events::{PeerEvent, PeerEvents};
 pub use quorate_core::{BootClock, Disk, entropy};
 pub use quorate_storage::{

@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 
 use quorate_core::{Disk, DiskFile};
 
-use crate::disk::file_disk::{DataDirError, LOCK, RealFile, names, path_of};
+use crate::disk::file_disk::directory_lock::{DataDirError, LOCK};
+use crate::disk::file_disk::{RealFile, names, path_of};
 use crate::disk::path_error::with_path;
 use crate::format::file_names::Name;
 

@@ -9,7 +9,7 @@ use chacha20poly1305::aead::{Aead as _, Payload};
 use chacha20poly1305::{KeyInit as _, XChaCha20Poly1305, XNonce};
 use zeroize::Zeroizing;
 
-use super::SealError;
+use crate::keyring::encryption::SealError;
 
 /// A secret of 32 bytes that all nodes of a cluster share.
 ///

@@ -3,12 +3,14 @@
 use std::fmt;
 use std::sync::Arc;
 
-use chacha20poly1305::aead::{Aead as _, Payload};
-use chacha20poly1305::{XChaCha20Poly1305, XNonce};
+use chacha20poly1305::XChaCha20Poly1305;
 use parking_lot::RwLock;
 
+pub(crate) mod encryption;
 mod key;
+mod rotation;
 
+use encryption::SealError;
 pub use key::{Key, KeyError, KeyId};
 
 /// The keys of a cluster. The first key seals packets, all keys open them. Clones share the same
@@ -99,54 +101,6 @@ impl Keyring {
         self.0.write().plain = plain;
     }
 
-    /// Adds `key` for opening packets, and returns its id.
-    ///
-    /// # Errors
-    ///
-    /// [`KeyringError::Installed`], [`KeyringError::Full`]. Nothing changes then.
-    pub fn install(&self, key: &Key) -> Result<KeyId, KeyringError> {
-        let id = key.id();
-        let cipher = key.cipher();
-        let mut ring = self.0.write();
-        if ring.keys.iter().any(|(known, _)| *known == id) {
-            return Err(KeyringError::Installed { id });
-        }
-        if ring.keys.len() >= Self::KEYS_MAX {
-            return Err(KeyringError::Full);
-        }
-        ring.keys.push((id, cipher));
-        Ok(id)
-    }
-
-    /// Seals with this key from now on. Install it on all nodes first; a node without it refuses
-    /// the packets of this node.
-    ///
-    /// # Errors
-    ///
-    /// [`KeyringError::Unknown`]. Nothing changes then.
-    pub fn use_key(&self, id: KeyId) -> Result<(), KeyringError> {
-        let mut ring = self.0.write();
-        let at = ring.position(id)?;
-        ring.keys.swap(0, at);
-        Ok(())
-    }
-
-    /// Removes this key and wipes it from memory.
-    ///
-    /// # Errors
-    ///
-    /// [`KeyringError::InUse`], [`KeyringError::Unknown`]. Nothing changes then.
-    pub fn remove(&self, id: KeyId) -> Result<(), KeyringError> {
-        let mut ring = self.0.write();
-        match ring.position(id)? {
-            0 => Err(KeyringError::InUse { id }),
-            at => {
-                ring.keys.remove(at);
-                Ok(())
-            }
-        }
-    }
-
     /// The ids of all keys. The first one seals.
     #[must_use]
     pub fn ids(&self) -> Vec<KeyId> {
@@ -163,60 +117,6 @@ impl Keyring {
     #[must_use]
     pub fn sends_plain(&self) -> bool {
         self.0.read().plain == Plain::Sent
-    }
-
-    /// Whether `bytes` begin like a sealed packet, not like a frame.
-    #[must_use]
-    pub fn is_sealed(bytes: &[u8]) -> bool {
-        bytes.first().is_some_and(|version| (VERSION..=VERSION_MAX).contains(version))
-    }
-
-    /// Seals `content` for `purpose`.
-    ///
-    /// # Errors
-    ///
-    /// [`SealError`]. Send nothing then.
-    pub fn seal(&self, purpose: &[u8], content: &[u8]) -> Result<Vec<u8>, SealError> {
-        let mut nonce = [0; NONCE_BYTES];
-        randomness(&mut nonce)?;
-        self.seal_with(nonce, purpose, content)
-    }
-
-    fn seal_with(
-        &self,
-        nonce: [u8; NONCE_BYTES],
-        purpose: &[u8],
-        content: &[u8],
-    ) -> Result<Vec<u8>, SealError> {
-        let ring = self.0.read();
-        let (id, cipher) = &ring.keys[0];
-        let head = head(*id);
-        let payload = Payload { msg: content, aad: &associated(head, purpose) };
-        let sealed = cipher.encrypt(&XNonce::from(nonce), payload).map_err(|_| SealError)?;
-        let mut bytes = Vec::with_capacity(Self::OVERHEAD + content.len());
-        bytes.extend_from_slice(&head);
-        bytes.extend_from_slice(&nonce);
-        bytes.extend_from_slice(&sealed);
-        Ok(bytes)
-    }
-
-    /// Opens `bytes` that were sealed for `purpose` with a key of this ring.
-    ///
-    /// # Errors
-    ///
-    /// [`OpenError`]. Count it and drop the packet.
-    pub fn open(&self, purpose: &[u8], bytes: &[u8]) -> Result<Vec<u8>, OpenError> {
-        let (head, rest) = bytes.split_first_chunk::<HEAD_BYTES>().ok_or(OpenError::Cut)?;
-        let (nonce, sealed) = rest.split_first_chunk::<NONCE_BYTES>().ok_or(OpenError::Cut)?;
-        if head[0] != VERSION {
-            return Err(OpenError::Version { theirs: head[0] });
-        }
-        let id = KeyId([head[1], head[2], head[3], head[4]]);
-        let ring = self.0.read();
-        let key = ring.keys.iter().find(|(known, _)| *known == id);
-        let (_, cipher) = key.ok_or(OpenError::UnknownKey { id })?;
-        let payload = Payload { msg: sealed, aad: &associated(*head, purpose) };
-        cipher.decrypt(&XNonce::from(*nonce), payload).map_err(|_| OpenError::Forged)
     }
 }
 
@@ -263,62 +163,6 @@ pub enum KeyringError {
     },
 }
 
-/// The operating system returned no randomness, so nothing was sealed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the operating system returned no random bytes")]
-pub struct SealError;
-
-/// Why a packet was not opened.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum OpenError {
-    /// The packet is too short.
-    #[error("too short for a sealed packet: it was truncated on its way")]
-    Cut,
-    /// The packet has a format version that this build does not know.
-    #[error(
-        "sealed in format version {theirs}, which this release does not know: upgrade this node"
-    )]
-    Version {
-        /// The version of the packet.
-        theirs: u8,
-    },
-    /// The packet was sealed with a key that is not installed.
-    #[error("sealed with key {id}, which is not installed on this node")]
-    UnknownKey {
-        /// The id of the key.
-        id: KeyId,
-    },
-    /// The packet was changed on its way, or sealed for another cluster or purpose.
-    #[error(
-        "the seal is not valid: the packet is forged, or from another cluster with the same key"
-    )]
-    Forged,
-}
-
-impl OpenError {
-    /// The name of this error in counters.
-    #[must_use]
-    pub const fn reason(&self) -> &'static str {
-        match self {
-            Self::Cut => "cut_seal",
-            Self::Version { .. } => "unknown_seal",
-            Self::UnknownKey { .. } => "unknown_key",
-            Self::Forged => "forged",
-        }
-    }
-}
-
-const fn head(id: KeyId) -> [u8; HEAD_BYTES] {
-    let [a, b, c, d] = id.0;
-    [VERSION, a, b, c, d]
-}
-
-/// The associated data: the head of the packet and its purpose.
-fn associated(head: [u8; HEAD_BYTES], purpose: &[u8]) -> Vec<u8> {
-    [head.as_slice(), purpose].concat()
-}
-
 fn randomness(bytes: &mut [u8]) -> Result<(), SealError> {
     #[cfg(feature = "simulated")]
     if crate::simulated::SimulatedHost::current().is_some() {
@@ -338,6 +182,7 @@ const TAG_BYTES: usize = 16;
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::keyring::encryption::OpenError;
 
     fn key(of: u8) -> Key {
         let mut bytes = [of; Key::BYTES];

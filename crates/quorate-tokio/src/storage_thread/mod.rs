@@ -1,6 +1,8 @@
 //! The storage thread: writes records to the journal with group commit, and reports them when they
 //! are durable.
 
+mod group_commit;
+
 use std::error::Error;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
@@ -14,6 +16,7 @@ use quorate_storage::{Journal, WriteError};
 
 #[cfg(feature = "simulated")]
 use crate::simulated::{DiskWork, SimulatedHost};
+use crate::storage_thread::group_commit::Batch;
 
 /// A journal on its own thread. Records are submitted without waiting. When a batch is durable, its
 /// last token is reported.
@@ -310,77 +313,6 @@ impl<F: Fn(Result<Token, StorageError>)> Worker<F> {
         Ok(())
     }
 
-    /// Writes `first` and the waiting records, up to [`BATCH_BYTES`], and syncs once.
-    fn batch(&mut self, first: Job, jobs: &Receiver<Job>) -> Result<(), WriteError> {
-        let began = self.gauges.begin();
-        let batch = self.write(first, jobs, ENTRIES_AFTER_COMMIT);
-        let synced = self.sync_batch(&batch);
-        self.report_batch(began, batch, synced)
-    }
-
-    /// Writes `first` and the waiting records, up to [`BATCH_BYTES`]. If `first` is a commit index, it waits up to
-    /// `patience` for the next record.
-    fn write(&mut self, first: Job, jobs: &Receiver<Job>, patience: Duration) -> Batch {
-        let on_disk = self.durability == Durability::Fsync;
-        let mut batch = Batch { on_disk, ..Batch::default() };
-        let mut next = Some(first);
-        while let Some(job) = next {
-            let written = match &job.work {
-                Work::Write(_, record) => self.journal.write(record),
-                Work::Compact(snapshot) => self.journal.compact(snapshot),
-            };
-            if let Err(error) = written {
-                batch.failed = Some(error);
-                break;
-            }
-            batch.add(&job);
-            // The sync after a snapshot frees the segments that it replaces, so it must not be
-            // delayed.
-            let is_snapshot = matches!(job.work, Work::Write(_, Record::Snapshot(_)));
-            if is_snapshot || batch.bytes >= BATCH_BYTES {
-                break;
-            }
-            next = match job.work {
-                Work::Write(_, Record::Commit(_)) if batch.records == 1 && !patience.is_zero() => {
-                    jobs.recv_timeout(patience).ok()
-                }
-                _ => jobs.try_recv().ok(),
-            };
-        }
-        batch
-    }
-
-    /// Even if a record was refused, those before it must be synced. After a disk failure the
-    /// journal refuses the sync, so no uncertain record is reported.
-    fn sync_batch(&mut self, batch: &Batch) -> Result<(), WriteError> {
-        match batch.last {
-            None => Ok(()),
-            Some(_) if batch.on_disk => self.sync(),
-            Some(_) => self.journal.flush(),
-        }
-    }
-
-    /// Reports a durable batch. Returns the error that ends the thread.
-    fn report_batch(
-        &self,
-        began: Instant,
-        batch: Batch,
-        synced: Result<(), WriteError>,
-    ) -> Result<(), WriteError> {
-        self.gauges.end(began, &batch, synced.is_ok());
-        if synced.is_ok()
-            && let Some(last) = batch.last
-        {
-            (self.report.0)(Ok(last));
-        }
-        match (synced, batch.failed) {
-            // The error of the record is the cause. The other one only says that the journal is
-            // closed.
-            (Err(WriteError::Poisoned) | Ok(()), Some(why)) => Err(why),
-            (synced, _) => synced,
-        }
-    }
-
     /// Work after the report of a batch: a delayed sync, or the next piece of background work.
     fn do_deferred_work(&mut self, is_idle: bool) -> Result<(), WriteError> {
         let is_sync_due = self.journal.is_unsynced() && BootClock.now() - self.synced >= SYNC_EVERY;
@@ -497,36 +429,6 @@ fn explain(error: WriteError) -> StorageError {
         source => StorageError::Failed { source },
     }
 }
-
-#[derive(Default)]
-struct Batch {
-    records: u64,
-    bytes: u64,
-    last: Option<Token>,
-    /// Whether it is reported only when it is durable.
-    on_disk: bool,
-    /// Why the record after the last one was refused.
-    failed: Option<WriteError>,
-}
-
-impl Batch {
-    const fn add(&mut self, job: &Job) {
-        self.on_disk |= job.on_disk;
-        self.records += 1;
-        self.bytes += job.bytes;
-        if let Work::Write(token, _) = job.work {
-            self.last = Some(token);
-        }
-    }
-}
-
-/// The size at which a batch ends, in bytes. It bounds the delay of the first token in a long
-/// queue. Disks reach their full speed with much smaller batches.
-const BATCH_BYTES: u64 = 16 << 20;
-
-/// How long a batch that begins with a commit index waits for more. A node submits its commit index just before
-/// new entries. If the thread synced between the two, the entries would have to wait for two syncs.
-const ENTRIES_AFTER_COMMIT: Duration = Duration::from_millis(1);
 
 /// How long the queue must be empty before a durable mark is written. Long enough that a steady
 /// trickle of records causes no marks.

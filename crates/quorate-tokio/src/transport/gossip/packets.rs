@@ -6,7 +6,8 @@ use quorate_wire::{DecodeError, EncodeError, Frame, FrameHeader, FrameKind, Limi
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::keyring::{Keyring, SealError};
+use crate::keyring::Keyring;
+use crate::keyring::encryption::SealError;
 use crate::transport::framing;
 
 /// Encodes a value as the content of a packet.

@@ -1,0 +1,141 @@
+//! Begins a new segment when the current one is full, and recycles the segments that a snapshot has replaced.
+
+use std::io;
+
+use quorate_core::{Ballot, DiskFile, mutant};
+
+use crate::error::WriteError;
+use crate::format::file_names::Name;
+use crate::format::segment::{self, Head, Sealed, Tail};
+use crate::journal::Journal;
+
+/// An open file that is about to become a segment.
+struct Spare {
+    number: u64,
+    file: Box<dyn DiskFile>,
+    /// Its size in bytes.
+    capacity: u64,
+}
+
+impl Journal {
+    /// Writes and syncs the batch up to `start`, and begins a new segment for the rest. If the disk
+    /// is full, the rest is dropped.
+    pub(crate) fn change_segment(&mut self, start: usize) -> Result<(), WriteError> {
+        let size = self.batch.len() - start;
+        let result = self
+            .write_batch(start)
+            .and_then(|()| if mutant!("segment-left-unsynced") { Ok(()) } else { self.sync_tail() })
+            .and_then(|()| self.next_segment(size));
+        if result.is_err() {
+            self.batch.clear();
+        }
+        result
+    }
+
+    /// Begins a new segment with space for a frame of `size` bytes. The old segment is synced
+    /// already.
+    fn next_segment(&mut self, size: usize) -> Result<(), WriteError> {
+        self.begin_segment(self.tail.sealed.generation, size)
+    }
+
+    /// As [`Self::next_segment`], for a segment that follows the generation `previous`, which may be
+    /// [`Head::NO_PREVIOUS`].
+    pub(crate) fn begin_segment(&mut self, previous: u64, size: usize) -> Result<(), WriteError> {
+        let mut head = Head {
+            version: self.format,
+            generation: self.tail.sealed.generation + 1,
+            previous,
+            base: self.counter,
+            durable: self.counter,
+            checkpoint: self.state.clone(),
+        };
+        if mutant!("ballot-lost-on-segment-switch") {
+            head.checkpoint.ballot = Ballot::default();
+        }
+        let bytes = head.encode()?;
+        let Spare { number, mut file, capacity } = self.take_spare((bytes.len() + size) as u64)?;
+        let segment = Name::Segment(head.generation).text();
+        let name = Name::Spare(number).text();
+        let begin = || -> io::Result<_> {
+            file.write_at(0, &bytes)?;
+            file.sync()?;
+            // The rename comes after the sync, so that every file with the name of a segment has a
+            // complete head. Otherwise the file is damaged.
+            self.disk.rename(&name, &segment)?;
+            if !mutant!("segment-name-not-durable") {
+                self.disk.sync_names()?;
+            }
+            Ok(file)
+        };
+        let file = begin().map_err(|source| WriteError::Disk { source })?;
+        let sealed = Sealed { generation: head.generation, highest: Default::default(), capacity };
+        let tail = Tail { sealed, file, offset: bytes.len() as u64 };
+        self.sealed.push_back(std::mem::replace(&mut self.tail, tail).sealed);
+        Ok(())
+    }
+
+    /// Takes or creates a spare with space for `size` bytes.
+    fn take_spare(&mut self, size: u64) -> Result<Spare, WriteError> {
+        if size > self.options.segment_bytes {
+            let (number, file) = self.create_spare(size)?;
+            return Ok(Spare { number, file, capacity: size });
+        }
+        self.ensure_spares()?;
+        let number = self.spares.pop_front().ok_or(WriteError::Poisoned)?;
+        let file = self.disk.open(&Name::Spare(number).text());
+        let file = file.map_err(|source| WriteError::Disk { source })?;
+        Ok(Spare { number, file, capacity: self.options.segment_bytes })
+    }
+
+    pub(crate) fn create_spare(&mut self, size: u64) -> io::Result<(u64, Box<dyn DiskFile>)> {
+        let number = self.next_spare;
+        self.next_spare += 1;
+        let file = segment::create(&mut *self.disk, &Name::Spare(number).text(), size)?;
+        Ok((number, file))
+    }
+
+    pub(super) fn has_covered(&self) -> bool {
+        let covered = self.state.covered();
+        let is_covered =
+            |sealed: &Sealed| sealed.highest <= covered || mutant!("journal-recycles-too-early");
+        self.sealed.front().is_some_and(is_covered)
+    }
+
+    /// Recycles the segments and removes the snapshots that the newest snapshot replaces. The mark
+    /// of that snapshot is durable.
+    pub(crate) fn recycle(&mut self) -> io::Result<()> {
+        let mut freed = Vec::new();
+        while self.has_covered()
+            && let Some(sealed) = self.sealed.pop_front()
+        {
+            if let Some(spare) = self.release(&sealed, freed.len())? {
+                freed.push(spare);
+            }
+        }
+        let newest = self.state.covered().0;
+        for index in self.snapshots.extract_if(.., |index| *index != newest) {
+            self.disk.remove(&Name::Snapshot(index).text())?;
+        }
+        // A recycled file is reused only after its new name is durable. Otherwise a crash could
+        // bring the old name back, and new records would appear in an old segment.
+        self.disk.sync_names()?;
+        self.spares.extend(freed);
+        Ok(())
+    }
+
+    /// Turns a segment into a spare, or removes the file if there are enough spares. The spare may
+    /// be used once its name is durable. `freed` counts segments that became spares in the same
+    /// step.
+    pub(crate) fn release(&mut self, sealed: &Sealed, freed: usize) -> io::Result<Option<u64>> {
+        let name = Name::Segment(sealed.generation).text();
+        let fits = sealed.capacity == self.options.segment_bytes;
+        if !fits || self.spares.len() + freed >= self.options.spares_max {
+            self.disk.remove(&name)?;
+            return Ok(None);
+        }
+        let number = self.next_spare;
+        self.next_spare += 1;
+        self.disk.rename(&name, &Name::Spare(number).text())?;
+        Ok(Some(number))
+    }
+}
