@@ -1,31 +1,35 @@
 //! `quorated`: a quorate node as a process, with its HTTP API.
 
 mod arbiter;
+mod check_config;
 mod cli;
 mod error_chain;
 mod exit;
 mod external_store;
 mod flag_hints;
+mod graceful_shutdown;
 mod logging;
 mod platform;
 mod primary;
+mod restart;
 
 use std::io::Write as _;
-use std::path::PathBuf;
-use std::process::{Command, ExitCode};
+use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Parser as _;
-use quorate::{ConfigOption, Node, NodeBuilder, StopReason};
+use quorate::{Node, NodeBuilder};
 use quorate_api::Server;
 use quorate_tokio::StopSignals;
-use tracing_appender::non_blocking::WorkerGuard;
 
+use crate::check_config::check_config;
 use crate::cli::Cli;
 use crate::error_chain::chain;
 use crate::exit::{Exit, Failure};
 use crate::external_store::Purpose;
+use crate::graceful_shutdown::{ShutdownWaits, run_until_stopped};
 use crate::platform::{file_limit, pid_one, systemd};
+use crate::restart::restart_process;
 
 /// Requests make many small allocations, so a node serves more of them with mimalloc than with the system allocator.
 /// Systems other than Linux are only for development, and don't have to build it.
@@ -78,33 +82,6 @@ enum End {
     Rejoin,
 }
 
-/// Replaces this process with a new one with the same arguments. The process id stays the same, so a
-/// service manager sees no exit. Returns only if that fails.
-fn restart_process(log: WorkerGuard) -> ExitCode {
-    tracing::info!("restarting, to join the cluster again");
-    drop(log);
-    let error = match std::env::current_exe() {
-        Ok(path) => {
-            platform::exec(Command::new(program_to_restart(path)).args(std::env::args_os().skip(1)))
-        }
-        Err(error) => error,
-    };
-    let _ =
-        writeln!(std::io::stderr(), "quorated cannot restart itself: {error}; start it manually");
-    Exit::Internal.into()
-}
-
-/// The program to restart, if `path` is that of this process. After an upgrade Linux appends
-/// ` (deleted)` to the path of the file that was replaced. If there is no new file, the running one is
-/// still available.
-fn program_to_restart(path: PathBuf) -> PathBuf {
-    match path.to_str().and_then(|text| text.strip_suffix(" (deleted)")).map(PathBuf::from) {
-        Some(new) if new.is_file() => new,
-        Some(_) => PathBuf::from("/proc/self/exe"),
-        None => path,
-    }
-}
-
 /// Runs a node until a signal stops it or it fails.
 fn run(cli: &Cli) -> Result<End, Failure> {
     let config = cli.config().map_err(|error| (Exit::Usage, chain(&*error)))?;
@@ -122,19 +99,6 @@ fn run(cli: &Cli) -> Result<End, Failure> {
     // Otherwise a client with an open connection could keep the process alive.
     runtime.shutdown_timeout(Duration::from_millis(200));
     ended
-}
-
-/// Prints the options, and runs the checks of a real start that need no file, port or other machine.
-async fn check_config(config: quorate::Config) -> Result<End, Failure> {
-    for ConfigOption { name, value, origin, .. } in config.options() {
-        let origin = origin.map_or_else(|| "default".to_owned(), |origin| origin.to_string());
-        // The reader may have closed the pipe, as `head` does.
-        let _ = writeln!(std::io::stdout(), "{name:<32}{value:<31} {origin}");
-    }
-    for note in config.notes() {
-        tracing::warn!("{}", flag_hints::named_in(&note));
-    }
-    checked_builder(config, Purpose::Check).await.map(|_| End::Requested)
 }
 
 async fn checked_builder(
@@ -203,81 +167,6 @@ async fn serve(config: quorate::Config, drain: Duration) -> Result<End, Failure>
     run_until_stopped(&node, &mut signals, waits).await
 }
 
-/// Waits until the node stops by itself, or shuts it down at a signal.
-async fn run_until_stopped(
-    node: &Node,
-    signals: &mut StopSignals,
-    waits: ShutdownWaits,
-) -> Result<End, Failure> {
-    let stopped = tokio::select! {
-        biased;
-        reason = node.stopped() => Some(reason),
-        () = signals.next() => None,
-    };
-    let is_requested = stopped.is_none();
-    let reason = match stopped {
-        Some(reason) => reason,
-        None => shut_down(node, signals, waits).await?,
-    };
-    match reason {
-        StopReason::Asked => {
-            tracing::info!("drained");
-            Ok(End::Requested)
-        }
-        // The node joins the cluster again at its next start.
-        StopReason::RestoredFromOldCopy | StopReason::Diverged | StopReason::Recovered => {
-            Ok(if is_requested { End::Requested } else { End::Rejoin })
-        }
-        reason => Err((Exit::of_stop(&reason), reason.to_string())),
-    }
-}
-
-/// How long the process waits for a node that is shutting down.
-#[derive(Clone, Copy)]
-struct ShutdownWaits {
-    /// After the first signal, when the node drains its clients and an ephemeral node leaves the cluster.
-    graceful: Duration,
-    /// After a second signal, when only the last writes to the disk remain.
-    disk: Duration,
-}
-
-impl ShutdownWaits {
-    fn new(config: &quorate::Config, drain: Duration) -> Self {
-        let disk = drain.max(DISK_WAIT);
-        let clients = config.api.drain_grace.saturating_add(drain);
-        let leave =
-            if config.ephemeral.enabled { config.ephemeral.leave_timeout } else { Duration::ZERO };
-        Self { graceful: clients.max(leave).saturating_add(disk), disk }
-    }
-}
-
-/// Shuts the node down gracefully. A second signal stops it without waiting for clients.
-async fn shut_down(
-    node: &Node,
-    signals: &mut StopSignals,
-    waits: ShutdownWaits,
-) -> Result<StopReason, Failure> {
-    tracing::info!("draining");
-    systemd::stopping();
-    node.stop();
-    tokio::select! {
-        biased;
-        reason = stopped_within(node, waits.graceful) => reason,
-        () = signals.next() => {
-            tracing::info!("second signal: no longer waiting for clients");
-            node.stop_now();
-            stopped_within(node, waits.disk).await
-        }
-    }
-}
-
-/// Waits up to `wait` for a stopping node to finish.
-async fn stopped_within(node: &Node, wait: Duration) -> Result<StopReason, Failure> {
-    let text = "the disk has not finished the last writes; acknowledged writes are stored";
-    let ended = tokio::time::timeout(wait, node.stopped()).await;
-    ended.map_err(|_| (Exit::Internal, text.to_owned()))
-}
-
 /// Opens the arbiter's disk and the external store if they are configured, and starts the node.
 async fn start(server: Server, mut config: quorate::Config) -> Result<Node, Failure> {
     let mut disk = None;
@@ -290,22 +179,4 @@ async fn start(server: Server, mut config: quorate::Config) -> Result<Node, Fail
         node = node.disk(disk).disk_lease(lease);
     }
     server.start(node).await.map_err(|error| (Exit::of_api(&error), chain(&error)))
-}
-
-/// How long a stopping node waits for its disk, even with a shorter `--drain-seconds`.
-const DISK_WAIT: Duration = Duration::from_secs(5);
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_node_restarts_although_its_program_file_was_replaced() {
-        let file = std::env::current_exe().unwrap();
-        let deleted = |path: &str| PathBuf::from(format!("{path} (deleted)"));
-        assert_eq!(program_to_restart(file.clone()), file);
-        assert_eq!(program_to_restart(deleted(file.to_str().unwrap())), file, "the new file");
-        let running = program_to_restart(deleted("/no/such/file"));
-        assert_eq!(running.canonicalize().unwrap(), file, "the running program");
-    }
 }

@@ -1,6 +1,8 @@
 //! One connection to a node. It multiplexes many calls, whose responses may arrive in any order, and detects a hanging
 //! node with pings.
 
+mod hang_detection;
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
@@ -20,8 +22,7 @@ use quorate_wire::{
 };
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, ReadHalf, WriteHalf};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot};
-use tokio::task::yield_now;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::dial::{connect, greeting};
 use crate::error::DialError;
@@ -351,48 +352,6 @@ impl Connection {
         }
     }
 
-    /// Checks the node while a response is overdue, even if its caller has gone: later calls would wait in vain, too.
-    async fn monitor_liveness(&self) {
-        loop {
-            let last = self.calls().next;
-            sleep(CHECK_EVERY).await;
-            // After a pause of this process, let the reader take the bytes that have arrived
-            // meanwhile.
-            yield_now().await;
-            let oldest = self.calls().waiting.first_key_value().map(|(number, _)| *number);
-            if oldest.is_some_and(|oldest| oldest <= last) {
-                self.check_liveness(Instant::now());
-            }
-        }
-    }
-
-    /// Sends a ping to a node with an overdue response, and closes the connection if the node stays silent.
-    fn check_liveness(&self, now: Instant) -> ConnectionState {
-        let mut calls = self.calls();
-        let last_heard = calls.last_heard;
-        let is_silent =
-            calls.last_ping.is_some_and(|ping| last_heard <= ping && now - ping >= SILENT_MAX);
-        let is_ping_due =
-            calls.last_ping.is_none_or(|ping| last_heard > ping && now - ping >= CHECK_EVERY);
-        if is_silent {
-            calls.state = ConnectionState::Closed;
-            self.state_changed.notify_one();
-        } else if is_ping_due && calls.state != ConnectionState::Closed {
-            calls.last_ping = Some(now);
-            // A ping always fits into a frame.
-            let _ = self.queue_frame(&mut calls, &ClientRequest::Ping);
-            self.ping_ends.store(calls.queued_bytes, Ordering::Relaxed);
-        }
-        calls.state
-    }
-
-    fn note_sent(&self, bytes: usize, now: impl FnOnce() -> Instant) {
-        let before = self.sent.fetch_add(bytes as u64, Ordering::Relaxed);
-        if before < self.ping_ends.load(Ordering::Relaxed) {
-            self.calls().last_ping = Some(now());
-        }
-    }
-
     /// Notifies all waiting callers that no response will arrive.
     fn end(&self) {
         // The writer has ended, so queued bytes are never sent.
@@ -566,9 +525,6 @@ const ANSWER_MARGIN: Duration = Duration::from_millis(50);
 /// The interval between checks of a node with an overdue response, and of a waiting call.
 const CHECK_EVERY: Duration = Duration::from_millis(500);
 
-/// How long a node may stay silent after a ping.
-const SILENT_MAX: Duration = Duration::from_millis(1_500);
-
 /// Longer than a node works on any call.
 const NODE_WORK_MAX: Duration = Duration::from_secs(61);
 
@@ -578,6 +534,7 @@ const BUFFER_KEPT_MAX: usize = 256 << 10;
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::connection::hang_detection::SILENT_MAX;
 
     #[test]
     fn a_node_is_not_silent_while_the_ping_is_in_transit() {

@@ -1,12 +1,17 @@
 //! The agent of one node: holds the lock of the primary, or waits for it.
 
+mod failback;
+mod lease_renewal;
+mod step_down;
+mod takeover;
+
 use std::time::Duration;
 
 use quorate_core::{FencingToken, Instant, Lease, Machine, NodeId, Outbox, mutant};
 
 use crate::config::{AgentConfig, FailoverMode, FailoverRole};
 use crate::io::{Input, Lock, Output, Reply};
-use crate::record::{Candidate, ChangeKind, LaterFields, Order, Record};
+use crate::record::{Candidate, LaterFields, Record};
 use crate::view::View;
 
 /// Makes this node the primary when it is its turn, as a [`Machine`] that emits calls of a lock service.
@@ -65,16 +70,6 @@ struct Held {
     lease: Lease,
 }
 
-impl Held {
-    /// Sends an extension if one is due, without waiting for the response to the previous one.
-    fn extend(&mut self, lock: Lock, now: Instant, out: &mut Outbox<Output>) {
-        if self.lease.renew_at() <= now {
-            self.lease.renewing(now);
-            out.push(Output::Extend { lock, ticket: self.ticket, sent: now });
-        }
-    }
-}
-
 /// The lock `ready/<node>`.
 #[derive(Debug, PartialEq, Eq)]
 enum Ready {
@@ -94,9 +89,6 @@ enum Write {
 
 /// How long the program may take to finish its work before the role is taken away.
 pub const HANDOVER: Duration = Duration::from_secs(10);
-
-/// After this many automatic changes within an hour the role does not return home by itself.
-const MOVES_MAX: usize = 3;
 
 impl Agent {
     /// Creates an agent that starts at `now`. Call `wake` at once.
@@ -265,38 +257,6 @@ impl Agent {
         }
     }
 
-    fn extended(
-        &mut self,
-        now: Instant,
-        lock: Lock,
-        ticket: FencingToken,
-        sent: Instant,
-        is_held: bool,
-        out: &mut Outbox<Output>,
-    ) {
-        let held = self.held_mut(lock).filter(|held| held.ticket == ticket);
-        let Some(held) = held else { return };
-        if is_held {
-            held.lease.renewed(if mutant!("lease-from-answer") { now } else { sent });
-            let held = *held;
-            if lock == Lock::Primary && self.is_primary() {
-                out.push(Output::Extended { until: self.until(&held) });
-            }
-        } else if lock == Lock::Ready {
-            self.ready = Ready::No(now);
-        } else {
-            self.lose(out);
-        }
-    }
-
-    const fn held_mut(&mut self, lock: Lock) -> Option<&mut Held> {
-        match (lock, &mut self.phase, &mut self.ready) {
-            (Lock::Primary, Phase::Confirming { held, .. } | Phase::Acting { held, .. }, _)
-            | (Lock::Ready, _, Ready::Yes(held)) => Some(held),
-            _ => None,
-        }
-    }
-
     fn finished(&mut self, out: &mut Outbox<Output>) {
         if let Phase::Acting { held: Held { ticket, .. }, .. } | Phase::Lost(ticket) = self.phase {
             self.release(ticket, out);
@@ -380,123 +340,6 @@ impl Agent {
         }
     }
 
-    /// When this node may become primary, without regard to its rank (rule R1).
-    fn allowed_from(&self) -> Option<Instant> {
-        let free = self.free_since?;
-        let record = &self.view.as_ref()?.record;
-        let me = Some(self.me());
-        let lease = self.config.policy.lease();
-        let order = record.order.as_ref();
-        if order.is_some_and(|order| Some(&order.to) == me) {
-            return Some(free);
-        }
-        // The home counts as the last primary of a new cluster.
-        let is_last = record.last_primary().or(record.home.as_ref()) == me;
-        if !is_last && !self.is_automatic(record) {
-            return None;
-        }
-        if order.is_some() {
-            return Some(free.max(self.order_since) + lease);
-        }
-        let is_first = record.changes.is_empty();
-        Some(if is_first && !is_last { free + lease } else { free })
-    }
-
-    /// How long better candidates may try before this node.
-    fn rank_delay(&self) -> Duration {
-        let ranking = self.view.as_ref().map(View::ranking).unwrap_or_default();
-        let better = ranking.iter().take_while(|node| *node != self.me()).count();
-        self.step_time() * u32::try_from(better).unwrap_or(u32::MAX)
-    }
-
-    /// Tries to acquire the lock when it is this node's turn.
-    fn take(&mut self, now: Instant, out: &mut Outbox<Output>) {
-        let is_turn = self.allowed_from().is_some_and(|at| at + self.rank_delay() <= now);
-        let is_ready = self.is_candidate() && matches!(self.ready, Ready::Yes(_));
-        if self.phase == Phase::Waiting && is_ready && is_turn && self.retry_at <= now {
-            self.attempt += 1;
-            let owner = self.owner();
-            out.push(Output::TryLock { lock: Lock::Primary, owner, sent: now });
-            self.phase = Phase::Acquiring;
-        }
-    }
-
-    /// Lets the program act when the record has the new epoch. If the conditions have changed since
-    /// [`take`](Self::take), releases the lock.
-    fn confirm(&mut self, now: Instant, out: &mut Outbox<Output>) {
-        let Phase::Confirming { held, is_recorded } = &self.phase else { return };
-        let ticket = held.ticket;
-        let until = self.until(held);
-        let is_recorded = *is_recorded
-            || self.view.as_ref().is_some_and(|view| view.record.epoch() == ticket)
-            || mutant!("act-before-record");
-        let is_allowed = is_recorded || self.allowed_from().is_some_and(|at| at <= now);
-        if !self.is_candidate() || !is_allowed {
-            self.release(ticket, out);
-        } else if is_recorded && now < until {
-            out.push(Output::Begin { ticket, until });
-            self.phase = Phase::Acting { held: *held, ending_since: None };
-            self.free_since = None;
-            self.is_wanted = false;
-        }
-    }
-
-    /// Asks the program to finish if another node should become primary, or if this node stops (rule R3).
-    fn hand_over(&mut self, now: Instant, out: &mut Outbox<Output>) {
-        let me = self.config.node.clone();
-        let Phase::Acting { held, ending_since } = &mut self.phase else { return };
-        // An older view may still have the order that made this node the primary.
-        let view = self.view.as_ref().filter(|view| view.record.epoch() == held.ticket);
-        let is_replaced = view.is_some_and(|view| {
-            let order = view.record.order.as_ref();
-            order.is_some_and(|order| order.to != me && view.ready.contains(&order.to))
-        });
-        if ending_since.is_some() || !(is_replaced || self.is_stopping) {
-            return;
-        }
-        *ending_since = Some(now);
-        out.push(Output::End);
-        if mutant!("release-before-the-end") {
-            out.push(Output::Release { lock: Lock::Primary, ticket: held.ticket });
-        }
-    }
-
-    /// Extends the lock of the primary. A program that does not finish loses it (rule R2).
-    fn extend(&mut self, now: Instant, out: &mut Outbox<Output>) {
-        let held = match &mut self.phase {
-            Phase::Confirming { held, .. } => held,
-            Phase::Acting { held, ending_since } => {
-                let is_late = ending_since.is_some_and(|since| since + HANDOVER <= now);
-                if is_late && !mutant!("extend-without-end") {
-                    return;
-                }
-                held
-            }
-            Phase::Waiting | Phase::Acquiring | Phase::Lost(_) => return,
-        };
-        held.extend(Lock::Primary, now, out);
-    }
-
-    /// Stops the program if its lease has run out.
-    fn check_lease(&mut self, now: Instant, out: &mut Outbox<Output>) {
-        if let Phase::Acting { held, .. } = &self.phase
-            && self.until(held) <= now
-        {
-            self.lose(out);
-        }
-    }
-
-    fn lose(&mut self, out: &mut Outbox<Output>) {
-        self.phase = match &self.phase {
-            Phase::Acting { held, .. } => {
-                out.push(Output::Lost);
-                Phase::Lost(held.ticket)
-            }
-            Phase::Lost(ticket) => Phase::Lost(*ticket),
-            Phase::Waiting | Phase::Acquiring | Phase::Confirming { .. } => Phase::Waiting,
-        };
-    }
-
     // The record.
 
     /// Makes the change of the record that is due, if any. The next one waits for a newer view.
@@ -547,36 +390,6 @@ impl Agent {
         let is_planned = record.order.is_some() || record.changes.is_empty();
         let lease = if is_planned { Duration::ZERO } else { self.config.policy.lease() };
         u64::try_from((free + lease).as_millis()).unwrap_or(u64::MAX)
-    }
-
-    /// The order that this agent issues automatically (rules R3 and R4).
-    fn own_order(&self, now: Instant, view: &View) -> Option<Order> {
-        let policy = &self.config.policy;
-        let record = &view.record;
-        if !self.is_automatic(record) {
-            return None;
-        }
-        let (to, kind, reason) = if self.is_primary() {
-            let is_unhealthy = self.unhealthy_since.is_some_and(|at| at + policy.lease() <= now);
-            let reason = match (self.is_stopping, is_unhealthy) {
-                (true, _) => "the node of the primary stopped",
-                (false, true) => "the primary was unhealthy",
-                (false, false) => return None,
-            };
-            (view.best_except(self.me())?, ChangeKind::Failover, reason)
-        } else {
-            if now < self.away_since? + policy.recovery_wait_time {
-                return None;
-            }
-            let moves = record.automatic_moves(view.wall_ms);
-            if moves >= MOVES_MAX && !mutant!("failback-without-limit") {
-                return None;
-            }
-            (self.me().clone(), ChangeKind::Failback, "the home was ready again")
-        };
-        let reason = reason.to_owned();
-        let later = LaterFields::new();
-        Some(Order { to, kind, reason, is_automatic: true, id: view.version, later })
     }
 }
 

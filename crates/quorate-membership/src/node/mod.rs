@@ -5,6 +5,7 @@
 pub(crate) mod broadcast_queue;
 pub(crate) mod dns_cache;
 pub(crate) mod local_health;
+mod piggyback;
 pub(crate) mod reprobe_queue;
 pub(crate) mod timers;
 pub(crate) mod update_queue;
@@ -13,7 +14,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_core::{ClusterId, Instant, NodeId, Outbox, Rng, buggify, mutant};
+use quorate_core::{ClusterId, Instant, NodeId, Outbox, Rng, mutant};
 
 use crate::config::Config;
 use crate::counters::Counters;
@@ -24,7 +25,6 @@ use crate::node::local_health::Health;
 use crate::node::reprobe_queue::Reprobes;
 use crate::node::timers::{Timer, Timers};
 use crate::node::update_queue::Dissemination;
-use crate::retransmission;
 use crate::view::View;
 use crate::view::change_events::{Before, events};
 use crate::view::probe_order::LivePeers;
@@ -32,7 +32,7 @@ use crate::wire::hash::cluster_hash_of;
 use crate::wire::packet::{Body, Packet};
 use crate::wire::protocol_version::Protocol;
 use crate::wire::tags::Tags;
-use crate::wire::update::{Accusation, Incarnation, Info, State, Update};
+use crate::wire::update::{Incarnation, Info, State, Update};
 
 /// Where a packet goes to or came from.
 #[derive(Debug, Clone, Copy)]
@@ -321,76 +321,6 @@ impl Node {
         self.emit(to, self.packet(Body::Refused { seq, holder }));
     }
 
-    /// Sends `body` with the updates about `first` and as many queued updates as fit. O(updates log
-    /// members).
-    pub(crate) fn send(&mut self, to: Route, body: Body, first: &[NodeId]) {
-        let mut packet = self.packet(body);
-        if !(first.is_empty() && self.dissemination.is_empty()) {
-            self.attach_updates(&mut packet, first);
-        }
-        self.emit(to, packet);
-    }
-
-    fn attach_updates(&mut self, packet: &mut Packet, first: &[NodeId]) {
-        let mut room = Packet::BYTES_MAX.saturating_sub(packet.bytes());
-        let limit = retransmission::transmit_limit(self.view.live());
-        let most = if buggify("one claim rides along") { 1 } else { UPDATES_MAX };
-        let pending: Vec<NodeId> =
-            self.dissemination.ids().filter(|id| !first.contains(id)).take(most).cloned().collect();
-        for id in first.iter().chain(&pending) {
-            let Some(update) = self.update(id) else { continue };
-            let bytes = update.bytes();
-            if bytes <= room || mutant!("packet-overfilled") {
-                room = room.saturating_sub(bytes);
-                packet.updates.push(update);
-                self.dissemination.sent(id, limit);
-            }
-        }
-    }
-
-    /// A packet from this node without updates.
-    pub(crate) fn packet(&self, body: Body) -> Packet {
-        Packet {
-            version: Packet::VERSION,
-            name: self.own.name,
-            cluster: self.own.cluster,
-            from: self.own.me.clone(),
-            incarnation: self.own.incarnation,
-            view: self.view.hash(),
-            body,
-            updates: Vec::new(),
-        }
-    }
-
-    /// The update to send about `id`.
-    pub(crate) fn update(&self, id: &NodeId) -> Option<Update> {
-        let mut update = self.view.update(self.now, self.config.tombstone_horizon, id)?;
-        if *id == self.own.me {
-            // This node's own leave is always new, also if its tombstone is old.
-            update.gone_secs = 0;
-        } else if let Some(accusation) = &mut update.accusation
-            && let Some(peer) = self.view.get(id)
-            && peer.failed_at().is_some()
-            && self.now.since(peer.suspected_at()) <= FRESH
-        {
-            // This node is the accuser in its own recent suspicions, so that they count towards its
-            // limit.
-            accusation.by = self.own.hash;
-        }
-        Some(update)
-    }
-
-    /// An update that sets `id` to `state`, with its current description.
-    pub(crate) fn update_with_state(
-        &self,
-        id: &NodeId,
-        state: State,
-        accusation: Option<Accusation>,
-    ) -> Option<Update> {
-        let info = self.view.get(id)?.info.clone();
-        Some(Update { id: id.clone(), state, gone_secs: 0, accusation, info })
-    }
-
     pub(crate) fn emit(&mut self, to: Route, packet: Packet) {
         debug_assert!(packet.updates.len() <= 250, "the count is encoded in one byte");
         if to.channel == Channel::Stream {
@@ -403,10 +333,3 @@ impl Node {
         self.out.push(Output::Send { to: to.address, over: to.channel, packet });
     }
 }
-
-/// The maximum number of updates in a packet. The smallest update takes about 20 bytes, so the
-/// packet size is the effective limit; this one bounds the work.
-const UPDATES_MAX: usize = 60;
-
-/// How long this node sends a suspicion under its own name.
-const FRESH: Duration = Duration::from_secs(1);

@@ -1,15 +1,19 @@
 //! [`MultiMaster`]: the state machine of a master. It accepts writes, and replicates them by push and by anti-entropy
 //! pulls.
 
+mod anti_entropy;
+mod tombstones;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use quorate_core::{Instant, Machine, NodeId, Outbox, mutant};
 
-use crate::crdt_store::{Change, Forgotten, Received, Store};
+use crate::crdt_store::{Change, Received, Store};
 use crate::io::{ConsistencyLevel, Input, MasterStatus, Output, RequestId, Write, WriteError};
 use crate::limits::{NAME_BYTES_MAX, PENDING_MAX, VALUE_BYTES_MAX};
 use crate::lww_cell::{Cell, Key, Value};
+use crate::master::tombstones::{FORGET_EVERY, FORGET_NEXT};
 use crate::message::{Body, Message};
 use crate::ordered_delivery::Arrival;
 use crate::peer::{Peer, Pull};
@@ -302,14 +306,6 @@ impl MultiMaster {
         self.open_lane(now, id, out);
     }
 
-    fn interrupt_pull(&mut self, now: Instant, from: &NodeId) {
-        if let Some(pull) = self.pull.take_if(|pull| pull.from == *from) {
-            // Only a pull that has received a part is worth resuming.
-            self.interrupted = pull.seen.is_some().then_some(pull);
-            self.look_for_missing(now);
-        }
-    }
-
     /// Asks `id` to begin a lane with the ticket of this master.
     fn open_lane(&mut self, now: Instant, id: &NodeId, out: &mut Outbox<Output>) {
         if let Some(peer) = self.peers.get_mut(id).filter(|peer| peer.is_connected) {
@@ -332,33 +328,6 @@ impl MultiMaster {
                 self.handle_part(now, request, received, next, forgotten, out);
             }
         }
-    }
-
-    /// Responds to a pull with the next part of the data: all cells if the pull is `complete`, otherwise those that
-    /// the peer lacks.
-    fn send_part(
-        &mut self,
-        to: &NodeId,
-        request: u64,
-        after: Option<&Key>,
-        complete: bool,
-        out: &mut Outbox<Output>,
-    ) {
-        let Some(peer) = self.peers.get_mut(to) else { return };
-        let nothing = VersionVector::default();
-        let known = match &peer.had {
-            Some(had) if !complete => had,
-            _ => &nothing,
-        };
-        let part = self.store.part(after, known, self.part_bytes);
-        let received = Received {
-            cells: part.cells,
-            seen: self.store.seen().clone(),
-            stamp: self.store.rank(),
-        };
-        let forgotten = self.store.forgotten().clone();
-        let body = Body::Part { request, received, next: part.next, forgotten };
-        send(out, to, peer.lane.send(body));
     }
 
     /// The peer `from` has reported the writes on its disk.
@@ -415,142 +384,6 @@ impl MultiMaster {
             out,
         );
         self.schedule_after_change(now, Some(from));
-    }
-
-    /// Schedules a pull if a peer has writes that this master lacks. Writes that are still in flight have until `at` to
-    /// arrive.
-    fn look_for_missing(&mut self, at: Instant) {
-        if self.pull.is_some() {
-            return;
-        }
-        let store = &self.store;
-        let has_more = |peer: &&Peer| peer.has_more(store) || peer.shows_old_copy(store);
-        let usable = self.peers.values().filter(|peer| peer.is_usable(store));
-        let mut numbers = VersionVector::default();
-        for peer in usable.filter(has_more) {
-            numbers.join(&peer.forgotten);
-            if let Some(had) = &peer.had {
-                numbers.join(had);
-            }
-        }
-        match &mut self.missing {
-            Some((planned, _)) => *planned = at.min(*planned),
-            None if !numbers.is_empty() => self.missing = Some((at, numbers)),
-            None => {}
-        }
-    }
-
-    /// Requests the missing writes from one peer.
-    fn start_pull(&mut self, out: &mut Outbox<Output>) {
-        let store = &self.store;
-        let can_help = |peer: &&mut Peer| {
-            let has_more = peer.has_more(store) || peer.shows_old_copy(store);
-            peer.is_open() && peer.is_usable(store) && has_more
-        };
-        let mut peers = self.peers.iter_mut();
-        let Some((from, peer)) = peers.find(|(_, peer)| can_help(peer)) else { return };
-        self.count += 1;
-        let request = self.count;
-        let complete = peer.shows_old_copy(store);
-        let (after, seen) = match self.interrupted.take() {
-            Some(begun) if begun.complete == complete && peer.has(begun.seen.as_ref()) => {
-                (begun.after, begun.seen)
-            }
-            _ => (None, None),
-        };
-        send(out, from, peer.lane.send(Body::Pull { request, after: after.clone(), complete }));
-        self.pull = Some(Pull { from: from.clone(), request, complete, after, seen });
-    }
-
-    fn handle_part(
-        &mut self,
-        now: Instant,
-        request: u64,
-        mut received: Received,
-        next: Option<Key>,
-        forgotten: Forgotten,
-        out: &mut Outbox<Output>,
-    ) {
-        let Some(mut pull) = self.pull.take_if(|pull| pull.request == request) else { return };
-        let until =
-            if next.is_some() && mutant!("merged-first-part-is-complete") { None } else { next };
-        if until.is_some() {
-            let Some(peer) = self.peers.get_mut(&pull.from) else { return };
-            // The next part travels while the disk writes this one. The request after it waits for that.
-            let body = Body::Pull { request, after: until.clone(), complete: pull.complete };
-            send(out, &pull.from, peer.lane.send(body));
-        }
-        received.seen = pull.seen.unwrap_or(received.seen);
-        let seen = received.seen.clone();
-        let after = pull.after.take();
-        let is_copy = pull.complete && !self.store.seen().is_empty();
-        if pull.complete && after.is_none() && until.is_none() {
-            // Release 29345a6 can read this change, but not `ReplaceRange`.
-            self.apply_and_persist(Change::Replace { received, forgotten, actor: self.actor }, out);
-        } else if pull.complete {
-            let until = until.clone();
-            let actor = self.actor;
-            self.apply_and_persist(
-                Change::ReplaceRange { after, until, received, forgotten, actor },
-                out,
-            );
-        } else {
-            if until.is_some() {
-                received.seen = VersionVector::default();
-            }
-            self.apply_and_persist(Change::Merge(received), out);
-        }
-        if !matches!(self.adopt, Some((_, None))) {
-            self.adopt = Some((now + ADOPT_AFTER, None));
-        }
-        if until.is_some() {
-            self.pull = Some(Pull { after: until, seen: Some(seen), ..pull });
-            return;
-        }
-        if is_copy {
-            out.push(Output::CopyReplaced { from: pull.from });
-        }
-        self.is_ready = true;
-        self.schedule_after_change(now, None);
-        self.look_for_missing(now);
-    }
-
-    /// Renumbers the writes that an interrupted pull left behind and that no peer offers any more, as this master's
-    /// own.
-    fn adopt(&mut self, now: Instant, after: Option<&Key>, out: &mut Outbox<Output>) {
-        let store = &self.store;
-        let is_done = |peer: &Peer| {
-            peer.had.is_some() && !peer.has_more(store) && !peer.shows_old_copy(store)
-        };
-        // Without a list of masters, one that has forgotten the deletion of such a write may exist.
-        let may_adopt = !store.masters().is_empty() && self.peers.values().all(is_done);
-        if self.pull.is_some() || !may_adopt {
-            self.adopt = Some((now + ADOPT_AFTER, None));
-            return;
-        }
-        let part = store.part(after, store.seen(), self.part_bytes);
-        self.adopt = part.next.map(|next| (now, Some(next)));
-        if !part.cells.is_empty() {
-            self.apply_and_persist(store.adopt(self.actor, part.cells), out);
-            self.schedule_after_change(now, None);
-        }
-    }
-
-    /// Discards the tombstones of the deletions that every master has on disk. Returns whether there may be more.
-    fn forget_deletions(&mut self) -> bool {
-        let others = self.store.masters().iter().filter(|master| **master != self.me);
-        let mut everywhere = self.store.seen().clone();
-        for master in others {
-            let had = self.peers.get(master).and_then(|peer| peer.had.as_ref());
-            match had {
-                Some(had) => everywhere = everywhere.meet(had),
-                None if mutant!("merged-absent-master-ignored") => {}
-                None => return false,
-            }
-        }
-        // An old copy has to find out first which deletions it lacks.
-        let is_old_copy = self.peers.values().any(|peer| peer.shows_old_copy(&self.store));
-        !is_old_copy && self.store.forget(&everywhere)
     }
 }
 
@@ -660,9 +493,3 @@ const PART_BYTES: usize = 256 << 10;
 
 /// How long after a part a master looks for writes of interrupted pulls.
 const ADOPT_AFTER: Duration = Duration::from_secs(10);
-
-/// How often a master looks for deletions that it can forget.
-const FORGET_EVERY: Duration = Duration::from_secs(1);
-
-/// The pause between two batches if there are many such deletions.
-const FORGET_NEXT: Duration = Duration::from_millis(10);

@@ -7,26 +7,10 @@ use std::path::{Path, PathBuf};
 use percent_encoding::percent_decode_str;
 use tokio_postgres::Config;
 
-/// The options that `tokio-postgres` leaves to its TLS connector.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) struct TlsOptions {
-    pub(super) mode: SslMode,
-    /// A file with CA certificates, or `system`.
-    pub(super) root: Option<PathBuf>,
-    pub(super) cert: Option<PathBuf>,
-    pub(super) key: Option<PathBuf>,
-}
+use crate::connection::password_file::password_in;
+use crate::connection::sslmode::{TlsOptions, take_tls};
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum SslMode {
-    Disable,
-    Prefer,
-    Require,
-    VerifyCa,
-    VerifyFull,
-}
-
-type Options = BTreeMap<String, String>;
+pub(super) type Options = BTreeMap<String, String>;
 
 /// `environment` supplies what `text` leaves out. No error repeats `text`, which may contain a password.
 pub(super) fn parse(
@@ -186,84 +170,6 @@ fn keyword_pairs(mut text: &str) -> Option<Vec<(String, String)>> {
     Some(pairs)
 }
 
-/// Looks up the first server in a password file, whose lines are `HOST:PORT:DATABASE:USER:PASSWORD`.
-fn password_in(file: &str, options: &Options) -> Option<String> {
-    let first = |name: &str| {
-        options.get(name).and_then(|all| all.split(',').next()).filter(|it| !it.is_empty())
-    };
-    let host = first("host")
-        .filter(|host| *host != SOCKETS)
-        .or_else(|| first("hostaddr"))
-        .or(Some("localhost"));
-    let wanted = [
-        host,
-        first("port").or(Some("5432")),
-        first("dbname").or_else(|| first("user")),
-        first("user"),
-    ];
-    file.lines().find_map(|line| {
-        let mut fields = vec![String::new()];
-        let mut chars = line.chars();
-        while let Some(next) = chars.next() {
-            match next {
-                ':' => fields.push(String::new()),
-                '\\' => fields.last_mut()?.push(chars.next()?),
-                next => fields.last_mut()?.push(next),
-            }
-        }
-        let matches = fields
-            .iter()
-            .zip(wanted)
-            .all(|(field, wanted)| field == "*" || Some(field.as_str()) == wanted);
-        if matches { fields.into_iter().nth(4) } else { None }
-    })
-}
-
-fn take_tls(options: &mut Options, home: Option<&Path>) -> Result<TlsOptions, String> {
-    let mut take_file = |option: &str, default_name: &str| {
-        if let Some(file) = options.remove(option) {
-            return Some(PathBuf::from(file));
-        }
-        let default = home?.join(".postgresql").join(default_name);
-        default.is_file().then_some(default)
-    };
-    let root = take_file("sslrootcert", "root.crt");
-    let cert = take_file("sslcert", "postgresql.crt");
-    let key = take_file("sslkey", "postgresql.key");
-    let is_system = root.as_deref() == Some(Path::new("system"));
-    let mut mode = match options.remove("sslmode").map(|mode| mode.to_ascii_lowercase()).as_deref()
-    {
-        Some("verify-full") => SslMode::VerifyFull,
-        None if is_system => SslMode::VerifyFull,
-        // Anybody can get a certificate from a public CA.
-        Some(_) if is_system => {
-            return Err("`sslrootcert=system` needs `sslmode=verify-full`".to_owned());
-        }
-        Some("disable") => SslMode::Disable,
-        None | Some("allow" | "prefer") => SslMode::Prefer,
-        Some("require") => SslMode::Require,
-        Some("verify-ca") => SslMode::VerifyCa,
-        Some(_) => {
-            return Err(
-                "`sslmode` must be disable, allow, prefer, require, verify-ca or verify-full"
-                    .to_owned(),
-            );
-        }
-    };
-    let is_socket =
-        options.get("host").is_some_and(|hosts| hosts.split(',').all(|host| host.starts_with('/')));
-    if is_socket && !options.contains_key("hostaddr") {
-        mode = SslMode::Disable;
-    }
-    let negotiated = match mode {
-        SslMode::Disable => "disable",
-        SslMode::Prefer => "prefer",
-        _ => "require",
-    };
-    options.insert("sslmode".to_owned(), negotiated.to_owned());
-    Ok(TlsOptions { mode, root, cert, key })
-}
-
 const VARIABLES: [(&str, &str); 15] = [
     ("PGHOST", "host"),
     ("PGHOSTADDR", "hostaddr"),
@@ -283,7 +189,7 @@ const VARIABLES: [(&str, &str); 15] = [
 ];
 
 /// Where Linux distributions keep the server's socket.
-const SOCKETS: &str = "/var/run/postgresql";
+pub(super) const SOCKETS: &str = "/var/run/postgresql";
 
 const EXAMPLE: &str = "Examples: `host=db user=shop dbname=shop`, `postgresql://shop@db/shop`";
 
@@ -292,6 +198,7 @@ mod tests {
     use tokio_postgres::config::Host;
 
     use super::*;
+    use crate::connection::sslmode::SslMode;
 
     #[test]
     fn urls_and_keywords_of_libpq_and_sqlx_mean_the_same() {

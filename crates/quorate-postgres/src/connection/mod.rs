@@ -3,9 +3,11 @@
 mod connection_string;
 mod fault;
 mod multiple_hosts;
+mod password_file;
 mod reconnect;
 mod schema;
 mod sql_parameters;
+mod sslmode;
 #[cfg(feature = "tls")]
 mod tls;
 
@@ -61,7 +63,7 @@ impl Database {
         #[cfg(not(feature = "tls"))]
         {
             let has_files = tls.root.is_some() || tls.cert.is_some() || tls.key.is_some();
-            if tls.mode > connection_string::SslMode::Prefer || has_files {
+            if tls.mode > sslmode::SslMode::Prefer || has_files {
                 let why = "this connection string needs TLS: enable the feature `tls` of quorate-postgres";
                 return Err(Unanswered::Refused(why.to_owned()));
             }

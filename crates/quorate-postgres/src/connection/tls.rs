@@ -12,7 +12,7 @@ use rustls::server::ParsedCertificate;
 use rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
-use super::connection_string::{SslMode, TlsOptions};
+use crate::connection::sslmode::{SslMode, TlsOptions};
 
 pub(super) fn connector(options: &TlsOptions) -> Result<MakeRustlsConnect, String> {
     let mode = options.mode;

@@ -1,0 +1,43 @@
+//! The moves that an agent orders by itself: failback to the home node, which is suspended after too many moves,
+//! and failover from a primary that is unhealthy or stopping.
+
+use quorate_core::{Instant, mutant};
+
+use crate::agent::Agent;
+use crate::record::{ChangeKind, LaterFields, Order};
+use crate::view::View;
+
+/// After this many automatic changes within an hour the role does not return home by itself.
+const MOVES_MAX: usize = 3;
+
+impl Agent {
+    /// The order that this agent issues automatically (rules R3 and R4).
+    pub(super) fn own_order(&self, now: Instant, view: &View) -> Option<Order> {
+        let policy = &self.config.policy;
+        let record = &view.record;
+        if !self.is_automatic(record) {
+            return None;
+        }
+        let (to, kind, reason) = if self.is_primary() {
+            let is_unhealthy = self.unhealthy_since.is_some_and(|at| at + policy.lease() <= now);
+            let reason = match (self.is_stopping, is_unhealthy) {
+                (true, _) => "the node of the primary stopped",
+                (false, true) => "the primary was unhealthy",
+                (false, false) => return None,
+            };
+            (view.best_except(self.me())?, ChangeKind::Failover, reason)
+        } else {
+            if now < self.away_since? + policy.recovery_wait_time {
+                return None;
+            }
+            let moves = record.automatic_moves(view.wall_ms);
+            if moves >= MOVES_MAX && !mutant!("failback-without-limit") {
+                return None;
+            }
+            (self.me().clone(), ChangeKind::Failback, "the home was ready again")
+        };
+        let reason = reason.to_owned();
+        let later = LaterFields::new();
+        Some(Order { to, kind, reason, is_automatic: true, id: view.version, later })
+    }
+}

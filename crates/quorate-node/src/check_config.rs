@@ -1,0 +1,22 @@
+//! Checks the configuration and prints the options, without starting a node.
+
+use std::io::Write as _;
+
+use quorate::ConfigOption;
+
+use crate::exit::Failure;
+use crate::external_store::Purpose;
+use crate::{End, checked_builder, flag_hints};
+
+/// Prints the options, and runs the checks of a real start that need no file, port or other machine.
+pub(crate) async fn check_config(config: quorate::Config) -> Result<End, Failure> {
+    for ConfigOption { name, value, origin, .. } in config.options() {
+        let origin = origin.map_or_else(|| "default".to_owned(), |origin| origin.to_string());
+        // The reader may have closed the pipe, as `head` does.
+        let _ = writeln!(std::io::stdout(), "{name:<32}{value:<31} {origin}");
+    }
+    for note in config.notes() {
+        tracing::warn!("{}", flag_hints::named_in(&note));
+    }
+    checked_builder(config, Purpose::Check).await.map(|_| End::Requested)
+}
