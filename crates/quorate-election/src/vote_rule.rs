@@ -1,4 +1,4 @@
-//! The vote rule: whether a voter grants its vote to a candidate.
+//! The vote rule: whether a voter grants its vote to a candidate. `pre_vote.rs` decides on pre-votes.
 
 use quorate_core::{Ballot, LogId, NodeId, Term, mutant};
 

@@ -2,12 +2,12 @@
 
 mod advice;
 mod apply_lag;
+mod can_stop_rules;
 mod certificate_expiry;
 pub(super) mod ephemeral;
 mod health_summary;
 mod situation;
 mod size_advice;
-mod stop_guards;
 pub(super) mod summary_log;
 pub(super) mod unserved_api;
 pub(super) mod warning_tags;
@@ -20,8 +20,8 @@ use serde::Serialize;
 use self::situation::Situation;
 use crate::runtime::handles::{Cluster, Node};
 
+pub use self::can_stop_rules::StopGuard;
 pub(crate) use self::size_advice::SizeLog;
-pub use self::stop_guards::StopGuard;
 
 /// The state of the cluster as one node sees it, with the next steps. The sentences are for people, and may change
 /// with each release. Backquotes mark commands.
