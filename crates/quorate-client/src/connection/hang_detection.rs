@@ -1,4 +1,6 @@
 //! Detects a hanging node: pings it while a response is overdue, and closes the connection if it stays silent.
+//!
+//! Once the connection is closed, `reconnect.rs` moves the client to the next node.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
