@@ -105,8 +105,7 @@ fn the_list_of_seeded_bugs_matches_the_code() {
     let mut found = BTreeSet::new();
     for member in fs::read_dir(crates).unwrap() {
         let member = member.unwrap().path();
-        let mut bugs = BTreeSet::new();
-        collect(&member.join("src"), &mut bugs);
+        let mut bugs = seeded_bugs(&member.join("src"));
         // Seeded bugs that a crate's own tests must find are listed in those tests. `MUTANTS` lists
         // the bugs that need the whole node. Services under faults find the others.
         let hunted = hunted_by_its_own_tests(&member)
@@ -127,23 +126,31 @@ fn is_listed(name: &str) -> bool {
 
 /// The text of those tests of a crate that activate seeded bugs.
 fn hunted_by_its_own_tests(member: &Path) -> String {
-    let Ok(files) = fs::read_dir(member.join("tests/it")) else { return String::new() };
-    let texts =
-        files.map(|file| fs::read_to_string(file.expect("an entry").path()).unwrap_or_default());
+    let texts = sources(&member.join("tests/it")).into_iter();
     texts.filter(|text| text.contains("choose_mutant") || text.contains("assert_found(")).collect()
 }
 
-/// Collects the names of all seeded bugs below `directory`.
-fn collect(folder: &Path, found: &mut BTreeSet<String>) {
-    let Ok(entries) = fs::read_dir(folder) else { return };
+/// The names of all seeded bugs below `folder`.
+fn seeded_bugs(folder: &Path) -> BTreeSet<String> {
+    let mut names = BTreeSet::new();
+    for text in sources(folder) {
+        let calls = text.split("mutant!(\"").skip(1);
+        names.extend(calls.filter_map(|rest| rest.split('"').next()).map(str::to_owned));
+    }
+    names
+}
+
+/// The text of each Rust file below `folder`.
+fn sources(folder: &Path) -> Vec<String> {
+    let mut texts = Vec::new();
+    let Ok(entries) = fs::read_dir(folder) else { return texts };
     for entry in entries {
         let path = entry.expect("the folder can be read").path();
         if path.is_dir() {
-            collect(&path, found);
+            texts.extend(sources(&path));
         } else if path.extension().is_some_and(|extension| extension == "rs") {
-            let text = fs::read_to_string(&path).expect("the file can be read");
-            let calls = text.split("mutant!(\"").skip(1);
-            found.extend(calls.filter_map(|rest| rest.split('"').next()).map(str::to_owned));
+            texts.push(fs::read_to_string(&path).expect("the file can be read"));
         }
     }
+    texts
 }
