@@ -217,7 +217,7 @@ async fn transfer_leadership(
             let at = now();
             longest = last.map_or(longest, |last| longest.max(at - last));
             last = Some(at);
-            count = count + 1;
+            count += 1;
         }
         Ok::<Duration, String>(longest)
     });

@@ -141,7 +141,7 @@ async fn measure(call: Call, url: &str, size: f64, state: &State) -> anyhow::Res
                 let output = String::from_utf8(output??.stdout)?;
                 let figures = output.trim().split_once(' ').and_then(|(a, b)| Some((a.parse::<u64>().ok()?, b.parse().ok()?)));
                 let (own_calls, own_memory) = figures.with_context(|| format!("a process has failed: {output}"))?;
-                calls = calls + own_calls;
+                calls += own_calls;
                 memory = memory.max(own_memory);
             }
             change = tokio::time::timeout(PATIENCE, changes.next()) => {
