@@ -218,6 +218,15 @@ impl ConfigBuilder {
         self.with("election.priority", Value::Integer(priority.into()))
     }
 
+    /// Sets any option by its full name, as in `.option("cluster.stabilisation", "1s")`. Like the other setters, it
+    /// yields to the [file](Self::file) and the [environment](Self::environment). `docs/reference/options.md` lists
+    /// the options.
+    pub fn option(mut self, name: &str, text: &str) -> Self {
+        let result = self.layers.set_by_flag(name, text, Origin::Builder);
+        self.keep(result);
+        self
+    }
+
     /// Adds the settings of a TOML file.
     pub fn file(mut self, text: &str) -> Self {
         let result = self.layers.file(text);
@@ -232,7 +241,8 @@ impl ConfigBuilder {
         self
     }
 
-    /// Adds a flag. `name` is the full name of an option, or a flag of `quorated`, such as `node_id`.
+    /// Adds a flag from the command line, which overrides all other sources. For a value that your code chooses, use
+    /// [`option`](Self::option). `name` is the full name of an option, or a flag of `quorated`, such as `node_id`.
     pub fn flag(mut self, name: &str, text: &str) -> Self {
         let result = self.layers.set_by_flag(name, text, Origin::Flag);
         self.keep(result);
@@ -263,6 +273,23 @@ fn time(time: Duration) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_option_in_code_yields_to_the_operator_but_a_flag_does_not() {
+        const NAME: &str = "cluster.stabilisation";
+        let seconds =
+            |config: ConfigBuilder| config.build().unwrap().cluster.stabilisation.as_secs();
+        let file = Config::builder().file("[cluster]\nstabilisation = \"7s\"");
+        let variable = ("QUORATE__CLUSTER__STABILISATION".to_owned(), "9s".to_owned());
+        let environment = Config::builder().environment([variable]);
+        assert_eq!(seconds(Config::builder().option(NAME, "1s")), 1);
+        assert_eq!(seconds(file.option(NAME, "1s")), 7);
+        assert_eq!(seconds(environment.clone().option(NAME, "1s")), 9);
+        assert_eq!(seconds(environment.flag(NAME, "1s")), 1);
+
+        let typo = Config::builder().option("cluster.stabilisatio", "1s").build().unwrap_err();
+        assert!(typo.to_string().contains(NAME), "{typo}");
+    }
 
     #[test]
     fn each_setter_for_security_and_shutdown_sets_its_option() {

@@ -18,7 +18,7 @@
 //! use quorate_config::{Config, ConfigError};
 //!
 //! fn main() -> Result<(), ConfigError> {
-//!     let config = Config::builder().file("[cluster]\nname = \"shop\"").flag("cluster.port", "7000").build()?;
+//!     let config = Config::builder().option("cluster.port", "7000").file("[cluster]\nname = \"shop\"").build()?;
 //!     assert_eq!((config.cluster.name.as_str(), config.cluster.port), ("shop", 7000));
 //!     Ok(())
 //! }
