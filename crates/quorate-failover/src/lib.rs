@@ -92,7 +92,7 @@ mod view;
 pub use agent::{Agent, HANDOVER};
 pub use config::{AgentConfig, FailoverMode, FailoverPolicy, FailoverRole, PolicyError};
 pub use io::{Input, Lock, Output, Reply};
-pub use record::{Candidate, Change, ChangeKind, Order, Record};
+pub use record::{Candidate, Change, ChangeKind, Order, PrimaryFailure, Record};
 #[cfg(feature = "tokio")]
 pub use running::{Failover, FailoverOptions, MoveError};
 pub use status::{FailoverState, FailoverStatus};

@@ -31,6 +31,25 @@ pub struct Record {
     pub changes: Vec<Change>,
     /// Changes up to this epoch do not keep the role from returning home.
     pub resumed_at: FencingToken,
+    /// The latest failure of a primary's work.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_failure: Option<PrimaryFailure>,
+    #[serde(flatten)]
+    pub(crate) later: LaterFields,
+}
+
+/// An error or a panic of a primary's work.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct PrimaryFailure {
+    /// The node on which the work failed.
+    pub node: NodeId,
+    /// The fencing token that it had.
+    pub epoch: FencingToken,
+    /// The error with its causes, or the message of the panic.
+    pub error: String,
+    /// The wall clock of that node, in milliseconds since 1970.
+    pub at_ms: u64,
     #[serde(flatten)]
     pub(crate) later: LaterFields,
 }

@@ -5,7 +5,7 @@ use serde::Serialize;
 
 use crate::agent::Agent;
 use crate::config::FailoverMode;
-use crate::record::{Change, ChangeKind};
+use crate::record::{Change, ChangeKind, PrimaryFailure};
 use crate::view::View;
 
 /// The state of failover.
@@ -54,6 +54,9 @@ pub struct FailoverStatus {
     pub reason: String,
     /// The last changes, the newest at the end.
     pub changes: Vec<Change>,
+    /// The latest failure of the work of a primary on any node, even if it has run well since then.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_failure: Option<PrimaryFailure>,
 }
 
 /// The part of a [`FailoverStatus`] that says what is going on.
@@ -129,6 +132,7 @@ impl Agent {
             epoch,
             reason,
             changes: record.changes.clone(),
+            last_failure: record.last_failure.clone(),
         }
     }
 

@@ -35,6 +35,8 @@ pub struct Lock<S> {
     ticket: FencingToken,
     lease: watch::Receiver<Tenure>,
     released: oneshot::Receiver<Result<(), Unanswered>>,
+    /// Tells [`lend`](Self::lend) whether this guard still exists.
+    lent: Option<Arc<()>>,
 }
 
 /// The time for which the holder may rely on the lock.
@@ -68,8 +70,18 @@ impl<S> Lock<S> {
     pub fn new(service: S, name: String, ticket: FencingToken, until: Instant) -> (Self, Keeper) {
         let (lease, leased) = watch::channel(Tenure { until, is_ending: false });
         let (release, released) = oneshot::channel();
-        let lock = Self { service, name, ticket, lease: leased, released };
+        let lock = Self { service, name, ticket, lease: leased, released, lent: None };
         (lock, Keeper { lease, released: release, is_shared: false, is_aligned: false })
+    }
+
+    /// Passes the guard to `work`. If that drops it before it returns, the second result holds the lock in its place.
+    #[doc(hidden)]
+    pub fn lend<W>(mut self, work: impl FnOnce(Self) -> W) -> (W, Option<Box<dyn Send>>) {
+        let stand_in: Box<dyn Send> = Box::new(self.lease.clone());
+        let guard = Arc::downgrade(self.lent.insert(Arc::new(())));
+        let result = work(self);
+        let is_dropped = guard.strong_count() == 0;
+        (result, is_dropped.then_some(stand_in))
     }
 
     /// The name of the lock.

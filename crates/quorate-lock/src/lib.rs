@@ -28,10 +28,11 @@
 //! #[tokio::main]
 //! async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //!     let job = Job::new(MemoryLocks::new(), "report").every(Duration::from_secs(3600));
-//!     let done = &tokio::sync::Notify::new();
-//!     let job = job.run(|lock| async move {
+//!     let done = tokio::sync::Notify::new();
+//!     let job = job.try_run(async |lock| {
 //!         println!("the report, with token {}", lock.token());
 //!         done.notify_one();
+//!         Ok(())
 //!     });
 //!     tokio::select! {
 //!         ended = job => ended?,
@@ -53,6 +54,7 @@
 //! - **Z5** Each due time of a cron schedule starts at most one run, whatever the clocks say. A later attempt of a run
 //!   repeats no recorded step.
 //! - **Z6** A request to run a job now is neither lost nor doubled by a crash.
+//! - **Z7** An attempt that did not succeed gives up the lock, so no later attempt has its token.
 //!
 //! # Out of scope
 //!
@@ -72,12 +74,19 @@ mod memory;
 mod node_discovery;
 mod renewal;
 mod store_id;
+mod work;
+
+/// For `quorate-failover`; not part of the public API.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::work::{Ending, FORGIVE_AFTER, described, run_attempt};
+}
 
 pub use conformance::lock_service::{check_lock_service, check_lock_service_pair};
 pub use conformance::sources::{check_master_source, check_peer_source};
 pub use guard::{Keeper, Lock, hold, keep};
 pub use job::{
-    CurrentRun, Job, JobError, JobState, JobStatus, Jobs, LastSuccess, Outcome, PastRun, RunError,
+    CurrentRun, Job, JobError, JobState, JobStatus, Jobs, LastSuccess, Outcome, PastRun,
 };
 #[cfg(feature = "cron")]
 pub use job::{Missed, Run, Scheduled, check_schedule};
@@ -87,3 +96,4 @@ pub use node_discovery::Registry;
 pub use quorate_core::{Lease, certain};
 pub use renewal::{reached, refresh, renew, repeat};
 pub use store_id::{STORE_ID, STORE_ID_PREFIX, store_id};
+pub use work::RunError;

@@ -9,7 +9,7 @@ use quorate_core::{
 };
 
 use crate::io::{Input, Lock, Output};
-use crate::record::Record;
+use crate::record::{PrimaryFailure, Record};
 use crate::view::{Holder, View};
 
 /// The locks and the record of one group of nodes in a lock service.
@@ -117,6 +117,19 @@ impl<S: LockService> Group<S> {
         let ready = ready?.into_iter().flatten().collect();
         let holder = holder?.map(|(owner, ticket)| Holder { owner, ticket });
         Ok(View { seen, record, version, holder, ready, wall_ms: wall_clock_ms() })
+    }
+
+    /// Stores `failure` in the record, unless a later primary has already failed too.
+    pub(super) async fn record_failure(&self, failure: &PrimaryFailure) -> Result<(), Unanswered> {
+        while let Some((text, version)) = self.service.get(&self.record()).await? {
+            let mut record = parse(&text)?;
+            let before = record.last_failure.replace(failure.clone());
+            let is_outdated = before.is_some_and(|before| before.epoch >= failure.epoch);
+            if is_outdated || self.write(version, &record).await? {
+                break;
+            }
+        }
+        Ok(())
     }
 
     pub(super) async fn write(&self, version: u64, record: &Record) -> Result<bool, Unanswered> {

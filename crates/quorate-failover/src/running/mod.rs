@@ -1,18 +1,19 @@
 //! [`Failover`]: runs an agent over a lock service, on tokio.
 //!
 //! The handle sends commands to a `task`, which drives the agent and performs its `lock_service_calls`. The commands of
-//! operators are in `switchover`.
+//! operators are in `switchover`, and `work_loop` runs the primary's work.
 
 mod lock_service_calls;
 mod switchover;
 mod task;
+mod work_loop;
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use quorate_core::{
-    BootClock, Clock as _, LockService, NodeId, Unanswered, entropy, mutant, reserved_names,
+    BootClock, Clock as _, LockService, NodeId, Unanswered, entropy, reserved_names,
 };
 use quorate_lock::Lock;
 use tokio::sync::{mpsc, oneshot};
@@ -85,7 +86,7 @@ impl<S> fmt::Debug for Failover<S> {
 
 impl<S: LockService + Clone + 'static> Failover<S> {
     /// Starts the agent of `node` on the current tokio runtime. The node can become primary only while a
-    /// program waits in [`run`](Self::run) or [`primary`](Self::primary).
+    /// program waits in [`try_run`](Self::try_run) or [`primary`](Self::primary).
     ///
     /// # Panics
     ///
@@ -143,75 +144,6 @@ impl<S: LockService + Clone + 'static> Failover<S> {
         self.send(Command::Wait(answer)).await?;
         let _left = Left(self);
         granted.await.map_err(|_| Unanswered::Stopped)
-    }
-
-    /// Runs `work` each time this node becomes primary. If the role is lost, the future of `work` is dropped. Tasks and
-    /// threads that it started keep running; only their writes through `Lock::state` fail.
-    ///
-    /// If `work` returns by itself, another ready node takes over, and this node waits for the role again one
-    /// second later. Each further run that returns within a second doubles this pause, up to 30 s.
-    ///
-    /// Returns `Ok` when this node or the lock service was asked to stop, and this node has released the role.
-    ///
-    /// # Errors
-    ///
-    /// [`Unanswered::Refused`] if failover is off, or with the cause if the node of this process has failed.
-    ///
-    /// # Cancel safety
-    ///
-    /// Dropping the future drops the work, and lets another node take over.
-    pub fn run<F, W>(
-        &self,
-        work: F,
-    ) -> impl Future<Output = Result<(), Unanswered>> + Send + use<S, F, W>
-    where
-        F: FnMut(Lock<S>) -> W + Send,
-        W: Future + Send,
-        W::Output: fmt::Debug + Send,
-    {
-        self.clone().run_owned(work)
-    }
-
-    async fn run_owned<F, W>(self, mut work: F) -> Result<(), Unanswered>
-    where
-        F: FnMut(Lock<S>) -> W + Send,
-        W: Future + Send,
-        W::Output: fmt::Debug + Send,
-    {
-        let mut pause = RESTART_MIN;
-        loop {
-            let Granted { guard, mut is_ending } = match self.granted().await {
-                Ok(granted) => granted,
-                Err(Unanswered::Stopped) => {
-                    self.released().await;
-                    return self.failure.get().cloned().map_or(Ok(()), Err);
-                }
-                Err(error) => return Err(error),
-            };
-            let began = tokio::time::Instant::now();
-            tokio::select! {
-                biased;
-                // The role is lost, or the program has given it up.
-                _ = is_ending.wait_for(|_| false), if !mutant!("program-outlives-role") => {}
-                outcome = work(guard) => tracing::info!(?outcome, "the primary's task has exited"),
-            }
-            let has_returned = !*is_ending.borrow();
-            // A program that fails at once on every node must not keep the role moving.
-            let has_failed = has_returned && began.elapsed() < RESTART_MIN;
-            if !has_failed {
-                pause = RESTART_MIN;
-            }
-            // The last primary ranks first, so it stays away until another node has had its chance.
-            let from = if has_returned { tokio::time::Instant::now() } else { began };
-            tokio::select! {
-                biased;
-                () = tokio::time::sleep_until(from + pause) => {}
-                () = self.released() => {}
-            }
-            if has_failed {
-                pause = (pause * 2).min(RESTART_MAX);
-            }
-        }
     }
 
     /// The state of failover, with an explanation if no node is primary. If the lock service does not respond within a
@@ -296,10 +228,3 @@ const STATUS_MAX: Duration = Duration::from_secs(1);
 
 /// The capacity of the task's queue. Further callers wait for room.
 const COMMANDS_MAX: usize = 64;
-
-/// The shortest time between two starts of the program. A program that ends by itself after less time has
-/// failed, which doubles the time until its next start.
-const RESTART_MIN: Duration = Duration::from_secs(1);
-
-/// The longest pause before the program is started again.
-const RESTART_MAX: Duration = Duration::from_secs(30);

@@ -5,11 +5,12 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use quorate_core::{
-    BootClock, Clock as _, FencingToken, LockService, Machine as _, Outbox, Unanswered,
+    BootClock, Clock as _, FencingToken, LockService, Machine as _, NodeId, Outbox, Unanswered,
 };
 use quorate_lock::{Keeper, Lock as Guard};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::task::{JoinError, JoinSet};
+use tokio::time::{Instant, timeout_at};
 
 use super::lock_service_calls::Group;
 use crate::agent::Agent;
@@ -38,6 +39,10 @@ pub(super) struct Granted<S> {
     /// Whether the program was told to finish or to stop. Closes when the program must stop at once, and when
     /// it has dropped the guard.
     pub(super) is_ending: watch::Receiver<bool>,
+    /// Ends the role although the guard may still exist.
+    pub(super) revoke: Arc<Notify>,
+    pub(super) node: NodeId,
+    pub(super) group: Group<S>,
 }
 
 /// A program that acts as primary.
@@ -45,6 +50,8 @@ struct Program {
     keeper: Keeper,
     /// As in [`Granted`]. `None` closes it.
     is_ending: Option<watch::Sender<bool>>,
+    revoke: Arc<Notify>,
+    revoked_at: Option<Instant>,
 }
 
 /// The response for the agent, and the reason if the service gave none.
@@ -94,6 +101,7 @@ impl<S: LockService + Clone + 'static> Task<S> {
     ) {
         let service = self.group.service.clone();
         let mut service_stopping = service.stopping();
+        let lease = self.agent.config().policy.lease();
         while !self.is_stopping || self.program.is_some() {
             let left = self.agent.deadline().map(|at| at.since(BootClock.now()));
             tokio::select! {
@@ -111,7 +119,7 @@ impl<S: LockService + Clone + 'static> Task<S> {
                 command = commands.recv(), if self.has_handles => self.command(command),
                 Some(answer) = self.calls.join_next() => self.answered(answer),
                 Some(answer) = self.releases.join_next() => self.answered(answer),
-                () = dropped(self.program.as_ref()) => {
+                () = finished(self.program.as_mut(), lease) => {
                     self.finished = self.program.take().map(|program| program.keeper);
                     self.tell(Input::Finished);
                 }
@@ -224,7 +232,9 @@ impl<S: LockService + Clone + 'static> Task<S> {
                 self.begin(ticket, guard, keeper);
             }
             Output::Extended { until } => {
-                if let Some(program) = &self.program {
+                if let Some(program) = &self.program
+                    && program.revoked_at.is_none()
+                {
                     program.keeper.extended(until);
                 }
             }
@@ -272,8 +282,16 @@ impl<S: LockService + Clone + 'static> Task<S> {
     fn begin(&mut self, ticket: FencingToken, guard: Guard<S>, keeper: Keeper) {
         tracing::info!(epoch = %ticket, "this node is the primary");
         let (ending, is_ending) = watch::channel(false);
-        self.program = Some(Program { keeper, is_ending: Some(ending) });
-        let mut granted = Granted { guard, is_ending };
+        let revoke = Arc::new(Notify::new());
+        self.program = Some(Program {
+            keeper,
+            is_ending: Some(ending),
+            revoke: Arc::clone(&revoke),
+            revoked_at: None,
+        });
+        let node = self.agent.me().clone();
+        let group = self.group.clone();
+        let mut granted = Granted { guard, is_ending, revoke, node, group };
         // If all callers have given up, the dropped guard ends the role.
         while let Some(waiter) = self.waiters.pop_front() {
             match waiter.send(granted) {
@@ -286,12 +304,19 @@ impl<S: LockService + Clone + 'static> Task<S> {
     }
 }
 
-/// Returns when the program has dropped its guard.
-async fn dropped(program: Option<&Program>) {
-    match program {
-        Some(program) => program.keeper.dropped().await,
-        None => std::future::pending().await,
+/// Returns when the program has dropped its guard. If the role is revoked, whoever still has the guard gets a third of the
+/// `lease` to stop, as after any other loss of the role. This is cancel safe.
+async fn finished(program: Option<&mut Program>, lease: Duration) {
+    let Some(program) = program else { return std::future::pending().await };
+    if program.revoked_at.is_none() {
+        tokio::select! {
+            biased;
+            () = program.keeper.dropped() => return,
+            () = program.revoke.notified() => program.keeper.lost(),
+        }
     }
+    let revoked_at = *program.revoked_at.get_or_insert_with(Instant::now);
+    let _ = timeout_at(revoked_at + lease / 3, program.keeper.dropped()).await;
 }
 
 /// The longest sleep without reading the boot clock.

@@ -12,7 +12,7 @@ use quorate_failover::{
 use quorate_lock::{Lock, MemoryLocks};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::clocks::in_simulated_time;
 
@@ -61,10 +61,10 @@ async fn until<S: LockService + Clone + 'static>(
             if is_met(&status) {
                 return status;
             }
-            tokio::time::sleep(Duration::from_millis(20)).await;
+            sleep(Duration::from_millis(20)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(60), wait).await.unwrap()
+    timeout(Duration::from_secs(60), wait).await.unwrap()
 }
 
 #[test]
@@ -229,6 +229,8 @@ fn a_node_that_is_cut_off_drops_its_program_and_another_one_begins() {
                 .await
         });
         begun.recv().await.unwrap();
+        sleep(5 * SECOND).await;
+        assert!(dropped.is_empty(), "the program runs until the partition");
         is_cut.store(true, SeqCst);
         let primary = b.primary().await.unwrap();
         // The program was dropped before the next one began.
@@ -261,7 +263,7 @@ fn groups_over_one_service_have_a_primary_each() {
             let role = FailoverRole::Primary;
             let options = FailoverOptions { role, group: group.to_owned(), ..Default::default() };
             let failover = Failover::start(locks.clone(), id("primary"), options).unwrap();
-            let primary = tokio::time::timeout(Duration::from_secs(60), failover.primary()).await;
+            let primary = timeout(Duration::from_secs(60), failover.primary()).await;
             let status = failover.status().await.unwrap();
             assert_eq!(status.changes.len(), 1, "{status:?}");
             primaries.push(primary.unwrap().unwrap());
@@ -301,9 +303,90 @@ fn a_caller_that_gives_up_does_not_become_primary() {
     in_simulated_time(async {
         let locks = MemoryLocks::new();
         let b = start(&locks, "b", FailoverRole::Secondary);
-        let waiting = tokio::time::timeout(Duration::from_millis(100), b.primary());
+        let waiting = timeout(Duration::from_millis(100), b.primary());
         assert!(waiting.await.is_err());
         let status = until(&b, |status| status.state == FailoverState::Failed).await;
         assert!(status.changes.is_empty() && status.action_required, "{status:?}");
+    });
+}
+
+const SECOND: Duration = Duration::from_secs(1);
+
+#[test]
+fn run_holds_the_role_for_a_closure_that_drops_its_guard() {
+    in_simulated_time(async {
+        let a = start(&MemoryLocks::new(), "a", FailoverRole::Primary);
+        tokio::spawn(a.run(|_| pending::<()>()));
+        sleep(30 * SECOND).await;
+        let status = a.status().await.unwrap();
+        assert!(status.is_primary && status.changes.len() == 1, "{status:?}");
+    });
+}
+
+#[test]
+fn in_run_a_future_that_drops_its_guard_resigns() {
+    in_simulated_time(async {
+        let locks = MemoryLocks::new();
+        let a = start(&locks, "a", FailoverRole::Primary);
+        tokio::spawn(a.run(|primary| async move {
+            sleep(5 * SECOND).await;
+            drop(primary);
+            pending::<()>().await;
+        }));
+        until(&a, |status| status.is_primary).await;
+        let b = start(&locks, "b", FailoverRole::Secondary);
+        assert!(timeout(6 * SECOND, b.primary()).await.is_ok());
+    });
+}
+
+#[test]
+fn the_pauses_after_failures_double_until_the_work_has_run_for_a_minute() {
+    in_simulated_time(async {
+        let a = start(&MemoryLocks::new(), "a", FailoverRole::Primary);
+        let (begins, mut begun) = mpsc::channel(1);
+        tokio::spawn(async move {
+            let offer = a.try_run(async |_| {
+                let (fail, failed) = tokio::sync::oneshot::channel::<()>();
+                begins.send(fail).await?;
+                Ok(failed.await?)
+            });
+            offer.await
+        });
+        let mut attempt = begun.recv().await.unwrap();
+        for (lasting, pause) in [(5, 1), (5, 2), (5, 4), (61, 1), (5, 2)] {
+            sleep(lasting * SECOND).await;
+            drop(attempt);
+            let failed = Instant::now();
+            attempt = begun.recv().await.unwrap();
+            assert_eq!(failed.elapsed().as_secs(), pause);
+        }
+    });
+}
+
+#[test]
+fn a_task_that_outlives_failed_work_gets_a_third_of_the_lease_to_stop() {
+    in_simulated_time(async {
+        let locks = MemoryLocks::new();
+        let a = start(&locks, "a", FailoverRole::Primary);
+        let (begins, mut begun) = mpsc::channel(8);
+        tokio::spawn(a.try_run(move |primary| {
+            begins.try_send(primary).unwrap();
+            async {
+                sleep(5 * SECOND).await;
+                Err("disk full".into())
+            }
+        }));
+        let straggler = begun.recv().await.unwrap();
+        let b = start(&locks, "b", FailoverRole::Secondary);
+        let lost = async {
+            straggler.lost().await;
+            Instant::now()
+        };
+        let takeover = timeout(10 * SECOND, async { tokio::join!(lost, b.primary()) });
+        let (lost_at, _primary) = takeover.await.unwrap();
+        assert!(lost_at.elapsed() >= Duration::from_millis(500));
+        assert!(straggler.until() <= Instant::now(), "a late renewal has revived the guard");
+        let failure = b.status().await.unwrap().last_failure.unwrap();
+        assert_eq!((failure.node, failure.error.as_str()), (id("a"), "disk full"));
     });
 }

@@ -30,11 +30,13 @@ enum Order {
 }
 
 impl<S: LockService + Clone + 'static> JobLock<S> {
-    /// Waits for the lock of the job. Each acquisition needs a new `owner`.
+    /// Waits for the lock of the job. Each acquisition needs a new `owner`. When the lock becomes free, other nodes get
+    /// `head_start` to take it first.
     pub(super) async fn acquire(
         store: &RetryingStore<S>,
         owner: String,
         ttl: Duration,
+        head_start: Duration,
     ) -> Result<Self, Unanswered> {
         let claim = Claim {
             store: store.clone(),
@@ -56,6 +58,9 @@ impl<S: LockService + Clone + 'static> JobLock<S> {
                 if holder.is_none_or(|(owner, _)| owner == claim.owner) {
                     break;
                 }
+            }
+            if !head_start.is_zero() {
+                tokio::time::sleep(head_start).await;
             }
         }
     }

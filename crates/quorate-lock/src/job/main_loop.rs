@@ -12,14 +12,14 @@ use tracing::Instrument as _;
 
 use super::Job;
 use super::clocks::Clocks;
-use super::failures::catch;
 use super::job_lock::JobLock;
 use super::owner_name::owner_name;
 use super::record::{Commands, OpenRun, Outcome, Record};
 use super::record_writer::{RecordError, RecordWriter, Stored};
-use super::rules::{Ending, Inherited, Rules, Schedule, Step};
+use super::rules::{Inherited, Rules, Schedule, Step};
 use super::store_retries::{RetryingStore, edit};
 use crate::guard::Lock;
+use crate::work::{Ending, FORGIVE_AFTER, run_attempt};
 
 /// What the work of a job gets for one attempt.
 #[cfg_attr(not(feature = "cron"), expect(dead_code))]
@@ -101,7 +101,9 @@ impl<S: LockService + Clone + 'static> Offer<S> {
                     sleep(pause).await;
                 }
                 let owner = owner_name(self.node.as_deref(), instance, number);
-                JobLock::acquire(&self.store, owner, self.ttl).await
+                // Otherwise two broken nodes could pass the job back and forth, past a healthy one that is slower.
+                let head_start = if pause.is_zero() { Duration::ZERO } else { HEAD_START };
+                JobLock::acquire(&self.store, owner, self.ttl, head_start).await
             };
             let job_lock = tokio::select! {
                 biased;
@@ -139,8 +141,22 @@ impl<S: LockService + Clone + 'static> Offer<S> {
 /// What the holder does with the job's lock after a step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum AfterStep {
-    KeepLock,
-    ReleaseLock,
+    Keep,
+    Release,
+    /// Releases the lock, and leaves it to other nodes for a moment.
+    Yield,
+}
+
+impl AfterStep {
+    /// Work that did not succeed may have left tasks behind, and only a new token fences those off. A failure may also be
+    /// the fault of this node, so another one should try next.
+    const fn of_attempt(ending: &Ending) -> Self {
+        match ending {
+            Ending::Succeeded => Self::Keep,
+            Ending::Cancelled | Ending::Interrupted => Self::Release,
+            Ending::Failed(_) => Self::Yield,
+        }
+    }
 }
 
 /// A step that the [`Rules`] have chosen, and what it does to the record.
@@ -272,11 +288,13 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
                 Step::Wait(_) | Step::Attempt => {
                     let decision = Decision { step, commands, before, after };
                     let carried_out = self.carry_out(decision, &writer, work, clocks);
-                    self.while_held(carried_out).await.unwrap_or(Ok(AfterStep::ReleaseLock))?
+                    self.while_held(carried_out).await.unwrap_or(Ok(AfterStep::Release))?
                 }
             };
-            if after_step == AfterStep::ReleaseLock {
-                break;
+            match after_step {
+                AfterStep::Keep => {}
+                AfterStep::Release => break,
+                AfterStep::Yield => return Ok(YIELD_FOR),
             }
         }
         Ok(Duration::ZERO)
@@ -286,9 +304,9 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
     async fn idle(&self, wait: Duration, clocks: &mut Clocks) -> AfterStep {
         tokio::select! {
             biased;
-            () = self.job_lock.guard.told_to_end_or_lost() => AfterStep::ReleaseLock,
-            () = self.commands_changed.notified() => AfterStep::KeepLock,
-            () = clocks.sleep(wait) => AfterStep::KeepLock,
+            () = self.job_lock.guard.told_to_end_or_lost() => AfterStep::Release,
+            () = self.commands_changed.notified() => AfterStep::Keep,
+            () = clocks.sleep(wait) => AfterStep::Keep,
         }
     }
 
@@ -339,19 +357,20 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
         writer.change(|record| record.clone_from(&after)).await?;
         report(self.job(), &before, &after);
         if step != Step::Attempt {
-            return Ok(AfterStep::KeepLock);
+            return Ok(AfterStep::Keep);
         }
-        let Some(run) = &after.run else { return Ok(AfterStep::KeepLock) };
+        let Some(run) = &after.run else { return Ok(AfterStep::Keep) };
         if let Some(request) = run.request {
             self.clear_request(request).await?;
         }
 
         // A shutdown may have begun during these writes.
-        let (ending, after_step) = if self.job_lock.guard.is_ending() {
-            (Ending::Interrupted, AfterStep::ReleaseLock)
+        let ending = if self.job_lock.guard.is_ending() {
+            Ending::Interrupted
         } else {
             self.attempt(run, commands.paused, writer, work).await?
         };
+        let after_step = AfterStep::of_attempt(&ending);
         let pauses_before_restart = ending == Ending::Succeeded && self.offer.rules.is_continuous();
         self.record_ending(ending, writer, clocks).await?;
         if pauses_before_restart {
@@ -391,15 +410,14 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
         Ok(())
     }
 
-    /// Calls the work. The holder keeps the lock only if the work ended by itself: work that was dropped may have left
-    /// tasks behind, and only a new token fences those off.
+    /// Calls the work. Its future is dropped at the timeout, when it is cancelled, or when its time to finish is over.
     async fn attempt<F, W>(
         &self,
         run: &OpenRun,
         was_paused: bool,
         writer: &Arc<RecordWriter<S>>,
         work: &mut F,
-    ) -> Result<(Ending, AfterStep), RecordError>
+    ) -> Result<Ending, RecordError>
     where
         F: FnMut(Attempt<S>) -> W + Send,
         W: Future<Output = Result<(), String>> + Send,
@@ -422,19 +440,16 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
             sleep(*timeout).await;
             Ending::Failed(format!("timed out after {timeout:?}"))
         };
+        let work = async { work(attempt).await };
+        let is_stopping = || *self.offer.is_stopping.borrow();
         Ok(tokio::select! {
             biased;
-            result = catch(async { work(attempt).await }.instrument(span)) => {
-                match result {
-                    Ok(Ok(())) => (Ending::Succeeded, AfterStep::KeepLock),
-                    Ok(Err(error)) | Err(error) => (Ending::Failed(error), AfterStep::KeepLock),
-                }
-            }
-            ending = timed_out => (ending, AfterStep::ReleaseLock),
-            () = interrupted => (Ending::Interrupted, AfterStep::ReleaseLock),
+            ending = run_attempt(lock, work, is_stopping).instrument(span) => ending,
+            ending = timed_out => ending,
+            () = interrupted => Ending::Interrupted,
             cancelled = self.obey_commands(run, was_paused) => {
                 cancelled?;
-                (Ending::Cancelled, AfterStep::ReleaseLock)
+                Ending::Cancelled
             }
             Err(error) = self.forgive_failures(writer) => return Err(error),
         })
@@ -513,9 +528,6 @@ const FINISH_WITHIN: Duration = Duration::from_secs(20);
 /// How long a shutdown waits for the store to record an attempt.
 const RECORD_WITHIN: Duration = Duration::from_secs(3);
 
-/// A continuous job that has run for this long starts again with the shortest backoff.
-const FORGIVE_AFTER: Duration = Duration::from_secs(60);
-
 /// How long one request waits for a change of the commands.
 const WATCH_FOR: Duration = Duration::from_secs(50);
 
@@ -525,5 +537,8 @@ const PAUSE_AFTER_CONFLICT: Duration = Duration::from_secs(1);
 /// How long a process that cannot read the record leaves the lock to nodes that may be able to.
 const PAUSE_AFTER_UNREADABLE: Duration = Duration::from_secs(16);
 
-/// How long a holder that distrusts its clock leaves the lock to other nodes.
+/// How long a holder whose attempt has failed, or that distrusts its clock, leaves the lock to other nodes.
 const YIELD_FOR: Duration = Duration::from_secs(1);
+
+/// How long a process that has given the job up lets others go first, whenever the lock becomes free again.
+const HEAD_START: Duration = Duration::from_millis(500);

@@ -7,7 +7,6 @@
 mod clocks;
 #[cfg(feature = "cron")]
 mod cron;
-mod failures;
 mod job_lock;
 mod main_loop;
 mod operator;
@@ -36,13 +35,11 @@ pub use self::record::{Outcome, PastRun};
 use self::rules::{Rules, Schedule};
 pub use self::status::{CurrentRun, JobState, JobStatus, LastSuccess};
 use crate::guard::Lock;
-
-/// The error of a run or a step. Any error converts into it, and so does a string.
-pub type RunError = Box<dyn std::error::Error + Send + Sync>;
+use crate::work::{RunError, described};
 
 /// A job that several nodes offer to run, and that runs on one of them at a time. If that node dies, another one takes
 /// over within the TTL of the job's lock.
-#[must_use = "a job runs only after `run` was called"]
+#[must_use = "a job runs only after `try_run` was called"]
 pub struct Job<S> {
     service: S,
     name: String,
@@ -130,22 +127,8 @@ impl<S: LockService + Clone + 'static> Job<S> {
         self
     }
 
-    /// Offers to run the job until it is shut down. Whenever it is this node's turn, `work` is called with the job's
-    /// lock: once per [period](Self::every), or else one second after it has returned.
-    ///
-    /// If the lock is lost, the future of `work` is dropped. Tasks and threads that it started keep running; only their
-    /// writes through [`Lock::state`] fail. After a panic or the death of its node, a run is retried, perhaps on
-    /// another node, with pauses that double from 1 s to 5 minutes. For work that can fail, use
-    /// [`try_run`](Self::try_run).
-    ///
-    /// # Errors
-    ///
-    /// [`Unanswered::Refused`] if the service refuses the very first call, or with the cause if the node of this process
-    /// has failed. All other errors of the service are logged and retried.
-    ///
-    /// # Cancel safety
-    ///
-    /// Dropping the future drops the run, which then counts as if its node had died.
+    /// Like [`try_run`](Self::try_run), for work that returns no `Result`.
+    #[doc(hidden)]
     pub fn run<F, W>(self, mut work: F) -> impl Future<Output = Result<(), Unanswered>> + Send
     where
         F: FnMut(Arc<Lock<S>>) -> W + Send,
@@ -160,15 +143,34 @@ impl<S: LockService + Clone + 'static> Job<S> {
         })
     }
 
-    /// Like [`run`](Self::run), for work that returns a `Result`. An error fails the attempt. Errors of the service and
-    /// cancellation are handled as in `run`.
+    /// Offers to run the job until it is shut down. Whenever it is this node's turn, `work` is called with the job's
+    /// lock: once per [period](Self::every), or else one second after it has returned.
+    ///
+    /// The lock is held until the future of `work` ends, whatever becomes of its argument.
+    ///
+    /// - `Ok` means that the run is finished.
+    /// - An error, a panic or a [timeout](Self::timeout) is recorded as a failure, and releases the lock. The retry has a
+    ///   new token, and goes to another node if there is one. The pauses double from 1 s to 5 minutes.
+    /// - When [`Lock::ends`] returns, finish soon. An error then means that the run was interrupted: it is not counted,
+    ///   and the next holder resumes it.
+    /// - If the lock is lost, or the [time to finish](Self::finish_within) is over, the future is dropped. Tasks and
+    ///   threads that it started keep running; only their writes through [`Lock::state`] fail.
+    ///
+    /// # Errors
+    ///
+    /// [`Unanswered::Refused`] if the service refuses the very first call, or with the cause if the node of this process
+    /// has failed. All other errors of the service are logged and retried.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future drops the run, which then counts as if its node had died.
     pub fn try_run<F, W>(self, mut work: F) -> impl Future<Output = Result<(), Unanswered>> + Send
     where
         F: FnMut(Arc<Lock<S>>) -> W + Send,
         W: Future<Output = Result<(), RunError>> + Send,
     {
         let schedule = self.every.map_or(Schedule::Continuous, Schedule::Every);
-        self.offer(schedule, move |attempt: Attempt<S>| failures::described(work(attempt.lock)))
+        self.offer(schedule, move |attempt: Attempt<S>| described(work(attempt.lock)))
     }
 
     async fn offer<F, W>(self, schedule: Schedule, work: F) -> Result<(), Unanswered>

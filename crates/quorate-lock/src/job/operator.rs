@@ -9,6 +9,7 @@ use quorate_core::{LockService, Unanswered, entropy, reserved_names};
 use super::clocks::wall_clock;
 use super::owner_name::owner_name;
 use super::record::{Commands, Record};
+use super::rules::{JUST_FAILED, has_just_failed};
 use super::status::JobStatus;
 use super::store_retries::edit;
 
@@ -123,6 +124,10 @@ impl<S: LockService> Jobs<S> {
     /// keep the job's lock for 10 s.
     pub async fn forget(&self, name: &str) -> Result<(), JobError> {
         self.get(name).await?;
+        if self.has_just_failed(name).await? {
+            // The lock is free after a failure. A process that still offers the job takes it again within this time.
+            tokio::time::sleep(JUST_FAILED).await;
+        }
         let lock = reserved_names::job_lock(name);
         let owner = owner_name(None, entropy(), 0);
         let erase = async {
@@ -143,7 +148,9 @@ impl<S: LockService> Jobs<S> {
         let key = reserved_names::job_record(name);
         let empty = format!(r#"{{"done":{}}}"#, wall_clock());
         let version = self.service.get(&key).await?.map_or(0, |(_, version)| version);
-        if !self.service.compare_and_swap(&key, version, empty.into_bytes()).await? {
+        if self.has_just_failed(name).await?
+            || !self.service.compare_and_swap(&key, version, empty.into_bytes()).await?
+        {
             return Err(JobError::Offered(name.to_owned()));
         }
         self.command(name, |commands| *commands = Commands::default()).await?;
@@ -151,6 +158,12 @@ impl<S: LockService> Jobs<S> {
             names.remove(name);
         };
         Ok(edit(&self.service, reserved_names::JOB_INDEX, remove).await?)
+    }
+
+    async fn has_just_failed(&self, name: &str) -> Result<bool, Unanswered> {
+        let (text, _) =
+            self.service.get(&reserved_names::job_record(name)).await?.unwrap_or_default();
+        Ok(Record::parse(&text).is_ok_and(|record| has_just_failed(&record, wall_clock())))
     }
 
     async fn command(

@@ -6,8 +6,8 @@ use quorate_core::millis;
 
 #[cfg(feature = "cron")]
 use super::cron::missed_runs::{self, Cron};
-use super::failures::backoff;
 use super::record::{Commands, OpenRun, Outcome, Record, Success};
+use crate::work::Ending;
 
 /// If the previous holder of a continuous job left an attempt running, the new one retries within this time. The
 /// backoff after an attempt that failed by itself is not shortened.
@@ -77,15 +77,6 @@ impl Due {
             Self::Never => Duration::MAX,
         }
     }
-}
-
-/// How an attempt has ended.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Ending {
-    Succeeded,
-    Failed(String),
-    Cancelled,
-    Interrupted,
 }
 
 /// What a new holder finds in the store.
@@ -257,7 +248,7 @@ impl Rules {
                 }
             }
             Ending::Failed(error) => {
-                schedule_retry(run, &error, now);
+                schedule_retry(run, error, now);
                 if self.attempts.is_some_and(|limit| run.failures >= limit) {
                     self.end_run(record, Outcome::GaveUp, now);
                 } else if self.is_continuous() {
@@ -312,10 +303,26 @@ fn open_manual_run(record: &mut Record, now: u64) {
 }
 
 /// Counts a failed attempt of `run`, and sets the time of the next one.
-fn schedule_retry(run: &mut OpenRun, error: &str, now: u64) {
-    run.error = Some(error.chars().take(ERROR_MAX).collect());
+fn schedule_retry(run: &mut OpenRun, error: String, now: u64) {
+    run.error = Some(error);
     run.failures = run.failures.saturating_add(1);
     run.retry_at = Some(now.saturating_add(millis(backoff(run.failures))));
+}
+
+/// The pause after `failures` failed attempts in a row. It doubles from one second to five minutes.
+fn backoff(failures: u32) -> Duration {
+    Duration::from_secs(1_u64 << failures.saturating_sub(1).min(9)).min(BACKOFF_MAX)
+}
+
+/// Whether an attempt has failed within the last moments. Its holder then leaves the lock to other nodes, so the job may
+/// have no holder although it is still offered.
+pub(super) fn has_just_failed(record: &Record, now: u64) -> bool {
+    let failed_at = match &record.run {
+        Some(run) => run.retry_at.map(|at| at.saturating_sub(millis(backoff(run.failures)))),
+        None if record.gave_up > 0 => record.history.first().map(|past| past.ended_ms),
+        None => None,
+    };
+    failed_at.is_some_and(|at| at.abs_diff(now) < millis(JUST_FAILED))
 }
 
 /// When the next attempt of `run` is due.
@@ -343,8 +350,10 @@ fn unused_time(record: &Record, now: u64) -> u64 {
 
 const NODE_DIED: &str = "the node died or lost the job's lock";
 
-/// The record keeps this many characters of an error.
-const ERROR_MAX: usize = 1_000;
+const BACKOFF_MAX: Duration = Duration::from_secs(300);
+
+/// The time in which a failed holder competes for the lock again, with room for slow calls and for clocks that differ.
+pub(super) const JUST_FAILED: Duration = Duration::from_secs(3);
 
 /// The rules under wrong clocks, changing schedules and crashes, without any store or timer.
 #[cfg(test)]

@@ -3,8 +3,10 @@
 use quorate_core::FencingToken;
 use serde::Serialize;
 
+use super::clocks::wall_clock;
 use super::owner_name::node_of;
 use super::record::{Commands, PastRun, Record};
+use super::rules::has_just_failed;
 
 /// The status of a job. Times are in milliseconds since 1970.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -93,7 +95,9 @@ impl JobStatus {
         let state = match run {
             Some(run) if run.running && holder.is_some() => JobState::Running,
             _ if commands.paused => JobState::Paused,
-            _ if holder.is_none() => JobState::NotOffered,
+            _ if holder.is_none() && !has_just_failed(&record, wall_clock()) => {
+                JobState::NotOffered
+            }
             Some(_) => JobState::Retrying,
             None if *gave_up > 0 => JobState::GaveUp,
             None => JobState::Idle,

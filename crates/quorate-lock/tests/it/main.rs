@@ -1,6 +1,7 @@
 //! Locks and jobs over the lock service in memory.
 
 mod conformance;
+mod failures;
 mod jobs;
 mod locks;
 #[cfg(feature = "cron")]

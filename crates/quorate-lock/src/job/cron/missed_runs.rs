@@ -160,7 +160,10 @@ pub(in crate::job) fn doubt(record: &Record, now: u64) -> Option<Doubt> {
     if record.done > now.saturating_add(LATE_MAX) {
         return Some(Doubt::Behind);
     }
-    let is_overdue = record.next.is_some_and(|next| now > next.saturating_add(LATE_MAX));
+    // A run that keeps failing explains the delay, and its retry shows what the previous holder's clock read.
+    let retry_at = record.run.as_ref().and_then(|run| run.retry_at).unwrap_or(0);
+    let is_overdue =
+        record.next.is_some_and(|next| now > next.max(retry_at).saturating_add(LATE_MAX));
     is_overdue.then_some(Doubt::Ahead)
 }
 

@@ -8,14 +8,14 @@ use quorate_core::{LockService, Unanswered};
 use super::missed_runs::{Cron, Missed};
 use super::next_due_time::Calendar;
 use super::steps::Run;
+use crate::job::Job;
 use crate::job::clocks::wall_clock;
-use crate::job::failures::described;
 use crate::job::rules::Schedule;
-use crate::job::{Job, RunError};
+use crate::work::{RunError, described};
 
 /// A job with a cron schedule: see [`Job::cron`].
 #[derive(Debug)]
-#[must_use = "a job runs only after `run` was called"]
+#[must_use = "a job runs only after `try_run` was called"]
 pub struct Scheduled<S> {
     job: Job<S>,
     calendar: Result<Calendar, String>,
@@ -78,14 +78,13 @@ impl<S: LockService + Clone + 'static> Scheduled<S> {
 
     /// Offers to run the job until it is shut down. Call it on every node.
     ///
-    /// Each due time starts at most one run. If `work` returns an error or panics, or its node dies, the run is retried
-    /// with pauses that double from 1 s to 5 minutes. Finished [steps](Run::step) are not repeated. Dropping the future
-    /// has the same effect as for [`Job::run`].
+    /// Each due time starts at most one run. Failures, interruptions and dropping the future are handled as in
+    /// [`Job::try_run`]. A later attempt does not repeat the finished [steps](Run::step) of its run.
     ///
     /// # Errors
     ///
-    /// As [`Job::run`], and [`Unanswered::Refused`] for a schedule that cannot be read or is never due.
-    pub fn run<F, W>(self, mut work: F) -> impl Future<Output = Result<(), Unanswered>> + Send
+    /// As [`Job::try_run`], and [`Unanswered::Refused`] for a schedule that cannot be read or is never due.
+    pub fn try_run<F, W>(self, mut work: F) -> impl Future<Output = Result<(), Unanswered>> + Send
     where
         F: FnMut(Run<S>) -> W + Send,
         W: Future<Output = Result<(), RunError>> + Send,
@@ -102,5 +101,15 @@ impl<S: LockService + Clone + 'static> Scheduled<S> {
             calendar.announce(&job.name, wall_clock()).map_err(Unanswered::Refused)?;
             job.offer(Schedule::Cron(Box::new(Cron { calendar, missed })), work).await
         }
+    }
+
+    /// The same as [`try_run`](Self::try_run).
+    #[doc(hidden)]
+    pub fn run<F, W>(self, work: F) -> impl Future<Output = Result<(), Unanswered>> + Send
+    where
+        F: FnMut(Run<S>) -> W + Send,
+        W: Future<Output = Result<(), RunError>> + Send,
+    {
+        self.try_run(work)
     }
 }

@@ -12,10 +12,10 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::guard::Lock;
-use crate::job::RunError;
 use crate::job::main_loop::Attempt;
 use crate::job::record::{OpenRun, Record};
 use crate::job::record_writer::{RecordError, RecordWriter};
+use crate::work::RunError;
 
 /// One run of a job at one due time, with the [`Lock`] of the job.
 pub struct Run<S> {

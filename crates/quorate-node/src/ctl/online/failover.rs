@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use serde_json::{Value, json};
 
-use super::{Api, texts};
+use super::{Api, texts, time};
 use crate::exit::CommandError;
 use crate::output::{print_line, print_wrapped};
 
@@ -125,6 +125,11 @@ fn print_primary(status: &Value) {
     let ready: Vec<&str> = texts(&status["secondary_nodes"]).collect();
     let ready = if ready.is_empty() { "no other node".to_owned() } else { ready.join(", ") };
     print_line(&format!("ready to take over: {ready}"));
+    let failure = &status["last_failure"];
+    if let Some(error) = failure["error"].as_str() {
+        let node = failure["node"].as_str().unwrap_or_default();
+        print_line(&format!("last failure, on {node} at {}: {error:?}", time(&failure["at_ms"])));
+    }
 }
 
 /// Longer than any move takes with the default settings.

@@ -1,12 +1,12 @@
 //! `quoratectl jobs`: lists and controls the jobs of the cluster.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use serde_json::Value;
 
 use super::http_client::encode;
-use super::{Api, rows};
+use super::{Api, rows, time};
 use crate::exit::CommandError;
 use crate::output::{print_line, print_table};
 
@@ -162,16 +162,6 @@ fn row(job: &Value) -> [String; 5] {
 
 fn text(value: &Value) -> String {
     value.as_str().filter(|text| !text.is_empty()).unwrap_or("-").to_owned()
-}
-
-/// A time in UTC, to the second.
-fn time(ms: &Value) -> String {
-    // The format ends with the year 9999.
-    let Some(ms) = ms.as_u64().filter(|ms| *ms < 253_402_300_800_000) else {
-        return "-".to_owned();
-    };
-    let time = SystemTime::UNIX_EPOCH + Duration::from_millis(ms);
-    humantime::format_rfc3339_seconds(time).to_string()
 }
 
 const WAIT: Duration = Duration::from_secs(10);

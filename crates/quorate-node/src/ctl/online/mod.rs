@@ -21,7 +21,7 @@ mod recover_live;
 mod remove;
 mod status;
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use serde_json::Value;
 
@@ -58,4 +58,14 @@ fn rows(list: &Value) -> &[Value] {
 /// The strings of a list in a response.
 fn texts(list: &Value) -> impl Iterator<Item = &str> {
     rows(list).iter().filter_map(Value::as_str)
+}
+
+/// A time in UTC, to the second.
+fn time(ms: &Value) -> String {
+    // The format ends with the year 9999.
+    let Some(ms) = ms.as_u64().filter(|ms| *ms < 253_402_300_800_000) else {
+        return "-".to_owned();
+    };
+    let time = SystemTime::UNIX_EPOCH + Duration::from_millis(ms);
+    humantime::format_rfc3339_seconds(time).to_string()
 }

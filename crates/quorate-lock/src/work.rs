@@ -1,0 +1,84 @@
+//! The contract for work that runs on one node, which jobs and the primary share: how an attempt ends.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::pin::pin;
+use std::task::Poll;
+use std::time::Duration;
+
+use crate::guard::Lock;
+
+/// The error of a run or a step. Any error converts into it, and so does a string.
+pub type RunError = Box<dyn std::error::Error + Send + Sync>;
+
+/// How an attempt has ended.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Ending {
+    /// The work is finished.
+    Succeeded,
+    /// The work failed for this reason, which counts against it.
+    Failed(String),
+    /// An operator cancelled the work.
+    Cancelled,
+    /// The work had to stop before it was finished. That is no failure, and the next holder resumes it.
+    Interrupted,
+}
+
+/// Runs one attempt under `lock`, and judges its result.
+///
+/// `is_stopping` tells whether a shutdown has begun, because the work may notice that a moment before the lock does.
+pub async fn run_attempt<S>(
+    lock: &Lock<S>,
+    work: impl Future<Output = Result<(), String>>,
+    is_stopping: impl FnOnce() -> bool,
+) -> Ending {
+    match catch(work).await {
+        Ok(Ok(())) => Ending::Succeeded,
+        Ok(Err(error)) if lock.is_ending() || is_stopping() => {
+            tracing::info!(error, "the work was interrupted, and the next holder resumes it");
+            Ending::Interrupted
+        }
+        Ok(Err(error)) | Err(error) => Ending::Failed(error.chars().take(ERROR_MAX).collect()),
+    }
+}
+
+/// The result of `work`, with its error as text. That includes the causes, which often are the only useful part.
+pub fn described(
+    work: impl Future<Output = Result<(), RunError>> + Send,
+) -> impl Future<Output = Result<(), String>> + Send {
+    // Each future around this one would hold further copies of the work, and a large one would overflow the stack.
+    let work = Box::pin(work);
+    async move { work.await.map_err(|error| with_causes(&*error)) }
+}
+
+fn with_causes(error: &dyn std::error::Error) -> String {
+    let causes = std::iter::successors(error.source(), |cause| (*cause).source()).take(CAUSES_MAX);
+    let mut text = error.to_string();
+    for cause in causes.map(ToString::to_string) {
+        if !text.contains(&cause) {
+            text = format!("{text}: {cause}");
+        }
+    }
+    text
+}
+
+/// The result of `work`, or the text of its panic. Nothing of `work` is used after a panic.
+async fn catch<W: Future>(work: W) -> Result<W::Output, String> {
+    let mut work = pin!(work);
+    std::future::poll_fn(|context| {
+        match catch_unwind(AssertUnwindSafe(|| work.as_mut().poll(context))) {
+            Ok(polled) => polled.map(Ok),
+            Err(panic) => {
+                Poll::Ready(Err(format!("panicked: {}", quorate_core::panic_message(&*panic))))
+            }
+        }
+    })
+    .await
+}
+
+const CAUSES_MAX: usize = 16;
+
+/// The records of jobs and of failover keep this many characters of an error.
+const ERROR_MAX: usize = 1_000;
+
+/// Work that is not meant to end, and has run for this long, starts again with the shortest pause after a failure.
+pub const FORGIVE_AFTER: Duration = Duration::from_secs(60);
