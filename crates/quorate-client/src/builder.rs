@@ -72,7 +72,7 @@ impl ClientBuilder {
         };
         let reconnector = Reconnector::new(addresses, hello, self.tls_ca);
         reconnector.connection(Instant::now() + WAIT).await?;
-        Ok(Client::over(Remote::new(reconnector)))
+        Ok(Client::over_pooled(Remote::new(reconnector)))
     }
 }
 

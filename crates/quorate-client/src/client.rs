@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{Asked, BoxFuture, ConsistencyLevel, LogId, NodeId, Unanswered, WriteStatus};
+use quorate_core::{ConsistencyLevel, LogId, NodeId, Unanswered, WriteStatus};
 use quorate_dist_state::running::{
     self, Changes, Dial, Error, Link, Pools, TakeLock, TakenLock, WriteFailure,
 };
@@ -13,7 +13,6 @@ use quorate_dist_state::{
     Answer, ClientCall, Command, Failure, Found, LockError, Op, Query, Ran, ReadLevel, Revision,
     Seen, UnknownOutcome, WaitCall,
 };
-use tokio::sync::{Notify, watch};
 
 use crate::builder::ClientBuilder;
 use crate::error::{ReadError, Unreachable, WriteError};
@@ -44,12 +43,6 @@ pub struct Remote {
     /// The highest revision in any response to this client or its clones.
     pub(crate) seen: Arc<AtomicU64>,
     pools: Arc<Pools>,
-    /// Whether a runner has begun to shut this process down.
-    is_stopping: watch::Sender<bool>,
-    /// Wakes the waiting tasks in their order, unlike `is_stopping`.
-    stopping: Arc<Notify>,
-    /// While it exists, a runner waits a moment for the release of a lock or registration.
-    _in_use: Option<watch::Receiver<bool>>,
 }
 
 impl Link for Remote {
@@ -122,36 +115,6 @@ impl Link for Remote {
         tokio::spawn(task);
     }
 
-    fn stopping(&self) -> BoxFuture<'_, ()> {
-        Box::pin(async {
-            let begun = self.stopping.notified();
-            if !self.is_stopping() {
-                begun.await;
-            }
-        })
-    }
-
-    fn is_stopping(&self) -> bool {
-        *self.is_stopping.borrow()
-    }
-
-    fn delaying_stop(&self, delays: bool) -> Self {
-        Self { _in_use: delays.then(|| self.is_stopping.subscribe()), ..self.clone() }
-    }
-
-    fn stop(&self) -> Asked<'_, ()> {
-        Box::pin(async {
-            // An error means that a holder does not finish. Its lock expires.
-            let _ = tokio::time::timeout(RELEASE_MAX, self.is_stopping.closed()).await;
-            Ok(())
-        })
-    }
-
-    fn begin_stop(&self) {
-        self.is_stopping.send_replace(true);
-        self.stopping.notify_waiters();
-    }
-
     fn pools(&self) -> Option<&Pools> {
         Some(&self.pools)
     }
@@ -161,7 +124,7 @@ impl Link for Remote {
     }
 
     #[cfg(feature = "simulated")]
-    fn stop_signal(&self) -> std::io::Result<BoxFuture<'static, ()>> {
+    fn stop_signal(&self) -> std::io::Result<quorate_core::BoxFuture<'static, ()>> {
         // These also work in the simulator.
         let mut signals = quorate_tokio::StopSignals::without_hangup()?;
         Ok(Box::pin(async move { signals.next().await }))
@@ -229,14 +192,7 @@ impl From<ReadError> for Error {
 
 impl Remote {
     pub(crate) fn new(reconnector: Arc<Reconnector>) -> Self {
-        Self {
-            reconnector,
-            seen: Arc::default(),
-            pools: Arc::default(),
-            is_stopping: watch::Sender::default(),
-            stopping: Arc::default(),
-            _in_use: None,
-        }
+        Self { reconnector, seen: Arc::default(), pools: Arc::default() }
     }
 
     /// Sends a call that waits for other clients. It may be repeated at another node.
@@ -264,6 +220,3 @@ pub(crate) fn read_error(error: WriteError) -> ReadError {
 pub(crate) const fn unexpected() -> WriteError {
     WriteError::Unknown(UnknownOutcome::ForwardLost)
 }
-
-/// How long a runner waits for locks to be released.
-const RELEASE_MAX: Duration = Duration::from_secs(1);

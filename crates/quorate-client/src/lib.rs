@@ -2,7 +2,8 @@
 //! jobs.
 //!
 //! Depend on this crate instead of `quorate` when a process needs the cluster's state but shouldn't be a member, such
-//! as a short-lived worker or a command-line tool. A client needs no disk and doesn't vote.
+//! as a short-lived worker or a command-line tool. A client needs no disk and doesn't vote. To choose the backend at
+//! run time, use `quorate::connect` instead; this crate is the lighter dependency.
 //!
 //! A [`Client`] multiplexes concurrent calls over one connection to the cluster port of one node. If that node crashes,
 //! hangs or is partitioned from the leader, the client connects to the next one. Every call returns by its deadline,
@@ -22,10 +23,9 @@
 //! #[tokio::main]
 //! async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //!     let client = Client::connect(["10.0.0.1:7946", "10.0.0.2:7946", "10.0.0.3:7946"]).await?;
-//!     let written = client.set("greeting", "hello").await?;
-//!     println!("held on disk by {:?}", written.acked);
-//!     let found = client.get("greeting").await?;
-//!     assert_eq!(found.map(|item| item.value), Some("hello".into()));
+//!     let stock = client.collection::<u32>("stock/");
+//!     stock.set("apples", &50).await?;
+//!     assert_eq!(stock.get("apples").await?, Some(50));
 //!     Ok(())
 //! }
 //! ```

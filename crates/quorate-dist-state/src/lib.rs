@@ -49,8 +49,8 @@
 //! The application API is in `running`:
 //!
 //! - `State<L>` is the handle for reads, writes, transactions, watches, locks and jobs.
-//! - `Link` is the trait through which a `State` reaches the cluster. `quorate::State` uses the node in the same
-//!   process, and `quorate_client::Client` uses the network. A function that takes a `State<impl Link>` accepts both.
+//! - `Link` is the trait through which a `State` reaches the cluster. `quorate::State` works over any link,
+//!   whereas `quorate_client::Client` always uses the network. A function that takes a `State<impl Link>` accepts both.
 //!   `check_link` tests a link of your own.
 //! - `State::collection` returns a `Collection`, which stores serde values as JSON under a key prefix. It has atomic
 //!   updates, safe retries and typed watches, and a `Mirror` caches it locally.

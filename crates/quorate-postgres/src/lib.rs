@@ -9,6 +9,9 @@
 //!   paused doesn't know that its lock has expired, and keeps writing. No lock service can prevent that, but the
 //!   database can: each transaction presents its fencing token, and fails if the database has seen a higher one.
 //!
+//! To choose between PostgreSQL and a cluster at run time, use `quorate::connect` instead; this crate is the lighter
+//! dependency.
+//!
 //! It needs PostgreSQL 12 or later, and works through PgBouncer in transaction mode. `docs/guides/postgres.md` is the
 //! manual.
 //!
@@ -31,7 +34,7 @@
 //!     state.collection::<u64>("visits/").update_or_default("home", |count| *count += 1).await?;
 //!
 //!     let job = state.job("payroll").cron("0 6 1 * *", "Europe/Berlin");
-//!     job.run(|run| async move {
+//!     job.try_run(async |run| {
 //!         let (mut database, connection) = tokio_postgres::connect(url, tokio_postgres::NoTls).await?;
 //!         tokio::spawn(connection);
 //!         let transaction = database.transaction().await?;
@@ -83,7 +86,6 @@ mod locks;
 mod sql_values;
 mod state;
 
-use quorate_core::Unanswered;
 use quorate_dist_state::running;
 use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
 use tokio_postgres::{Config, Socket};
@@ -92,9 +94,23 @@ use self::connection::Database;
 pub use connection::SETUP;
 pub use fence::{CLAIM, Claim, FENCE, Fence, FenceError, arguments, claim_arguments};
 pub use locks::PostgresLocks;
-pub use quorate_dist_state::running::{Error, ErrorKind, Event};
+pub use quorate_core::Unanswered;
+pub use quorate_dist_state::running::{Error, ErrorKind, Event, Events, Mirror};
 pub use quorate_dist_state::{Failure, LockError, NotDone, Watched};
+pub use quorate_lock::Job;
 pub use state::Postgres;
+
+/// The types of [jobs](Job): their runs, and the commands and status for operators.
+pub mod jobs {
+    pub use quorate_lock::{
+        CurrentRun, JobError, JobState, JobStatus, Jobs, LastSuccess, Outcome, PastRun, RunError,
+    };
+    #[cfg(feature = "cron")]
+    pub use quorate_lock::{Missed, Run, Scheduled};
+}
+
+/// A held lock in a database, which is extended until it is released or dropped.
+pub type Lock = quorate_lock::Lock<State>;
 
 /// The shared state in a database: see [`connect`].
 pub type State = running::State<Postgres>;

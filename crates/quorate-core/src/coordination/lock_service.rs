@@ -23,18 +23,18 @@ impl fmt::Display for FencingToken {
     }
 }
 
-/// The lock service did not respond to a call.
+/// Why a call to a cluster, a database or another store did not succeed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Unanswered {
     /// The call may have taken effect, or may still do so. Try again.
-    #[error("the lock service did not respond: {0}")]
+    #[error("{0}")]
     Unknown(String),
     /// The service refuses every call until its configuration is changed.
     #[error("{0}")]
     Refused(String),
     /// The service has stopped, along with the node that runs it.
-    #[error("the lock service has stopped")]
+    #[error("this process is shutting down, or its node has stopped")]
     Stopped,
 }
 

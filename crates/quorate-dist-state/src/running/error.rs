@@ -17,6 +17,8 @@ use crate::protocol::reply::Rejection;
 #[derive(Debug, Clone)]
 pub struct Error {
     kind: ErrorKind,
+    /// What happened. One kind can stand for several things, such as a busy lock and a busy key.
+    summary: &'static str,
     key: Option<Arc<str>>,
     source: Option<Arc<dyn std::error::Error + Send + Sync>>,
 }
@@ -37,7 +39,7 @@ pub enum ErrorKind {
     Decode,
     /// The request is invalid or too large, so repeating it does not help. HTTP 500.
     Rejected,
-    /// The cluster is down, overloaded or full; try again later. HTTP 503.
+    /// The cluster or database is down, overloaded or full; try again later. HTTP 503.
     Unavailable,
     /// The write may have taken effect, or may still do so. HTTP 504.
     Unknown,
@@ -49,7 +51,7 @@ impl Error {
         kind: ErrorKind,
         source: impl Into<Box<dyn std::error::Error + Send + Sync>>,
     ) -> Self {
-        Self { kind, key: None, source: Some(source.into().into()) }
+        Self { source: Some(source.into().into()), ..kind.into() }
     }
 
     /// The kind of the error.
@@ -92,7 +94,7 @@ impl ErrorKind {
             Self::LockLost => ("lock_lost", 409, "the lock is no longer held"),
             Self::Decode => ("decode", 500, "the stored value cannot be decoded"),
             Self::Rejected => ("rejected", 500, "the request was rejected"),
-            Self::Unavailable => ("unavailable", 503, "the cluster is unavailable"),
+            Self::Unavailable => ("unavailable", 503, "the shared state is unavailable"),
             Self::Unknown => ("unknown", 504, "the outcome of the write is unknown"),
         };
         Description { code, http_status, text }
@@ -112,7 +114,7 @@ impl fmt::Display for Error {
         if let Some(key) = &self.key {
             write!(f, "{key:?}: ")?;
         }
-        f.write_str(self.kind.describe().text)?;
+        f.write_str(self.summary)?;
         self.source.as_ref().map_or(Ok(()), |source| write!(f, ": {source}"))
     }
 }
@@ -125,7 +127,7 @@ impl std::error::Error for Error {
 
 impl From<ErrorKind> for Error {
     fn from(kind: ErrorKind) -> Self {
-        Self { kind, key: None, source: None }
+        Self { kind, summary: kind.describe().text, key: None, source: None }
     }
 }
 
@@ -168,18 +170,23 @@ impl From<LockError> for Error {
             LockError::Unknown { .. } => ErrorKind::Unknown,
             LockError::Lost => ErrorKind::LockLost,
         };
-        Self::new(kind, error)
+        let summary = match kind {
+            ErrorKind::Contended => "the lock is busy",
+            ErrorKind::Unknown => "the request for the lock was not confirmed",
+            _ => kind.describe().text,
+        };
+        Self { summary, ..Self::new(kind, error) }
     }
 }
 
 impl From<Unanswered> for Error {
     fn from(error: Unanswered) -> Self {
-        let kind = if matches!(error, Unanswered::Unknown(_)) {
-            ErrorKind::Unknown
+        if matches!(error, Unanswered::Unknown(_)) {
+            // The call need not have been a write.
+            Self { summary: "the call was not confirmed", ..Self::new(ErrorKind::Unknown, error) }
         } else {
-            without_effect(&error)
-        };
-        Self::new(kind, error)
+            Self::new(without_effect(&error), error)
+        }
     }
 }
 

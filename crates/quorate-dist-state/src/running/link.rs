@@ -12,7 +12,7 @@ use quorate_core::{
 };
 
 use super::error::{Error, ErrorKind, without_effect};
-use super::sessions::pools::Pools;
+use super::pools::Pools;
 use super::watch::Changes;
 use super::{State, platform};
 use crate::protocol::answer::{Found, NotDone};
@@ -27,9 +27,9 @@ use crate::protocol::write_result::Ran;
 /// Connects a [`State`] to the cluster, through a node in this process or over the network. Each call ends by its
 /// deadline.
 ///
-/// The defaults of the provided methods keep simple links compiling. For efficient collections, also provide
-/// [`pools`](Self::pools), [`changes`](Self::changes) and [`WriteFailure::failure`]. A link that wraps another should
-/// forward all methods. [`check_link`](super::check_link) tests an implementation.
+/// Locks, jobs and a graceful shutdown work with the required methods alone. For efficient collections, also provide
+/// [`changes`](Self::changes) and [`WriteFailure::failure`]. A link that wraps another should forward all methods,
+/// above all [`pools`](Self::pools). [`check_link`](super::check_link) tests an implementation.
 pub trait Link: Clone + fmt::Debug + Send + Sync + 'static {
     /// Why a write did not succeed.
     type WriteError: WriteFailure;
@@ -91,6 +91,7 @@ pub trait Link: Clone + fmt::Debug + Send + Sync + 'static {
     /// A copy of this link. Pass `true` if it serves a lock that this process holds: the node in this process then
     /// waits a moment for the lock's release before it stops.
     #[must_use]
+    #[doc(hidden)]
     fn delaying_stop(&self, _delays: bool) -> Self {
         self.clone()
     }
@@ -105,22 +106,29 @@ pub trait Link: Clone + fmt::Debug + Send + Sync + 'static {
         Duration::ZERO
     }
 
-    /// Returns when a shutdown of this process begins, or its node has failed. By default never.
+    /// Returns when a shutdown of this process begins, or its node has failed.
+    #[doc(hidden)]
     fn stopping(&self) -> BoxFuture<'_, ()> {
-        Box::pin(std::future::pending())
+        match self.pools() {
+            Some(pools) => Box::pin(pools.lifecycle().stopping()),
+            None => Box::pin(std::future::pending()),
+        }
     }
 
     /// Whether a shutdown of this process has begun.
+    #[doc(hidden)]
     fn is_stopping(&self) -> bool {
-        false
+        self.pools().is_some_and(|pools| pools.lifecycle().is_stopping())
     }
 
     /// Whether the node in this process has stopped, so that no call can succeed any more.
+    #[doc(hidden)]
     fn has_stopped(&self) -> bool {
         false
     }
 
     /// As [`LockService::stopped`](quorate_core::LockService::stopped).
+    #[doc(hidden)]
     fn stopped(&self) -> Asked<'_, ()> {
         Box::pin(async { Ok(()) })
     }
@@ -139,7 +147,7 @@ pub trait Link: Clone + fmt::Debug + Send + Sync + 'static {
         failed(error.into())
     }
 
-    /// The sessions and queues that all handles of this link share. Without them, each retried write opens a session.
+    /// What all handles of this link share. Without it, each call of [`State::over`] gets pools of its own.
     fn pools(&self) -> Option<&Pools> {
         None
     }
@@ -150,36 +158,56 @@ pub trait Link: Clone + fmt::Debug + Send + Sync + 'static {
     }
 
     /// Whether this process may be registered as an instance of its service.
+    #[doc(hidden)]
     fn is_healthy(&self) -> bool {
         true
     }
 
     /// The default grace period of a [`Runner`](super::Runner). The caller promises to honour it.
+    #[doc(hidden)]
     fn drain_grace(&self) -> Duration {
         Duration::ZERO
     }
 
     /// Installs signal handlers. The future resolves at the next SIGTERM or Ctrl-C.
+    #[doc(hidden)]
     fn stop_signal(&self) -> std::io::Result<BoxFuture<'static, ()>> {
         platform::stop_signal()
     }
 
     /// Keeps the node in this process from stopping, for at most `max`, until the result is dropped.
+    #[doc(hidden)]
     fn delay_stop(&self, _max: Duration) -> Box<dyn Send> {
         Box::new(())
     }
 
     /// Begins a shutdown: [`stopping`](Self::stopping) returns from now on, but reads and writes still work.
-    fn begin_stop(&self) {}
+    #[doc(hidden)]
+    fn begin_stop(&self) {
+        if let Some(pools) = self.pools() {
+            pools.lifecycle().begin_stop();
+        }
+    }
 
     /// How long [`stop`](Self::stop) may wait for another node to take over, on top of the usual time for a stop.
+    #[doc(hidden)]
     fn leave_timeout(&self) -> Duration {
         Duration::ZERO
     }
 
-    /// Stops the node in this process. Fails with the cause if it has failed.
+    /// Completes a shutdown, and stops the node in this process if there is one. Fails with the cause if that has failed.
+    #[doc(hidden)]
     fn stop(&self) -> Asked<'_, ()> {
-        Box::pin(async { Ok(()) })
+        let lifecycle = self.pools().map(Pools::lifecycle);
+        if let Some(lifecycle) = lifecycle {
+            lifecycle.begin_stop();
+        }
+        Box::pin(async move {
+            if let Some(lifecycle) = lifecycle {
+                lifecycle.close().await;
+            }
+            Ok(())
+        })
     }
 }
 

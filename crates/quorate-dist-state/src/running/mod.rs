@@ -1,7 +1,7 @@
 //! The shared state of a cluster, as its users call it: [`State`], over any [`Link`].
 //!
-//! `quorate::State` calls the node in the same process, and `quorate_client::Client` calls the nodes over the
-//! network.
+//! `quorate::State` works over every backend. `quorate_client::Client` and `quorate_postgres::State` are the same handle
+//! over one link each.
 //!
 //! This file defines the handle and its options. Most of its methods are in the file of their topic, such as `reads`,
 //! `writes`, `transactions` or `locks`.
@@ -11,12 +11,15 @@ mod compare_and_swap;
 mod conformance;
 mod error;
 mod jobs;
+mod lifecycle;
 mod link;
 mod locks;
 mod platform;
+mod pools;
 mod reads;
 mod remote_client;
 mod runner;
+mod session_pool;
 mod sessions;
 mod transactions;
 mod watch;
@@ -33,6 +36,8 @@ pub use self::collection::events::{Event, Events};
 pub use self::collection::mirror::Mirror;
 pub use self::conformance::check_link;
 pub use self::error::{Error, ErrorKind};
+#[doc(hidden)]
+pub use self::lifecycle::{InUse, Lifecycle};
 pub use self::link::{CopyState, Dial, Link, TakeLock, TakenLock, WriteFailure};
 pub use self::locks::call_number::new_call;
 use self::locks::failover_fencing::FailoverStore;
@@ -40,10 +45,11 @@ use self::locks::fencing::FencingLock;
 pub use self::locks::take_lock::{
     LockQueue, QueuePlace, Turn, poll_turn, take_lock, take_lock_for,
 };
+pub use self::pools::Pools;
+use self::pools::SparePools;
 pub use self::runner::{BoxError, Runner, RunnerError, Shutdown};
 pub use self::sessions::Session;
 pub use self::sessions::ephemeral_keys::Entry;
-pub use self::sessions::pools::Pools;
 pub use self::watch::{ChangeSource, Changes};
 use crate::caller::into_key::IntoKey;
 use crate::protocol::answer::NotDone;
@@ -64,6 +70,10 @@ use crate::protocol::request::{Query, ReadLevel};
 #[derive(Clone)]
 pub struct State<L> {
     link: L,
+    /// `None` if the link is known to have pools.
+    spare_pools: Option<SparePools>,
+    /// Set if this handle serves a lock or a registration, whose release a shutdown waits for.
+    in_use: Option<InUse>,
     wait: Duration,
     level: Option<ConsistencyLevel>,
     /// Writes take effect only while this lock is held.
@@ -91,6 +101,8 @@ impl<L: Link> State<L> {
     pub const fn over(link: L) -> Self {
         Self {
             link,
+            spare_pools: Some(SparePools::new()),
+            in_use: None,
             wait: WAIT,
             level: None,
             under: None,
@@ -100,6 +112,60 @@ impl<L: Link> State<L> {
             retries: false,
             finds_locally: false,
         }
+    }
+
+    /// As [`over`](Self::over), but if `link` has pools, clones of the handle allocate no spare ones.
+    #[doc(hidden)]
+    pub fn over_pooled(link: L) -> Self {
+        let mut state = Self::over(link);
+        if state.link.pools().is_some() {
+            state.spare_pools = None;
+        }
+        state
+    }
+
+    /// The same handle with all its settings, over a link that forwards every call to this one.
+    #[doc(hidden)]
+    pub fn map_link<M>(self, wrap: impl FnOnce(L) -> M) -> State<M> {
+        State {
+            link: wrap(self.link),
+            spare_pools: self.spare_pools,
+            in_use: self.in_use,
+            wait: self.wait,
+            level: self.level,
+            under: self.under,
+            external: self.external,
+            owner: self.owner,
+            call: self.call,
+            retries: self.retries,
+            finds_locally: self.finds_locally,
+        }
+    }
+
+    fn pools(&self) -> &Pools {
+        match self.link.pools() {
+            Some(pools) => pools,
+            None => self.spare_pools.as_ref().expect("a link keeps the pools that it had").get(),
+        }
+    }
+
+    fn lifecycle(&self) -> &Lifecycle {
+        self.pools().lifecycle()
+    }
+
+    /// Returns when a shutdown begins. The link may have a lifecycle of its own, so this waits for either.
+    async fn until_stopping(&self) {
+        tokio::select! {
+            biased;
+            () = self.link.stopping() => {}
+            () = self.lifecycle().stopping() => {}
+        }
+    }
+
+    /// A copy of this handle. If it `delays` the stop, a shutdown waits a moment until the copy is dropped.
+    fn delaying_stop(&self, delays: bool) -> Self {
+        let in_use = delays.then(|| self.lifecycle().delay_close());
+        Self { link: self.link.delaying_stop(delays), in_use, ..self.clone() }
     }
 
     /// The link through which this handle reaches the cluster.
@@ -169,6 +235,7 @@ impl<L: Link> State<L> {
     /// # Errors
     ///
     /// As [`get`](Self::get); [`Behind`](Failure::Behind) on a witness, which never sees a change.
+    #[doc(hidden)]
     pub async fn watch<M>(&self, prefix: impl IntoKey<M> + Send) -> Result<L::Watch, L::ReadError> {
         if !self.link.sees_changes() {
             return Err(NotDone::Failed(Failure::Behind).into());
@@ -179,6 +246,7 @@ impl<L: Link> State<L> {
 
     /// Watches all keys that begin with `prefix`, from the first change after `seen`. `seen` is a revision, or
     /// the position that a watch returned at any node.
+    #[doc(hidden)]
     pub fn watch_since<M>(&self, prefix: impl IntoKey<M>, seen: impl Into<Seen>) -> L::Watch {
         self.link.watch(prefix.into_key(), seen.into())
     }
@@ -188,7 +256,7 @@ impl<L: CopyState> State<L> {
     /// A backup of the shared state, with its locks and sessions, as it was at one moment. It contains every write
     /// acknowledged before the call. Writes continue meanwhile.
     ///
-    /// Multi-master data is not included.
+    /// Multi-master data is not included. Without a node in this process, it fails as [`Unsupported`](Failure::Unsupported).
     pub async fn backup(&self) -> L::Backup {
         self.link.backup(self.wait).await
     }

@@ -22,6 +22,97 @@ impl<L: Link> State<L> {
         self.item(key.into_key(), ReadLevel::Linearizable).await
     }
 
+    async fn item(&self, key: Bytes, level: ReadLevel) -> Result<Option<Item>, L::ReadError> {
+        match self.read(Query::Get { key }, level).await? {
+            Found::Item(item) => Ok(item),
+            _ => Err(wrong_answer()),
+        }
+    }
+
+    /// Up to `limit` keys that start with `prefix` and follow `after`, in order.
+    pub async fn range<M>(
+        &self,
+        prefix: impl IntoKey<M> + Send,
+        after: Option<Bytes>,
+        limit: u32,
+    ) -> Result<Page, L::ReadError> {
+        let query = Query::Range { prefix: prefix.into_key(), after, limit };
+        match self.read(query, ReadLevel::Linearizable).await? {
+            Found::Page { items, more } => Ok(Page { items, more }),
+            _ => Err(wrong_answer()),
+        }
+    }
+
+    /// All keys that start with `prefix`, in order. To follow them, [watch](Self::changes) from the revision of
+    /// the listing. If a key changes meanwhile, the listing may have the change already, and the watch repeats it.
+    pub async fn list<M>(&self, prefix: impl IntoKey<M> + Send) -> Result<Listing, L::ReadError> {
+        let (listing, _) = self.list_pages(prefix.into_key()).await?;
+        Ok(listing)
+    }
+
+    /// The listing, and for each of its pages the key after which it begins and the revision at which it was read.
+    pub(super) async fn list_pages(
+        &self,
+        prefix: Bytes,
+    ) -> Result<(Listing, Vec<(Option<Bytes>, Revision)>), L::ReadError> {
+        let mut pages = Vec::new();
+        let mut all = Vec::new();
+        loop {
+            let after = all.last().map(|(key, _): &(Bytes, Item)| key.clone());
+            let query =
+                Query::Range { prefix: prefix.clone(), after: after.clone(), limit: u32::MAX };
+            let (found, revision) = self.read_at(query, ReadLevel::Linearizable).await?;
+            let Found::Page { items, more } = found else { return Err(wrong_answer()) };
+            pages.push((after, revision));
+            all.extend(items);
+            if !more {
+                // The keys of the first page may have changed before the last page was read.
+                return Ok((Listing { items: all, revision: pages[0].1 }, pages));
+            }
+        }
+    }
+
+    /// Runs a read at any level.
+    #[doc(hidden)]
+    pub async fn read(&self, query: Query, level: ReadLevel) -> Result<Found, L::ReadError> {
+        self.read_at(query, level).await.map(|(found, _)| found)
+    }
+
+    /// As [`read`](Self::read), with the revision of the state that was read.
+    #[doc(hidden)]
+    pub async fn read_at(
+        &self,
+        query: Query,
+        level: ReadLevel,
+    ) -> Result<(Found, Revision), L::ReadError> {
+        let mut wait = self.wait;
+        if let Some(under) = &self.under {
+            self.fence(under, &mut wait).await?;
+        }
+        let key = || match &query {
+            Query::Get { key } | Query::Range { prefix: key, .. } => {
+                Some(tracing::field::debug(key))
+            }
+            _ => None,
+        };
+        let span = tracing::debug_span!(
+            "quorate.read",
+            key = key(),
+            attempts = 1,
+            outcome = Empty,
+            revision = Empty
+        );
+        let found = self.link.read(query, level, wait).instrument(span.clone()).await;
+        span.record("outcome", if found.is_ok() { "ok" } else { "failed" });
+        span.record("revision", found.as_ref().ok().map(|(_, revision)| revision.0));
+        found
+    }
+}
+
+/// # Weaker reads
+///
+/// These reads give up some of the guarantees of [`get`](Self::get) for a lower latency.
+impl<L: Link> State<L> {
     /// Like [`get`](Self::get), but without a round trip to a majority while the leader holds a
     /// lease. Relies on clocks that drift apart by no more than `election.drift`.
     pub async fn get_by_lease<M>(
@@ -64,90 +155,6 @@ impl<L: Link> State<L> {
         seen: Revision,
     ) -> Result<Option<Item>, L::ReadError> {
         self.item(key.into_key(), ReadLevel::Session { seen }).await
-    }
-
-    async fn item(&self, key: Bytes, level: ReadLevel) -> Result<Option<Item>, L::ReadError> {
-        match self.read(Query::Get { key }, level).await? {
-            Found::Item(item) => Ok(item),
-            _ => Err(wrong_answer()),
-        }
-    }
-
-    /// Up to `limit` keys that start with `prefix` and follow `after`, in order.
-    pub async fn range<M>(
-        &self,
-        prefix: impl IntoKey<M> + Send,
-        after: Option<Bytes>,
-        limit: u32,
-    ) -> Result<Page, L::ReadError> {
-        let query = Query::Range { prefix: prefix.into_key(), after, limit };
-        match self.read(query, ReadLevel::Linearizable).await? {
-            Found::Page { items, more } => Ok(Page { items, more }),
-            _ => Err(wrong_answer()),
-        }
-    }
-
-    /// All keys that start with `prefix`, in order. To follow them, [watch](Self::watch_since) from the revision of
-    /// the listing. If a key changes meanwhile, the listing may have the change already, and the watch repeats it.
-    pub async fn list<M>(&self, prefix: impl IntoKey<M> + Send) -> Result<Listing, L::ReadError> {
-        let (listing, _) = self.list_pages(prefix.into_key()).await?;
-        Ok(listing)
-    }
-
-    /// The listing, and for each of its pages the key after which it begins and the revision at which it was read.
-    pub(super) async fn list_pages(
-        &self,
-        prefix: Bytes,
-    ) -> Result<(Listing, Vec<(Option<Bytes>, Revision)>), L::ReadError> {
-        let mut pages = Vec::new();
-        let mut all = Vec::new();
-        loop {
-            let after = all.last().map(|(key, _): &(Bytes, Item)| key.clone());
-            let query =
-                Query::Range { prefix: prefix.clone(), after: after.clone(), limit: u32::MAX };
-            let (found, revision) = self.read_at(query, ReadLevel::Linearizable).await?;
-            let Found::Page { items, more } = found else { return Err(wrong_answer()) };
-            pages.push((after, revision));
-            all.extend(items);
-            if !more {
-                // The keys of the first page may have changed before the last page was read.
-                return Ok((Listing { items: all, revision: pages[0].1 }, pages));
-            }
-        }
-    }
-
-    /// Runs a read at any level.
-    pub async fn read(&self, query: Query, level: ReadLevel) -> Result<Found, L::ReadError> {
-        self.read_at(query, level).await.map(|(found, _)| found)
-    }
-
-    /// As [`read`](Self::read), with the revision of the state that was read.
-    pub async fn read_at(
-        &self,
-        query: Query,
-        level: ReadLevel,
-    ) -> Result<(Found, Revision), L::ReadError> {
-        let mut wait = self.wait;
-        if let Some(under) = &self.under {
-            self.fence(under, &mut wait).await?;
-        }
-        let key = || match &query {
-            Query::Get { key } | Query::Range { prefix: key, .. } => {
-                Some(tracing::field::debug(key))
-            }
-            _ => None,
-        };
-        let span = tracing::debug_span!(
-            "quorate.read",
-            key = key(),
-            attempts = 1,
-            outcome = Empty,
-            revision = Empty
-        );
-        let found = self.link.read(query, level, wait).instrument(span.clone()).await;
-        span.record("outcome", if found.is_ok() { "ok" } else { "failed" });
-        span.record("revision", found.as_ref().ok().map(|(_, revision)| revision.0));
-        found
     }
 }
 

@@ -26,13 +26,14 @@ pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 ///
 /// 1. Readiness fails, registrations are withdrawn, and `ends()` of all locks and of the primary returns.
 /// 2. After the [grace period](Self::drain_grace), in which load balancers notice that, each [`Shutdown`] resolves.
-/// 3. Tasks and servers get the [drain timeout](Self::drain_timeout) to finish, and are then aborted.
-/// 4. The node in this process stops.
+/// 3. Watches end. Tasks and servers get the [drain timeout](Self::drain_timeout) to finish, and are then aborted.
+///    They can still read, write and take locks, but wait at most 10 s for a lock.
+/// 4. The runner waits up to 1 s for the release of locks and registrations. The node in this process, if any, stops.
 ///
-/// Use one runner for a node or client. The first step is permanent, and applies to all its handles.
+/// Use one runner for a node or connection. A shutdown is permanent, and applies to all its handles.
 #[must_use = "a runner starts nothing until it is run"]
 pub struct Runner<L> {
-    link: L,
+    state: State<L>,
     tasks: Vec<(Task, BoxFuture<'static, Result<(), BoxError>>)>,
     /// Dropping them resolves the `Shutdown` of each server.
     servers: Vec<oneshot::Sender<()>>,
@@ -94,8 +95,14 @@ pub enum RunnerError {
 impl<L: Link> State<L> {
     /// Creates a runner, to which you add the servers and tasks of this service.
     pub fn runner(&self) -> Runner<L> {
-        let link = self.link.delaying_stop(false);
-        Runner { link, tasks: Vec::new(), servers: Vec::new(), grace: None, timeout: DRAIN_TIMEOUT }
+        let state = self.delaying_stop(false);
+        Runner {
+            state,
+            tasks: Vec::new(),
+            servers: Vec::new(),
+            grace: None,
+            timeout: DRAIN_TIMEOUT,
+        }
     }
 }
 
@@ -139,7 +146,7 @@ impl<L: Link> Runner<L> {
     }
 
     /// How long servers still accept connections after readiness has failed. The default is the option
-    /// `api.drain_grace` on a node, and zero on a client.
+    /// `api.drain_grace` on a node, and zero without one.
     pub const fn drain_grace(mut self, grace: Duration) -> Self {
         self.grace = Some(grace);
         self
@@ -162,8 +169,8 @@ impl<L: Link> Runner<L> {
     ///
     /// Dropping the future aborts the tasks, and leaves the node running. A shutdown that has begun is not undone.
     pub async fn run_until_signal(self) -> Result<(), RunnerError> {
-        let link = self.link.clone();
-        let first = self.link.stop_signal()?;
+        let link = self.state.link.clone();
+        let first = link.stop_signal()?;
         let (sender, requested) = oneshot::channel::<()>();
         let signals = async {
             first.await;
@@ -194,7 +201,10 @@ impl<L: Link> Runner<L> {
     }
 
     async fn run(self, stop: impl Future + Send, running: &mut Running) -> Result<(), RunnerError> {
-        let Self { link, tasks, servers, grace, timeout: drain_timeout } = self;
+        let Self { state, tasks, servers, grace, timeout: drain_timeout } = self;
+        let link = &state.link;
+        let lifecycle = state.lifecycle();
+        let _runner = lifecycle.add_runner();
         let grace = if servers.is_empty() {
             Duration::ZERO
         } else {
@@ -207,13 +217,18 @@ impl<L: Link> Runner<L> {
             biased;
             () = running.until_failure() => {}
             _ = stop => {}
-            () = link.stopping() => {}
+            () = state.until_stopping() => {}
         }
         tracing::info!(?grace, "shutting down");
+        // The link must know first. A task that is woken asks it for the cause, and a node that is not stopping yet
+        // would take that for its own failure and wait for the reason.
         link.begin_stop();
+        lifecycle.begin_stop();
         running.serve_for(grace).await;
         drop(servers);
+        lifecycle.begin_drain();
         running.drain(drain_timeout).await;
+        lifecycle.close().await;
         drop(delay);
         let late = |_| {
             Err(Unanswered::Unknown("the node did not stop in time: check its disk".to_owned()))

@@ -16,7 +16,8 @@ use crate::protocol::key_change::{Seen, Watched};
 
 /// Every change of the keys with a common prefix, once and in order, or an explicit gap: see [`State::changes`].
 ///
-/// The stream continues after an error. It ends only when the node in this process has stopped.
+/// The stream continues after an error. It ends only when a [`Runner`](super::Runner) drains its tasks, or the node in
+/// this process has stopped.
 #[must_use = "a stream does nothing until it is polled"]
 pub struct Changes {
     items: BoxStream<'static, (Result<Watched, Error>, Seen)>,
@@ -36,7 +37,8 @@ impl<L: Link> State<L> {
     /// The changes of all keys that begin with `prefix`, as a stream. `since` is a revision, such as that of a
     /// [listing](Self::list), or the position of an earlier stream at any node.
     pub fn changes<M>(&self, prefix: impl IntoKey<M>, since: impl Into<Seen>) -> Changes {
-        self.link.changes(prefix.into_key(), since.into())
+        let Changes { items, seen } = self.link.changes(prefix.into_key(), since.into());
+        Changes { items: items.take_until(self.lifecycle().draining()).boxed(), seen }
     }
 }
 

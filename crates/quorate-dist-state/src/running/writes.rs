@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use tracing::Instrument as _;
 use tracing::field::Empty;
+use tracing::{Instrument as _, Span};
 
-use super::link::{Link, WriteFailure as _};
+use super::link::{Link, WriteFailure};
 use super::{State, unexpected};
 use crate::caller::into_key::IntoKey;
 use crate::protocol::answer::NotDone;
@@ -46,6 +46,7 @@ impl<L: Link> State<L> {
     }
 
     /// Runs a command; the other writes are built on it.
+    #[doc(hidden)]
     pub async fn write(&self, command: Command) -> Result<Ran, L::WriteError> {
         let refused = |why| L::WriteError::from(NotDone::Failed(Failure::Rejected(why)));
         command.op.check_reserved().map_err(refused)?;
@@ -58,18 +59,7 @@ impl<L: Link> State<L> {
 
     /// Like [`write`](Self::write), but reserved keys are allowed.
     pub(super) async fn write_any(&self, command: Command) -> Result<Ran, L::WriteError> {
-        let key = || match &command.op {
-            Op::Lock(op) => op.name().map(tracing::field::debug),
-            op => op.key_write().map(|write| tracing::field::debug(write.key)),
-        };
-        let span = tracing::debug_span!(
-            "quorate.write",
-            op = op_name(&command.op),
-            key = key(),
-            attempts = 1,
-            outcome = Empty,
-            revision = Empty
-        );
+        let span = write_span(&command.op);
         let is_retried = self.retries
             && command.tag.is_none()
             && matches!(
@@ -81,14 +71,7 @@ impl<L: Link> State<L> {
         } else {
             self.write_once(command, self.wait).instrument(span.clone()).await
         };
-        let outcome = match &ran {
-            Ok(_) => "ok",
-            Err(error) if error.unknown_outcome().is_some() => "unknown",
-            Err(_) => "failed",
-        };
-        let revision = ran.as_ref().ok().and_then(|ran| ran.reply.revision());
-        span.record("outcome", outcome);
-        span.record("revision", revision.map(|revision| revision.0));
+        record_outcome(&span, &ran);
         ran
     }
 
@@ -107,6 +90,32 @@ impl<L: Link> State<L> {
         }
         Ok(ran)
     }
+}
+
+pub(super) fn write_span(op: &Op) -> Span {
+    let key = || match op {
+        Op::Lock(op) => op.name().map(tracing::field::debug),
+        op => op.key_write().map(|write| tracing::field::debug(write.key)),
+    };
+    tracing::debug_span!(
+        "quorate.write",
+        op = op_name(op),
+        key = key(),
+        attempts = 1,
+        outcome = Empty,
+        revision = Empty
+    )
+}
+
+pub(super) fn record_outcome(span: &Span, ran: &Result<Ran, impl WriteFailure>) {
+    let outcome = match ran {
+        Ok(_) => "ok",
+        Err(error) if error.unknown_outcome().is_some() => "unknown",
+        Err(_) => "failed",
+    };
+    let revision = ran.as_ref().ok().and_then(|ran| ran.reply.revision());
+    span.record("outcome", outcome);
+    span.record("revision", revision.map(|revision| revision.0));
 }
 
 /// The name of an operation in a span.

@@ -1,6 +1,7 @@
 //! Locks and records. They are those of [`PostgresLocks`](crate::PostgresLocks), so a database has one lock store.
 
 use std::num::NonZeroU64;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -128,7 +129,9 @@ impl Shared {
         let waited = call.wait;
         let name = call.name.clone();
         let (delivered, was_delivered) = oneshot::channel::<()>();
+        let in_use = self.pools.lifecycle().delay_close();
         self.runtime.spawn(async move {
+            let _in_use = in_use;
             let taken = shared.wait_for_lock(&call, &owner, &mut caller).await;
             let may_hold = matches!(taken, Ok(_) | Err(LockError::Unknown { .. }));
             let _ = caller.send(taken);
@@ -148,6 +151,7 @@ impl Shared {
         caller: &mut oneshot::Sender<T>,
     ) -> Result<TakenLock, LockError> {
         let began = Instant::now();
+        let mut interrupted = pin!(self.pools.lifecycle().lock_wait_ends(BootClock.now()));
         let mut seen = 0;
         let mut may_hold = false;
         loop {
@@ -178,6 +182,9 @@ impl Shared {
             tokio::select! {
                 biased;
                 () = caller.closed() => return Err(error),
+                () = &mut interrupted => {
+                    return Err(if may_hold { error } else { LockError::Failed(Failure::Stopping) });
+                }
                 _ = timeout(pause, changed) => {}
             }
         }

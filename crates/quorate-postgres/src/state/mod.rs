@@ -14,14 +14,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{Asked, BoxFuture, ConsistencyLevel, LockService as _, LogId, Unanswered};
+use quorate_core::{ConsistencyLevel, LockService as _, LogId, Unanswered};
 use quorate_dist_state::running::{Changes, Link, Pools, TakeLock, TakenLock};
 use quorate_dist_state::{
     Command, Failure, Found, LockError, NotDone, Op, Query, Ran, ReadLevel, Reply, Revision, Seen,
     UnknownOutcome, is_reserved,
 };
 use tokio::runtime::Handle;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use self::rows::limits;
@@ -43,7 +43,6 @@ struct Shared {
     watches: mpsc::Sender<watches::Request>,
     pools: Pools,
     seen: AtomicU64,
-    is_stopping: watch::Sender<bool>,
 }
 
 impl Postgres {
@@ -62,18 +61,17 @@ impl Postgres {
             watches,
             pools: Pools::default(),
             seen: AtomicU64::default(),
-            is_stopping: watch::Sender::default(),
         });
         // Reports a missing privilege now rather than in the first request.
         shared.revision().await?;
         shared.runtime.spawn(expiry_sweeper::run(Arc::downgrade(&shared)));
-        Ok(State::over(Self(shared)))
+        Ok(State::over_pooled(Self(shared)))
     }
 
     /// Begins the shutdown of this process: jobs finish their runs, the primary steps down, and registrations are
     /// withdrawn. Reads and writes keep working. A [`Runner`](quorate_dist_state::running::Runner) calls it for you.
     pub fn stop(&self) {
-        self.0.is_stopping.send_replace(true);
+        self.begin_stop();
     }
 }
 
@@ -225,25 +223,6 @@ impl Link for Postgres {
 
     fn election_max(&self) -> Duration {
         self.0.locks.election_max()
-    }
-
-    fn stopping(&self) -> BoxFuture<'_, ()> {
-        Box::pin(async {
-            drop(self.0.is_stopping.subscribe().wait_for(|is_stopping| *is_stopping).await);
-        })
-    }
-
-    fn is_stopping(&self) -> bool {
-        *self.0.is_stopping.borrow()
-    }
-
-    fn begin_stop(&self) {
-        self.stop();
-    }
-
-    fn stop(&self) -> Asked<'_, ()> {
-        self.begin_stop();
-        Box::pin(async { Ok(()) })
     }
 }
 

@@ -33,7 +33,7 @@ pub enum Event<T> {
 /// The events of a collection: see [`Collection::watch`].
 ///
 /// A value that cannot be decoded is left out, and yields an error. The stream continues after every error, and ends
-/// only when the node in this process has stopped.
+/// only when a [`Runner`](crate::running::Runner) drains its tasks or the node in this process has stopped.
 #[must_use = "a stream does nothing until it is polled"]
 pub struct Events<T>(BoxStream<'static, Result<Event<T>, Error>>);
 
@@ -48,7 +48,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
             };
             Some((stream::iter(events), follower))
         });
-        Events(events.flatten().fuse().boxed())
+        Events(events.flatten().take_until(self.state.lifecycle().draining()).fuse().boxed())
     }
 }
 
@@ -149,7 +149,8 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Follower<
         let state = &self.collection.state;
         let prefix = self.collection.full("");
         let (listing, pages) = state.list_pages(prefix.clone()).await.map_err(L::read_error)?;
-        self.changes = Some(state.changes(prefix, listing.revision));
+        // The link's own stream outlasts the drain, in which requests still read their mirrors.
+        self.changes = Some(state.link.changes(prefix, listing.revision.into()));
         self.pages = pages;
         let values = listing
             .items

@@ -12,6 +12,7 @@ use tokio::time::timeout;
 use super::Collection;
 use super::events::{Event, Follower};
 use crate::running::error::{Error, ErrorKind};
+use crate::running::lifecycle::Lifecycle;
 use crate::running::link::Link;
 
 /// A local cache of a collection, which a background task keeps up to date: see [`Collection::mirror`]. Clones share
@@ -24,6 +25,7 @@ use crate::running::link::Link;
 pub struct Mirror<T> {
     cache: watch::Receiver<Cache<T>>,
     wait: Duration,
+    lifecycle: Lifecycle,
 }
 
 struct Cache<T> {
@@ -41,7 +43,7 @@ impl<T: Serialize + DeserializeOwned + Clone + Send + Sync + 'static, L: Link> C
     pub fn mirror(&self) -> Mirror<T> {
         let (sender, cache) = watch::channel(Cache { values: None, error: None });
         self.state.link.spawn(follow(Follower::new(self.clone()), sender));
-        Mirror { cache, wait: self.state.wait }
+        Mirror { cache, wait: self.state.wait, lifecycle: self.state.lifecycle().clone() }
     }
 }
 
@@ -136,12 +138,18 @@ impl<T: Clone> Mirror<T> {
     ///
     /// # Errors
     ///
-    /// [`Unavailable`](ErrorKind::Unavailable) if the node in this process has stopped.
+    /// [`Unavailable`](ErrorKind::Unavailable) once a [`Runner`](crate::running::Runner) drains its tasks, or the node
+    /// in this process has stopped. A loop of `while mirror.changed().await.is_ok()` therefore ends with the service.
     pub async fn changed(&mut self) -> Result<(), Error> {
-        self.cache
-            .changed()
-            .await
-            .map_err(|_| Error::new(ErrorKind::Unavailable, "the node has stopped"))
+        let cause = tokio::select! {
+            biased;
+            () = self.lifecycle.draining() => "this process is shutting down",
+            changed = self.cache.changed() => match changed {
+                Ok(()) => return Ok(()),
+                Err(_) => "the node has stopped",
+            },
+        };
+        Err(Error::new(ErrorKind::Unavailable, cause))
     }
 
     async fn read<R>(&self, read: impl FnOnce(&Values<T>) -> R) -> Result<R, Error> {

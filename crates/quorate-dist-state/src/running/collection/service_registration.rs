@@ -45,20 +45,21 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
         key: &str,
         value: &T,
     ) -> impl Future<Output = Result<(), Error>> + Send + use<T, L> {
-        let mut state = self.state.clone().within(CALL_TIMEOUT);
+        let state = self.state.clone().within(CALL_TIMEOUT);
         let key = self.full(key);
         let value = encode(&key, value);
         async move {
-            // A stopping node waits a moment for the withdrawal.
-            state.link = state.link.delaying_stop(true);
+            // A shutdown waits a moment for the withdrawal.
+            let registration = Registration {
+                state: state.delaying_stop(true),
+                key,
+                value: value?,
+                session: None,
+                has_written: false,
+            };
             let (caller, result) = oneshot::channel();
             // The task outlives this future, so that it can still withdraw.
-            let link = state.link.clone();
-            let registration =
-                Registration { state, key, value: value?, session: None, has_written: false };
-            link.spawn(registration.run(caller));
-            // The link delays a stop, which only the task may do.
-            drop(link);
+            state.link.spawn(registration.run(caller));
             result.await.unwrap_or_else(|_| {
                 Err(Error::new(ErrorKind::Unavailable, "the runtime of the node has shut down"))
             })
@@ -77,11 +78,11 @@ struct Registration<L> {
 
 impl<L: Link> Registration<L> {
     async fn run(mut self, mut caller: oneshot::Sender<Result<(), Error>>) {
-        let link = self.state.link.clone();
+        let state = self.state.clone();
         let result = tokio::select! {
             biased;
             () = caller.closed() => Ok(()),
-            () = link.stopping() => link.stopped().await.map_err(Error::from),
+            () = state.until_stopping() => state.link.stopped().await.map_err(Error::from),
             error = self.while_healthy() => Err(error),
         };
         self.withdraw().await;

@@ -17,7 +17,7 @@ use crate::protocol::item::{Item, Revision};
 use crate::protocol::reply::Reply;
 use crate::running::error::{Error, ErrorKind};
 use crate::running::link::Link;
-use crate::running::sessions::pools::Place;
+use crate::running::pools::Place;
 use crate::running::sessions::retries::has_session_ended;
 use crate::running::{State, unexpected};
 
@@ -103,9 +103,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
                 })?;
                 current = match update.swap(revision(current.as_ref()), new).await? {
                     Swap::Done => return Ok(Ok(value)),
-                    Swap::Conflict(newer) => {
-                        update.after_conflict(newer, attempts, place.as_ref()).await?
-                    }
+                    Swap::Conflict(newer) => update.after_conflict(newer, attempts, &place).await?,
                 };
             }
         };
@@ -153,10 +151,9 @@ impl<'a, L: Link> Update<'a, L> {
     }
 
     /// Callers in one process take turns, because all but one of them would lose the race anyway.
-    async fn queue(&self) -> Result<Option<Place<'a>>, Error> {
-        let Some(pools) = self.state.link.pools() else { return Ok(None) };
-        match timeout(self.patience(), pools.queue(self.key)).await {
-            Ok(place) => Ok(Some(place)),
+    async fn queue(&self) -> Result<Place<'a>, Error> {
+        match timeout(self.patience(), self.state.pools().queue(self.key)).await {
+            Ok(place) => Ok(place),
             // The callers ahead may be waiting for the cluster rather than for other writers.
             Err(_) => {
                 self.read().await?;
@@ -198,10 +195,10 @@ impl<'a, L: Link> Update<'a, L> {
         &self,
         newer: Option<Item>,
         conflicts: u32,
-        place: Option<&Place<'_>>,
+        place: &Place<'_>,
     ) -> Result<Option<Item>, Error> {
         // A pause would also delay the callers in the queue.
-        let backs_off = conflicts >= 3 && !place.is_some_and(Place::has_followers);
+        let backs_off = conflicts >= 3 && !place.has_followers();
         let pause = if backs_off { backoff(conflicts) } else { Duration::ZERO };
         if self.patience() <= pause {
             return Err(ErrorKind::Contended.into());

@@ -26,8 +26,8 @@ impl<L: Link> Fenced for State<L> {
     fn under_lock(&self, name: &str, ticket: FencingToken) -> Self {
         let under = FencingLock { name: bytes(name), ticket, external: self.external.clone() };
         // The program may keep this handle for longer than the lock.
-        let link = self.link.delaying_stop(false);
-        Self { link, under: Some(under), external: None, call: DEFAULT_CALL, ..self.clone() }
+        let state = self.delaying_stop(false);
+        Self { under: Some(under), external: None, call: DEFAULT_CALL, ..state }
     }
 }
 

@@ -36,7 +36,7 @@ impl<L: Link> LockService for State<L> {
         ttl: Duration,
     ) -> Asked<'a, Option<FencingToken>> {
         Box::pin(async move {
-            if self.link.is_stopping() {
+            if self.link.is_stopping() || self.lifecycle().is_stopping() {
                 return Err(Unanswered::Stopped);
             }
             match self.external().await? {
@@ -119,7 +119,7 @@ impl<L: Link> LockService for State<L> {
     }
 
     fn stopping(&self) -> BoxFuture<'_, ()> {
-        self.link.stopping()
+        Box::pin(self.until_stopping())
     }
 
     fn stopped(&self) -> Asked<'_, ()> {

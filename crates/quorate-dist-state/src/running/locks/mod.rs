@@ -98,6 +98,37 @@ impl<L: Link> State<L> {
         lock.run(work).await.ok_or(LockError::Lost)
     }
 
+    async fn take_lock(
+        &self,
+        name: String,
+        ttl: Duration,
+        wait: Duration,
+        call: u64,
+    ) -> Result<TakenLock, LockError> {
+        let span = tracing::debug_span!("quorate.lock", key = name, outcome = Empty, token = Empty);
+        let call = TakeLock { name, owner: self.owner.clone(), ttl, wait, call };
+        let taken = self.link.take_lock(call).instrument(span.clone()).await;
+        match &taken {
+            Ok(taken) => span.record("outcome", "ok").record("token", taken.ticket.0),
+            Err(LockError::Unknown { .. }) => span.record("outcome", "unknown"),
+            Err(_) => span.record("outcome", "failed"),
+        };
+        taken
+    }
+
+    /// The handle that renews and releases a lock. These calls need time for a response even if the caller's timeout is
+    /// zero.
+    pub(super) fn for_lock(&self) -> Self {
+        let wait = self.wait.max(RESPONSE_TIMEOUT_MIN);
+        Self { under: None, wait, ..self.delaying_stop(true) }
+    }
+}
+
+/// # Holding a lock across requests
+///
+/// These calls identify a lock by its token instead of a guard, so one request can acquire it and a later one release
+/// it. Nothing renews the lock meanwhile.
+impl<L: Link> State<L> {
     /// Acquires the lock `name` for `ttl`, and waits for it up to `timeout`. Returns its ID, or `None` if others held
     /// it the whole time, or if the [`owner`](Self::owner) of this handle holds it for a shorter TTL. It does not
     /// extend the lock: prefer [`lock`](Self::lock).
@@ -122,6 +153,7 @@ impl<L: Link> State<L> {
     /// As [`acquire_lock`](Self::acquire_lock), but an [`owner`](Self::owner) that holds the lock for a shorter TTL
     /// gets it, too. Returns the ID, and how long the lock lasts. Dropping the future has the same effect as for
     /// `acquire_lock`.
+    #[doc(hidden)]
     pub async fn acquire_lock_up_to(
         &self,
         name: impl Into<String> + Send,
@@ -139,24 +171,6 @@ impl<L: Link> State<L> {
     /// the ticket has only this call, so any number will do.
     fn call_of_ticket(&self) -> u64 {
         if self.owner.is_some() { DEFAULT_CALL } else { new_call() }
-    }
-
-    async fn take_lock(
-        &self,
-        name: String,
-        ttl: Duration,
-        wait: Duration,
-        call: u64,
-    ) -> Result<TakenLock, LockError> {
-        let span = tracing::debug_span!("quorate.lock", key = name, outcome = Empty, token = Empty);
-        let call = TakeLock { name, owner: self.owner.clone(), ttl, wait, call };
-        let taken = self.link.take_lock(call).instrument(span.clone()).await;
-        match &taken {
-            Ok(taken) => span.record("outcome", "ok").record("token", taken.ticket.0),
-            Err(LockError::Unknown { .. }) => span.record("outcome", "unknown"),
-            Err(_) => span.record("outcome", "failed"),
-        };
-        taken
     }
 
     /// Extends the lock `name`. Returns whether `id` still held it.
@@ -181,18 +195,12 @@ impl<L: Link> State<L> {
     }
 
     /// Executes a single operation on a lock.
+    #[doc(hidden)]
     pub async fn run_on_lock(&self, op: LockOp) -> Result<LockReply, L::WriteError> {
         match self.run(Op::Lock(op)).await? {
             Reply::Lock(reply) => Ok(reply),
             other => Err(unexpected(&other)),
         }
-    }
-
-    /// The handle that renews and releases a lock. These calls need time for a response even if the caller's timeout is
-    /// zero.
-    pub(super) fn for_lock(&self) -> Self {
-        let wait = self.wait.max(RESPONSE_TIMEOUT_MIN);
-        Self { link: self.link.delaying_stop(true), under: None, wait, ..self.clone() }
     }
 }
 

@@ -73,7 +73,7 @@ impl<L: LockQueue> Waiter<L> {
         let is_named = owner.is_some();
         let anonymous = || format!("{process}/{:x}", entropy());
         Self {
-            state: State::over(link.delaying_stop(!is_remote)),
+            state: State::over_pooled(link.clone()).delaying_stop(!is_remote),
             is_remote,
             name,
             is_named,
@@ -314,7 +314,17 @@ impl<L: LockQueue> Waiter<L> {
         tokio::select! {
             biased;
             turn = link.turn(place, end.since(BootClock.now())) => turn,
-            () = link.stopping() => Err(LockError::Failed(Failure::Stopping)),
+            () = self.interrupted() => Err(LockError::Failed(Failure::Stopping)),
+        }
+    }
+
+    /// Returns when a shutdown ends this wait.
+    async fn interrupted(&self) {
+        let link = self.state.link();
+        match link.pools() {
+            Some(pools) if !self.is_remote => pools.lifecycle().lock_wait_ends(self.began).await,
+            // A remote client continues at another node, and a link without pools knows no later step.
+            _ => link.stopping().await,
         }
     }
 

@@ -43,7 +43,7 @@ impl Entry {
 
 impl<L: Link> Session<L> {
     /// Sets `key` to `value`, as [`State::set`] does, until the session ends: when it is closed, or its TTL
-    /// after this process has died. [Watches](State::watch) report the end. A later write of the key by another
+    /// after this process has died. [Watches](State::changes) report the end. A later write of the key by another
     /// call makes it permanent.
     ///
     /// ```no_run

@@ -1,10 +1,9 @@
 //! [`Session`]: writes that take effect once, even if they are retried.
 //!
-//! `retries` does this automatically, with sessions that it borrows from `pools`. A session can also own
+//! `retries` does this automatically, with sessions that it borrows from a pool. A session can also own
 //! `ephemeral_keys`, which are deleted when it ends.
 
 pub(super) mod ephemeral_keys;
-pub(super) mod pools;
 pub(super) mod retries;
 
 use std::sync::OnceLock;

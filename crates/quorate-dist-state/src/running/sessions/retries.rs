@@ -1,17 +1,21 @@
 //! Writes that are retried in a session, so that they take effect at most once.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::{BootClock, Clock as _, Instant, millis, mutant};
-use tracing::Span;
+use tokio::runtime::Handle;
+use tokio::sync::oneshot;
+use tracing::{Instrument as _, Span};
 
-use super::pools::{PooledSession, Pools, SESSION_TTL};
 use crate::protocol::answer::NotDone;
 use crate::protocol::command::{Command, Op, Tag};
 use crate::protocol::failure::{Failure, UnknownOutcome};
 use crate::protocol::reply::{Rejection, Reply};
 use crate::protocol::write_result::Ran;
 use crate::running::link::{Link, WriteFailure as _};
+use crate::running::session_pool::{Loan, SESSION_TTL, SessionPool};
+use crate::running::writes::{record_outcome, write_span};
 use crate::running::{State, unexpected};
 
 impl<L: Link> State<L> {
@@ -20,10 +24,28 @@ impl<L: Link> State<L> {
     /// takes effect at most once. Collections always do this.
     ///
     /// A write still ends as unknown if the deadline passes first. Retried writes use at least the level `Quorum`.
+    ///
+    /// Up to 1,024 such writes of a node or client are in flight at once. Further ones wait, and fail as
+    /// [`Overloaded`](Failure::Overloaded), without effect, if their turn does not come in time.
     #[must_use]
     pub const fn with_retries(mut self) -> Self {
         self.retries = true;
         self
+    }
+
+    /// For a node's state machine, which has sessions of its own: retries `command` as [`with_retries`](Self::with_retries)
+    /// does. It must never have been sent before, and take effect only once however often it is sent.
+    #[doc(hidden)]
+    pub async fn write_idempotent(
+        &self,
+        command: Command,
+        deadline: Instant,
+    ) -> Result<Ran, L::WriteError> {
+        let span = write_span(&command.op);
+        let ran =
+            self.repeat(command.tag, &command.op, deadline, &span).instrument(span.clone()).await;
+        record_outcome(&span, &ran);
+        ran
     }
 
     /// Borrows a session for this one write.
@@ -32,56 +54,91 @@ impl<L: Link> State<L> {
         op: Op,
         span: &Span,
     ) -> Result<Ran, L::WriteError> {
-        let sent = BootClock.now();
-        let pools = self.link.pools();
-        let deadline = sent + self.wait;
-        let mut session = match pools.and_then(|pools| pools.take_session(sent)) {
-            Some(session) => session,
-            // Rare, and boxed so that the future of every write stays small.
-            None => Box::pin(self.open_session(sent, deadline)).await?,
-        };
-        session.seq += 1;
-        // Acknowledging all earlier numbers also stops an abandoned write that is still on its way.
-        let tag = Tag { session: session.id, seq: session.seq, acked: session.seq - 1 };
-        let mut borrowed = Borrowed { pools, session };
-        let tag = if mutant!("retry-without-session") { None } else { Some(tag) };
-        let ran = self.repeat(Command { tag, op }, deadline, span).await;
-        match &ran {
-            Ok(_) => borrowed.session.renewed = sent,
-            Err(error) if has_session_ended::<L>(error) => {
-                // Taking the pools also keeps this session from being returned.
-                if let Some(pools) = borrowed.pools.take() {
-                    pools.forget_sessions();
-                }
+        let mut now = BootClock.now();
+        let deadline = now + self.wait;
+        let pool = self.pools().sessions();
+        let mut loan = match pool.try_borrow(now) {
+            Some(loan) => loan,
+            // The rare steps are boxed, so that the future of every write stays small.
+            None => {
+                let loan = Box::pin(self.wait_for_session(pool)).await?;
+                now = BootClock.now();
+                loan
             }
-            Err(_) => {}
+        };
+        loop {
+            let Some(tag) = loan.next_tag() else {
+                loan = Box::pin(self.open_session_in_task(loan, deadline)).await?;
+                now = BootClock.now();
+                continue;
+            };
+            let tag = if mutant!("retry-without-session") { None } else { Some(tag) };
+            let ran = self.repeat(tag, &op, deadline, span).await;
+            match &ran {
+                Ok(_) => loan.renewed(now),
+                // The write had no effect, so it can begin again in a new session.
+                Err(error) if error.failure() == Some(&SESSION_EXPIRED) => {
+                    loan.expired(now);
+                    continue;
+                }
+                Err(error) if has_session_ended::<L>(error) => loan.expired(now),
+                Err(_) => {}
+            }
+            return ran;
         }
-        ran
     }
 
-    async fn open_session(
+    async fn wait_for_session(&self, pool: &Arc<SessionPool>) -> Result<Loan, NotDone> {
+        // A write that begins just before its deadline would only end as unknown.
+        let patience = self.wait - self.wait / 10;
+        tokio::select! {
+            biased;
+            () = self.sleep(patience) => Err(NotDone::Failed(Failure::Overloaded)),
+            loan = pool.borrow() => Ok(loan),
+        }
+    }
+
+    /// The task puts the session into the pool even if the write is cancelled. Otherwise each cancelled write could
+    /// leave another session behind.
+    async fn open_session_in_task(
         &self,
-        sent: Instant,
+        loan: Loan,
         deadline: Instant,
-    ) -> Result<PooledSession, L::WriteError> {
+    ) -> Result<Loan, L::WriteError> {
+        let opening = self.clone().open_session(loan, deadline);
+        let Ok(runtime) = Handle::try_current() else { return opening.await };
+        match runtime.spawn(opening.in_current_span()).await {
+            Ok(opened) => opened,
+            Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+            Err(_) => Err(NotDone::Failed(Failure::Stopping).into()),
+        }
+    }
+
+    async fn open_session(self, mut loan: Loan, deadline: Instant) -> Result<Loan, L::WriteError> {
+        let sent = BootClock.now();
         let op = Op::OpenSession { ttl_ms: millis(SESSION_TTL) };
-        match self.repeat(Command { tag: None, op }, deadline, &Span::none()).await {
+        match self.repeat(None, &op, deadline, &Span::none()).await {
             Ok(Ran { reply: Reply::Session { session, .. }, .. }) => {
-                Ok(PooledSession { id: session, seq: 0, renewed: sent })
+                loan.opened(session, sent);
+                Ok(loan)
             }
             Ok(ran) => Err(unexpected(&ran.reply)),
             // The write itself was not sent, and an unused session expires.
-            Err(error) if error.unknown_outcome().is_some() => {
-                Err(NotDone::Failed(Failure::NoQuorum).into())
-            }
-            Err(error) => Err(error),
+            Err(error) => Err(match error.unknown_outcome() {
+                Some(UnknownOutcome::Store(why)) => {
+                    NotDone::Failed(Failure::Store(why.clone())).into()
+                }
+                Some(_) => NotDone::Failed(Failure::NoQuorum).into(),
+                None => error,
+            }),
         }
     }
 
     /// Sends an idempotent command until its outcome is known or the deadline has passed.
     async fn repeat(
         &self,
-        command: Command,
+        tag: Option<Tag>,
+        op: &Op,
         deadline: Instant,
         span: &Span,
     ) -> Result<Ran, L::WriteError> {
@@ -91,11 +148,17 @@ impl<L: Link> State<L> {
         loop {
             attempts += 1;
             span.record("attempts", attempts);
-            let error =
-                match self.write_once(command.clone(), deadline.since(BootClock.now())).await {
-                    Ok(ran) => return Ok(ran),
-                    Err(error) => error,
-                };
+            let command = Command { tag, op: op.clone() };
+            let error = match self.write_once(command, deadline.since(BootClock.now())).await {
+                Ok(ran) => return Ok(ran),
+                Err(error) => error,
+            };
+            // If the write was sent only once, a missing session proves that it had no effect. Only the node in this
+            // process can tell, because a remote client resends writes by itself.
+            let was_sent_once = unknown.is_none() && self.link.node_here().is_some();
+            if was_sent_once && has_session_ended::<L>(&error) {
+                return Err(NotDone::Failed(SESSION_EXPIRED).into());
+            }
             if let Some(outcome) = error.unknown_outcome() {
                 unknown = Some(outcome.clone());
             }
@@ -104,9 +167,22 @@ impl<L: Link> State<L> {
                 return Err(unknown.map_or(error, |outcome| NotDone::Unknown(outcome).into()));
             }
             tracing::debug!(%error, "retrying a write");
-            tokio::time::sleep(pause).await;
+            self.sleep(pause).await;
             pause = (pause * 2).min(PAUSE_MAX);
         }
+    }
+
+    /// Sleeps for a caller that may be outside of any tokio runtime, as those of an embedded node can be.
+    async fn sleep(&self, duration: Duration) {
+        if Handle::try_current().is_ok() {
+            return tokio::time::sleep(duration).await;
+        }
+        let (mut sleeping, woken) = oneshot::channel::<()>();
+        self.link.spawn(async move {
+            let _ = tokio::time::timeout(duration, sleeping.closed()).await;
+        });
+        // The channel closes when the task ends.
+        let _ = woken.await;
     }
 }
 
@@ -129,19 +205,7 @@ pub(in crate::running) fn has_session_ended<L: Link>(error: &L::WriteError) -> b
     error.unknown_outcome() == Some(&UnknownOutcome::Session(Rejection::SessionExpired))
 }
 
-/// Returns the session to the pool, even if the write is cancelled.
-struct Borrowed<'a> {
-    pools: Option<&'a Pools>,
-    session: PooledSession,
-}
-
-impl Drop for Borrowed<'_> {
-    fn drop(&mut self) {
-        if let Some(pools) = self.pools {
-            pools.return_session(self.session);
-        }
-    }
-}
+const SESSION_EXPIRED: Failure = Failure::Rejected(Rejection::SessionExpired);
 
 const PAUSE_MIN: Duration = Duration::from_millis(5);
 const PAUSE_MAX: Duration = Duration::from_millis(200);
