@@ -54,7 +54,7 @@ const INTERNAL: &[&str] =
 
 /// The features that must compile one at a time.
 const FEATURES: [(&str, &[&str]); 2] = [
-    ("quorate", &["", "tokio", "health", "multi-master", "cron", "srv"]),
+    ("quorate", &["", "tokio", "health", "multi-master", "cron", "srv", "client", "postgres"]),
     ("quorate-sim", &["", "service", "crowd", "cluster"]),
 ];
 

@@ -5,7 +5,7 @@
 //! persist and responses to deliver.
 //!
 //! `quorate` drives it with real sockets, a disk and a clock, and the simulator drives the same code with simulated
-//! ones. Depend on this crate only to write a driver of your own. It is also re-exported as `quorate::machine`.
+//! ones. Depend on this crate only to write a driver of your own.
 //!
 //! A driver creates the node from a [`NodeSetup`] and the contents of its disk. It then passes each input to `handle`,
 //! calls `wake` whenever the machine's `deadline` is reached, and carries out the resulting effects in order.

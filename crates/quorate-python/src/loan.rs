@@ -7,7 +7,6 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use pyo3::prelude::*;
-use quorate_dist_state::running::{self, Link};
 use quorate_lock::Lock;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot, watch};
 use tokio::time::Instant;
@@ -133,15 +132,12 @@ impl Borrower {
     }
 
     /// Sends `begin`, perhaps `ending`, and finally `lost`, which follows even if this future is dropped.
-    pub(crate) async fn lend<L: Link>(
+    pub(crate) async fn lend(
         self,
-        guard: impl Deref<Target = Lock<running::State<L>>> + Send + Sync + 'static,
+        guard: impl Deref<Target = Lock<quorate::State>> + Send + Sync + 'static,
         run: Option<(f64, String)>,
         timeout: Duration,
-    ) -> Result<(), String>
-    where
-        State: From<running::State<L>>,
-    {
+    ) -> Result<(), String> {
         let guard = Arc::new(guard);
         let weak = Arc::downgrade(&guard);
         let is_held = move || weak.upgrade().is_some_and(|guard| guard.until() > Instant::now());

@@ -1,6 +1,5 @@
 //! What only a node offers: its status, health checks and failover.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use pyo3::prelude::*;
@@ -123,7 +122,10 @@ impl Node {
             max_stall.map(seconds),
             move |borrower| {
                 let lender = borrower.clone();
-                let run = failover.run(move |role| lender.clone().lend(Arc::new(role), None, wait));
+                let run = failover.try_run(move |role| {
+                    let lent = lender.clone().lend(role, None, wait);
+                    async { Ok(lent.await?) }
+                });
                 async move {
                     let finished = async {
                         borrower.winds_down().await;

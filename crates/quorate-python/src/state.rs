@@ -6,9 +6,10 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::Bytes;
 use pyo3::prelude::*;
+use quorate::parts::adopt;
 use quorate::{Changes, LockError, Watched};
 use quorate_client::Client;
-use quorate_dist_state::running::{self, Link};
+use quorate_dist_state::running::Link as _;
 use quorate_dist_state::{Query, ReadLevel};
 use tokio::sync::{Mutex, watch};
 use tokio::time::timeout;
@@ -23,7 +24,7 @@ pub(crate) struct State(Owned<Handle>);
 
 #[derive(Clone)]
 struct Handle {
-    state: Either,
+    state: quorate::State,
     jobs: Jobs,
 }
 
@@ -35,40 +36,19 @@ struct Jobs {
     node: Option<quorate::Node>,
 }
 
-#[derive(Clone)]
-enum Either {
-    Node(quorate::State),
-    Client(Client),
-}
-
 impl From<quorate::State> for State {
     fn from(state: quorate::State) -> Self {
-        Self(Owned::new(Handle { state: Either::Node(state), jobs: Jobs::default() }))
+        Self(Owned::new(Handle { state, jobs: Jobs::default() }))
     }
-}
-
-impl From<Client> for State {
-    fn from(state: Client) -> Self {
-        Self(Owned::new(Handle { state: Either::Client(state), jobs: Jobs::default() }))
-    }
-}
-
-/// Evaluates `$body` with the state of either link.
-macro_rules! either {
-    ($self:ident, $state:ident => $body:expr) => {
-        Ok(match $self.0.get()?.state.clone() {
-            Either::Node($state) => $body,
-            Either::Client($state) => $body,
-        })
-    };
 }
 
 impl State {
     pub(crate) fn of_node(node: quorate::Node, state: quorate::State) -> Self {
-        Self(Owned::new(Handle {
-            state: Either::Node(state),
-            jobs: Jobs { node: Some(node), ..Jobs::default() },
-        }))
+        Self(Owned::new(Handle { state, jobs: Jobs { node: Some(node), ..Jobs::default() } }))
+    }
+
+    fn state(&self) -> Result<quorate::State, Raise> {
+        Ok(self.0.get()?.state.clone())
     }
 
     pub(crate) fn duplicate(&self) -> Result<Self, Raise> {
@@ -94,7 +74,7 @@ pub(crate) fn connect(
     Call::new(async move {
         let client = builder.cluster_name(cluster_name).connect(addresses).await;
         let client = client.map_err(|error| Raise::failed(&error))?;
-        Ok(Value::State(client.within(seconds(timeout)).with_retries().into()))
+        Ok(Value::State(adopt(client).within(seconds(timeout)).with_retries().into()))
     })
 }
 
@@ -102,7 +82,8 @@ pub(crate) fn connect(
 impl State {
     fn get(&self, key: &[u8], is_dirty: bool) -> Result<Call, Raise> {
         let key = copy(key);
-        either!(self, state => Call::new(async move {
+        let state = self.state()?;
+        Ok(Call::new(async move {
             let item = if is_dirty { state.get_dirty(key).await } else { state.get(key).await };
             Ok(Value::bytes(item?.map(|item| item.value)))
         }))
@@ -111,12 +92,14 @@ impl State {
     fn set(&self, key: &[u8], value: &[u8]) -> Result<Call, Raise> {
         let key = copy(key);
         let value = copy(value);
-        either!(self, state => Call::new(async move { Ok(state.set(key, value).await.map(|_| Value::NONE)?) }))
+        let state = self.state()?;
+        Ok(Call::new(async move { Ok(state.set(key, value).await.map(|_| Value::NONE)?) }))
     }
 
     fn delete(&self, key: &[u8]) -> Result<Call, Raise> {
         let key = copy(key);
-        either!(self, state => Call::new(async move { Ok(Value::Bool(state.delete(key).await?)) }))
+        let state = self.state()?;
+        Ok(Call::new(async move { Ok(Value::Bool(state.delete(key).await?)) }))
     }
 
     /// Returns whether it swapped, and the current value.
@@ -129,7 +112,8 @@ impl State {
         let key = copy(key);
         let expected = expected.map(copy);
         let new = new.map(copy);
-        either!(self, state => Call::new(async move {
+        let state = self.state()?;
+        Ok(Call::new(async move {
             let swap = state.compare_and_swap(key, expected, new).await?;
             let current = Value::bytes(swap.current.map(|item| item.value));
             Ok(Value::List(vec![Value::Bool(swap.swapped), current]))
@@ -138,16 +122,19 @@ impl State {
 
     fn list(&self, prefix: &[u8]) -> Result<Call, Raise> {
         let prefix = copy(prefix);
-        either!(self, state => Call::new(async move {
+        let state = self.state()?;
+        Ok(Call::new(async move {
             let items = state.list(prefix).await?.items.into_iter();
-            let pairs = items.map(|(key, item)| Value::List(vec![Value::bytes(key), Value::bytes(item.value)]));
+            let pairs = items
+                .map(|(key, item)| Value::List(vec![Value::bytes(key), Value::bytes(item.value)]));
             Ok(Value::List(pairs.collect()))
         }))
     }
 
     fn watch(&self, prefix: &[u8]) -> Result<Call, Raise> {
         let prefix = copy(prefix);
-        either!(self, state => Call::new(async move {
+        let state = self.state()?;
+        Ok(Call::new(async move {
             if !state.link().sees_changes() {
                 return Err(Raise("Failed", "a witness has no keys to watch".to_owned()));
             }
@@ -165,7 +152,8 @@ impl State {
         max_stall: Option<f64>,
     ) -> Result<Call, Raise> {
         let what = format!("the lock {name:?}");
-        either!(self, state => Call::with_events(None, move |caller| async move {
+        let state = self.state()?;
+        Ok(Call::with_events(None, move |caller| async move {
             let borrower = Borrower::new(caller.clone());
             let timeout = state.timeout();
             let held = async {
@@ -185,7 +173,8 @@ impl State {
         let max_stall = max_stall.map(seconds);
         let jobs = self.0.get()?.jobs.running.clone();
         jobs.send_modify(|longest| *longest = seconds(settings.finish_within).max(*longest));
-        either!(self, state => Borrower::offer(what, max_stall, move |borrower| {
+        let state = self.state()?;
+        Ok(Borrower::offer(what, max_stall, move |borrower| {
             let running = jobs.subscribe();
             let job = job(state.clone(), settings.clone(), borrower);
             async move {
@@ -198,7 +187,8 @@ impl State {
 
     /// Returns when the node or the client has stopped. Fails if the node has failed.
     fn stopped(&self) -> Result<Call, Raise> {
-        either!(self, state => Call::new(async move {
+        let state = self.state()?;
+        Ok(Call::new(async move {
             state.link().stopping().await;
             Ok(state.link().stopped().await.map(|()| Value::NONE)?)
         }))
@@ -207,11 +197,14 @@ impl State {
     /// Waits for the jobs. The lock of one that does not end is never released, so it can only expire.
     fn stop(&self) -> Result<Call, Raise> {
         let Jobs { running, node } = self.0.get()?.jobs.clone();
-        either!(self, state => Call::new(async move {
+        let state = self.state()?;
+        Ok(Call::new(async move {
             state.link().begin_stop();
             let limit = *running.borrow() + CLEANUP;
             if timeout(limit, running.closed()).await.is_err() {
-                tracing::error!("a job is still running {limit:?} after the shutdown began; leaving it behind");
+                tracing::error!(
+                    "a job is still running {limit:?} after the shutdown began; leaving it behind"
+                );
                 if let Some(node) = node {
                     node.stop_now();
                 }
@@ -242,14 +235,7 @@ struct JobSettings {
     finish_within: f64,
 }
 
-async fn job<L: Link>(
-    state: running::State<L>,
-    settings: JobSettings,
-    borrower: Borrower,
-) -> CallResult
-where
-    State: From<running::State<L>>,
-{
+async fn job(state: quorate::State, settings: JobSettings, borrower: Borrower) -> CallResult {
     let JobSettings { name, every, cron, zone, takeover, .. } = settings;
     let mut job = state.job(name).takeover(seconds(takeover)).finish_within(NEVER);
     if let Some(every) = every {
@@ -264,7 +250,7 @@ where
             let lent = borrower.clone().lend(run, Some((due, key)), timeout);
             async { Ok(lent.await?) }
         };
-        job.cron(&cron, &zone).run(work).await?;
+        job.cron(&cron, &zone).try_run(work).await?;
     } else {
         let work = |lock| {
             let lent = borrower.clone().lend(lock, None, timeout);

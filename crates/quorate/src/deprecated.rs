@@ -5,6 +5,7 @@ use quorate_core::renamed;
     deprecated,
     reason = "the old names of `MasterNomination`, `MasterSource`, `MemberKind`, `FencingToken`"
 )]
+#[doc(hidden)]
 pub use quorate_core::{EpochOnly, EpochSource, Kind, Ticket};
 use quorate_dist_state::UnknownOutcome;
 

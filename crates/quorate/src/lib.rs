@@ -5,8 +5,9 @@
 //! typed collections, watches, distributed locks with fencing tokens, singleton jobs and primary failover. With the
 //! default settings, an acknowledged write survives the loss of any minority of the voters.
 //!
-//! This is the crate that most services depend on. Add `quorate-api` for the HTTP API, dashboard and metrics, and use
-//! `quorate-client` in processes that need the cluster's state without being members.
+//! The same code also runs without a node, on a remote cluster or on PostgreSQL: see [`connect`].
+//!
+//! This is the crate that most services depend on. Add `quorate-api` for the HTTP API, dashboard and metrics.
 //!
 //! # Example
 //!
@@ -40,32 +41,33 @@
 //!
 //! # A tour of the API
 //!
-//! Build a [`Config`], pass it to `Node::builder`, and start the node. Everything else is reached through the [`Node`]:
+//! Nearly everything goes through a [`State`]. Get one from a [`Node`] in your process, or [`connect`] to a backend.
 //!
-//! - `node.state()` returns [`State`], the handle to the key-value store. It reads and writes bytes, and offers
-//!   compare-and-swap, [`Transaction`]s and watches. You can use it on any node; requests are forwarded to the leader.
-//! - `state.collection::<T>(prefix)` returns a [`Collection`] of serde values, with atomic updates and safe retries. A
-//!   [`Mirror`] caches a collection locally, and `Collection::register` publishes a value for service discovery.
-//! - `state.lock(name, ttl)` returns a [`Lock`] guard that renews itself and carries a [`FencingToken`].
-//! - `node.job(name)` returns a [`Job`], which runs on one node at a time. `node.failover()` returns [`Failover`],
-//!   which makes one node the primary and replaces it when it fails.
-//! - `node.machine()` accesses your own replicated [`StateMachine`], if you passed one to the builder.
-//! - `node.cluster()` lists and changes the members. `node.leadership()`, `node.status()` and `node.events()` let you
-//!   observe the node.
-//! - `node.runner()` runs your servers and background tasks, and shuts them down before the node.
+//! | Task | Call |
+//! |---|---|
+//! | start | `Node::builder(config).start()` and `node.state()`, or `connect(url)` |
+//! | read and write | `state.collection::<T>(prefix)` returns a [`Collection`], with `get`, `list`, `set`, `create`, `update` and `delete` |
+//! | write several keys at once | `state.transaction()` returns a [`Transaction`] |
+//! | watch or cache | a collection's `watch` yields each [`Event`], and `mirror` keeps a local [`Mirror`] |
+//! | lock | `state.lock(name, ttl)` returns a [`Lock`] that renews itself and carries a [`FencingToken`] |
+//! | run on one node | `state.job(name)` returns a [`Job`]; add `every` or `cron` for a schedule, then call `try_run` |
+//! | stop | `state.runner()` runs your servers and tasks until SIGTERM; scripts and tests call `node.shutdown()` |
+//!
+//! A node also offers `failover()`, which makes one node the primary ([`Failover`]), `machine()` for your own replicated
+//! [`StateMachine`], and `cluster()`, which lists and changes the members.
 //!
 //! Every write ends in one of three ways: it succeeded, it failed and had no effect, or its outcome is *unknown*, for
 //! example because it timed out during a network partition. Collections report the last case as `ErrorKind::Unknown`.
 //!
-//! The [`config`] module has all options, [`status`] has the types for monitoring, and `offline` inspects and repairs
-//! the data directory of a stopped node. [`machine`] exposes the node as a sans-I/O state machine, which is the code
-//! that both `Node` and the simulator (`quorate-sim`) drive.
+//! This page lists what an ordinary service names. All other types are in the module of their topic.
 //!
 //! # Cargo features
 //!
 //! | Feature | Enables |
 //! |---|---|
 //! | `tokio` (default) | `Node` and its handles. Without it, you get only the configuration and the sans-I/O node. |
+//! | `client` | `connect` to a remote cluster |
+//! | `postgres` | `connect` to a PostgreSQL database |
 //! | `cron` | `Job::cron`: jobs on a cron schedule |
 //! | `health` | `Node::health`: health checks for databases, queues and disks |
 //! | `multi-master` | `Node::merged`: CRDTs that stay writable during a network partition |
@@ -82,6 +84,8 @@
 #![cfg_attr(
     not(feature = "tokio"),
     doc = "[`Collection`]: #cargo-features
+[`connect`]: #cargo-features
+[`Event`]: #cargo-features
 [`Failover`]: #cargo-features
 [`Job`]: #cargo-features
 [`Lock`]: #cargo-features
@@ -118,6 +122,17 @@ mod documentation {
 
 pub mod config;
 mod deprecated;
+#[cfg(feature = "tokio")]
+pub mod errors;
+/// Health checks for databases, queues and disks; see [`Node::health`].
+#[cfg(feature = "health")]
+pub mod health {
+    pub use quorate_health::{
+        Check, ComponentHealth, ComponentType, DiskCheck, Finding, Health, HealthStatus,
+        InvalidCheck, Overall, Probe, Recovery,
+    };
+}
+#[doc(hidden)]
 pub mod machine;
 /// The types of [jobs](Job): their runs, and the commands and status for operators.
 #[cfg(feature = "tokio")]
@@ -137,70 +152,34 @@ pub mod merged {
 }
 #[cfg(feature = "tokio")]
 pub mod offline;
+mod old_paths;
+#[cfg(feature = "tokio")]
+pub mod parts;
 #[cfg(feature = "tokio")]
 mod platform;
 #[cfg(feature = "tokio")]
 mod runtime;
+pub mod state;
 pub mod status;
 
-/// The traits through which you can swap a part of a node, their adapters, and their conformance suites.
-/// `docs/guides/swapping.md` shows how to use them.
-#[cfg(feature = "tokio")]
-pub mod parts {
-    pub use quorate_core::{
-        Asked, BoxFuture, ClusterRecord, Disk, DiskFile, DiskId, DnsPeers, FixedMaster,
-        MasterNomination, MasterSource, NamedMaster, PeerSource, Unanswered,
-    };
-    pub use quorate_dist_state::running::{Link, State, check_link};
-    #[cfg(feature = "health")]
-    pub use quorate_health::{Checker, ComponentType, check_checker};
-    pub use quorate_lock::{
-        LockMaster, MemoryLocks, Registry, check_lock_service, check_lock_service_pair,
-        check_master_source, check_peer_source,
-    };
-    pub use quorate_storage::check_disk;
-}
-
-// What a service needs to run a node.
-#[doc(inline)]
-pub use config::{Config, ConfigBuilder, ConfigError, Preset, ReplicationMode, Strategy, Timing};
-#[doc(inline)]
-pub use machine::{NodeEvent, NodeState, NodeStatus};
-pub use quorate_core::{
-    Applied, Change, ClusterId, Configuration, Durability, Instant, LockService, LogId, Member,
-    MemberKind, NodeId, Term,
-};
+// What an ordinary service names. `cargo xtask tidy` checks this list.
+pub use quorate_config::{Config, ConfigBuilder};
+pub use quorate_core::{FencingToken, NodeId};
+pub use quorate_dist_state::Transaction;
 #[cfg(feature = "tokio")]
 pub use quorate_dist_state::running::{
-    BoxError, Changes, Entry, Error, ErrorKind, Event, Events, Mirror, RunnerError, Shutdown,
-};
-pub use quorate_dist_state::{
-    Committed, Condition, Expected, Failure, FencingToken, IntoKey, Item, KeyChange, Listing,
-    LockError, LockInfo, NotDone, Page, Ran, ReadLevel, Revision, Seen, Staleness, Swapped,
-    Transaction, UnknownOutcome, Watched, Written,
-};
-#[cfg(feature = "tokio")]
-pub use quorate_failover::MoveError as FailoverError;
-pub use quorate_failover::{
-    Change as FailoverChange, ChangeKind as FailoverKind, FailoverMode, FailoverPolicy,
-    FailoverRole, FailoverState, FailoverStatus,
-};
-#[cfg(feature = "health")]
-pub use quorate_health::{
-    Check, Checker, ComponentHealth, DiskCheck, Finding, Health, HealthStatus, Probe,
+    BoxError, Error, ErrorKind, Event, Events, Mirror, Shutdown,
 };
 #[cfg(feature = "tokio")]
 pub use quorate_lock::Job;
-pub use quorate_raft::{EncodedStateMachine, StateMachine};
-pub use quorate_replication::ConsistencyLevel;
+pub use quorate_raft::StateMachine;
 #[cfg(feature = "tokio")]
 pub use runtime::{
-    ApplyError, Cluster, ClusterInfo, Collection, Failover, InitError, Keyring, LeaderNode,
-    Leadership, Lock, Node, NodeBuilder, NotReady, ReadError, RecoverError, Replication,
-    ReplicationStatus, Runner, Session, StartError, State, StateMachineHandle, StopDelay,
-    StopGuard, StopReason, TransferError, Transferred, Watch, WriteError,
+    Cluster, Collection, Failover, Lock, Node, NodeBuilder, Runner, State, StateMachineHandle,
+    connect,
 };
 
-// Keeps the root paths of these items working for existing programs.
+// Programs may still use the root paths of the following items. rustdoc ignores `doc(hidden)` on a glob import from a
+// private module, so each item in `deprecated` and `old_paths` has that attribute too.
 #[doc(hidden)]
-pub use {config::*, deprecated::*, machine::*, status::*};
+pub use {config::*, deprecated::*, machine::*, old_paths::*, state::*, status::*};

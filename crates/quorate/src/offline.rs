@@ -24,6 +24,7 @@
 //!
 //! Tasks that need a running node: use its API. Confirmation by the operator: `quoratectl` asks.
 
+pub use quorate_machine::NamedStateMachine;
 pub use quorate_offline::{
     Aside, Backup, BootstrapAbort, Inspection, InvalidBackup, OfflineError, Recovery, Statement,
     inspect, lock, restore, restore_to, restore_with,

@@ -1,22 +1,36 @@
-//! Figures and details of a running node, for monitoring and operators.
+//! The members of a cluster and the status of its nodes, for monitoring and operators.
 
-#[cfg(feature = "tokio")]
-pub use crate::runtime::{
-    BackupError, DiskLease, KeyStatus, KeyringError, Level, Local, LockStats, NodeLag,
-    OperationKindStats, OperationStats, Resubmitted, RolledBackBatch, RolledBackWrite,
-    RolledBackWrites, Verdict,
-};
+pub use quorate_core::{Change, ClusterId, Configuration, LogId, Member, MemberKind, Term};
 pub use quorate_election::{BootstrapStatus, Role};
-#[cfg(feature = "health")]
-pub use quorate_health::{ComponentType, InvalidCheck, Overall, Recovery};
-pub use quorate_machine::{LimitUsage, Remedy};
-pub use quorate_membership::{
-    Counters as GossipCounters, Event as MemberEvent, HealthDigest, State as GossipState,
+pub use quorate_failover::{
+    Change as FailoverChange, ChangeKind as FailoverKind, FailoverState, FailoverStatus,
+    PrimaryFailure,
 };
+pub use quorate_machine::{NodeEvent, NodeState, NodeStatus, PeerStatus, Remedy};
+pub use quorate_membership::{Event as MemberEvent, HealthDigest, State as GossipState};
 pub use quorate_replication::{
     Distrust, Lag, PeerState, Position, Replica, WriteState, WriteStatus,
 };
+
 #[cfg(feature = "tokio")]
-pub use quorate_storage::{DataDirError, OpenError};
+pub use crate::runtime::{
+    ClusterInfo, KeyStatus, Keyring, LeaderNode, Leadership, Level, NodeLag, Replication,
+    ReplicationStatus, Resubmitted, RolledBackBatch, RolledBackWrite, RolledBackWrites, StopGuard,
+    Transferred, Verdict,
+};
+
+// These are documented elsewhere, or serve only quorate's own crates.
+#[cfg(feature = "health")]
+#[doc(hidden)]
+pub use quorate_health::{ComponentType, InvalidCheck, Overall, Recovery};
 #[cfg(feature = "tokio")]
-pub use quorate_tokio::{BindError, KeyError, KeyringError as RingError, TransportStats};
+#[doc(hidden)]
+pub use {
+    crate::runtime::{
+        BackupError, DiskLease, KeyringError, Local, LockStats, OperationKindStats, OperationStats,
+    },
+    quorate_storage::{DataDirError, OpenError},
+    quorate_tokio::{BindError, KeyError, KeyringError as RingError, TransportStats},
+};
+#[doc(hidden)]
+pub use {quorate_machine::LimitUsage, quorate_membership::Counters as GossipCounters};

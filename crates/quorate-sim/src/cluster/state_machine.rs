@@ -14,7 +14,8 @@ use super::replicas::compared_by;
 /// # Example
 ///
 /// ```
-/// use quorate::{Applied, StateMachine};
+/// use quorate::StateMachine;
+/// use quorate::state::Applied;
 /// use quorate_sim::{Swarm, cluster, hunt, machine};
 /// use serde::{Deserialize, Serialize};
 ///

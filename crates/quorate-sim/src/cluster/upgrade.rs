@@ -26,7 +26,8 @@ use crate::service::{Me, Simulation, service};
 /// # Example
 ///
 /// ```
-/// use quorate::{Applied, StateMachine};
+/// use quorate::StateMachine;
+/// use quorate::state::Applied;
 /// use serde::{Deserialize, Serialize};
 ///
 /// #[derive(Clone, Serialize, Deserialize)]

@@ -1,7 +1,6 @@
 //! Errors: why a node stopped, and why a call failed.
 
-use quorate_core::DiskLossRisk;
-
+use quorate_core::{DiskLossRisk, Unanswered};
 use quorate_dist_state::{Failure, NotDone, UnknownOutcome};
 
 /// Why a running node stopped.
@@ -88,6 +87,9 @@ pub enum WriteError {
     /// The shared state is disabled.
     #[error("the shared state is off: set `state.enabled`")]
     Disabled,
+    /// The remote cluster or the database could not be reached, or did not accept the call. It had no effect.
+    #[error(transparent)]
+    Unreachable(Unanswered),
 }
 
 impl From<NotDone> for WriteError {
@@ -138,6 +140,9 @@ pub enum ReadError {
     /// The shared state is disabled.
     #[error("the shared state is off: set `state.enabled`")]
     Disabled,
+    /// The remote cluster or the database could not be reached, or did not accept the call. It had no effect.
+    #[error(transparent)]
+    Unreachable(Unanswered),
 }
 
 impl From<NotDone> for ReadError {

@@ -5,7 +5,7 @@
 //! 1. `error`: the errors of calls, and why a node stops.
 //! 2. `upgrades`: dry runs, which keep a command out of the log until all members can apply it.
 //! 3. `inner`: the state that the handles share with the node's loop.
-//! 4. `link`: the shared state through this node, with locks and watches.
+//! 4. `link`: the shared state through this node or another backend, with locks and watches.
 //! 5. `clients`: the server for remote clients.
 //! 6. `handles`: `Node`, `Cluster` and the other public handles.
 //! 7. `diagnosis`: the health summary and the advice for operators.
@@ -33,5 +33,5 @@ pub use inner::{
 };
 pub use link::{
     ApplyError, BackupError, Collection, Local, Lock, Runner, Session, State, StateMachineHandle,
-    Watch,
+    Watch, adopt, connect,
 };

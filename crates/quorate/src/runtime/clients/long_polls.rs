@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
 use crate::runtime::inner::Inner;
-use crate::runtime::link::Local;
+use crate::runtime::link::{Local, NodeWatch};
 
 /// The open waits of one client. They end with its connection.
 #[derive(Default)]
@@ -112,7 +112,7 @@ pub(super) async fn wait_for(inner: Arc<Inner>, call: WaitCall, wait: Duration) 
             Err(_) => Answer::Failed(Failure::Stopping),
         },
         WaitCall::Watch { prefix, seen } => {
-            let mut watch = Local::state(&inner).watch_since(prefix, seen);
+            let mut watch = NodeWatch::new(inner.clone(), prefix, seen);
             let Some(changes) = watch.next_some(wait).await else {
                 return Answer::Failed(Failure::Stopping);
             };

@@ -68,6 +68,7 @@ impl<S> Node<S> {
 
     /// How often a node was started on the data directory, this time included.
     #[must_use]
+    #[doc(hidden)]
     pub fn boot(&self) -> u64 {
         self.inner.network.boot()
     }
@@ -99,7 +100,7 @@ impl<S> Node<S> {
     /// Who leads the cluster. The receiver is notified of each change, until the node has stopped.
     ///
     /// This is advisory: a deposed leader may not know it yet. Work that must run on one node only belongs in a
-    /// [job](Self::job) or the [primary](Self::failover).
+    /// [job](State::job) or the [primary](Self::failover).
     #[must_use]
     pub fn leadership(&self) -> tokio::sync::watch::Receiver<Leadership> {
         self.inner.published.leadership()
@@ -107,17 +108,20 @@ impl<S> Node<S> {
 
     /// How close this node's copy of the state is to each limit at which writes are refused.
     #[must_use]
+    #[doc(hidden)]
     pub fn limits(&self) -> Vec<quorate_machine::LimitUsage> {
         self.inner.symptoms.limits()
     }
 
     /// Begins to describe the servers and tasks that run with this node, and stop before it.
+    #[doc(hidden)]
     pub fn runner(&self) -> Runner {
         self.state().runner()
     }
 
     /// A job that runs on one node only, over the shared state. Call it on every node; the node that holds
     /// the job's lock runs it. `docs/guides/jobs.md` has examples.
+    #[doc(hidden)]
     pub fn job(&self, name: impl AsRef<str>) -> Job<State> {
         self.state().job(name)
     }
@@ -155,6 +159,7 @@ impl<S> Node<S> {
     /// # Cancel safety
     ///
     /// Dropping the future does not cancel a write.
+    #[doc(hidden)]
     pub async fn request(&self, request: Request, wait: Duration) -> Answer {
         if let Request::Write { command, .. } = &request
             && let Err(why) = command.op.check_reserved()
@@ -166,6 +171,7 @@ impl<S> Node<S> {
 
     /// The time since the last turn of the node's loop. An idle loop runs once a second.
     #[must_use]
+    #[doc(hidden)]
     pub fn since_last_turn(&self) -> Duration {
         BootClock.now().since(self.inner.published.pulse().last_turned())
     }
@@ -173,30 +179,35 @@ impl<S> Node<S> {
     /// Whether gossip arrives only over TCP: a firewall drops the UDP packets on the cluster port. The
     /// cluster works, but detects failures later.
     #[must_use]
+    #[doc(hidden)]
     pub fn lacks_datagrams(&self) -> bool {
         self.inner.symptoms.gossip().lacks_datagrams(BootClock.now())
     }
 
     /// The reads and writes of the shared state that this node has received since its start.
     #[must_use]
+    #[doc(hidden)]
     pub fn operation_stats(&self) -> OperationStats {
         self.inner.calls.stats()
     }
 
     /// The locks in the state of this node.
     #[must_use]
+    #[doc(hidden)]
     pub fn lock_stats(&self) -> LockStats {
         self.inner.waits.locks().stats()
     }
 
     /// Counters of the transport.
     #[must_use]
+    #[doc(hidden)]
     pub fn transport_stats(&self) -> TransportStats {
         self.inner.network.stats()
     }
 
     /// The certificates of this node with the time in which they are valid, by the options that name their files.
     #[must_use]
+    #[doc(hidden)]
     pub fn certificates(&self) -> Vec<(&'static str, Validity)> {
         let known = |(option, validity): (_, Option<_>)| Some((option, validity?));
         self.inner.network.certificates().filter_map(known).collect()
@@ -216,6 +227,7 @@ impl<S> Node<S> {
 
     /// The current time on the node's clock.
     #[must_use]
+    #[doc(hidden)]
     pub fn now(&self) -> Instant {
         BootClock.now()
     }
@@ -225,6 +237,6 @@ impl<S: StateMachine> Node<S> {
     /// The state machine of the program, which [`NodeBuilder::state_machine`](crate::NodeBuilder) started.
     #[must_use]
     pub fn machine(&self) -> StateMachineHandle<S> {
-        StateMachineHandle::new(self.state())
+        StateMachineHandle::new(&self.inner)
     }
 }

@@ -44,6 +44,7 @@ pub enum NotReady {
 impl<S> Node<S> {
     /// Whether load balancers should send requests to this process: see [`readiness`](Self::readiness).
     #[must_use]
+    #[doc(hidden)]
     pub fn is_ready(&self) -> bool {
         self.readiness().is_ok()
     }

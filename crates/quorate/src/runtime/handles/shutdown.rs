@@ -36,8 +36,11 @@ impl<S> Node<S> {
         self.inner.stop.ended().wait().await
     }
 
-    /// Stops the node: it [drains](Self::drain), transfers its leadership, answers all open requests and
-    /// completes its writes. An ephemeral node also hands over its vote and leaves the cluster.
+    /// Stops the node. Its jobs and its primary finish, and locks get a second to be released. The node then transfers
+    /// its leadership, answers all open requests and completes its writes. An ephemeral node also hands over its vote and
+    /// leaves the cluster.
+    ///
+    /// This suits scripts and tests. A service uses a [runner](crate::State::runner), which also handles signals.
     ///
     /// # Cancel safety
     ///
@@ -62,6 +65,7 @@ impl<S> Node<S> {
     /// # Panics
     ///
     /// Outside of a tokio runtime with I/O enabled, or if the system accepts no signal handler.
+    #[doc(hidden)]
     pub async fn run_until_signal(&self) -> Result<(), StopReason> {
         let mut signals = StopSignals::without_hangup().expect("the system takes a signal handler");
         let mut is_stopping = false;
@@ -83,6 +87,7 @@ impl<S> Node<S> {
     }
 
     /// Asks the node to stop; [`stopped`](Self::stopped) returns when it has.
+    #[doc(hidden)]
     pub fn stop(&self) {
         self.inner.stop.request();
     }
@@ -95,6 +100,7 @@ impl<S> Node<S> {
     /// # Cancel safety
     ///
     /// The locks and the role are released even if the future is dropped.
+    #[doc(hidden)]
     pub async fn drain(&self) {
         // An error means that the runtime of the node has ended.
         let _ = self.inner.calls.runtime().spawn(drain(self.untyped())).await;
@@ -115,6 +121,7 @@ impl<S> Node<S> {
     /// # }
     /// ```
     #[must_use]
+    #[doc(hidden)]
     pub fn delay_stop(&self, max: Duration) -> StopDelay {
         let delays = self.inner.stop.delay(max);
         StopDelay { inner: self.inner.clone(), _delays: delays }
@@ -131,6 +138,7 @@ impl<S> Node<S> {
     /// The option `api.drain_grace`, for a server that accepts connections for this long after
     /// [`stopping`](Self::stopping). If the option is set and nothing asks for it, a stopping node logs a warning.
     #[must_use]
+    #[doc(hidden)]
     pub fn drain_grace(&self) -> Duration {
         self.inner.stop.honour_grace();
         self.inner.config.api.drain_grace
@@ -143,8 +151,11 @@ impl<S> Node<S> {
 
     /// Asks the node to stop at once, without waiting for the servers, locks and the primary of this process.
     /// It still transfers its leadership and completes its writes.
+    #[doc(hidden)]
     pub fn stop_now(&self) {
-        self.inner.stop.begin();
+        let lifecycle = self.inner.stop.lifecycle();
+        lifecycle.begin_stop();
+        lifecycle.end_lock_waits();
         self.inner.stop.order();
     }
 }
@@ -155,9 +166,14 @@ pub(crate) async fn on_request(node: Node) {
     let drained = async {
         stop.requested().await;
         if !config.api.drain_grace.is_zero() && !stop.is_grace_honoured() {
-            tracing::warn!("`api.drain_grace` has no effect: run your server with `Node::runner`");
+            tracing::warn!("`api.drain_grace` has no effect: run your server with `State::runner`");
         }
-        tokio::join!(drain(node.clone()), stop.servers_ended());
+        stop.lifecycle().begin_stop();
+        tokio::join!(
+            close_after_requests(&node.inner),
+            failover::give_up(&node),
+            stop.servers_ended()
+        );
     };
     let left = async {
         let (leave_by, ()) = tokio::join!(leave::begin_leaving(&node.inner), drained);
@@ -172,14 +188,18 @@ pub(crate) async fn on_request(node: Node) {
     }
 }
 
-async fn drain(node: Node) {
-    let inner = &node.inner;
-    inner.stop.begin();
-    let released = timeout(RELEASE_MAX, inner.stop.locks_released());
-    // An error means that a holder does not finish. Its lock expires.
-    let _ = tokio::join!(released, failover::give_up(&node));
+/// Requests still get their locks until a runner has drained them, or without a runner during the grace period.
+async fn close_after_requests(Inner { stop, config, .. }: &Inner) {
+    if stop.lifecycle().has_runner() {
+        stop.servers_ended().await;
+    } else {
+        let _ = timeout(config.api.drain_grace, stop.servers_ended()).await;
+    }
+    stop.lifecycle().close().await;
 }
 
-/// How long a stopping node waits for the locks of its process. Programs that do not finish must not delay
-/// the stop by much.
-const RELEASE_MAX: Duration = Duration::from_secs(1);
+async fn drain(node: Node) {
+    let lifecycle = node.inner.stop.lifecycle();
+    lifecycle.begin_stop();
+    tokio::join!(lifecycle.close(), failover::give_up(&node));
+}

@@ -76,6 +76,7 @@ impl Inner {
         self.published.close_events();
         self.waits.revision_waiters().end();
         self.stop.ended().set(reason);
+        self.stop.lifecycle().end_lock_waits();
     }
 }
 

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use quorate_core::millis;
+use quorate_dist_state::running::Lifecycle;
 use quorate_tokio::Ended;
 use tokio::sync::futures::Notified;
 use tokio::sync::{Notify, watch};
@@ -16,10 +17,8 @@ use crate::runtime::error::StopReason;
 /// The steps of a stop.
 #[derive(Debug)]
 pub(crate) struct Stop {
-    /// Whether the node begins to stop. The locks of this process have receivers.
-    begun: watch::Sender<bool>,
-    /// The same, for waiting tasks.
-    draining: Arc<Ended<()>>,
+    /// The first steps, which the node shares with all handles of its state.
+    lifecycle: Lifecycle,
     /// Has a receiver for each server that delays the stop of the node.
     delays: watch::Sender<()>,
     /// Whether servers must close their ports now. Has a receiver for each port.
@@ -44,10 +43,9 @@ pub(crate) struct Stop {
 }
 
 impl Stop {
-    pub(crate) fn new() -> Self {
+    pub(crate) fn new(lifecycle: Lifecycle) -> Self {
         Self {
-            begun: watch::Sender::default(),
-            draining: Arc::default(),
+            lifecycle,
             delays: watch::Sender::default(),
             ports: watch::Sender::default(),
             delay_max_ms: AtomicU64::new(0),
@@ -69,38 +67,23 @@ impl Stop {
 
     /// Returns when the node begins to stop, or has stopped by itself.
     pub(crate) fn stopping(&self) -> impl Future<Output = ()> + Send + 'static + use<> {
-        let draining = self.draining.clone();
+        let lifecycle = self.lifecycle.clone();
         let ended = self.ended.clone();
         async move {
             tokio::select! {
                 biased;
-                () = draining.wait() => {}
+                () = lifecycle.stopping() => {}
                 _ = ended.wait() => {}
             }
         }
     }
 
-    /// Returns when the node begins to stop.
-    pub(crate) async fn drained(&self) {
-        self.draining.wait().await;
-    }
-
-    pub(crate) fn begin(&self) {
-        self.begun.send_replace(true);
-        self.draining.set(());
+    pub(crate) const fn lifecycle(&self) -> &Lifecycle {
+        &self.lifecycle
     }
 
     pub(crate) fn has_begun(&self) -> bool {
-        *self.begun.borrow()
-    }
-
-    /// While the result exists, a stopping node waits a moment for a lock.
-    pub(crate) fn for_lock(&self) -> watch::Receiver<bool> {
-        self.begun.subscribe()
-    }
-
-    pub(crate) async fn locks_released(&self) {
-        self.begun.closed().await;
+        self.lifecycle.is_stopping()
     }
 
     pub(crate) fn delay(&self, max: Duration) -> watch::Receiver<()> {

@@ -6,7 +6,7 @@ use quorate_dist_state::running::CopyState;
 use quorate_machine::NodeMachine;
 use quorate_offline::Backup;
 
-use super::Local;
+use super::embedded::Embedded;
 use crate::runtime::error::ReadError;
 
 /// Why there is no backup.
@@ -27,7 +27,7 @@ pub enum BackupError {
     StateMachine(String),
 }
 
-impl CopyState for Local {
+impl CopyState for Embedded {
     type Backup = Result<Backup, BackupError>;
 
     async fn backup(&self, wait: Duration) -> Result<Backup, BackupError> {

@@ -5,16 +5,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_core::{BootClock, Clock as _};
 use quorate_dist_state::running::{LockQueue, QueuePlace, Turn, poll_turn};
+use quorate_dist_state::{Failure, LockError};
 use quorate_tokio::sleep_until;
 
-use super::{Local, State};
+use super::embedded::Embedded;
 use crate::runtime::error::WriteError;
-use quorate_dist_state::LockError;
 
-/// A held lock of the shared state, which is extended until it is released or dropped.
-pub type Lock = quorate_lock::Lock<State>;
-
-impl LockQueue for Local {
+impl LockQueue for Embedded {
     async fn turn(&self, place: &QueuePlace, wait: Duration) -> Result<Turn, LockError> {
         let inner = &self.inner;
         let began = BootClock.now();
@@ -42,6 +39,7 @@ impl LockQueue for Local {
             WriteError::Failed(failure) => LockError::Failed(failure),
             WriteError::Unknown(_) => LockError::Unknown { waited: Duration::ZERO },
             WriteError::Disabled => LockError::Disabled,
+            WriteError::Unreachable(why) => LockError::Failed(Failure::Store(why.to_string())),
         }
     }
 }

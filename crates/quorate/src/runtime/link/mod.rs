@@ -1,37 +1,29 @@
-//! [`Local`]: the shared state through the node in this process.
+//! [`State`]: one handle to the shared state, whichever backend has it.
+//!
+//! Its link, [`Local`], leads either to the node in this process (`embedded`, and the files for its topics) or to any
+//! other link (`erased`).
 
 mod backup;
+mod connect;
+mod embedded;
+mod erased;
+mod local;
 mod locks;
 mod prefix_changes;
 mod read_in_loop;
 mod state_machine;
 mod watches;
 
-use std::fmt;
-use std::sync::Arc;
-use std::time::Duration;
-
-use bytes::Bytes;
-use quorate_core::{Asked, BoxFuture, NodeId, Unanswered};
-use quorate_dist_state::running::{
-    self, Changes, Error, Link, Pools, TakeLock, TakenLock, WriteFailure,
-};
-use quorate_dist_state::{
-    Answer, Command, Failure, Found, LockError, Query, Ran, ReadLevel, Request, Revision, Seen,
-    UnknownOutcome,
-};
-use quorate_replication::ConsistencyLevel;
-use tokio::sync::watch;
-
-use crate::runtime::error::{ReadError, StopReason, WriteError};
-use crate::runtime::inner::Inner;
+use quorate_dist_state::running;
 
 pub use self::backup::BackupError;
-pub use self::locks::Lock;
+pub use self::connect::connect;
+pub use self::local::{Local, Watch, adopt};
 pub use self::state_machine::{ApplyError, StateMachineHandle};
-pub use self::watches::Watch;
+pub(crate) use self::watches::NodeWatch;
 
-/// The shared state of the cluster, through the node in this process.
+/// The shared state: of the [node in this process](crate::Node::state), or of a remote cluster or a PostgreSQL database
+/// that you [`connect`](crate::connect) to.
 pub type State = running::State<Local>;
 
 /// A session: its writes take effect once, however often they are retried.
@@ -40,234 +32,8 @@ pub type Session = running::Session<Local>;
 /// Typed values under a common prefix: see [`State::collection`].
 pub type Collection<T> = running::Collection<T, Local>;
 
-/// Runs the servers and tasks of a service with its node: see [`Node::runner`](crate::Node::runner).
+/// A held lock of the shared state, which is extended until it is released or dropped.
+pub type Lock = quorate_lock::Lock<State>;
+
+/// Runs the servers and tasks of a service, and shuts them down gracefully: see [`State::runner`].
 pub type Runner = running::Runner<Local>;
-
-/// Connects a [`State`] to the node in this process.
-#[derive(Clone)]
-pub struct Local {
-    inner: Arc<Inner>,
-    /// Lets a stopping node wait for the lock that needs this link.
-    _in_use: Option<watch::Receiver<bool>>,
-}
-
-impl fmt::Debug for Local {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.inner.fmt(f)
-    }
-}
-
-impl Local {
-    pub(crate) fn state(inner: &Arc<Inner>) -> State {
-        State::over(Self { inner: inner.clone(), _in_use: None })
-    }
-}
-
-impl Link for Local {
-    type WriteError = WriteError;
-    type ReadError = ReadError;
-    type Released = Result<bool, WriteError>;
-    type Watch = Watch;
-
-    async fn write(
-        &self,
-        command: Command,
-        level: Option<ConsistencyLevel>,
-        wait: Duration,
-    ) -> Result<Ran, WriteError> {
-        let config = &self.inner.config;
-        if !config.state.enabled {
-            return Err(WriteError::Disabled);
-        }
-        let level = level.unwrap_or(config.replication.consistency);
-        let answer = self.inner.calls.request(Request::Write { command, level }, wait).await;
-        self.inner.calls.note_revision(&answer);
-        Ok(answer.ran()?)
-    }
-
-    async fn read(
-        &self,
-        query: Query,
-        level: ReadLevel,
-        wait: Duration,
-    ) -> Result<(Found, Revision), ReadError> {
-        if !self.inner.config.state.enabled {
-            return Err(ReadError::Disabled);
-        }
-        let answer = self.inner.calls.read(query, level, wait).await;
-        // A dirty read may see writes that are rolled back.
-        if level != ReadLevel::Dirty {
-            self.inner.calls.note_revision(&answer);
-        }
-        let found = answer.result(|answer| match answer {
-            Answer::Found { found, revision } => Some((found, revision)),
-            _ => None,
-        })?;
-        Ok(found)
-    }
-
-    async fn take_lock(&self, call: TakeLock) -> Result<TakenLock, LockError> {
-        running::take_lock(self, call).await
-    }
-
-    fn sees_changes(&self) -> bool {
-        !self.inner.config.cluster.witness
-    }
-
-    fn watch(&self, prefix: Bytes, seen: Seen) -> Watch {
-        Watch::new(self.inner.clone(), prefix, seen)
-    }
-
-    async fn changed(&self, prefix: &str, seen: u64, wait: Duration) -> Result<u64, Unanswered> {
-        self.inner.changed(prefix, seen, wait).await
-    }
-
-    fn seen(&self) -> Revision {
-        self.inner.calls.seen()
-    }
-
-    fn released(result: Result<bool, WriteError>) -> Result<bool, WriteError> {
-        result
-    }
-
-    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.inner.calls.runtime().spawn(task);
-    }
-
-    fn delaying_stop(&self, delays: bool) -> Self {
-        let in_use = delays.then(|| self.inner.stop.for_lock());
-        Self { inner: self.inner.clone(), _in_use: in_use }
-    }
-
-    fn node_here(&self) -> Option<&NodeId> {
-        Some(&self.inner.me)
-    }
-
-    fn stopping(&self) -> BoxFuture<'_, ()> {
-        Box::pin(self.inner.stop.stopping())
-    }
-
-    fn is_stopping(&self) -> bool {
-        self.inner.stop.has_begun()
-    }
-
-    fn stopped(&self) -> Asked<'_, ()> {
-        Box::pin(async {
-            // A requested stop waits for the callers of this method, so they must not wait for it.
-            if self.is_stopping() && !self.inner.stop.ended().is_set() {
-                return Ok(());
-            }
-            match tokio::time::timeout(REASON_WITHIN, self.inner.stop.ended().wait()).await {
-                Ok(StopReason::Asked) => Ok(()),
-                Ok(reason) => Err(Unanswered::Refused(format!("the node has stopped: {reason}"))),
-                Err(_) => Err(Unanswered::Refused("the node has stopped by itself".to_owned())),
-            }
-        })
-    }
-
-    fn pools(&self) -> Option<&Pools> {
-        Some(self.inner.calls.pools())
-    }
-
-    fn changes(&self, prefix: Bytes, since: Seen) -> Changes {
-        if !self.inner.config.state.enabled {
-            return Changes::unsupported(
-                "the shared state is off: set `state.enabled`",
-                &prefix,
-                since,
-            );
-        }
-        if !self.sees_changes() {
-            return Changes::unsupported(
-                "a witness sees no changes: watch on a data node",
-                &prefix,
-                since,
-            );
-        }
-        Changes::new(self.watch(prefix, since), since)
-    }
-
-    fn has_stopped(&self) -> bool {
-        self.inner.stop.ended().is_set()
-    }
-
-    fn is_healthy(&self) -> bool {
-        self.inner.health.is_ready()
-    }
-
-    fn drain_grace(&self) -> Duration {
-        self.inner.stop.honour_grace();
-        self.inner.config.api.drain_grace
-    }
-
-    fn stop_signal(&self) -> std::io::Result<BoxFuture<'static, ()>> {
-        // These also work in the simulator.
-        let mut signals = quorate_tokio::StopSignals::without_hangup()?;
-        Ok(Box::pin(async move { signals.next().await }))
-    }
-
-    fn delay_stop(&self, max: Duration) -> Box<dyn Send> {
-        Box::new(self.inner.stop.delay(max))
-    }
-
-    fn begin_stop(&self) {
-        self.inner.stop.begin();
-    }
-
-    fn leave_timeout(&self) -> Duration {
-        let ephemeral = &self.inner.config.ephemeral;
-        if ephemeral.enabled { ephemeral.leave_timeout } else { Duration::ZERO }
-    }
-
-    fn stop(&self) -> Asked<'_, ()> {
-        Box::pin(async {
-            self.inner.stop.request();
-            self.inner.stop.ended().wait().await;
-            self.stopped().await
-        })
-    }
-}
-
-/// How long a node that has failed may take to close its disk and publish the reason.
-const REASON_WITHIN: Duration = Duration::from_secs(5);
-
-impl WriteFailure for WriteError {
-    fn unknown_outcome(&self) -> Option<&UnknownOutcome> {
-        self.unknown_outcome()
-    }
-
-    fn failure(&self) -> Option<&Failure> {
-        if let Self::Failed(failure) = self { Some(failure) } else { None }
-    }
-}
-
-impl From<WriteError> for Error {
-    fn from(error: WriteError) -> Self {
-        Local::write_error(error)
-    }
-}
-
-impl From<ReadError> for Error {
-    fn from(error: ReadError) -> Self {
-        Local::read_error(error)
-    }
-}
-
-impl From<WriteError> for Unanswered {
-    fn from(error: WriteError) -> Self {
-        match error {
-            WriteError::Failed(failure) => Self::from(&failure),
-            WriteError::Unknown(outcome) => Self::Unknown(outcome.to_string()),
-            WriteError::Disabled => Self::Refused(error.to_string()),
-        }
-    }
-}
-
-impl From<ReadError> for Unanswered {
-    fn from(error: ReadError) -> Self {
-        match error {
-            ReadError::Failed(failure) => Self::from(&failure),
-            ReadError::Disabled => Self::Refused(error.to_string()),
-        }
-    }
-}

@@ -7,13 +7,13 @@ use quorate_dist_state::{Failure, Query, ReadLevel, Request, Revision};
 use quorate_machine::NodeMachine;
 use tokio::sync::oneshot;
 
-use super::Local;
+use super::embedded::Embedded;
 use crate::runtime::error::ReadError;
 
-impl Local {
+impl Embedded {
     /// Runs `call` in the loop of the node when the state contains every write that was acknowledged
     /// before, and again until it returns a value. Returns the value and the newest revision at the call.
-    pub(crate) async fn in_newest_state<T: Send + 'static>(
+    pub(super) async fn in_newest_state<T: Send + 'static>(
         &self,
         wait: Duration,
         mut call: impl FnMut(&NodeMachine) -> Option<T> + Send + 'static,

@@ -3,11 +3,12 @@
 use std::fmt;
 use std::marker::PhantomData;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{BootClock, Clock as _, Instant, millis};
-use quorate_dist_state::running::unexpected;
+use quorate_dist_state::running::{State, unexpected};
 use quorate_dist_state::{
     Command, Failure, Op, Ran, Rejection, Reply, StateMachineOp, UnknownOutcome,
 };
@@ -15,9 +16,9 @@ use quorate_machine::NodeMachine;
 use quorate_raft::internal::encode_command;
 use quorate_raft::{StateMachine, decode, finalization};
 
-use super::State;
+use super::embedded::Embedded;
 use crate::runtime::error::{ReadError, WriteError};
-use crate::runtime::inner::{Number, StateMachineCalls};
+use crate::runtime::inner::{Inner, Number, StateMachineCalls};
 use crate::runtime::upgrades;
 
 /// Why [`apply`](StateMachineHandle::apply) returned no reply, and whether the command took effect.
@@ -46,6 +47,7 @@ impl From<WriteError> for ApplyError {
             WriteError::Unknown(outcome) => Self::Unknown(outcome),
             // A node with a state machine has the shared state enabled.
             WriteError::Disabled => Self::Failed(Failure::Rejected(Rejection::NoStateMachine)),
+            WriteError::Unreachable(why) => Self::Failed(Failure::Store(why.to_string())),
         }
     }
 }
@@ -58,7 +60,7 @@ const SESSION_TTL: Duration = Duration::from_secs(10 * 60);
 ///
 /// Any node accepts any call. Every call ends by its deadline. The methods are cancel safe unless they say otherwise.
 pub struct StateMachineHandle<S> {
-    state: State,
+    state: State<Embedded>,
     of: PhantomData<fn() -> S>,
 }
 
@@ -77,7 +79,8 @@ impl<S> fmt::Debug for StateMachineHandle<S> {
 }
 
 impl<S> StateMachineHandle<S> {
-    pub(crate) const fn new(state: State) -> Self {
+    pub(crate) fn new(inner: &Arc<Inner>) -> Self {
+        let state = State::over_pooled(Embedded::new(inner));
         Self { state, of: PhantomData }
     }
 
@@ -89,33 +92,6 @@ impl<S> StateMachineHandle<S> {
 
     fn calls(&self) -> &StateMachineCalls {
         self.state.link().inner.calls.state_machine()
-    }
-
-    /// Repeats `command` until its outcome is known or the time is over. The command must take effect only
-    /// once, however often it is repeated.
-    async fn write(&self, end: Instant, command: &Command) -> Result<Ran, WriteError> {
-        let mut unknown = None;
-        loop {
-            let left = end.since(BootClock.now());
-            let error = match self.state.clone().within(left).write(command.clone()).await {
-                Ok(ran) => return Ok(ran),
-                Err(error) => error,
-            };
-            match (error, unknown) {
-                (
-                    WriteError::Unknown(
-                        why @ (UnknownOutcome::Deposed { .. } | UnknownOutcome::ForwardLost),
-                    ),
-                    _,
-                ) if !left.is_zero() => unknown = Some(why),
-                // Nothing was sent before, so the missing session proves that nothing took effect.
-                (WriteError::Unknown(UnknownOutcome::Session(why)), None) => {
-                    return Err(WriteError::Failed(Failure::Rejected(why)));
-                }
-                (WriteError::Failed(_), Some(why)) => return Err(WriteError::Unknown(why)),
-                (error, _) => return Err(error),
-            }
-        }
     }
 }
 
@@ -170,7 +146,7 @@ impl<S: StateMachine> StateMachineHandle<S> {
         loop {
             let number = self.next_number(end).await?;
             let command = Command { tag: Some(number.tag), op: op.clone() };
-            let reply = match self.write(end, &command).await {
+            let reply = match self.state.write_idempotent(command, end).await {
                 Err(WriteError::Failed(Failure::Rejected(Rejection::SessionExpired))) => {
                     self.calls().expired(number.tag.session);
                     continue;
@@ -231,7 +207,7 @@ impl<S: StateMachine> StateMachineHandle<S> {
                 return Ok(number);
             }
             let op = Op::OpenSession { ttl_ms: millis(SESSION_TTL) };
-            match self.write(end, &Command { tag: None, op }).await {
+            match self.state.write_idempotent(Command { tag: None, op }, end).await {
                 Ok(Ran { reply: Reply::Session { session, .. }, .. }) => calls.opened(session),
                 Ok(ran) => return Err(unexpected(&ran.reply)),
                 // The command itself was not sent yet.

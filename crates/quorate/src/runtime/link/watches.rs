@@ -7,12 +7,12 @@ use bytes::Bytes;
 use quorate_dist_state::running::{ChangeSource, Error};
 use quorate_dist_state::{Query, ReadLevel, Seen, Watched};
 
-use super::Local;
+use super::local::Local;
 use crate::runtime::inner::{Inner, Reading, change_size};
 
-/// The changes of all keys with one prefix. [`State::watch`](super::State::watch) returns it.
+/// The changes of all keys with one prefix, from the node in this process.
 #[derive(Debug)]
-pub struct Watch {
+pub(crate) struct NodeWatch {
     inner: Arc<Inner>,
     reading: Reading,
     seen: Seen,
@@ -20,7 +20,7 @@ pub struct Watch {
     is_reached: bool,
 }
 
-impl ChangeSource for Watch {
+impl ChangeSource for NodeWatch {
     async fn next_change(&mut self) -> Option<Result<Watched, Error>> {
         self.next().await.map(Ok)
     }
@@ -30,15 +30,14 @@ impl ChangeSource for Watch {
     }
 }
 
-impl Watch {
+impl NodeWatch {
     pub(crate) fn new(inner: Arc<Inner>, prefix: Bytes, seen: Seen) -> Self {
         let reading = inner.waits.keys().read(prefix);
         Self { inner, reading, seen, is_reached: false }
     }
 
     /// Returns the position of the reader, to continue the watch later.
-    #[must_use]
-    pub fn seen(&self) -> Seen {
+    pub(crate) fn seen(&self) -> Seen {
         self.reading.seen(self.seen)
     }
 
@@ -48,7 +47,7 @@ impl Watch {
     /// # Cancel safety
     ///
     /// Safe: no change is lost.
-    pub async fn next(&mut self) -> Option<Watched> {
+    pub(super) async fn next(&mut self) -> Option<Watched> {
         if self.inner.config.cluster.witness {
             tracing::warn!("a witness sees no changes: watch on a data node");
             return None;

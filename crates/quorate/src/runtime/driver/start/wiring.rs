@@ -75,10 +75,12 @@ impl WiredNode {
         )?;
         let identity = data_dir.identity;
         let Credentials { keyring, tls } = port.credentials;
+        let calls = Calls::new(sender, replayed.state_machine_calls, Handle::current());
+        let stop = Stop::new(calls.pools().lifecycle().clone());
         let inner = Arc::new(Inner {
             config,
             me: identity.node,
-            calls: Calls::new(sender, replayed.state_machine_calls, Handle::current()),
+            calls,
             dry_runs: replayed.dry_runs,
             published: Published::new(replayed.machine.status()),
             waits: Waits::default(),
@@ -91,7 +93,7 @@ impl WiredNode {
             network: Arc::new(Network::new(port.transport, identity.boot, keyring, tls)),
             symptoms: replayed.symptoms,
             health: NodeHealth::default(),
-            stop: Stop::new(),
+            stop,
             #[cfg(feature = "multi-master")]
             merged: replayed.merged,
         });

@@ -1,4 +1,7 @@
 //! The sessions in which the commands of the program's state machine are applied exactly once.
+//!
+//! Unlike writes of keys, up to 256 commands share a session. Opening a session waits for the commands before it in the
+//! log, so a session for each command would make callers take turns behind a slow state machine.
 
 use std::collections::BTreeSet;
 

@@ -1,0 +1,12 @@
+//! The errors of single calls. Most programs need only [`Error`](crate::Error), into which those of reads, writes and
+//! locks convert.
+
+pub use quorate_core::Unanswered;
+pub use quorate_dist_state::running::RunnerError;
+pub use quorate_dist_state::{Failure, LockError, Rejection, UnknownOutcome};
+pub use quorate_failover::{MoveError as FailoverError, PolicyError};
+
+pub use crate::runtime::{
+    ApplyError, BackupError, InitError, KeyringError, NotReady, ReadError, RecoverError,
+    StartError, StopReason, TransferError, WriteError,
+};

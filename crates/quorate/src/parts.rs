@@ -1,0 +1,27 @@
+//! The traits through which you can swap a part of a node, their adapters, and their conformance suites.
+//! `docs/guides/swapping.md` shows how to use them.
+
+pub use quorate_core::{
+    Asked, BoxFuture, ClusterRecord, Disk, DiskFile, DiskId, DnsPeers, FixedMaster, LockService,
+    MasterNomination, MasterSource, NamedMaster, PeerSource,
+};
+pub use quorate_dist_state::running::{
+    ChangeSource, Link, Pools, State, TakeLock, TakenLock, WriteFailure, check_link,
+};
+pub use quorate_dist_state::{Command, Found, NotDone, Query, Ran, ReadLevel};
+#[cfg(feature = "health")]
+pub use quorate_health::{Checker, check_checker};
+pub use quorate_lock::{
+    LockMaster, MemoryLocks, Registry, check_lock_service, check_lock_service_pair,
+    check_master_source, check_peer_source,
+};
+pub use quorate_storage::check_disk;
+
+pub use crate::runtime::{DiskLease, adopt};
+
+// These are documented in other modules.
+#[doc(hidden)]
+pub use quorate_core::Unanswered;
+#[cfg(feature = "health")]
+#[doc(hidden)]
+pub use quorate_health::ComponentType;

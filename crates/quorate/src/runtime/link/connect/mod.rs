@@ -1,0 +1,77 @@
+//! [`connect`]: chooses the backend of the shared state by a URL.
+
+#[cfg(feature = "client")]
+mod cluster_url;
+
+use quorate_dist_state::running::{Error, ErrorKind};
+
+use super::State;
+#[cfg(any(feature = "client", feature = "postgres"))]
+use super::local::adopt;
+
+/// Connects to the shared state in a remote cluster or a PostgreSQL database. The result has the same type as
+/// [`Node::state`](crate::Node::state), so a service can choose its backend at run time:
+///
+/// ```no_run
+/// # async fn run(config: quorate::Config) -> Result<(), quorate::BoxError> {
+/// let state = match std::env::var("STATE_URL") {
+///     Ok(url) => quorate::connect(&url).await?,
+///     Err(_) => quorate::Node::builder(config).start().await?.state(),
+/// };
+/// # Ok(())
+/// # }
+/// ```
+///
+/// | URL | Cargo feature |
+/// |---|---|
+/// | `quorate://TOKEN@host:7946,host:7946/CLUSTER?tls_ca=FILE` | `client` |
+/// | `postgresql://user:password@host/database`, as libpq reads it | `postgres` |
+///
+/// A cluster's URL needs only the addresses of its nodes' cluster ports. `TOKEN`, `CLUSTER` and `FILE` correspond to
+/// their options `cluster.client_token`, `cluster.name` and `cluster.tls_ca`. Write `%25` for `%`, `%3F` for `?` and
+/// `%26` for `&` in them.
+///
+/// Connecting is cancel safe.
+///
+/// # Errors
+///
+/// [`Rejected`](ErrorKind::Rejected) if the URL is invalid, its feature is off, or the server refuses it.
+/// [`Unavailable`](ErrorKind::Unavailable) if no server responds in time. No error quotes the URL, which may contain a
+/// secret.
+pub async fn connect(url: &str) -> Result<State, Error> {
+    let url = url.trim();
+    match url.split_once("://") {
+        Some(("quorate", rest)) => connect_to_cluster(rest).await,
+        Some(("postgres" | "postgresql", _)) => connect_to_postgres(url).await,
+        _ => Err(rejected("the URL must begin with `quorate://` or `postgresql://`")),
+    }
+}
+
+#[cfg(feature = "client")]
+async fn connect_to_cluster(after_scheme: &str) -> Result<State, Error> {
+    let url = cluster_url::ClusterUrl::parse(after_scheme).map_err(rejected)?;
+    let client = url.connect().await.map_err(quorate_client::ReadError::Unreachable)?;
+    Ok(adopt(client))
+}
+
+#[cfg(not(feature = "client"))]
+async fn connect_to_cluster(_: &str) -> Result<State, Error> {
+    Err(rejected("a `quorate://` URL needs the Cargo feature `client` of quorate"))
+}
+
+#[cfg(feature = "postgres")]
+async fn connect_to_postgres(url: &str) -> Result<State, Error> {
+    // Like a read, a failed connection has no effect on the state, so its outcome is never unknown.
+    let state = quorate_postgres::connect(url).await;
+    Ok(adopt(state.map_err(crate::runtime::error::ReadError::Unreachable)?))
+}
+
+#[cfg(not(feature = "postgres"))]
+async fn connect_to_postgres(_: &str) -> Result<State, Error> {
+    Err(rejected("a `postgresql://` URL needs the Cargo feature `postgres` of quorate"))
+}
+
+/// The text is static, so it cannot contain a part of the URL.
+fn rejected(why: &'static str) -> Error {
+    Error::new(ErrorKind::Rejected, why)
+}

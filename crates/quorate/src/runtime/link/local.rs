@@ -1,0 +1,221 @@
+//! [`Local`]: the link of a [`State`], which passes each call to the node in this process or to another link.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::Either;
+use parking_lot::Mutex;
+use quorate_core::{Asked, BoxFuture, ConsistencyLevel, NodeId, Unanswered};
+use quorate_dist_state::running::{
+    self, ChangeSource, Changes, CopyState, Error, ErrorKind, Link, LockQueue, Pools, QueuePlace,
+    TakeLock, TakenLock, Turn, poll_turn,
+};
+use quorate_dist_state::{
+    Command, Failure, Found, LockError, Query, Ran, ReadLevel, Revision, Seen, Watched,
+};
+use quorate_offline::Backup;
+
+use super::State;
+use super::backup::BackupError;
+use super::embedded::Embedded;
+use super::erased::{ErasedLink, common_methods, erase};
+use super::watches::NodeWatch;
+use crate::runtime::error::{ReadError, WriteError};
+use crate::runtime::inner::Inner;
+
+/// Turns a handle over any link into a [`quorate::State`](State), and keeps its settings, such as its timeout and its
+/// fence. Use it where [`connect`](crate::connect) is not enough: with `ClientBuilder`, `connect_with` for PostgreSQL,
+/// or a [`Link`] of your own.
+pub fn adopt<L: Link>(state: running::State<L>) -> State {
+    state.map_link(|link| Local(Backend::Other(erase(link))))
+}
+
+/// Connects a [`State`] to its backend.
+#[derive(Clone)]
+pub struct Local(Backend);
+
+/// The node has a variant of its own, so that its calls need no boxed futures.
+#[derive(Clone)]
+enum Backend {
+    Node(Embedded),
+    Other(Arc<dyn ErasedLink>),
+}
+
+impl Local {
+    pub(crate) fn state(inner: &Arc<Inner>) -> State {
+        State::over_pooled(Self(Backend::Node(Embedded::new(inner))))
+    }
+}
+
+macro_rules! forward_to_backend {
+    (fn $method:ident($($argument:ident: $type:ty),*) -> $output:ty) => {
+        fn $method(&self, $($argument: $type),*) -> $output {
+            match &self.0 {
+                Backend::Node(node) => node.$method($($argument),*),
+                Backend::Other(link) => link.$method($($argument),*),
+            }
+        }
+    };
+}
+
+impl Link for Local {
+    type WriteError = WriteError;
+    type ReadError = ReadError;
+    type Released = Result<bool, WriteError>;
+    type Watch = Watch;
+
+    common_methods!(forward_to_backend);
+
+    // Not an `async fn`, which would store the arguments twice in the future of every write. The same goes for reads.
+    fn write(
+        &self,
+        command: Command,
+        level: Option<ConsistencyLevel>,
+        wait: Duration,
+    ) -> impl Future<Output = Result<Ran, WriteError>> + Send {
+        match &self.0 {
+            Backend::Node(node) => Either::Left(node.write(command, level, wait)),
+            Backend::Other(link) => Either::Right(link.write(command, level, wait)),
+        }
+    }
+
+    fn read(
+        &self,
+        query: Query,
+        level: ReadLevel,
+        wait: Duration,
+    ) -> impl Future<Output = Result<(Found, Revision), ReadError>> + Send {
+        match &self.0 {
+            Backend::Node(node) => Either::Left(node.read(query, level, wait)),
+            Backend::Other(link) => Either::Right(link.read(query, level, wait)),
+        }
+    }
+
+    async fn take_lock(&self, call: TakeLock) -> Result<TakenLock, LockError> {
+        match &self.0 {
+            Backend::Node(node) => node.take_lock(call).await,
+            Backend::Other(link) => link.take_lock(call).await,
+        }
+    }
+
+    fn watch(&self, prefix: Bytes, seen: Seen) -> Watch {
+        Watch(match &self.0 {
+            Backend::Node(node) => BackendWatch::Node(node.watch(prefix, seen)),
+            Backend::Other(link) => BackendWatch::Other(Mutex::new(link.changes(prefix, seen))),
+        })
+    }
+
+    async fn changed(&self, prefix: &str, seen: u64, wait: Duration) -> Result<u64, Unanswered> {
+        match &self.0 {
+            Backend::Node(node) => node.changed(prefix, seen, wait).await,
+            Backend::Other(link) => link.changed(prefix, seen, wait).await,
+        }
+    }
+
+    fn released(result: Result<bool, WriteError>) -> Result<bool, WriteError> {
+        result
+    }
+
+    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        match &self.0 {
+            Backend::Node(node) => node.spawn(task),
+            Backend::Other(link) => link.spawn(Box::pin(task)),
+        }
+    }
+
+    fn delaying_stop(&self, delays: bool) -> Self {
+        Self(match &self.0 {
+            Backend::Node(node) => Backend::Node(node.delaying_stop(delays)),
+            Backend::Other(link) => Backend::Other(link.delaying_stop(delays)),
+        })
+    }
+}
+
+impl LockQueue for Local {
+    async fn turn(&self, place: &QueuePlace, wait: Duration) -> Result<Turn, LockError> {
+        match &self.0 {
+            Backend::Node(node) => node.turn(place, wait).await,
+            Backend::Other(_) => Ok(poll_turn(self, place, wait).await),
+        }
+    }
+
+    fn lock_error(error: WriteError) -> LockError {
+        Embedded::lock_error(error)
+    }
+}
+
+impl CopyState for Local {
+    type Backup = Result<Backup, BackupError>;
+
+    async fn backup(&self, wait: Duration) -> Result<Backup, BackupError> {
+        match &self.0 {
+            Backend::Node(node) => node.backup(wait).await,
+            Backend::Other(_) => {
+                let why = "a backup needs a node in this process: use `quoratectl backup`, or back up the database";
+                Err(ReadError::Failed(Failure::Unsupported(why.to_owned())).into())
+            }
+        }
+    }
+}
+
+impl fmt::Debug for Local {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.0 {
+            Backend::Node(node) => node.fmt(f),
+            Backend::Other(link) => link.fmt(f),
+        }
+    }
+}
+
+/// The changes of all keys with one prefix, from `State::watch`. Unlike [`Changes`], it cannot report an error.
+#[derive(Debug)]
+pub struct Watch(BackendWatch);
+
+#[derive(Debug)]
+enum BackendWatch {
+    Node(NodeWatch),
+    /// The mutex only keeps the type `Sync`.
+    Other(Mutex<Changes>),
+}
+
+impl Watch {
+    /// Returns the position of the reader, to continue the watch later.
+    #[must_use]
+    pub fn seen(&self) -> Seen {
+        match &self.0 {
+            BackendWatch::Node(watch) => watch.seen(),
+            BackendWatch::Other(changes) => changes.lock().seen(),
+        }
+    }
+
+    /// The next change, or a [`Watched::Gap`] if the reader was too slow. `None` once the node has stopped, or if the
+    /// backend cannot watch. This is cancel safe.
+    pub async fn next(&mut self) -> Option<Watched> {
+        let changes = match &mut self.0 {
+            BackendWatch::Node(watch) => return watch.next().await,
+            BackendWatch::Other(changes) => changes.get_mut(),
+        };
+        loop {
+            match changes.next().await? {
+                Ok(change) => return Some(change),
+                Err(error) if error.kind() == ErrorKind::Rejected => {
+                    tracing::error!(%error, "a watch was refused, and has ended");
+                    return None;
+                }
+                Err(error) => tracing::warn!(%error, "a watch failed; retrying"),
+            }
+        }
+    }
+}
+
+impl ChangeSource for Watch {
+    async fn next_change(&mut self) -> Option<Result<Watched, Error>> {
+        self.next().await.map(Ok)
+    }
+
+    fn position(&self) -> Seen {
+        self.seen()
+    }
+}
