@@ -41,8 +41,8 @@ async fn main() -> anyhow::Result<()> {
     // lower term.
     let next = leader_after(&nodes[0], first.term).await?;
     println!("{} has stopped: {} leads in term {}", first.node, next.node, next.term);
-    for node in nodes {
-        node.stop().await;
+    for voter in nodes {
+        voter.stop().await;
     }
     Ok(())
 }

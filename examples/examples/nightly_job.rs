@@ -15,12 +15,12 @@
 use std::time::Duration;
 
 use anyhow::Context as _;
-use quorate::{Config, Node, State, WriteError};
+use quorate::{Config, Lock, Node};
 
 /// The writes of the report count only while this instance holds the lock of the job.
-async fn report(state: State) -> Result<(), WriteError> {
+async fn report(lock: &Lock) -> anyhow::Result<()> {
     println!("this instance writes the report");
-    state.set("report", "written").await?;
+    lock.state().collection::<bool>("report/").set("written", &true).await?;
     Ok(())
 }
 
@@ -39,11 +39,9 @@ pub(crate) async fn main() -> anyhow::Result<()> {
 
 /// Offers to run the job, until this instance is asked to stop.
 pub(crate) async fn run(node: Node) -> anyhow::Result<()> {
-    let job = node.job("report").every(Duration::from_secs(10)).run(|lock| async move {
-        if let Err(error) = report(lock.state()).await {
-            eprintln!("the report failed: {error}");
-        }
-    });
+    let state = node.state();
+    let job = state.job("report").every(Duration::from_secs(10));
+    let reports = job.try_run(async |lock| Ok(report(&lock).await?));
     // At SIGTERM or Ctrl-C the job finishes, and then the node stops.
-    Ok(node.runner().task("report", job).run_until_signal().await?)
+    Ok(state.runner().task("report", reports).run_until_signal().await?)
 }

@@ -17,7 +17,8 @@
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! ```
 
-use quorate::{Applied, Config, Node, StateMachine};
+use quorate::state::Applied;
+use quorate::{Config, Node, StateMachine};
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Serialize, Deserialize)]

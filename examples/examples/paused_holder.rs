@@ -34,12 +34,12 @@ async fn main() -> anyhow::Result<()> {
     // This call waits until the first lock has expired.
     let lock = state.lock("stock", Duration::from_secs(10)).await?;
     println!("the second holder has token {}", lock.token());
-    lock.state().set("stock", "7").await?;
+    lock.state().collection::<u32>("stock/").set("tea", &7).await?;
 
     // The first holder continues and does not know that its lock is lost.
-    let late = state.transaction().held("stock", paused).set("stock", "8").commit().await;
+    let late = state.transaction().held("stock", paused).set("stock/tea", "8").commit().await;
     println!("the late write: {}", late.expect_err("it is refused"));
-    println!("the stock is {:?}", state.get("stock").await?.map(|item| item.value));
+    println!("the stock is {:?}", state.collection::<u32>("stock/").get("tea").await?);
     lock.release().await?;
     node.shutdown().await;
     std::fs::remove_dir_all(data)?;

@@ -10,6 +10,8 @@
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! ```
 
+use std::time::Duration;
+
 use quorate::{Config, Lock, Node};
 
 #[tokio::main]
@@ -27,13 +29,19 @@ pub(crate) async fn main() -> anyhow::Result<()> {
 
 /// Runs the program of the primary while this node is the primary.
 pub(crate) async fn run(node: Node) -> anyhow::Result<()> {
-    let serve = |primary: Lock| async move {
-        println!("this process is the primary, with token {}", primary.token());
-        let mut ends = std::pin::pin!(primary.ends());
-        while tokio::time::timeout(std::time::Duration::from_secs(1), &mut ends).await.is_err() {
-            println!("written: {:?}", primary.state().set("primary", "works").await.is_ok());
-        }
-    };
+    let primary = node.failover().try_run(async |lock| Ok(serve(&lock).await?));
     // At SIGTERM or Ctrl-C the program finishes, and then the node stops.
-    Ok(node.runner().task("primary", node.failover().run(serve)).run_until_signal().await?)
+    Ok(node.state().runner().task("primary", primary).run_until_signal().await?)
+}
+
+/// Writes once a second, until it is time to hand over the role.
+async fn serve(lock: &Lock) -> anyhow::Result<()> {
+    println!("this process is the primary, with token {}", lock.token());
+    let status = lock.state().collection::<bool>("primary/");
+    while tokio::time::timeout(Duration::from_secs(1), lock.ends()).await.is_err() {
+        // Returning this error would give up the role.
+        let written = status.set("works", &true).await;
+        println!("written: {written:?}");
+    }
+    Ok(())
 }

@@ -84,8 +84,8 @@ async fn main() -> anyhow::Result<()> {
     nodes[0].wait_for_leader(&anna).await;
     println!("anna adds 4: {:?}", nodes[0].propose("4", WITHIN).await?);
     println!("bert is not the master and adds 5: {:?}", nodes[1].propose("5", WITHIN).await);
-    for node in nodes {
-        node.stop().await;
+    for replica in nodes {
+        replica.stop().await;
     }
 
     // A master that can change: named by an operator or a lock service. The higher number counts.
@@ -98,8 +98,8 @@ async fn main() -> anyhow::Result<()> {
     nodes[1].wait_for_leader(&bert).await;
     println!("bert is master now and has {}", nodes[1].read(|sum| sum.0, WITHIN).await?);
     println!("bert adds 10: {:?}", nodes[1].propose("10", WITHIN).await?);
-    for node in nodes {
-        node.stop().await;
+    for replica in nodes {
+        replica.stop().await;
     }
     Ok(())
 }

@@ -27,13 +27,13 @@
 
 use std::sync::Arc;
 
-use quorate::{Config, Lock, Node, State};
+use quorate::{Collection, Config, Lock, Node};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::RwLock;
 
-/// The state of the primary, while this process is the primary.
-pub(crate) type Desk = Arc<RwLock<Option<State>>>;
+/// The orders, while this process is the primary.
+pub(crate) type Desk = Arc<RwLock<Option<Collection<bool>>>>;
 
 #[tokio::main]
 pub(crate) async fn main() -> anyhow::Result<()> {
@@ -47,16 +47,18 @@ pub(crate) async fn main() -> anyhow::Result<()> {
 
 /// Opens the desk while this node is the primary.
 pub(crate) async fn run(node: Node, desk: Desk) -> anyhow::Result<()> {
-    let serve = move |primary: Lock| {
-        let desk = Arc::clone(&desk);
-        async move {
-            *desk.write().await = Some(primary.state());
-            primary.ends().await;
-            *desk.write().await = None; // waits until the orders under way are answered
-        }
-    };
+    let runner = node.state().runner().task("orders", async move {
+        node.failover().try_run(async |lock| Ok(serve(&desk, &lock).await?)).await
+    });
     // At SIGTERM or Ctrl-C the program finishes, and then the node stops.
-    Ok(node.runner().task("orders", node.failover().run(serve)).run_until_signal().await?)
+    Ok(runner.run_until_signal().await?)
+}
+
+async fn serve(desk: &Desk, lock: &Lock) -> anyhow::Result<()> {
+    *desk.write().await = Some(lock.state().collection("order/"));
+    lock.ends().await;
+    *desk.write().await = None; // waits until the orders under way are answered
+    Ok(())
 }
 
 async fn accept(listener: TcpListener, desk: Desk) {
@@ -77,8 +79,8 @@ async fn answer(mut client: TcpStream, desk: Desk) -> anyhow::Result<()> {
 pub(crate) async fn take(desk: &Desk, order: &str) -> String {
     match &*desk.read().await {
         None => "not here\n".to_owned(),
-        Some(state) => match state.set(format!("order/{order}"), "taken").await {
-            Ok(_) => "taken\n".to_owned(),
+        Some(orders) => match orders.set(order, &true).await {
+            Ok(()) => "taken\n".to_owned(),
             Err(error) => format!("failed: {error}\n"),
         },
     }

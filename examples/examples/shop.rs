@@ -12,13 +12,21 @@
 //! The dashboard is at <http://localhost:8201/cluster/>, and the readiness probe at `/cluster/readyz`. As
 //! `shop kubernetes`, it runs in a plain Deployment, `examples/deploy/kubernetes-shop.yaml`.
 //!
+//! Given an HTTP address instead of a number, the same shop runs without a node, a disk or a dashboard. It then keeps
+//! its state in the cluster or database at `SHOP_STATE_URL`, or else at `DATABASE_URL`:
+//!
+//! ```sh
+//! export SHOP_STATE_URL=postgresql://shop@localhost/shop   # or quorate://127.0.0.1:7001,127.0.0.1:7002
+//! for n in 1 2 3; do cargo run --example shop -- 127.0.0.1:820$n & done
+//! ```
+//!
 //! In a project of your own, beside a checkout of quorate:
 //!
 //! ```toml
 //! [dependencies]
 //! anyhow = "1"
 //! axum = { version = "0.8", default-features = false, features = ["http1", "json", "tokio"] }
-//! quorate = { path = "../quorate/crates/quorate", features = ["cron"] }
+//! quorate = { path = "../quorate/crates/quorate", features = ["client", "cron", "postgres"] }
 //! quorate-api = { path = "../quorate/crates/quorate-api" }
 //! quorate-kubernetes = { path = "../quorate/crates/quorate-kubernetes" }
 //! serde = { version = "1", features = ["derive"] }
@@ -30,16 +38,19 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use axum::extract::{Path, State};
+use axum::extract::{self, Path};
 use axum::http::StatusCode;
 use axum::response::Result;
 use axum::routing::{get, post, put};
 use axum::serve::Listener;
 use axum::{Json, Router};
 use quorate::parts::Registry;
-use quorate::{Collection, Config, Node};
+use quorate::{Collection, Config, Lock, Node, State};
 use quorate_kubernetes::KubernetesLocks;
 use serde::{Deserialize, Serialize};
+use tokio::net::TcpListener;
+
+const USAGE: &str = "usage: shop <1|2|3|kubernetes|IP:PORT>";
 
 #[derive(Clone, Serialize, Deserialize)]
 struct Product {
@@ -47,7 +58,7 @@ struct Product {
     stock: u32,
 }
 
-type Products = State<Collection<Product>>;
+type Products = extract::State<Collection<Product>>;
 
 async fn offer(
     products: Products,
@@ -57,7 +68,7 @@ async fn offer(
     Ok(products.set(&id, &product).await?)
 }
 
-/// Takes one item out of the stock: exactly once, even if the leader crashes meanwhile.
+/// Takes one item out of the stock: exactly once, even if the leader or the database crashes meanwhile.
 async fn buy(products: Products, Path(id): Path<String>) -> Result<Json<Product>> {
     Ok(Json(products.try_update(&id, take_one).await??))
 }
@@ -67,12 +78,70 @@ fn take_one(product: &mut Product) -> Result<(), (StatusCode, &'static str)> {
     Ok(())
 }
 
-fn setting(name: &str, default: &str) -> String {
-    env::var(name).unwrap_or_else(|_| default.to_owned())
+/// Runs on one instance. Its writes count only while that instance holds the job's lock.
+async fn take_inventory(lock: &Lock) -> anyhow::Result<()> {
+    let state = lock.state();
+    let products = state.collection::<Product>("product/").list().await?;
+    let cents: u64 = products.values().map(|it| u64::from(it.cents) * u64::from(it.stock)).sum();
+    state.collection::<u64>("report/").set("stock-value", &cents).await?;
+    Ok(())
+}
+
+fn routes(state: &State) -> Router {
+    let products = state.collection::<Product>("product/");
+    // Pages are served from memory, also while the cluster or the database is down.
+    let catalogue = products.mirror();
+    let peers = state.collection::<String>("service/shop/").mirror();
+    Router::new()
+        .route("/products", get(async move || catalogue.list().await.map(Json)))
+        .route("/products/{id}", put(offer))
+        .route("/products/{id}/buy", post(buy))
+        .route("/instances", get(async move || peers.list().await.map(Json)))
+        .with_state(products)
+}
+
+pub(crate) fn routes_with_dashboard(node: &Node) -> anyhow::Result<Router> {
+    Ok(routes(&node.state()).nest_service("/cluster", quorate_api::router(node)?))
+}
+
+/// Serves `app` as the instance `name` until SIGTERM. The listener is generic, so that this also runs in the simulator.
+pub(crate) async fn run<L: Listener<Addr = SocketAddr>>(
+    state: &State,
+    name: &str,
+    app: Router,
+    listener: L,
+) -> anyhow::Result<()> {
+    let instances = state.collection::<String>("service/shop/");
+    let address = listener.local_addr()?.to_string();
+    let nightly = state.job("inventory").cron("0 2 * * *", "UTC");
+    state
+        .runner()
+        .server("http", |stop| axum::serve(listener, app).with_graceful_shutdown(stop))
+        .task("registration", instances.register(name, &address))
+        .task("inventory", nightly.try_run(async |lock| Ok(take_inventory(&lock).await?)))
+        .run_until_signal()
+        .await?;
+    Ok(())
+}
+
+#[tokio::main]
+pub(crate) async fn main() -> anyhow::Result<()> {
+    let instance = env::args().nth(1).context(USAGE)?;
+    let is_address = instance.contains(':');
+    if is_address {
+        let url = env::var("SHOP_STATE_URL").or_else(|_| env::var("DATABASE_URL"));
+        let state = quorate::connect(&url.context("set SHOP_STATE_URL")?).await?;
+        let listener = TcpListener::bind(&instance).await?;
+        run(&state, &instance, routes(&state), listener).await
+    } else {
+        let (node, address) = start_node(&instance).await?;
+        let listener = TcpListener::bind(&address).await?;
+        run(&node.state(), node.id().as_str(), routes_with_dashboard(&node)?, listener).await
+    }
 }
 
 /// Starts the node of `instance`, and returns it with the address at which this process serves HTTP.
-async fn start(instance: &str) -> anyhow::Result<(Node, String)> {
+async fn start_node(instance: &str) -> anyhow::Result<(Node, String)> {
     let config = Config::builder()
         .enable_state()
         .api_token(env::var("SHOP_TOKEN").context("set SHOP_TOKEN, the password of the dashboard")?)
@@ -106,51 +175,6 @@ async fn start(instance: &str) -> anyhow::Result<(Node, String)> {
     Ok((Node::builder(config.build()?).start().await?, address))
 }
 
-const USAGE: &str = "usage: shop <1|2|3|kubernetes>";
-
-pub(crate) fn routes(node: &Node) -> anyhow::Result<Router> {
-    let products = node.state().collection::<Product>("product/");
-    let instances = node.state().collection::<String>("service/shop/");
-    // Pages are served from memory, also while the cluster has no leader.
-    let catalogue = products.mirror();
-    let peers = instances.mirror();
-    Ok(Router::new()
-        .route("/products", get(async move || catalogue.list().await.map(Json)))
-        .route("/products/{id}", put(offer))
-        .route("/products/{id}/buy", post(buy))
-        .route("/instances", get(async move || peers.list().await.map(Json)))
-        .with_state(products)
-        .nest_service("/cluster", quorate_api::router(node)?))
-}
-
-/// Serves `app` until SIGTERM. The listener is generic, so that this also runs in the simulator.
-pub(crate) async fn run<L: Listener<Addr = SocketAddr>>(
-    node: Node,
-    app: Router,
-    listener: L,
-) -> anyhow::Result<()> {
-    let instances = node.state().collection::<String>("service/shop/");
-    let address = listener.local_addr()?.to_string();
-
-    // Runs on one instance. Its writes count only while that instance holds the job.
-    let inventory = node.job("inventory").cron("0 2 * * *", "UTC").run(|run| async move {
-        let products = run.state().collection::<Product>("product/").list().await?;
-        let cents = products.values().map(|it| u64::from(it.cents) * u64::from(it.stock)).sum();
-        Ok(run.state().collection::<u64>("report/").set("stock-value", &cents).await?)
-    });
-
-    node.runner()
-        .server("http", |stop| axum::serve(listener, app).with_graceful_shutdown(stop))
-        .task("registration", instances.register(node.id().as_str(), &address))
-        .task("inventory", inventory)
-        .run_until_signal()
-        .await?;
-    Ok(())
-}
-
-#[tokio::main]
-pub(crate) async fn main() -> anyhow::Result<()> {
-    let (node, address) = start(&env::args().nth(1).context(USAGE)?).await?;
-    let app = routes(&node)?;
-    run(node, app, tokio::net::TcpListener::bind(&address).await?).await
+fn setting(name: &str, default: &str) -> String {
+    env::var(name).unwrap_or_else(|_| default.to_owned())
 }

@@ -28,15 +28,9 @@ async fn main() -> anyhow::Result<()> {
         .build()?;
     let node = Node::builder(config).start().await?;
     let state = node.state().within(Duration::from_secs(10));
-    let found = state.get("starts").await?;
-    let starts = match &found {
-        Some(item) => std::str::from_utf8(&item.value)?.parse::<u64>()? + 1,
-        None => 1,
-    };
-    // Writes only if the key still holds the value that was read.
-    let expected = found.map(|item| item.value);
-    let swap = state.compare_and_swap("starts", expected, Some(starts.to_string().into())).await?;
-    println!("start number {starts}, written: {}", swap.swapped);
+    let counters = state.collection::<u64>("counter/");
+    let starts = counters.update_or_default("starts", |starts| *starts += 1).await?;
+    println!("start number {starts}");
     node.shutdown().await;
     Ok(())
 }

@@ -14,7 +14,7 @@
 //! ```
 
 use quorate::parts::Registry;
-use quorate::{Config, Lock, Node};
+use quorate::{Config, Node};
 use quorate_postgres::PostgresLocks;
 
 #[tokio::main]
@@ -34,9 +34,10 @@ async fn main() -> anyhow::Result<()> {
         .failover_over(store)
         .start()
         .await?;
-    let serve = |primary: Lock| async move {
-        println!("this process is the primary, with token {}", primary.token());
-        primary.ends().await;
-    };
-    Ok(node.runner().task("primary", node.failover().run(serve)).run_until_signal().await?)
+    let primary = node.failover().try_run(async |lock| {
+        println!("this process is the primary, with token {}", lock.token());
+        lock.ends().await;
+        Ok(())
+    });
+    Ok(node.state().runner().task("primary", primary).run_until_signal().await?)
 }

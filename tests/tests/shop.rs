@@ -13,19 +13,17 @@ mod example;
 #[path = "shop/deployment.rs"]
 mod deployment;
 
-#[path = "shop/postgres.rs"]
-mod postgres;
+#[path = "shop/without_node.rs"]
+mod without_node;
 
 const TOKEN: &str = "the-token-of-this-test";
 
 fn main() {
-    if std::env::var_os("SHOP_POSTGRES").is_some() {
-        return postgres::example::main().expect("the shop stops in order");
-    }
-    if std::env::var_os("SHOP_TOKEN").is_some() {
+    if ["SHOP_TOKEN", "SHOP_WITHOUT_NODE"].iter().any(|name| std::env::var_os(name).is_some()) {
         return example::main().expect("the shop stops in order");
     }
-    postgres::the_shop_oversells_nothing_while_processes_and_the_database_fail();
+    without_node::the_shop_oversells_nothing_while_processes_and_the_database_fail();
+    without_node::the_shop_oversells_nothing_while_processes_and_the_remote_leader_fail();
     let mut shop = Shop::start();
     sixty_buyers_get_fifty_items_while_the_leader_is_killed(&mut shop);
     a_rolling_restart_fails_no_request(&mut shop);

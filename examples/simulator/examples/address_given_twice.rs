@@ -2,7 +2,7 @@
 //! paused in between, its lock expires and another operator allocates the same address.
 //! `cargo run -p simulator-examples --example address_given_twice` finds this bug, then checks the fix.
 //!
-//! The fix needs no lock: the first operator to record an address with compare-and-swap owns it.
+//! The fix needs no lock: the first operator to `create` the key of an address owns it.
 //!
 //! In a project of your own, beside a checkout of quorate:
 //!
@@ -17,7 +17,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate::{Config, State};
+use quorate::{Config, ErrorKind, State};
 use quorate_sim::service;
 use quorate_sim::service::{Me, Simulation};
 
@@ -36,19 +36,20 @@ async fn operator(me: Me<Given>, is_fixed: bool) -> anyhow::Result<()> {
 
 async fn next(state: &State) -> anyhow::Result<u32> {
     let lease = state.lock("addresses", Duration::from_secs(2)).await?;
-    let last = state.get("last").await?;
-    let last =
-        last.map_or(Ok(0), |last| std::str::from_utf8(&last.value).unwrap_or("").parse::<u32>())?;
-    state.set("last", (last + 1).to_string()).await?; // the lock may have expired
+    let counters = state.collection::<u32>("counter/");
+    let last = counters.get("last").await?.unwrap_or(0);
+    counters.set("last", &(last + 1)).await?; // the lock may have expired
     lease.release().await?;
     Ok(last + 1)
 }
 
 async fn reserve(state: &State) -> anyhow::Result<u32> {
-    for address in 1.. {
-        let key = format!("address/{address}");
-        if state.compare_and_swap(key, None, Some("taken".into())).await?.swapped {
-            return Ok(address);
+    let taken = state.collection::<bool>("address/");
+    for address in 1_u32.. {
+        match taken.create(&address.to_string(), &true).await {
+            Ok(()) => return Ok(address),
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
+            Err(error) => return Err(error.into()),
         }
     }
     anyhow::bail!("all addresses are taken")

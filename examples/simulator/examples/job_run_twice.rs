@@ -30,15 +30,14 @@ async fn instance(me: Me<Reports>, is_fixed: bool) -> anyhow::Result<()> {
 }
 
 async fn write(state: State, reports: Outside<Reports>) -> anyhow::Result<()> {
-    let lock = state.lock("report", Duration::from_secs(10)).await?;
-    lock.run(|_| reports.call(|reports| *reports += 1)).await;
+    state.exclusively("report", |_| reports.call(|reports| *reports += 1)).await?;
     Ok(())
 }
 
 async fn fixed(state: State, reports: Outside<Reports>) -> anyhow::Result<()> {
-    // If the response is lost, the report may be missing, but there are never two.
-    let recorded = state.compare_and_swap("report/2026-01-01", None, Some("written".into())).await;
-    if recorded.is_ok_and(|recorded| recorded.swapped) {
+    // If the outcome is unknown, the report may be missing, but there are never two.
+    let days = state.collection::<bool>("report/");
+    if days.create("2026-01-01", &true).await.is_ok() {
         reports.call(|reports| *reports += 1).await;
     }
     Ok(())

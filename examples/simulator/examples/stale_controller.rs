@@ -41,12 +41,12 @@ impl Machine {
 async fn controller(me: Me<Machine>, is_fixed: bool) -> anyhow::Result<()> {
     let node = me.node(Config::builder().enable_state().build()?).await?;
     let state = node.state().within(Duration::from_secs(60));
-    let leads = state.lock("controller", Duration::from_secs(3)).await?;
+    let lock = state.lock("controller", Duration::from_secs(3)).await?;
     let act = |token| act(me.outside(), token);
     if is_fixed {
-        leads.run(|leads| act(leads.token().0)).await;
+        lock.run(|lock| act(lock.token().0)).await;
     } else {
-        act(leads.token().0).await;
+        act(lock.token().0).await;
     }
     anyhow::bail!("no longer the leader") // starts again
 }

@@ -47,13 +47,13 @@ where
 
 #[test]
 fn the_job_runs() {
-    let hunt = writes("report", nightly_job::run);
+    let hunt = writes("report/written", nightly_job::run);
     assert!(hunt.found.is_none(), "{hunt}");
 }
 
 #[test]
 fn one_process_becomes_primary() {
-    let hunt = writes("primary", primary::run);
+    let hunt = writes("primary/works", primary::run);
     assert!(hunt.found.is_none(), "{hunt}");
 }
 

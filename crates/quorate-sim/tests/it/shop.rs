@@ -83,7 +83,9 @@ fn careless_routes(node: &Node) -> anyhow::Result<Router> {
         products.set("tea", &product).await?;
         Ok(Json(product))
     };
-    Ok(Router::new().route("/products/tea/buy", post(buy)).fallback_service(example::routes(node)?))
+    Ok(Router::new()
+        .route("/products/tea/buy", post(buy))
+        .fallback_service(example::routes_with_dashboard(node)?))
 }
 
 async fn instance(
@@ -100,7 +102,7 @@ async fn instance(
             sleep(Duration::from_millis(100)).await;
         }
     });
-    example::run(node.clone(), routes(&node)?, me.listen(PORT)?).await
+    example::run(&node.state(), node.id().as_str(), routes(&node)?, me.listen(PORT)?).await
 }
 
 async fn buy(me: &Me<Sales>, instance: usize) -> anyhow::Result<()> {
@@ -166,7 +168,7 @@ fn hunt(
 
 #[test]
 fn the_shop_oversells_nothing() {
-    let hunt = hunt(example::routes, seeds(20), 100);
+    let hunt = hunt(example::routes_with_dashboard, seeds(20), 100);
     println!("{hunt}");
     assert!(hunt.found.is_none());
 }

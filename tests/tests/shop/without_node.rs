@@ -1,4 +1,4 @@
-//! The example `shop_postgres` on three processes, which are killed and paused while the database crashes.
+//! The shop on PostgreSQL and on a remote cluster. Its three processes are killed and paused while the backend crashes.
 
 use std::panic::AssertUnwindSafe;
 use std::path::Path;
@@ -9,12 +9,10 @@ use std::time::Duration;
 
 use quorate_lin::{Budget, History, Model, check};
 use quorate_tests::{
-    Client, Daemon, PATIENCE, free_port, postgres, say, start_postgres, wait_until,
+    Client, Cluster, ClusterOptions, Daemon, PATIENCE, free_port, postgres, say, start_postgres,
+    wait_until,
 };
 use serde_json::json;
-
-#[path = "../../../examples/examples/shop_postgres.rs"]
-pub(super) mod example;
 
 const STOCK: u64 = 1_500;
 
@@ -42,10 +40,13 @@ fn shop_client(address: &str) -> Client {
         .with_header("content-type", "application/json")
 }
 
-/// Starts a process of the shop. As a supervisor would, it starts the process again if the database is not up yet.
-fn start_shop(address: &str, database_variable: &str, log: &Path) -> Daemon {
+/// Starts a process of the shop. As a supervisor would, it starts the process again if the backend is not up yet.
+fn start_shop(address: &str, url_variable: &str, log: &Path) -> Daemon {
     let program = std::env::current_exe().expect("this program has a path").display().to_string();
-    let arguments = ["SHOP_POSTGRES=1", database_variable, &program, address].map(str::to_owned);
+    // A URL in the developer's own environment must not take precedence.
+    let arguments =
+        ["-u", "SHOP_STATE_URL", "SHOP_WITHOUT_NODE=1", url_variable, &program, address]
+            .map(str::to_owned);
     let start = || {
         let mut process =
             Daemon::start(Path::new("env"), &arguments, log, None).expect("it starts");
@@ -63,12 +64,33 @@ fn start_shop(address: &str, database_variable: &str, log: &Path) -> Daemon {
 pub(super) fn the_shop_oversells_nothing_while_processes_and_the_database_fail() {
     let Some(mut database) = postgres() else { return };
     start_postgres(&mut database);
-    let addresses = [(); 3].map(|()| format!("127.0.0.1:{}", free_port()));
     let url = format!("DATABASE_URL=postgresql://postgres@127.0.0.1:{}/postgres", database.port);
+    sell_out_under_faults(&url, || {
+        database.kill();
+        start_postgres(&mut database);
+    });
+}
+
+pub(super) fn the_shop_oversells_nothing_while_processes_and_the_remote_leader_fail() {
+    // Elections may happen at any moment here, and short ones leave few purchases with an unknown outcome.
+    let options = ClusterOptions { name: "shop".to_owned(), ..ClusterOptions::of(3) };
+    let mut cluster = Cluster::start(options.with_preset("lan")).expect("the nodes start");
+    cluster.ready();
+    let nodes = [0, 1, 2].map(|node| cluster.cluster_address(node)).join(",");
+    sell_out_under_faults(&format!("SHOP_STATE_URL=quorate://{nodes}/shop"), || {
+        let leader = cluster.ready();
+        cluster.kill(leader);
+        cluster.start_node(leader).expect("the node restarts");
+    });
+}
+
+/// `crash_backend` kills a server and starts it again.
+fn sell_out_under_faults(url_variable: &str, mut crash_backend: impl FnMut()) {
+    let addresses = [(); 3].map(|()| format!("127.0.0.1:{}", free_port()));
     let logs = tempfile::tempdir().expect("a directory");
     let client = |index: usize| shop_client(&addresses[index]);
     let spawn = |index: usize| {
-        start_shop(&addresses[index], &url, &logs.path().join(format!("{index}.log")))
+        start_shop(&addresses[index], url_variable, &logs.path().join(format!("{index}.log")))
     };
     let mut processes = [0, 1, 2].map(spawn);
     let offer = json!({ "cents": 450, "stock": STOCK });
@@ -128,8 +150,7 @@ pub(super) fn the_shop_oversells_nothing_while_processes_and_the_database_fail()
                 process.signal("CONT").expect("it runs");
                 progress();
                 process.kill();
-                database.kill();
-                start_postgres(&mut database);
+                crash_backend();
                 *process = spawn(index);
             }
             say(&format!(
