@@ -8,6 +8,7 @@ extern crate self as quorate_kubernetes;
 
 mod cancellation;
 mod deployments;
+mod drain;
 mod examples;
 mod expiry;
 mod failover;

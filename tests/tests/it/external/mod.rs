@@ -1,6 +1,7 @@
 //! Tests that need more than Rust and a basic Linux system: servers of other projects, a browser,
 //! systemd, or an earlier release. `cargo xtask extended` runs them.
 
+mod backends;
 mod certificates;
 mod dashboard;
 mod firewalls;
@@ -12,3 +13,4 @@ mod store_options;
 mod stores;
 mod systemd;
 mod watch;
+mod work_contract;

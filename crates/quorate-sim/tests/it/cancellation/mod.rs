@@ -205,7 +205,7 @@ fn the_table_has_a_row_for_every_public_async_fn() {
         ("Mirror", "quorate-dist-state/src/running/collection/mirror.rs"),
         ("Changes", "quorate-dist-state/src/running/watch.rs"),
         ("Lock", "quorate-lock/src/guard.rs"),
-        ("Watch", "quorate/src/runtime/link/watches.rs"),
+        ("Watch", "quorate/src/runtime/link/local.rs"),
         ("Watch", "quorate-client/src/watch.rs"),
         ("Failover", "quorate-failover/src/running/mod.rs"),
         ("Failover", "quorate-failover/src/running/switchover.rs"),

@@ -115,6 +115,19 @@ fn an_update_is_applied_once_whatever_happens_to_its_response_or_session() {
 }
 
 #[test]
+fn only_an_embedded_node_knows_that_a_write_in_an_expired_session_had_no_effect() {
+    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+        let is_embedded = state.link().node_here().is_some();
+        let link = Tricky::new(state.link().clone(), Trick::ExpireFirst);
+        let created = State::over(link).collection::<u32>("n/").create("a", &1).await;
+        let expected = if is_embedded { Ok(()) } else { Err(ErrorKind::Unknown) };
+        assert_eq!(created.map_err(|error| error.kind()), expected);
+        Ok(())
+    }
+    over_both_links!(&[], check);
+}
+
+#[test]
 fn cancelled_and_panicking_updates_block_neither_the_key_nor_the_session() {
     async fn check(state: State<impl Link>) -> anyhow::Result<()> {
         let lists = state.collection::<Vec<u64>>("l/");
@@ -420,4 +433,19 @@ fn without_the_shared_state_each_call_says_so_at_once() {
         Ok(())
     });
     assert!(notes.time("done") < 1_000);
+}
+
+#[test]
+fn a_read_without_a_leader_says_so_and_blames_no_lock_service() {
+    let notes = play((1, 10), &[], |me| async move {
+        if me.index() == 0 {
+            let node = me.node(quorate::Config::builder().enable_state().build()?).await?;
+            let error = node.state().collection::<u32>("n/").list().await.expect_err("it is alone");
+            let expected = "the shared state is unavailable: no leader is known";
+            assert!(error.to_string().starts_with(expected), "{error}");
+            note(&me, "done");
+        }
+        Ok(())
+    });
+    notes.time("done");
 }

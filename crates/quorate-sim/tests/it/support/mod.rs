@@ -1,4 +1,5 @@
 //! Helpers that several tests share.
 
+pub(crate) mod bare_link;
 pub(crate) mod scene;
 pub(crate) mod tricky_link;

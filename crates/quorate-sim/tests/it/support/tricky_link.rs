@@ -106,6 +106,10 @@ impl<L: Link> Link for Tricky<L> {
         self.link.spawn(task);
     }
 
+    fn node_here(&self) -> Option<&quorate::NodeId> {
+        self.link.node_here()
+    }
+
     /// A signal arrives every two seconds.
     fn stop_signal(&self) -> std::io::Result<quorate_core::BoxFuture<'static, ()>> {
         Ok(Box::pin(tokio::time::sleep(Duration::from_secs(2))))

@@ -1,0 +1,217 @@
+//! What requests, watches and locks see of a shutdown, over each kind of link.
+
+use std::time::Duration;
+
+use quorate::errors::{Failure, LockError};
+use quorate::parts::{self, LockService as _, adopt};
+use quorate::{Config, Error, ErrorKind, State};
+use tokio::time::sleep;
+
+use crate::support::bare_link::Bare;
+use crate::support::scene::{FOREVER, at, client_of, node, node_with, note, now, play};
+
+const SECOND: Duration = Duration::from_secs(1);
+const TTL: Duration = Duration::from_secs(60);
+
+#[derive(Debug, Clone, Copy)]
+enum Backend {
+    Node,
+    /// The shutdown begins with `Node::shutdown` at 5 s, instead of with the runner.
+    NodeStoppedElsewhere,
+    Client,
+    BareLink,
+}
+
+const OWN_BACKENDS: [Backend; 3] = [Backend::Node, Backend::NodeStoppedElsewhere, Backend::Client];
+
+/// Runs `service` with a handle over `backend`, and a second one that the shutdown does not affect.
+fn check<F>(backend: Backend, service: fn(State, State) -> F)
+where
+    F: Future<Output = anyhow::Result<()>> + Send + 'static,
+{
+    let notes = play((1, 40), &[], move |me| async move {
+        let node = node(&me).await?;
+        if me.index() != 1 {
+            return Ok(());
+        }
+        let state = match backend {
+            Backend::Node | Backend::NodeStoppedElsewhere => node.state(),
+            Backend::Client => quorate::connect(&format!("quorate://{}", me.seeds()[2])).await?,
+            Backend::BareLink => {
+                adopt(parts::State::over(Bare::new(node.state().link().clone(), SECOND / 10)))
+            }
+        };
+        if matches!(backend, Backend::NodeStoppedElsewhere) {
+            tokio::spawn(async move {
+                at(5_000).await;
+                node.shutdown().await;
+            });
+        }
+        service(state, adopt(client_of(&me, 0).await?)).await?;
+        note(&me, "done");
+        Ok(())
+    });
+    assert_eq!(notes.all("done").len(), 1, "{backend:?}");
+}
+
+/// Takes a lock that `other` releases only after half a second.
+async fn take_busy_lock(state: &State, other: &State) -> Result<(), Error> {
+    let held = other.lock("cart", TTL).await?;
+    let release = async {
+        sleep(SECOND / 2).await;
+        drop(held);
+    };
+    let (taken, ()) = tokio::join!(state.lock("cart", TTL), release);
+    Ok(taken?.release().await?)
+}
+
+#[test]
+fn requests_get_their_locks_in_the_grace_period_and_in_the_drain() {
+    for backend in OWN_BACKENDS {
+        check(backend, |state, other| async move {
+            let runner = state.runner().drain_grace(3 * SECOND).server("http", async move |stop| {
+                state.stopping().await;
+                take_busy_lock(&state, &other).await?;
+                stop.await;
+                take_busy_lock(&state, &other).await?;
+                sleep(15 * SECOND).await;
+                take_busy_lock(&state, &other).await
+            });
+            Ok(runner.run_until(at(5_100)).await?)
+        });
+    }
+}
+
+#[test]
+fn without_a_runner_requests_get_their_locks_in_the_grace_period() {
+    let notes = play((1, 20), &[], |me| async move {
+        let node = node_with(&me, Config::builder().enable_state().drain_grace(2 * SECOND)).await?;
+        if me.index() == 1 {
+            let other = adopt(client_of(&me, 0).await?);
+            let _server = node.delay_stop(10 * SECOND);
+            at(5_000).await;
+            node.stop();
+            take_busy_lock(&node.state(), &other).await?;
+            let _held = other.lock("cart", TTL).await?;
+            let refused = node.state().within(FOREVER).lock("cart", TTL).await.err();
+            assert_eq!(refused, Some(LockError::Failed(Failure::Stopping)));
+            note(&me, "refused");
+        }
+        Ok(())
+    });
+    assert_eq!(notes.time("refused") / 1_000, 7);
+}
+
+#[test]
+fn a_standby_that_would_wait_for_hours_ends_before_the_drain_timeout() {
+    for backend in OWN_BACKENDS {
+        check(backend, |state, other| async move {
+            let _held = other.lock("leader", TTL).await?;
+            let runner = state.runner().task("standby", async move {
+                let refused = state.within(FOREVER).lock("leader", TTL).await.err();
+                assert_eq!(refused, Some(LockError::Failed(Failure::Stopping)));
+                assert_eq!(now() / 1_000, 15);
+                anyhow::Ok(())
+            });
+            Ok(runner.run_until(at(5_100)).await?)
+        });
+    }
+}
+
+#[test]
+fn watch_loops_end_with_the_drain_and_mirrors_stay_current() {
+    for backend in OWN_BACKENDS {
+        check(backend, |state, other| async move {
+            let settings = state.collection::<u32>("setting/");
+            let mut events = settings.watch();
+            let mut changes = state.changes("setting/", state.seen());
+            let mirror = settings.mirror();
+            let mut watched_mirror = mirror.clone();
+            let ends_with_the_drain = || {
+                anyhow::ensure!(now() / 1_000 == 8, "it ended at {} ms", now());
+                Ok(())
+            };
+            let runner = state
+                .runner()
+                .drain_grace(3 * SECOND)
+                .task("events", async move {
+                    while events.next().await.is_some() {}
+                    ends_with_the_drain()
+                })
+                .task("changes", async move {
+                    while changes.next().await.is_some() {}
+                    ends_with_the_drain()
+                })
+                .task("mirror", async move {
+                    while watched_mirror.changed().await.is_ok() {}
+                    ends_with_the_drain()
+                })
+                .server("http", async move |stop| {
+                    stop.await;
+                    other.set("setting/limit", "7").await?;
+                    sleep(SECOND).await;
+                    assert_eq!(mirror.get("limit").await?, Some(7));
+                    anyhow::Ok(())
+                });
+            Ok(runner.run_until(at(5_100)).await?)
+        });
+    }
+}
+
+#[test]
+fn a_link_with_only_the_required_methods_stops_its_job_and_its_registration() {
+    check(Backend::BareLink, |state, other| async move {
+        let job = state.job("job").try_run(async |lock| {
+            lock.ends().await;
+            Ok(())
+        });
+        let registration = state.collection("service/").register("a", &1);
+        let runner = state.runner().task("job", job).task("registration", registration);
+        runner.run_until(at(5_100)).await?;
+        assert_eq!(other.holder("\0quorate/job/job").await?, None);
+        assert_eq!(other.get("service/a").await?, None);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_runner_waits_for_the_release_of_a_lock_but_only_for_a_second() {
+    for backend in [Backend::Node, Backend::Client, Backend::BareLink] {
+        check(backend, |state, other| async move {
+            let lock = state.lock("late", TTL).await?;
+            // A fenced handle that outlives its lock must not delay the stop.
+            let _fenced = lock.state();
+            tokio::spawn(async move {
+                at(5_400).await;
+                drop(lock);
+            });
+            state.runner().run_until(at(5_000)).await?;
+            assert!((5_400..5_900).contains(&now()), "{}", now());
+            assert_eq!(other.holder("late").await?, None);
+            Ok(())
+        });
+        check(backend, |state, _| async move {
+            let _never_released = state.lock("stuck", TTL).await?;
+            state.runner().run_until(at(5_000)).await?;
+            assert!((6_000..6_500).contains(&now()), "{}", now());
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn an_adopted_handle_keeps_its_timeout_and_its_fence() {
+    check(Backend::Client, |state, _| async move {
+        let lock = state.lock("report", TTL).await?;
+        let fenced = adopt(lock.state().within(7 * SECOND));
+        assert_eq!(fenced.timeout(), 7 * SECOND);
+        let reports = fenced.collection::<u32>("report/");
+        reports.set("may", &1).await?;
+        lock.release().await?;
+        assert_eq!(
+            reports.set("may", &2).await.map_err(|error| error.kind()),
+            Err(ErrorKind::LockLost)
+        );
+        Ok(())
+    });
+}
