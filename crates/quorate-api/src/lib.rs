@@ -21,7 +21,7 @@
 //!     let config = Config::builder().data_dir("data").enable_state().build()?;
 //!     let node = quorate_api::start(Node::builder(config)).await?;
 //!     println!("the dashboard is at http://{}", node.config().api_bind());
-//!     node.run_until_signal().await?;
+//!     node.state().runner().run_until_signal().await?;
 //!     Ok(())
 //! }
 //! ```

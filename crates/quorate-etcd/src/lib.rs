@@ -21,7 +21,11 @@
 //! async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //!     let etcd = EtcdLocks::connect(["http://10.0.0.1:2379", "http://10.0.0.2:2379"])?;
 //!     let job = Job::new(etcd, "count");
-//!     job.run(|lock| async move { println!("only this node counts: {}", lock.token()) }).await?;
+//!     job.try_run(async |lock| {
+//!         println!("only this node counts: {}", lock.token());
+//!         Ok(())
+//!     })
+//!     .await?;
 //!     Ok(())
 //! }
 //! ```

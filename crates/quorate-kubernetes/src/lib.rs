@@ -20,9 +20,10 @@
 //! #[tokio::main]
 //! async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //!     let job = Job::new(KubernetesLocks::connect().await?, "controller");
-//!     job.run(|lock| async move {
+//!     job.try_run(async |lock| {
 //!         println!("this pod leads, with the fencing token {}", lock.token());
 //!         lock.ends().await;
+//!         Ok(())
 //!     })
 //!     .await?;
 //!     Ok(())
