@@ -2,6 +2,7 @@
 
 mod imports;
 mod layers;
+mod surface;
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -52,6 +53,7 @@ pub(crate) fn run() -> ExitCode {
     }
     picture(&crates, &mut broken);
     code_map(&mut broken);
+    broken.extend(surface::violations(&root()));
     broken.extend(layers::violations(&root().join("crates/quorate/src/runtime")));
     if broken.is_empty() {
         say(&format!("tidy: {} crates follow the rules", crates.len()));
@@ -231,13 +233,17 @@ fn code_map(broken: &mut Vec<String>) {
 }
 
 fn rust_files(folder: &Path, found: &mut Vec<PathBuf>) {
-    for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
-        let path = entry.path();
-        if path.is_dir() {
-            rust_files(&path, found);
-        } else if path.extension().is_some_and(|extension| extension == "rs") {
-            found.push(path);
+    files_with(&["rs"], folder, found);
+}
+
+/// Adds the files at or below `path` that have one of the `extensions`.
+fn files_with(extensions: &[&str], path: &Path, found: &mut Vec<PathBuf>) {
+    if path.is_dir() {
+        for entry in fs::read_dir(path).into_iter().flatten().flatten() {
+            files_with(extensions, &entry.path(), found);
         }
+    } else if extensions.iter().any(|wanted| path.extension().is_some_and(|own| own == *wanted)) {
+        found.push(path.to_owned());
     }
 }
 
