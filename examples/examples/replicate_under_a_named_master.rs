@@ -77,7 +77,8 @@ async fn start(
 async fn main() -> anyhow::Result<()> {
     let root = std::env::args().nth(1).context("name a directory for the data")?;
     let root = PathBuf::from(root);
-    let [anna, bert] = [NodeId::new("anna")?, NodeId::new("bert")?];
+    let anna = NodeId::new("anna")?;
+    let bert = NodeId::new("bert")?;
 
     // A fixed master, as from a configuration file. It must be the same on all nodes.
     let nodes = start(&root, || Box::new(FixedMaster::new(anna.clone()))).await?;

@@ -2,11 +2,12 @@
 
 use std::io::Write as _;
 
-use quorate::ConfigOption;
+use quorate::{ConfigOption, Node, NodeBuilder};
 
-use crate::exit::Failure;
-use crate::external_store::Purpose;
-use crate::{End, checked_builder, flag_hints};
+use crate::error_chain::chain;
+use crate::exit::{End, Exit, Failure};
+use crate::external_store::{self, Purpose};
+use crate::flag_hints;
 
 /// Prints the options, and runs the checks of a real start that need no file, port or other machine.
 pub(crate) async fn check_config(config: quorate::Config) -> Result<End, Failure> {
@@ -19,4 +20,16 @@ pub(crate) async fn check_config(config: quorate::Config) -> Result<End, Failure
         tracing::warn!("{}", flag_hints::named_in(&note));
     }
     checked_builder(config, Purpose::Check).await.map(|_| End::Requested)
+}
+
+/// The builder of the node, after the checks that a start and `--check-config` share.
+pub(crate) async fn checked_builder(
+    config: quorate::Config,
+    purpose: Purpose,
+) -> Result<NodeBuilder, Failure> {
+    // Nothing in this program blocks the runtime.
+    let node = Node::builder(config).share_runtime();
+    let node = external_store::plug_in(node, purpose).await.map_err(|why| (Exit::Usage, why))?;
+    node.check().map_err(|error| (Exit::Usage, chain(&error)))?;
+    Ok(node)
 }

@@ -5,6 +5,15 @@ use std::process::ExitCode;
 
 use quorate::{DataDirError, KeyringError, NodeError, OpenError, StartError, StopReason, merged};
 
+/// Why a node stopped without an error.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum End {
+    /// A signal asked it to stop.
+    Requested,
+    /// Its data was restored from an old copy, has diverged, or was recovered. It must join the cluster again.
+    Rejoin,
+}
+
 /// The exit code of a failed process, and its error message.
 pub(crate) type Failure = (Exit, String);
 

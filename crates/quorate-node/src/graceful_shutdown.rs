@@ -5,8 +5,7 @@ use std::time::Duration;
 use quorate::{Node, StopReason};
 use quorate_tokio::StopSignals;
 
-use crate::End;
-use crate::exit::{Exit, Failure};
+use crate::exit::{End, Exit, Failure};
 use crate::platform::systemd;
 
 /// Waits until the node stops by itself, or shuts it down at a signal.

@@ -18,14 +18,14 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Parser as _;
-use quorate::{Node, NodeBuilder};
+use quorate::Node;
 use quorate_api::Server;
 use quorate_tokio::StopSignals;
 
-use crate::check_config::check_config;
+use crate::check_config::{check_config, checked_builder};
 use crate::cli::Cli;
 use crate::error_chain::chain;
-use crate::exit::{Exit, Failure};
+use crate::exit::{End, Exit, Failure};
 use crate::external_store::Purpose;
 use crate::graceful_shutdown::{ShutdownWaits, run_until_stopped};
 use crate::platform::{file_limit, pid_one, systemd};
@@ -73,15 +73,6 @@ fn main() -> ExitCode {
     }
 }
 
-/// Why a node stopped without an error.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum End {
-    /// A signal asked it to stop.
-    Requested,
-    /// Its data was restored from an old copy, has diverged, or was recovered. It must join the cluster again.
-    Rejoin,
-}
-
 /// Runs a node until a signal stops it or it fails.
 fn run(cli: &Cli) -> Result<End, Failure> {
     let config = cli.config().map_err(|error| (Exit::Usage, chain(&*error)))?;
@@ -99,17 +90,6 @@ fn run(cli: &Cli) -> Result<End, Failure> {
     // Otherwise a client with an open connection could keep the process alive.
     runtime.shutdown_timeout(Duration::from_millis(200));
     ended
-}
-
-async fn checked_builder(
-    config: quorate::Config,
-    purpose: Purpose,
-) -> Result<NodeBuilder, Failure> {
-    // Nothing in this program blocks the runtime.
-    let node = Node::builder(config).share_runtime();
-    let node = external_store::plug_in(node, purpose).await.map_err(|why| (Exit::Usage, why))?;
-    node.check().map_err(|error| (Exit::Usage, chain(&error)))?;
-    Ok(node)
 }
 
 /// The number of threads for sockets, API and event loop: half of the cores, because the storage

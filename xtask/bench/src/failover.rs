@@ -47,7 +47,9 @@ impl Bench {
     fn measure(&self) -> std::io::Result<()> {
         let mut service = OrderService::start(std::env::current_exe()?, "lan")?;
         let mut rng = Rng::seeded(1);
-        let [mut killed, mut paused, mut switched] = [histogram(), histogram(), histogram()];
+        let mut killed = histogram();
+        let mut paused = histogram();
+        let mut switched = histogram();
         let bar = progress(2 * self.kills + self.switchovers);
         for round in 0..2 * self.kills {
             let is_kill = round % 2 == 0;

@@ -9,12 +9,12 @@ mod failover;
 mod gossip;
 mod jobs;
 pub(crate) mod labels;
+pub(crate) mod legacy_text_format;
 mod limits;
 pub(crate) mod load_history;
 mod locks;
 mod metric_set;
 mod multi_master;
-pub(crate) mod text_format;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};

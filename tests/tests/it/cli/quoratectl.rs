@@ -171,7 +171,8 @@ fn check_status_in(faults: &[Fault]) {
                 let failing = others.filter(|other| !writes(other));
                 let failing = failing.map(|other| cluster.id(place(&other)));
                 // Of the nodes that this one reaches. After a failure of this node they could elect no leader.
-                let [one, other] = [(node + 1) % 3, (node + 2) % 3];
+                let one = (node + 1) % 3;
+                let other = (node + 2) % 3;
                 let is_apart = missing.is_empty() && !fault.connects(one, other);
                 let apart = if is_apart { vec![one, other] } else { Vec::new() };
                 let apart = apart.into_iter().map(|other| cluster.id(place(&other)));

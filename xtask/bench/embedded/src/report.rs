@@ -70,7 +70,8 @@ fn print_nodes(rows: &[Row]) {
     ]);
     for row in rows {
         let millis = || row.outages.iter().map(|outage| outage.as_secs_f64() * 1e3);
-        let [least, most] = [millis().fold(f64::INFINITY, f64::min), millis().fold(0.0, f64::max)];
+        let least = millis().fold(f64::INFINITY, f64::min);
+        let most = millis().fold(0.0, f64::max);
         let mut line = vec![
             row.system.name().to_owned(),
             format!("{:.0} MiB", row.idle_mib),

@@ -5,7 +5,7 @@ use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse as _, Response};
 
 use crate::app::App;
-use crate::metrics::text_format::plain_text;
+use crate::metrics::legacy_text_format::plain_text;
 
 /// `GET /metrics`
 pub(crate) async fn metrics(State(app): State<App>, headers: HeaderMap) -> Response {
