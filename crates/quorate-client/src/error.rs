@@ -66,12 +66,22 @@ impl From<NotDone> for ReadError {
 
 /// No node could be reached in time. The call was not sent.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("no node can be reached; {address}: {why}")]
+#[error("{}; {address}: {why}", self.summary())]
 pub struct Unreachable {
     /// The address of the last node that was tried.
     pub address: String,
     /// The error of that node.
     pub why: DialError,
+}
+
+impl Unreachable {
+    const fn summary(&self) -> &'static str {
+        if self.why.is_lasting() {
+            "the cluster refuses this client"
+        } else {
+            "no node can be reached"
+        }
+    }
 }
 
 /// Why the client could not connect to a node.
@@ -99,7 +109,9 @@ pub enum DialError {
     #[error("the TLS connection failed: {0}")]
     Tls(String),
     /// No quorate node of a compatible version listens at this address.
-    #[error("this is not a quorate cluster port, or its version is incompatible")]
+    #[error(
+        "this is not a quorate cluster port, or its version is incompatible: use the port of the node's `bind`, not that of its HTTP API"
+    )]
     NoNode,
 }
 

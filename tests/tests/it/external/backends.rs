@@ -94,6 +94,7 @@ async fn a_service_runs_on_a_remote_cluster() -> anyhow::Result<()> {
     let wrong_token = format!("quorate://another-{TOKEN}@{}/theatre", node.address());
     let refused: Error = connected(&wrong_token).await.expect_err("it is refused").downcast()?;
     assert_eq!(refused.kind(), ErrorKind::Rejected);
+    assert!(refused.to_string().contains("the cluster refuses this client"), "{refused}");
     assert!(!format!("{refused} {refused:?}").contains(TOKEN), "{refused:?}");
     node.shutdown().await;
     Ok(())
@@ -118,6 +119,7 @@ async fn a_failed_connect_names_its_cause_and_no_secret() {
             ErrorKind::Rejected,
             "`quorate://` or `postgresql://`",
         ),
+        (format!("quorate://secret@{nobody}?tls_ca=missing.pem"), ErrorKind::Rejected, "`tls_ca`"),
         ("quorate://secret".to_owned(), ErrorKind::Rejected, "`host:port`"),
     ] {
         let error = quorate::connect(&url).await.expect_err("nothing listens");

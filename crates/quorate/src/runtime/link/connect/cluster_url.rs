@@ -1,7 +1,10 @@
 //! [`ClusterUrl`]: parses `quorate://TOKEN@host:port,host:port/CLUSTER?tls_ca=FILE`.
 
+use std::fs::File;
+
 use percent_encoding::percent_decode_str;
-use quorate_client::{Client, Unreachable};
+use quorate_client::{Client, ReadError};
+use quorate_dist_state::running::{Error, ErrorKind};
 
 /// It has no `Debug`, because the token is a secret.
 pub(super) struct ClusterUrl {
@@ -26,7 +29,7 @@ impl ClusterUrl {
         })
     }
 
-    pub(super) async fn connect(self) -> Result<Client, Unreachable> {
+    pub(super) async fn connect(self) -> Result<Client, Error> {
         let mut builder = Client::builder();
         if let Some(token) = self.token {
             builder = builder.token(token);
@@ -35,9 +38,14 @@ impl ClusterUrl {
             builder = builder.cluster_name(name);
         }
         if let Some(file) = self.tls_ca {
+            // The client would keep trying, because it expects the file to be replaced at times.
+            if let Err(error) = File::open(&file) {
+                let why = format!("cannot read the file that `tls_ca` names: {error}");
+                return Err(Error::new(ErrorKind::Rejected, why));
+            }
             builder = builder.tls_ca(file);
         }
-        builder.connect(self.addresses).await
+        Ok(builder.connect(self.addresses).await.map_err(ReadError::Unreachable)?)
     }
 }
 

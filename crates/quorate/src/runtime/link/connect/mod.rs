@@ -36,8 +36,8 @@ use super::local::adopt;
 /// # Errors
 ///
 /// [`Rejected`](ErrorKind::Rejected) if the URL is invalid, its feature is off, or the server refuses it.
-/// [`Unavailable`](ErrorKind::Unavailable) if no server responds in time. No error quotes the URL, which may contain a
-/// secret.
+/// [`Unavailable`](ErrorKind::Unavailable) if it gets no working connection in time. No error quotes the URL, which may
+/// contain a secret.
 pub async fn connect(url: &str) -> Result<State, Error> {
     let url = url.trim();
     match url.split_once("://") {
@@ -50,8 +50,7 @@ pub async fn connect(url: &str) -> Result<State, Error> {
 #[cfg(feature = "client")]
 async fn connect_to_cluster(after_scheme: &str) -> Result<State, Error> {
     let url = cluster_url::ClusterUrl::parse(after_scheme).map_err(rejected)?;
-    let client = url.connect().await.map_err(quorate_client::ReadError::Unreachable)?;
-    Ok(adopt(client))
+    Ok(adopt(url.connect().await?))
 }
 
 #[cfg(not(feature = "client"))]
