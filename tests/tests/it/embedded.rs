@@ -3,6 +3,8 @@
 
 use std::net::SocketAddr;
 use std::process::{Command, Output};
+use std::sync::atomic::Ordering::SeqCst;
+use std::sync::atomic::{AtomicBool, AtomicU32};
 use std::time::Duration;
 
 use quorate::{Config, ConfigBuilder, Node, Probe, StopReason};
@@ -100,43 +102,49 @@ async fn an_operator_sees_why_a_job_fails_and_when_it_runs_next() {
     let api = address();
     let config = config(&directory).api_bind(api).build().expect("valid");
     let node = quorate_api::start(Node::builder(config)).await.expect("it starts");
+    static IS_OPEN: AtomicBool = AtomicBool::new(false);
+    static FAILURES: AtomicU32 = AtomicU32::new(0);
     // With a field for seconds: each second.
-    let job = node.job("payroll").cron("* * * * * *", "Europe/Berlin").run(async |run| {
-        match run.attempt() {
-            1 | 2 => Err("the bank is closed".into()),
-            _ => Ok(()),
-        }
-    });
+    let job =
+        node.state().job("payroll").cron("* * * * * *", "Europe/Berlin").try_run(async |_| {
+            if IS_OPEN.load(SeqCst) {
+                return Ok(());
+            }
+            FAILURES.fetch_add(1, SeqCst);
+            Err("the bank is closed".into())
+        });
     let job = tokio::spawn(job);
     let api = api.to_string();
-    let shows = |wanted: &'static str, succeeds: bool| {
+    let shows = |is_wanted: fn(&str) -> bool, succeeds: bool| {
         let api = api.clone();
         let seen = move || {
             let jobs = quoratectl(&api, &["jobs"]);
             let text = String::from_utf8_lossy(&jobs.stdout).into_owned();
-            (text.contains(wanted) && jobs.status.success() == succeeds).then_some(text)
+            (text.lines().any(is_wanted) && jobs.status.success() == succeeds).then_some(text)
         };
         tokio::task::spawn_blocking(move || wait_until(PATIENCE, seen))
     };
-    let failing = shows("payroll: attempt 1 failed: the bank is closed", false).await;
+    // After each failure, the job has no node for a second.
+    let failing =
+        shows(|line| line.starts_with("payroll  n1") && line.ends_with("retrying"), false).await;
     let text = failing.expect("no panic").unwrap_or_else(|| {
         panic!("{:?}, is it over: {}", quoratectl(&api, &["jobs"]), job.is_finished())
     });
-    assert!(
-        text.lines().any(|line| line.starts_with("payroll  n1") && line.ends_with("retrying")),
-        "{text}"
-    );
-    let ended = shows("payroll  n1    20", true).await;
+    let error = |attempt| format!("payroll: attempt {attempt} failed: the bank is closed");
+    assert!((1..=FAILURES.load(SeqCst)).any(|attempt| text.contains(&error(attempt))), "{text}");
+    IS_OPEN.store(true, SeqCst);
+    let ended = shows(|line| line.starts_with("payroll  n1    20"), true).await;
     assert!(ended.expect("no panic").is_some(), "{:?}", quoratectl(&api, &["jobs"]));
     let metrics = Client::new(&api);
     let measured = move || {
         let metric = |name| metrics.metric(name, r#"job="payroll""#);
         let next = metric("quorate_job_next_run_timestamp_seconds")?;
         let last = metric("quorate_job_last_success_timestamp_seconds")?;
-        (metric("quorate_job_failed_attempts")? == 2.0).then_some(next - last)
+        let failures = f64::from(FAILURES.load(SeqCst));
+        (metric("quorate_job_failed_attempts")? == failures).then_some(next - last)
     };
     let measured = tokio::task::spawn_blocking(move || wait_until(PATIENCE, measured));
-    let between = measured.await.expect("no panic").expect("the second attempt fails, too");
+    let between = measured.await.expect("no panic").expect("each failure is counted");
     assert!(between.abs() < 60.0, "{between}");
     job.abort();
     node.shutdown().await;
