@@ -102,8 +102,8 @@ pub trait LockService: Send + Sync {
         Box::pin(async { Ok(()) })
     }
 
-    /// Keeps a service that stops with this process running for at most `max`, until the result is dropped. A job uses
-    /// this to finish its run. By default it does nothing.
+    /// Keeps a service that stops with this process running for at most `max`, until the result is dropped. Jobs and
+    /// failover use this to finish their work and release their locks. By default it does nothing.
     fn delay_stop(&self, _max: Duration) -> Box<dyn Send> {
         Box::new(())
     }

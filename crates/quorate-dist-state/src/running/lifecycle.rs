@@ -1,17 +1,20 @@
 //! [`Lifecycle`]: the progress of a graceful shutdown, which is the same over every link.
 
 use std::panic::{RefUnwindSafe, UnwindSafe};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use quorate_core::{BootClock, Clock as _, Instant};
+use tokio::runtime::Handle;
 use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 
 /// How far this process has come in its shutdown. Clones share the state, and no step is ever undone.
 ///
-/// 1. *Stopping*: jobs and the primary finish, and registrations are withdrawn. Requests are served as usual.
-/// 2. *Draining*: a runner waits for its servers and tasks, so watches end and long waits for locks are cut short.
+/// 1. *Stopping*: jobs and the primary finish, registrations are withdrawn, and long waits for locks end. Requests are
+///    served as usual.
+/// 2. *Draining*: jobs and the primary have finished, and a runner waits for its other tasks, so watches end.
 /// 3. *Closing*: all waits for locks end, and the process waits a moment for the release of those that it holds.
 #[derive(Debug, Clone, Default)]
 pub struct Lifecycle(Arc<Steps>);
@@ -21,13 +24,17 @@ struct Steps {
     stopping: Step,
     draining: Step,
     closing: Step,
+    /// Until when [`Lifecycle::close`] waits for releases.
+    close_by: OnceLock<Instant>,
+    /// Has a receiver for each job and failover agent that has not finished yet.
+    work: watch::Sender<()>,
     /// Has a receiver for each lock and registration that is not released yet.
     unreleased: watch::Sender<()>,
     /// Has a receiver for each runner that runs.
     runners: watch::Sender<()>,
 }
 
-/// Counts a lock, a registration or a runner until all its clones are dropped.
+/// Counts a job, a failover agent, a lock, a registration or a runner until all its clones are dropped.
 #[derive(Debug, Clone)]
 pub struct InUse {
     _counted: watch::Receiver<()>,
@@ -48,7 +55,7 @@ impl Lifecycle {
     /// Whether the shutdown has begun.
     #[must_use]
     pub fn is_stopping(&self) -> bool {
-        self.0.stopping.began.get().is_some()
+        self.0.stopping.has_begun()
     }
 
     /// Returns when the shutdown has begun.
@@ -56,31 +63,47 @@ impl Lifecycle {
         self.0.stopping.reached().await;
     }
 
-    pub(super) fn begin_drain(&self) {
+    /// Makes [`drain_after_work`](Self::drain_after_work) wait until the result is dropped.
+    pub(super) fn add_work(&self) -> InUse {
+        InUse { _counted: self.0.work.subscribe() }
+    }
+
+    /// Waits up to `max` for all jobs and the primary, including those that run outside of the runner, and then ends the
+    /// watches. Work that saw its watch end could take that for the end of its input, and report a half-done run as
+    /// finished.
+    pub(super) async fn drain_after_work(&self, max: Duration) {
+        if timeout(max, self.0.work.closed()).await.is_err() {
+            tracing::warn!("a job or the primary has not finished within the drain timeout");
+        }
         self.0.draining.begin();
     }
 
-    /// Returns when a runner has begun to wait for its tasks.
-    pub(super) fn draining(&self) -> impl Future<Output = ()> + Send + use<> {
+    pub(super) fn is_draining(&self) -> bool {
+        self.0.draining.has_begun()
+    }
+
+    /// Returns when a watch should end.
+    ///
+    /// The pause lets a loop that also selects on `stopping` take that branch, and keeps one that ignores the end from
+    /// spinning.
+    pub(super) fn watches_end(&self) -> impl Future<Output = ()> + Send + use<> {
         let steps = Arc::clone(&self.0);
         async move {
             steps.draining.reached().await;
+            // The watches of an embedded node also work outside of a tokio runtime.
+            if Handle::try_current().is_ok() {
+                sleep(WATCH_END_PAUSE).await;
+            }
         }
     }
 
-    /// Returns when a caller that has waited for a lock since `began` must give up.
-    ///
-    /// A request still gets its lock during the drain, but a standby that would wait for hours must not hold it up.
-    pub async fn lock_wait_ends(&self, began: Instant) {
-        let waited_too_long = async {
-            let drain_began = self.0.draining.reached().await;
-            let end = drain_began.max(began) + DRAIN_LOCK_WAIT_MAX;
-            sleep(end.since(BootClock.now())).await;
-        };
+    /// Returns when a caller that has waited for a lock since `began` must give up. `stopping` resolves when the shutdown
+    /// begins, which a link may know before this lifecycle does.
+    pub async fn lock_wait_ends(&self, began: Instant, stopping: impl Future<Output = ()>) {
         tokio::select! {
             biased;
-            _ = self.0.closing.reached() => {}
-            () = waited_too_long => {}
+            () = self.0.closing.reached() => {}
+            () = long_lock_wait_ends(began, stopping) => {}
         }
     }
 
@@ -89,12 +112,19 @@ impl Lifecycle {
         self.0.closing.begin();
     }
 
-    /// Ends all waits for locks, and waits up to a second until all locks and registrations are released. Repeated
-    /// calls share that second.
-    pub async fn close(&self) {
-        let deadline = self.0.closing.begin() + RELEASE_MAX;
+    /// Ends all waits for locks, and waits up to a second until all locks and registrations are released.
+    pub async fn wait_for_releases(&self) {
+        self.end_lock_waits();
         // After a timeout, the locks of the holders that have not finished expire.
-        let _ = timeout(deadline.since(BootClock.now()), self.0.unreleased.closed()).await;
+        let _ = timeout(RELEASE_MAX, self.0.unreleased.closed()).await;
+    }
+
+    /// As [`wait_for_releases`](Self::wait_for_releases), for the last step of a shutdown. The runner and its link both
+    /// take that step, so all calls share one second.
+    pub async fn close(&self) {
+        let now = BootClock.now();
+        let deadline = self.0.close_by.get_or_init(|| now + RELEASE_MAX);
+        let _ = timeout(deadline.since(now), self.wait_for_releases()).await;
     }
 
     /// Makes [`close`](Self::close) wait until the result is dropped.
@@ -114,28 +144,34 @@ impl Lifecycle {
     }
 }
 
+/// Returns when the process is `stopping` and the wait that `began` has become long. A request thus still gets its lock,
+/// whereas a standby that has waited for hours gives up at once.
+pub(super) async fn long_lock_wait_ends(began: Instant, stopping: impl Future<Output = ()>) {
+    stopping.await;
+    let end = began + STOPPING_LOCK_WAIT_MAX;
+    sleep(end.since(BootClock.now())).await;
+}
+
 #[derive(Debug, Default)]
 struct Step {
-    began: OnceLock<Instant>,
+    has_begun: AtomicBool,
     /// Unlike a watch channel, this wakes tasks in a fixed order, which keeps simulations repeatable.
     waiters: Notify,
 }
 
 impl Step {
-    /// Returns the time of the first call.
-    fn begin(&self) -> Instant {
-        let began = *self.began.get_or_init(|| BootClock.now());
+    fn begin(&self) {
+        self.has_begun.store(true, Ordering::SeqCst);
         self.waiters.notify_waiters();
-        began
     }
 
-    /// Waits until the step has begun, and returns the time at which it did.
-    async fn reached(&self) -> Instant {
-        loop {
-            let notified = self.waiters.notified();
-            if let Some(began) = self.began.get() {
-                return *began;
-            }
+    fn has_begun(&self) -> bool {
+        self.has_begun.load(Ordering::SeqCst)
+    }
+
+    async fn reached(&self) {
+        let notified = self.waiters.notified();
+        if !self.has_begun() {
             notified.await;
         }
     }
@@ -144,6 +180,8 @@ impl Step {
 /// How long a shutdown waits for releases. A holder that does not finish must not delay it by much.
 const RELEASE_MAX: Duration = Duration::from_secs(1);
 
-/// The longest wait for a lock during the drain: more than the default timeout of a call, and well below the default
+/// The longest wait for a lock during a shutdown: more than the default timeout of a call, and well below the default
 /// drain timeout.
-const DRAIN_LOCK_WAIT_MAX: Duration = Duration::from_secs(10);
+const STOPPING_LOCK_WAIT_MAX: Duration = Duration::from_secs(10);
+
+const WATCH_END_PAUSE: Duration = Duration::from_millis(100);

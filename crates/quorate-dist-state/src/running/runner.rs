@@ -24,10 +24,11 @@ pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 /// A shutdown begins on request, when a task fails or panics, when a server returns, or when the node stops. It has
 /// four steps:
 ///
-/// 1. Readiness fails, registrations are withdrawn, and `ends()` of all locks and of the primary returns.
+/// 1. Readiness fails, registrations are withdrawn, and `ends()` of all locks and of the primary returns. From now on, a
+///    wait for a lock ends once it has lasted 10 s.
 /// 2. After the [grace period](Self::drain_grace), in which load balancers notice that, each [`Shutdown`] resolves.
-/// 3. Watches end. Tasks and servers get the [drain timeout](Self::drain_timeout) to finish, and are then aborted.
-///    They can still read, write and take locks, but wait at most 10 s for a lock.
+/// 3. Tasks and servers get the [drain timeout](Self::drain_timeout) to finish, and are then aborted. They can still
+///    read, write and take locks. Watches end as soon as all jobs and the primary have finished.
 /// 4. The runner waits up to 1 s for the release of locks and registrations. The node in this process, if any, stops.
 ///
 /// Use one runner for a node or connection. A shutdown is permanent, and applies to all its handles.
@@ -226,8 +227,7 @@ impl<L: Link> Runner<L> {
         lifecycle.begin_stop();
         running.serve_for(grace).await;
         drop(servers);
-        lifecycle.begin_drain();
-        running.drain(drain_timeout).await;
+        tokio::join!(biased; running.drain(drain_timeout), lifecycle.drain_after_work(drain_timeout));
         lifecycle.close().await;
         drop(delay);
         let late = |_| {

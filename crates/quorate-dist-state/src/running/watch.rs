@@ -38,7 +38,7 @@ impl<L: Link> State<L> {
     /// [listing](Self::list), or the position of an earlier stream at any node.
     pub fn changes<M>(&self, prefix: impl IntoKey<M>, since: impl Into<Seen>) -> Changes {
         let Changes { items, seen } = self.link.changes(prefix.into_key(), since.into());
-        Changes { items: items.take_until(self.lifecycle().draining()).boxed(), seen }
+        Changes { items: items.take_until(self.lifecycle().watches_end()).boxed(), seen }
     }
 }
 

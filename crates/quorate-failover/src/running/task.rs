@@ -13,7 +13,7 @@ use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, timeout_at};
 
 use super::lock_service_calls::Group;
-use crate::agent::Agent;
+use crate::agent::{Agent, HANDOVER};
 use crate::io::{Input, Lock, Output};
 use crate::status::FailoverStatus;
 use crate::view::View;
@@ -102,6 +102,8 @@ impl<S: LockService + Clone + 'static> Task<S> {
         let service = self.group.service.clone();
         let mut service_stopping = service.stopping();
         let lease = self.agent.config().policy.lease();
+        // If the process exited before the release, the next primary would have to wait for the lease to expire.
+        let delay = service.delay_stop(HANDOVER + lease);
         while !self.is_stopping || self.program.is_some() {
             let left = self.agent.deadline().map(|at| at.since(BootClock.now()));
             tokio::select! {
@@ -131,6 +133,7 @@ impl<S: LockService + Clone + 'static> Task<S> {
         drop(service_stopping);
         // Others can take over as soon as the locks are released.
         while self.releases.join_next().await.is_some() {}
+        drop(delay);
         if self.has_service_stopped
             && let Err(error) = self.group.service.stopped().await
         {

@@ -151,7 +151,8 @@ impl Shared {
         caller: &mut oneshot::Sender<T>,
     ) -> Result<TakenLock, LockError> {
         let began = Instant::now();
-        let mut interrupted = pin!(self.pools.lifecycle().lock_wait_ends(BootClock.now()));
+        let lifecycle = self.pools.lifecycle();
+        let mut interrupted = pin!(lifecycle.lock_wait_ends(BootClock.now(), lifecycle.stopping()));
         let mut seen = 0;
         let mut may_hold = false;
         loop {

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use quorate::config::FailoverOptions;
 use quorate::errors::{Failure, LockError};
 use quorate::parts::{self, LockService as _, adopt};
-use quorate::{Config, Error, ErrorKind, State};
+use quorate::{Config, Error, ErrorKind, Failover, NodeId, State};
 use tokio::time::sleep;
 
 use crate::support::bare_link::Bare;
@@ -103,19 +104,122 @@ fn without_a_runner_requests_get_their_locks_in_the_grace_period() {
 }
 
 #[test]
-fn a_standby_that_would_wait_for_hours_ends_before_the_drain_timeout() {
-    for backend in OWN_BACKENDS {
+fn during_a_shutdown_a_wait_for_a_lock_ends_once_it_has_lasted_ten_seconds() {
+    for backend in [Backend::Node, Backend::Client, Backend::BareLink] {
         check(backend, |state, other| async move {
             let _held = other.lock("leader", TTL).await?;
-            let runner = state.runner().task("standby", async move {
+            let standby = async |state: State, from_ms, until_s| {
+                at(from_ms).await;
                 let refused = state.within(FOREVER).lock("leader", TTL).await.err();
                 assert_eq!(refused, Some(LockError::Failed(Failure::Stopping)));
-                assert_eq!(now() / 1_000, 15);
+                assert_eq!(now() / 1_000, until_s);
                 anyhow::Ok(())
+            };
+            let runner = state
+                .runner()
+                .task("standby", standby(state.clone(), 3_100, 20))
+                .task("request", standby(state.clone(), 18_100, 28));
+            Ok(runner.run_until(at(20_100)).await?)
+        });
+    }
+}
+
+#[test]
+fn a_run_that_waits_on_a_watch_is_interrupted_and_not_finished() {
+    for backend in OWN_BACKENDS {
+        check(backend, |state, other| async move {
+            let job = state.job("collect").every(FOREVER).finish_within(3 * SECOND);
+            let job = job.try_run(async |lock| {
+                let mut events = lock.state().collection::<u32>("ack/").watch();
+                while events.next().await.is_some() {}
+                Ok(())
+            });
+            state.runner().task("job", job).run_until(at(5_100)).await?;
+            let job = other.jobs().get("collect").await?;
+            assert!(job.last.is_none() && job.run.is_some(), "{job:?}");
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn a_loop_that_selects_on_stopping_sees_that_before_the_end_of_its_watch() {
+    for backend in OWN_BACKENDS {
+        check(backend, |state, _| async move {
+            let settings = state.collection::<u32>("setting/");
+            let mut events = settings.watch();
+            let mut mirror = settings.mirror();
+            let runner = state.runner().task("settings", async move {
+                events.next().await;
+                mirror.changed().await?;
+                // The loop is busy when the shutdown begins.
+                at(6_000).await;
+                tokio::select! {
+                    biased;
+                    _ = events.next() => anyhow::bail!("the watch has ended"),
+                    _ = mirror.changed() => anyhow::bail!("the mirror has ended"),
+                    () = state.stopping() => Ok(()),
+                }
             });
             Ok(runner.run_until(at(5_100)).await?)
         });
     }
+}
+
+#[test]
+fn a_runner_waits_for_a_job_that_was_spawned_outside_of_it() {
+    for backend in [Backend::Node, Backend::Client, Backend::BareLink] {
+        check(backend, |state, other| async move {
+            tokio::spawn(state.job("export").every(FOREVER).try_run(async |lock| {
+                lock.ends().await;
+                sleep(3 * SECOND).await;
+                Ok(())
+            }));
+            state.runner().run_until(at(5_100)).await?;
+            assert!(other.jobs().get("export").await?.last.is_some());
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn a_runner_waits_for_the_release_of_the_primary_role() {
+    for backend in [Backend::Node, Backend::Client, Backend::BareLink] {
+        check(backend, |state, other| async move {
+            let failover =
+                Failover::start(state.clone(), NodeId::new("a")?, FailoverOptions::default())?;
+            let primary = failover.primary().await?;
+            let name = primary.name().to_owned();
+            tokio::spawn(async move {
+                primary.ends().await;
+                sleep(3 * SECOND).await;
+            });
+            state.runner().run_until(sleep(SECOND)).await?;
+            assert_eq!(other.holder(&name).await?, None);
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn a_node_that_was_drained_earlier_still_waits_for_releases() {
+    let notes = play((1, 20), &[], |me| async move {
+        let node = node(&me).await?;
+        if me.index() == 1 {
+            node.drain().await;
+            at(5_000).await;
+            let lock = node.state().lock("late", TTL).await?;
+            tokio::spawn(async move {
+                at(5_800).await;
+                drop(lock);
+            });
+            node.shutdown().await;
+            assert_eq!(client_of(&me, 0).await?.holder("late").await?, None);
+            note(&me, "done");
+        }
+        Ok(())
+    });
+    notes.time("done");
 }
 
 #[test]

@@ -48,7 +48,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
             };
             Some((stream::iter(events), follower))
         });
-        Events(events.flatten().take_until(self.state.lifecycle().draining()).fuse().boxed())
+        Events(events.flatten().take_until(self.state.lifecycle().watches_end()).fuse().boxed())
     }
 }
 

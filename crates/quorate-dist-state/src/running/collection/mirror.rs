@@ -143,8 +143,8 @@ impl<T: Clone> Mirror<T> {
     pub async fn changed(&mut self) -> Result<(), Error> {
         let cause = tokio::select! {
             biased;
-            () = self.lifecycle.draining() => "this process is shutting down",
-            changed = self.cache.changed() => match changed {
+            () = self.lifecycle.watches_end() => "this process is shutting down",
+            changed = self.cache.changed(), if !self.lifecycle.is_draining() => match changed {
                 Ok(()) => return Ok(()),
                 Err(_) => "the node has stopped",
             },

@@ -127,6 +127,6 @@ impl<L: Link> LockService for State<L> {
     }
 
     fn delay_stop(&self, max: Duration) -> Box<dyn Send> {
-        self.link.delay_stop(max)
+        Box::new((self.link.delay_stop(max), self.lifecycle().add_work()))
     }
 }

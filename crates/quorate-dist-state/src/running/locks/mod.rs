@@ -32,9 +32,11 @@ use tracing::field::Empty;
 
 use self::call_number::{CallNumber, new_call};
 use self::waiter::RESPONSE_TIMEOUT_MIN;
+use super::lifecycle::long_lock_wait_ends;
 use super::link::{Link, TakeLock, TakenLock};
 use super::{State, unexpected};
 use crate::protocol::command::Op;
+use crate::protocol::failure::Failure;
 use crate::protocol::lock_error::LockError;
 use crate::protocol::lock_op::{DEFAULT_CALL, LockOp};
 use crate::protocol::reply::{LockReply, Reply};
@@ -107,7 +109,13 @@ impl<L: Link> State<L> {
     ) -> Result<TakenLock, LockError> {
         let span = tracing::debug_span!("quorate.lock", key = name, outcome = Empty, token = Empty);
         let call = TakeLock { name, owner: self.owner.clone(), ttl, wait, call };
-        let taken = self.link.take_lock(call).instrument(span.clone()).await;
+        // A link without pools knows nothing of a runner's shutdown, so the handle has to end its wait.
+        let interrupted = long_lock_wait_ends(BootClock.now(), self.lifecycle().stopping());
+        let taken = tokio::select! {
+            biased;
+            taken = self.link.take_lock(call).instrument(span.clone()) => taken,
+            () = interrupted, if self.link.pools().is_none() => Err(LockError::Failed(Failure::Stopping)),
+        };
         match &taken {
             Ok(taken) => span.record("outcome", "ok").record("token", taken.ticket.0),
             Err(LockError::Unknown { .. }) => span.record("outcome", "unknown"),

@@ -322,7 +322,9 @@ impl<L: LockQueue> Waiter<L> {
     async fn interrupted(&self) {
         let link = self.state.link();
         match link.pools() {
-            Some(pools) if !self.is_remote => pools.lifecycle().lock_wait_ends(self.began).await,
+            Some(pools) if !self.is_remote => {
+                pools.lifecycle().lock_wait_ends(self.began, self.state.until_stopping()).await;
+            }
             // A remote client continues at another node, and a link without pools knows no later step.
             _ => link.stopping().await,
         }

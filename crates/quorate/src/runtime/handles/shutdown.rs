@@ -201,5 +201,5 @@ async fn close_after_requests(Inner { stop, config, .. }: &Inner) {
 async fn drain(node: Node) {
     let lifecycle = node.inner.stop.lifecycle();
     lifecycle.begin_stop();
-    tokio::join!(lifecycle.close(), failover::give_up(&node));
+    tokio::join!(lifecycle.wait_for_releases(), failover::give_up(&node));
 }
