@@ -4,6 +4,7 @@
 //! operators are in `switchover`, and `work_loop` runs the primary's work.
 
 mod lock_service_calls;
+mod role;
 mod switchover;
 mod task;
 mod work_loop;

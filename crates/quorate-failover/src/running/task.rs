@@ -13,6 +13,7 @@ use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, timeout_at};
 
 use super::lock_service_calls::Group;
+use super::role::Role;
 use crate::agent::{Agent, HANDOVER};
 use crate::io::{Input, Lock, Output};
 use crate::status::FailoverStatus;
@@ -36,9 +37,7 @@ pub(super) enum Command<S> {
 /// The role of the primary, for a waiting program.
 pub(super) struct Granted<S> {
     pub(super) guard: Guard<S>,
-    /// Whether the program was told to finish or to stop. Closes when the program must stop at once, and when
-    /// it has dropped the guard.
-    pub(super) is_ending: watch::Receiver<bool>,
+    pub(super) role: watch::Receiver<Role>,
     /// Ends the role although the guard may still exist.
     pub(super) revoke: Arc<Notify>,
     pub(super) node: NodeId,
@@ -48,8 +47,8 @@ pub(super) struct Granted<S> {
 /// A program that acts as primary.
 struct Program {
     keeper: Keeper,
-    /// As in [`Granted`]. `None` closes it.
-    is_ending: Option<watch::Sender<bool>>,
+    /// `None` once the role is lost.
+    role: Option<watch::Sender<Role>>,
     revoke: Arc<Notify>,
     revoked_at: Option<Instant>,
 }
@@ -229,23 +228,22 @@ impl<S: LockService + Clone + 'static> Task<S> {
 
     fn perform_one(&mut self, output: Output, lease: Duration) {
         match output {
-            Output::Begin { ticket, until } => {
-                let service = self.group.service.clone();
-                let (guard, keeper) = Guard::new(service, self.group.primary(), ticket, until);
-                self.begin(ticket, guard, keeper);
-            }
+            Output::Begin { ticket, until } => self.begin(ticket, until),
             Output::Extended { until } => {
                 if let Some(program) = &self.program
                     && program.revoked_at.is_none()
                 {
                     program.keeper.extended(until);
+                    if let Some(role) = &program.role {
+                        role.send_modify(|role| role.until = until);
+                    }
                 }
             }
             Output::End => {
                 tracing::info!("the program should finish, because this node gives up the role");
                 if let Some(program) = &self.program {
-                    if let Some(is_ending) = &program.is_ending {
-                        is_ending.send_replace(true);
+                    if let Some(role) = &program.role {
+                        role.send_modify(|role| role.is_ending = true);
                     }
                     program.keeper.end();
                 }
@@ -254,8 +252,8 @@ impl<S: LockService + Clone + 'static> Task<S> {
                 tracing::warn!("this node has lost the primary role");
                 if let Some(program) = &mut self.program {
                     program.keeper.lost();
-                    if let Some(is_ending) = program.is_ending.take() {
-                        is_ending.send_replace(true);
+                    if let Some(role) = program.role.take() {
+                        role.send_modify(|role| role.is_ending = true);
                     }
                 }
             }
@@ -282,19 +280,21 @@ impl<S: LockService + Clone + 'static> Task<S> {
         }
     }
 
-    fn begin(&mut self, ticket: FencingToken, guard: Guard<S>, keeper: Keeper) {
+    fn begin(&mut self, ticket: FencingToken, until: quorate_core::Instant) {
         tracing::info!(epoch = %ticket, "this node is the primary");
-        let (ending, is_ending) = watch::channel(false);
+        let service = self.group.service.clone();
+        let (guard, keeper) = Guard::new(service, self.group.primary(), ticket, until);
+        let (sender, role) = watch::channel(Role { until, is_ending: false });
         let revoke = Arc::new(Notify::new());
         self.program = Some(Program {
             keeper,
-            is_ending: Some(ending),
+            role: Some(sender),
             revoke: Arc::clone(&revoke),
             revoked_at: None,
         });
         let node = self.agent.me().clone();
         let group = self.group.clone();
-        let mut granted = Granted { guard, is_ending, revoke, node, group };
+        let mut granted = Granted { guard, role, revoke, node, group };
         // If all callers have given up, the dropped guard ends the role.
         while let Some(waiter) = self.waiters.pop_front() {
             match waiter.send(granted) {

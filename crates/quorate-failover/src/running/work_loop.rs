@@ -5,14 +5,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use quorate_core::{FencingToken, LockService, NodeId, Unanswered, millis, mutant, since_1970};
+use quorate_core::{FencingToken, LockService, NodeId, Unanswered, millis, since_1970};
 use quorate_lock::internal::{Ending, FORGIVE_AFTER, described, run_attempt};
 use quorate_lock::{Lock, RunError, repeat};
-use tokio::sync::{Notify, watch};
+use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
 use super::Failover;
 use super::lock_service_calls::Group;
+use super::role::while_primary;
 use super::task::Granted;
 use crate::record::{LaterFields, PrimaryFailure};
 
@@ -54,15 +55,15 @@ impl<S: LockService + Clone + 'static> Failover<S> {
     {
         let mut pauses = Pauses::new();
         while let Some(granted) = self.next_turn().await? {
-            let Granted { guard, mut is_ending, node, group, revoke } = granted;
+            let Granted { guard, role, node, group, revoke } = granted;
             let began = Instant::now();
             let epoch = guard.token();
             let lock = Arc::new(guard);
             let revoke = RevokeOnDrop(revoke);
             let is_stopping = || group.service.stopping().now_or_never().is_some();
             let attempt = run_attempt(&lock, async { work(Arc::clone(&lock)).await }, is_stopping);
-            let ending = while_primary(&mut is_ending, attempt).await;
-            let was_asked_to_end = *is_ending.borrow();
+            let ending = while_primary(&role, attempt).await;
+            let was_asked_to_end = role.borrow().is_taken_away();
             drop(lock);
             drop(revoke);
             let restart = if let Some(Ending::Failed(error)) = ending {
@@ -93,14 +94,14 @@ impl<S: LockService + Clone + 'static> Failover<S> {
         let failover = self.clone();
         async move {
             let mut pauses = Pauses::new();
-            while let Some(Granted { guard, mut is_ending, .. }) = failover.next_turn().await? {
+            while let Some(Granted { guard, role, .. }) = failover.next_turn().await? {
                 let began = Instant::now();
                 let (program, stand_in) = guard.lend(&mut work);
-                if let Some(outcome) = while_primary(&mut is_ending, program).await {
+                if let Some(outcome) = while_primary(&role, program).await {
                     tracing::info!(?outcome, "the primary's task has exited");
                 }
                 drop(stand_in);
-                let restart = pauses.after_return(began, *is_ending.borrow());
+                let restart = pauses.after_return(began, role.borrow().is_taken_away());
                 failover.pause_until(restart).await;
             }
             Ok(())
@@ -138,18 +139,6 @@ async fn record_failure(
     let failure = PrimaryFailure { node, epoch, error, at_ms, later: LaterFields::new() };
     if let Err(error) = repeat(RECORD_WITHIN, || group.record_failure(&failure)).await {
         tracing::warn!(%error, "could not record the failure of the primary's work");
-    }
-}
-
-/// Runs `work`, but drops it if the role is lost or given up first.
-async fn while_primary<W: Future>(
-    is_ending: &mut watch::Receiver<bool>,
-    work: W,
-) -> Option<W::Output> {
-    tokio::select! {
-        biased;
-        _ = is_ending.wait_for(|_| false), if !mutant!("program-outlives-role") => None,
-        output = work => Some(output),
     }
 }
 
