@@ -135,13 +135,16 @@ async fn an_operator_sees_why_a_job_fails_and_when_it_runs_next() {
     IS_OPEN.store(true, SeqCst);
     let ended = shows(|line| line.starts_with("payroll  n1    20"), true).await;
     assert!(ended.expect("no panic").is_some(), "{:?}", quoratectl(&api, &["jobs"]));
+    FAILURES.store(0, SeqCst);
+    IS_OPEN.store(false, SeqCst);
     let metrics = Client::new(&api);
     let measured = move || {
         let metric = |name| metrics.metric(name, r#"job="payroll""#);
         let next = metric("quorate_job_next_run_timestamp_seconds")?;
         let last = metric("quorate_job_last_success_timestamp_seconds")?;
         let failures = f64::from(FAILURES.load(SeqCst));
-        (metric("quorate_job_failed_attempts")? == failures).then_some(next - last)
+        (metric("quorate_job_failed_attempts")? == failures && failures >= 2.0)
+            .then_some(next - last)
     };
     let measured = tokio::task::spawn_blocking(move || wait_until(PATIENCE, measured));
     let between = measured.await.expect("no panic").expect("each failure is counted");
