@@ -79,7 +79,7 @@ mod work;
 /// For `quorate-failover`; not part of the public API.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::work::{Ending, FORGIVE_AFTER, described, run_attempt};
+    pub use crate::work::{ERROR_MAX, Ending, FORGIVE_AFTER, described, run_attempt};
 }
 
 pub use conformance::lock_service::{check_lock_service, check_lock_service_pair};

@@ -78,7 +78,7 @@ async fn catch<W: Future>(work: W) -> Result<W::Output, String> {
 const CAUSES_MAX: usize = 16;
 
 /// The records of jobs and of failover keep this many characters of an error.
-const ERROR_MAX: usize = 1_000;
+pub const ERROR_MAX: usize = 1_000;
 
 /// Work that is not meant to end, and has run for this long, starts again with the shortest pause after a failure.
 pub const FORGIVE_AFTER: Duration = Duration::from_secs(60);

@@ -1,11 +1,16 @@
 //! [`Clocks`]: the monotonic clock and the wall clock of a job's holder, and when it distrusts the latter.
 
+use std::convert::Infallible;
 use std::time::Duration;
 
-use quorate_core::{BootClock, Clock as _, Instant, millis, since_1970};
+use quorate_core::{
+    BootClock, Clock as _, Instant, LockService, millis, reserved_names, since_1970,
+};
 
-use super::record::{Commands, Record};
+use super::commands::Commands;
+use super::record::Record;
 use super::rules::{Doubt, Now, Rules};
+use super::store_retries::RetryingStore;
 
 pub(super) struct Clocks {
     /// When the last attempt began, or else the takeover.
@@ -109,12 +114,38 @@ impl Clocks {
     }
 }
 
+/// For a process that waits for a job: warns whenever the holder's clock turns out to be ahead. The holder itself cannot
+/// know that, and runs the job early.
+pub(super) async fn warn_of_fast_holder(store: &RetryingStore<impl LockService>) -> Infallible {
+    let key = reserved_names::job_record(&store.job);
+    let mut warned_at = None;
+    let mut pause = FIRST_COMPARISON_AFTER;
+    loop {
+        tokio::time::sleep(pause).await;
+        pause = MINUTE;
+        // The wait for the lock reports the errors of the store, and the holder an unreadable record.
+        let Ok(Some((text, _))) = store.service.get(&key).await else { continue };
+        let Ok(Record { holder_clock: Some(reading), .. }) = Record::parse(&text) else { continue };
+        let ahead = Duration::from_secs(reading.saturating_sub(wall_clock()) / 1_000);
+        if ahead > MINUTE && warned_at.replace(reading) != Some(reading) {
+            tracing::warn!(
+                job = &*store.job,
+                "the clock of the job's holder is at least {ahead:?} ahead of this machine's, so the job may run \
+                 early: correct the clock that is wrong"
+            );
+        }
+    }
+}
+
 /// The milliseconds since 1970, which all nodes share.
 pub(super) fn wall_clock() -> u64 {
     millis(since_1970())
 }
 
 const MINUTE: Duration = Duration::from_secs(60);
+
+/// A process that gets the job sooner than this has no holder to compare its clock with.
+const FIRST_COMPARISON_AFTER: Duration = Duration::from_secs(2);
 
 /// A smaller difference between the clocks is drift, and does not end a sleep.
 const JUMP_MIN: Duration = Duration::from_millis(100);

@@ -5,18 +5,19 @@ use std::future::pending;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
-use quorate_core::{LockService, Unanswered, entropy, mutant, reserved_names};
+use quorate_core::{Asked, LockService, Unanswered, entropy, mutant, reserved_names};
 use tokio::sync::{Notify, watch};
 use tokio::time::sleep;
 use tracing::Instrument as _;
 
 use super::Job;
-use super::clocks::Clocks;
+use super::clocks::{Clocks, warn_of_fast_holder};
+use super::commands::Commands;
 use super::job_lock::JobLock;
 use super::owner_name::owner_name;
-use super::record::{Commands, OpenRun, Outcome, Record};
+use super::record::{OpenRun, Outcome, Record};
 use super::record_writer::{RecordError, RecordWriter, Stored};
-use super::rules::{Inherited, Rules, Schedule, Step};
+use super::rules::{Inherited, Order, Rules, Schedule, Step, obsolete_retry};
 use super::store_retries::{RetryingStore, edit};
 use crate::guard::Lock;
 use crate::work::{Ending, FORGIVE_AFTER, run_attempt};
@@ -109,6 +110,7 @@ impl<S: LockService + Clone + 'static> Offer<S> {
                 biased;
                 () = self.stopping() => break,
                 job_lock = acquire => job_lock?,
+                never = warn_of_fast_holder(&self.store), if !self.rules.is_continuous() => match never {},
             };
             let stop_within = self.finish_within.saturating_add(RECORD_WITHIN * 2);
             let _delay = self.store.service.delay_stop(stop_within);
@@ -162,8 +164,6 @@ impl AfterStep {
 /// A step that the [`Rules`] have chosen, and what it does to the record.
 struct Decision {
     step: Step,
-    /// The commands on which the decision is based.
-    commands: Commands,
     before: Record,
     after: Record,
 }
@@ -230,16 +230,22 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
     }
 
     /// Notifies `commands_changed` whenever the commands may have changed. Returns only on an error.
+    ///
+    /// The result of a wait is only a hint, so the commands are read again after each one, even if it has failed.
     async fn watch_commands(&self) -> Result<(), Unanswered> {
         let store = &self.offer.store;
         let key = reserved_names::job_commands(self.job());
         let mut seen = 0;
-        loop {
-            let latest = store.patiently(|| store.service.changed(&key, seen, WATCH_FOR)).await?;
-            if latest != seen {
-                seen = latest;
+        let wait = |seen| -> Asked<'_, u64> {
+            let changed = store.service.changed(&key, seen, WATCH_FOR);
+            Box::pin(async move {
+                let result = changed.await;
                 self.commands_changed.notify_one();
-            }
+                result
+            })
+        };
+        loop {
+            seen = store.patiently(|| wait(seen)).await?;
         }
     }
 
@@ -281,12 +287,17 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
             if clocks.should_yield(self.job(), &self.offer.rules, &before, commands) {
                 return Ok(YIELD_FOR);
             }
+            if let Some(due) = obsolete_retry(&before, commands) {
+                let dropped = self.edit_commands(move |commands| commands.drop_retry(due));
+                self.while_held(dropped).await.transpose()?;
+                continue;
+            }
             let mut after = before.clone();
             let step = self.offer.rules.next_step(&mut after, commands, clocks.read());
             let after_step = match step {
                 Step::Wait(wait) if after == before => self.idle(wait, clocks).await,
                 Step::Wait(_) | Step::Attempt => {
-                    let decision = Decision { step, commands, before, after };
+                    let decision = Decision { step, before, after };
                     let carried_out = self.carry_out(decision, &writer, work, clocks);
                     self.while_held(carried_out).await.unwrap_or(Ok(AfterStep::Release))?
                 }
@@ -346,7 +357,7 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
         F: FnMut(Attempt<S>) -> W + Send,
         W: Future<Output = Result<(), String>> + Send,
     {
-        let Decision { step, commands, before, mut after } = decision;
+        let Decision { step, before, mut after } = decision;
         if step == Step::Attempt
             && let Some(run) = &mut after.run
         {
@@ -361,14 +372,14 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
         }
         let Some(run) = &after.run else { return Ok(AfterStep::Keep) };
         if let Some(request) = run.request {
-            self.clear_request(request).await?;
+            self.edit_commands(|commands| commands.fulfil(request, run.due)).await?;
         }
 
         // A shutdown may have begun during these writes.
         let ending = if self.job_lock.guard.is_ending() {
             Ending::Interrupted
         } else {
-            self.attempt(run, commands.paused, writer, work).await?
+            self.attempt(run, writer, work).await?
         };
         let after_step = AfterStep::of_attempt(&ending);
         let pauses_before_restart = ending == Ending::Succeeded && self.offer.rules.is_continuous();
@@ -379,16 +390,13 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
         Ok(after_step)
     }
 
-    /// Removes an operator's request to run now, unless another request has replaced it.
-    async fn clear_request(&self, request: u64) -> Result<(), Unanswered> {
+    async fn edit_commands(
+        &self,
+        change: impl Fn(&mut Commands) + Send + Copy,
+    ) -> Result<(), Unanswered> {
         let store = &self.offer.store;
         let key = reserved_names::job_commands(self.job());
-        let clear = |commands: &mut Commands| {
-            if commands.run == Some(request) {
-                commands.run = None;
-            }
-        };
-        store.patiently(|| Box::pin(edit(&store.service, &key, clear))).await
+        store.patiently(|| Box::pin(edit(&store.service, &key, change))).await
     }
 
     /// Stores how an attempt has ended.
@@ -414,7 +422,6 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
     async fn attempt<F, W>(
         &self,
         run: &OpenRun,
-        was_paused: bool,
         writer: &Arc<RecordWriter<S>>,
         work: &mut F,
     ) -> Result<Ending, RecordError>
@@ -447,7 +454,7 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
             ending = run_attempt(lock, work, is_stopping).instrument(span) => ending,
             ending = timed_out => ending,
             () = interrupted => Ending::Interrupted,
-            cancelled = self.obey_commands(run, was_paused) => {
+            cancelled = self.obey_commands(run) => {
                 cancelled?;
                 Ending::Cancelled
             }
@@ -456,18 +463,16 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
     }
 
     /// Follows the commands during an attempt. Returns when the run is cancelled.
-    /// `was_paused` is true if an operator asked for this attempt during a pause.
-    async fn obey_commands(&self, run: &OpenRun, mut was_paused: bool) -> Result<(), Unanswered> {
+    async fn obey_commands(&self, run: &OpenRun) -> Result<(), Unanswered> {
+        let mut ignored_pause = run.during_pause;
         loop {
             self.commands_changed.notified().await;
             let commands = self.commands().await?;
-            if commands.cancel == Some(run.due) {
-                return Ok(());
+            match self.offer.rules.order_for_attempt(run, commands, &mut ignored_pause) {
+                Order::Cancel => return Ok(()),
+                Order::Finish => self.job_lock.end(),
+                Order::Continue => {}
             }
-            if commands.paused && !was_paused && self.offer.rules.is_continuous() {
-                self.job_lock.end();
-            }
-            was_paused = commands.paused;
         }
     }
 

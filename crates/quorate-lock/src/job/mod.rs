@@ -5,6 +5,10 @@
 //! record and write commands through `operator`.
 
 mod clocks;
+#[cfg(test)]
+#[cfg(feature = "cron")]
+mod command_model;
+mod commands;
 #[cfg(feature = "cron")]
 mod cron;
 mod job_lock;

@@ -7,10 +7,11 @@ use futures_util::future::try_join_all;
 use quorate_core::{LockService, Unanswered, entropy, reserved_names};
 
 use super::clocks::wall_clock;
+use super::commands::Commands;
 use super::owner_name::owner_name;
-use super::record::{Commands, Record};
+use super::record::Record;
 use super::rules::{JUST_FAILED, has_just_failed};
-use super::status::JobStatus;
+use super::status::{JobState, JobStatus};
 use super::store_retries::edit;
 
 /// Lists and controls the jobs in a lock service, from any process.
@@ -79,17 +80,10 @@ impl<S: LockService> Jobs<S> {
     }
 
     /// Lets the current attempt finish and starts no other, even after restarts. A continuous job is stopped as in a
-    /// shutdown.
+    /// shutdown. Pending requests of [`run_now`](Self::run_now) are withdrawn.
     pub async fn pause(&self, name: &str) -> Result<(), JobError> {
         self.get(name).await?;
-        self.command(name, |commands| {
-            // A request from before the pause must not start an attempt during it.
-            if !commands.paused {
-                commands.run = None;
-            }
-            commands.paused = true;
-        })
-        .await
+        self.command(name, Commands::pause).await
     }
 
     /// Resumes a paused job. The times at which it was due during the pause count as missed, as after an outage.
@@ -98,11 +92,12 @@ impl<S: LockService> Jobs<S> {
         self.command(name, |commands| commands.paused = false).await
     }
 
-    /// Retries a waiting run at once, or else asks for one extra run, even while the job is paused. Pending requests merge.
+    /// Retries a waiting run at once, or else asks for one extra run, even while the job is paused. The extra run follows
+    /// a run that is under way. Pending requests for an extra run merge.
     pub async fn run_now(&self, name: &str) -> Result<(), JobError> {
-        self.get(name).await?;
+        let waiting = waiting_run(self.get(name).await?);
         let id = entropy();
-        self.command(name, |commands| commands.run = commands.run.or(Some(id))).await
+        self.command(name, |commands| commands.request_run(id, waiting)).await
     }
 
     /// Ends the current run, whether it is running or waiting for a retry. Its future is dropped. This never affects a
@@ -195,6 +190,14 @@ impl<S: LockService> Jobs<S> {
             commands.and_then(|(text, _)| serde_json::from_slice(&text).ok()).unwrap_or_default();
         Ok(JobStatus::new(name, record, commands, holder))
     }
+}
+
+/// The due time of the run that waits for a retry or for the end of a pause. A run that is only changing hands, as in a
+/// rollout, is still under way.
+pub(super) fn waiting_run(job: JobStatus) -> Option<u64> {
+    let run = job.run?;
+    let is_waiting = run.retry_ms.is_some() || job.state == JobState::Paused;
+    is_waiting.then_some(run.due_ms)
 }
 
 const CONCURRENT_READS: usize = 32;

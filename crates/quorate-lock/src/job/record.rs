@@ -28,6 +28,12 @@ pub(super) struct Record {
     /// The token of the holder that wrote the record.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) holder: Option<u64>,
+    /// The wall clock of that holder at the takeover, or when its latest attempt began.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) holder_clock: Option<u64>,
+    /// The period of a periodic job.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) period: Option<u64>,
     /// The schedule that `next` comes from.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) schedule: Option<String>,
@@ -111,6 +117,9 @@ pub(super) struct OpenRun {
     /// The operator's request that started the latest attempt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) request: Option<u64>,
+    /// The pause during which an operator asked for the latest attempt. That pause doesn't hold the attempt back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) during_pause: Option<u64>,
     /// Whether an operator has asked for this run.
     #[serde(default)]
     pub(super) manual: bool,
@@ -170,17 +179,6 @@ pub enum Outcome {
     /// An outcome of a later release.
     #[serde(other)]
     Other,
-}
-
-/// What operators want from a job.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub(super) struct Commands {
-    pub(super) paused: bool,
-    /// The random ID of a pending request to run now.
-    pub(super) run: Option<u64>,
-    /// The due time of the run to cancel.
-    pub(super) cancel: Option<u64>,
 }
 
 impl Record {

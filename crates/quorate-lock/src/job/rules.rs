@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use quorate_core::millis;
 
+use super::commands::Commands;
 #[cfg(feature = "cron")]
 use super::cron::missed_runs::{self, Cron};
-use super::record::{Commands, OpenRun, Outcome, Record, Success};
+use super::record::{OpenRun, Outcome, Record, Success};
 use crate::work::Ending;
 
 /// If the previous holder of a continuous job left an attempt running, the new one retries within this time. The
@@ -57,6 +58,15 @@ pub(super) enum Step {
     Wait(Duration),
 }
 
+/// What the commands mean for an attempt that is running.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Order {
+    Continue,
+    /// The work should end soon, as in a shutdown.
+    Finish,
+    Cancel,
+}
+
 /// When the next attempt is due, if no operator intervenes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Due {
@@ -95,9 +105,14 @@ impl Rules {
 
     /// The first record that the holder with `token` writes.
     pub(super) fn take_over(&self, inherited: Inherited, token: u64, now: u64) -> Record {
-        let Inherited { record, last_run_began, commands } = inherited;
+        let Inherited { mut record, last_run_began, commands } = inherited;
+        if let Some(record) = &mut record {
+            self.leave_other_kind(record);
+        }
         let mut record = self.adopt(record, last_run_began, now);
         record.holder = Some(token);
+        record.holder_clock = Some(now);
+        record.period = self.period().map(millis);
         self.recover_attempt(&mut record, commands, now);
         if let Some(run) = &mut record.run {
             // A holder whose clock was ahead may have scheduled the retry too late.
@@ -106,27 +121,51 @@ impl Rules {
         record
     }
 
+    const fn period(&self) -> Option<Duration> {
+        if let Schedule::Every(period) = self.schedule { Some(period) } else { None }
+    }
+
+    /// Forgets what only made sense before a release turned a continuous job into a scheduled one, or the other way round.
+    fn leave_other_kind(&self, record: &mut Record) {
+        let Some(schedule) = &record.schedule else { return };
+        let was_continuous = schedule == CONTINUOUS;
+        if was_continuous == self.is_continuous() {
+            return;
+        }
+        // A continuous job that has given up waits for an operator, whereas a scheduled one has moved on.
+        record.gave_up = 0;
+        if was_continuous {
+            // Continuous work always leaves its run open. No due time stands behind it.
+            record.run = None;
+        }
+    }
+
     /// Brings the inherited record in line with this holder's schedule.
     fn adopt(&self, record: Option<Record>, last_run_began: Option<u64>, now: u64) -> Record {
         match &self.schedule {
             Schedule::Continuous => Record {
-                schedule: Some("continuous".to_owned()),
+                schedule: Some(CONTINUOUS.to_owned()),
                 next: None,
                 ..record.unwrap_or_default()
             },
             Schedule::Every(period) => {
                 let mut record = record.unwrap_or_default();
-                if last_run_began.is_some_and(|began| began != record.done) {
+                let schedule = Some(format!("{PERIODIC}{period:?}"));
+                let was_periodic =
+                    record.schedule.as_ref().is_none_or(|it| it.starts_with(PERIODIC));
+                let is_unchanged =
+                    record.schedule == schedule && last_run_began == Some(record.done);
+                if was_periodic && last_run_began.is_some_and(|began| began != record.done) {
                     // The holder crashed between its two writes, or an older release has run the job.
                     self.end_run(&mut record, Outcome::Succeeded, now);
                 }
-                let next = last_run_began.map(|began| began.saturating_add(millis(*period)));
-                Record {
-                    done: last_run_began.unwrap_or(0),
-                    next,
-                    schedule: Some(format!("every {period:?}")),
-                    ..record
-                }
+                // If a clock that was ahead has dated the last run, the period counts from the first takeover since.
+                let next = match record.next {
+                    Some(next) if is_unchanged => Some(next),
+                    _ => last_run_began.map(|began| began.saturating_add(millis(*period))),
+                };
+                let next = next.map(|next| next.min(now.saturating_add(millis(*period))));
+                Record { done: last_run_began.unwrap_or(0), next, schedule, ..record }
             }
             #[cfg(feature = "cron")]
             Schedule::Cron(cron) => cron.adopt(record, now),
@@ -139,8 +178,9 @@ impl Rules {
         if !run.running {
             return;
         }
-        // A holder clears the operator's request before it calls the work, so this attempt never began.
-        if run.request.is_some() && run.request == commands.run {
+        // A holder clears the operator's request before it calls the work. And a cancelled run is no failure.
+        let has_not_begun = run.request.is_some() && run.request == commands.run;
+        if has_not_begun || commands.cancel == Some(run.due) {
             run.running = false;
             return;
         }
@@ -179,18 +219,39 @@ impl Rules {
             return Step::Wait(Duration::ZERO);
         }
 
-        let due = if commands.paused { Due::Never } else { self.follow_schedule(record, now) };
+        let is_held_back = is_held_back(record.run.as_ref(), commands);
+        let due = if is_held_back { Due::Never } else { self.follow_schedule(record, now) };
         let request = self.accept_request(record, commands, now.wall);
 
         let should_start = due == Due::Now || request.is_some();
         if should_start && let Some(run) = &mut record.run {
             begin_attempt(run, request, now.wall);
+            run.during_pause = commands.current_pause();
+            record.holder_clock = Some(now.wall);
             if self.is_continuous() {
                 record.gave_up = 0;
             }
             return Step::Attempt;
         }
         Step::Wait(due.time_left())
+    }
+
+    /// Decides about the running attempt of `run`. `ignored_pause` starts as the pause during which the attempt began.
+    pub(super) fn order_for_attempt(
+        &self,
+        run: &OpenRun,
+        commands: Commands,
+        ignored_pause: &mut Option<u64>,
+    ) -> Order {
+        if commands.cancel == Some(run.due) {
+            return Order::Cancel;
+        }
+        // An older release doesn't count its pauses, so the next one may have the same number.
+        if !commands.paused {
+            *ignored_pause = None;
+        }
+        let is_new_pause = commands.current_pause() != *ignored_pause;
+        if is_new_pause && self.is_continuous() { Order::Finish } else { Order::Continue }
     }
 
     /// Returns when the open run is retried. If no run is open, it opens the one that is due.
@@ -206,12 +267,21 @@ impl Rules {
     fn accept_request(&self, record: &mut Record, commands: Commands, now: u64) -> Option<u64> {
         let request = commands.run?;
         let Some(run) = &record.run else {
+            if commands.retry.is_some() && !commands.extra {
+                return None;
+            }
             open_manual_run(record, now);
             return Some(request);
         };
-        // A scheduled run that is about to start anyway is not the extra run, so the request stays pending.
-        let is_new_scheduled_run = run.attempt == 0 && !self.is_continuous();
-        if is_new_scheduled_run { None } else { Some(request) }
+        let is_for_this_run = match commands.retry {
+            _ if self.is_continuous() => true,
+            // The previous holder opened this run for the request, and never began it.
+            _ if run.request == Some(request) => true,
+            Some(due) => due == run.due,
+            // A run that is under way or about to start anyway is not the extra run, so the request stays pending.
+            None => !commands.extra && run.attempt > 0,
+        };
+        is_for_this_run.then_some(request)
     }
 
     /// Opens the run that is due, if there is one. Returns when the next run is due.
@@ -286,6 +356,20 @@ pub(super) enum Doubt {
     Ahead,
 }
 
+/// Whether a pause keeps the next attempt from starting by itself. What an operator has asked for during the pause goes on.
+fn is_held_back(run: Option<&OpenRun>, commands: Commands) -> bool {
+    let Some(pause) = commands.current_pause() else { return false };
+    let Some(run) = run else { return true };
+    let was_interrupted = run.during_pause == Some(pause) && run.retry_at.is_none();
+    let precedes_extra_run = commands.run.is_some() && commands.extra;
+    !was_interrupted && !precedes_extra_run
+}
+
+/// The due time of a run that has ended, although an operator's request to retry it is still pending.
+pub(super) fn obsolete_retry(record: &Record, commands: Commands) -> Option<u64> {
+    commands.retry.filter(|due| record.run.as_ref().is_none_or(|run| run.due != *due))
+}
+
 /// Marks the next attempt of `run` as running. `request` is the operator's request that it fulfils.
 const fn begin_attempt(run: &mut OpenRun, request: Option<u64>, now: u64) {
     run.running = true;
@@ -347,6 +431,10 @@ fn unused_time(record: &Record, now: u64) -> u64 {
     let mut odd_times = (first_odd..).step_by(2);
     odd_times.find(|time| !used.contains(time)).unwrap_or(now)
 }
+
+/// The stored name of the continuous schedule, and the beginning of a periodic one.
+const CONTINUOUS: &str = "continuous";
+const PERIODIC: &str = "every ";
 
 const NODE_DIED: &str = "the node died or lost the job's lock";
 
@@ -584,6 +672,19 @@ mod tests {
             START,
         );
         assert_eq!(first.run.unwrap().retry_at, Some(START + 5 * MINUTE));
+    }
+
+    #[test]
+    fn frequent_takeovers_do_not_postpone_a_period_that_a_fast_clock_began() {
+        let rules = Rules { schedule: Schedule::Every(Duration::from_secs(3_600)), attempts: None };
+        let last_run_began = Some(START + 365 * DAY);
+        let mut record = None;
+        for minute in [0, 20, 40, 60] {
+            let inherited = Inherited { record, last_run_began, commands: Commands::default() };
+            record = Some(rules.take_over(inherited, minute, START + minute * MINUTE));
+        }
+        let step = rules.next_step(&mut record.unwrap(), Commands::default(), at(START + HOUR));
+        assert_eq!(step, Step::Attempt);
     }
 
     #[test]

@@ -4,8 +4,9 @@ use quorate_core::FencingToken;
 use serde::Serialize;
 
 use super::clocks::wall_clock;
+use super::commands::Commands;
 use super::owner_name::node_of;
-use super::record::{Commands, PastRun, Record};
+use super::record::{PastRun, Record};
 use super::rules::has_just_failed;
 
 /// The status of a job. Times are in milliseconds since 1970.
@@ -39,6 +40,15 @@ pub struct JobStatus {
     pub ignores_commands: bool,
     /// The last ten runs, the newest first. A continuous job lists only those that did not succeed.
     pub history: Vec<PastRun>,
+    /// For the health summary: when the first run that has not begun is due. Unlike `next_ms`, it moves on as soon as the
+    /// run of a periodic job begins.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub upcoming_ms: Option<u64>,
+    /// For the health summary: whether the last run that has ended was given up, whatever the job is doing now.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub has_given_up: bool,
 }
 
 /// What a job is doing.
@@ -106,8 +116,14 @@ impl JobStatus {
             Some(run) if run.failures > 0 => run.failures,
             _ => *gave_up,
         };
+        let upcoming_ms = match (run, record.period) {
+            (Some(run), Some(period)) => Some(run.due.saturating_add(period)),
+            _ => record.next,
+        };
         Self {
             name: name.to_owned(),
+            upcoming_ms,
+            has_given_up: *gave_up > 0,
             state,
             node: holder.as_ref().and_then(|(owner, _)| node_of(owner)).map(str::to_owned),
             run: run.as_ref().map(|run| CurrentRun {

@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 
 use crate::guard::Lock;
 use crate::job::main_loop::Attempt;
-use crate::job::record::{OpenRun, Record};
+use crate::job::record::{OpenRun, Record, to_json};
 use crate::job::record_writer::{RecordError, RecordWriter};
 use crate::work::RunError;
 
@@ -94,12 +94,15 @@ impl<S: LockService> Run<S> {
     /// The name identifies the step, so each step of a run needs its own: in a loop, use `pay/{id}` instead of `pay`.
     /// Reusing the name of a finished or running step fails the attempt. A step that failed can be tried again.
     ///
-    /// Keep the results small. A step whose result cannot be stored, because it is NaN or the record would exceed 768 KiB,
-    /// still counts as finished. This attempt gets the result, but a later one fails at that step.
+    /// Keep a run below 1,000 steps, and their results small, because each step rewrites the record of all earlier ones.
+    /// A step whose result cannot be stored, because it is NaN or the record would exceed 768 KiB, still counts as
+    /// finished. This attempt gets the result, but a later one fails at that step. Once the names of such steps take
+    /// another 128 KiB, further steps fail without running.
     ///
     /// # Errors
     ///
-    /// The error of `work`, that `name` is in use, that the attempt has ended, or that a recorded result is unreadable.
+    /// The error of `work`, that `name` is in use, that the attempt has ended, that the run has too many steps, or that
+    /// a recorded result is unreadable.
     ///
     /// # Cancel safety
     ///
@@ -140,6 +143,7 @@ impl<S: LockService> Run<S> {
         if let Some(result) = run.steps.remove(name) {
             return Ok(serde_json::from_value(result).map_err(|why| unreadable(&why))?);
         }
+        check_room(&self.job, run, name)?;
         let result = work().await.map_err(Into::into)?;
         // A later attempt must be able to read the value back, which NaN, for example, does not allow.
         let value = serde_json::to_value(&result)
@@ -188,6 +192,28 @@ impl<S: LockService> Run<S> {
         if has_ended { None } else { Some(run) }
     }
 }
+
+/// Fails unless the record has room to note that the step `name` has finished, because the store would refuse that forever.
+fn check_room(job: &str, run: &OpenRun, name: &str) -> Result<(), String> {
+    if run.steps.len() + run.steps_without_result.len() == STEPS_ADVISED_MAX {
+        tracing::warn!(
+            job,
+            "a run has more than {STEPS_ADVISED_MAX} steps, which makes each of them slow: {ADVICE}"
+        );
+    }
+    if to_json(&run.steps_without_result).len() + to_json(&name).len() > NAMES_BYTES_MAX {
+        return Err(format!("the run has too many steps to record another one: {ADVICE}"));
+    }
+    Ok(())
+}
+
+const ADVICE: &str = "handle a batch of items in each step";
+
+/// With short results, this many steps write about 40 MiB in all, and twice as many four times that.
+const STEPS_ADVISED_MAX: usize = 1_000;
+
+/// Together with the results and the history, this stays within the 1 MiB of a value.
+const NAMES_BYTES_MAX: usize = 128 << 10;
 
 const HAS_ENDED: &str = "this attempt of the job has ended, so it can run no more steps";
 

@@ -26,7 +26,6 @@ impl Inner {
         let mut last_change = keys.last();
         loop {
             let mut hasher = DefaultHasher::new();
-            // A change that the node has forgotten meanwhile changes the number, too.
             last_change.hash(&mut hasher);
             for holder in self.waits.locks().image().holders(prefix.as_bytes()) {
                 holder.hash(&mut hasher);

@@ -21,6 +21,8 @@ struct Recent {
     changes: VecDeque<KeyChange>,
     from: Revision,
     newest: Revision,
+    /// What `newest` was when the buffer last turned over. It turns over again once it has forgotten that revision.
+    turnover: Revision,
     /// Invariant: the size of the keys and values in `changes`.
     bytes: usize,
     readers: Readers,
@@ -109,6 +111,7 @@ impl Recent {
         }
         self.from = revision;
         self.newest = revision;
+        self.turnover = revision;
         self.bytes = 0;
         self.changes.clear();
     }
@@ -118,6 +121,9 @@ impl Recent {
         while self.changes.len() > CHANGES_MAX || self.bytes > BYTES_MAX {
             let Some(revision) = self.changes.front().map(|change| change.revision) else { return };
             self.from = revision;
+            if revision >= self.turnover {
+                self.turnover = self.newest;
+            }
             while self.changes.front().is_some_and(|oldest| oldest.revision == revision)
                 && let Some(change) = self.changes.pop_front()
             {
@@ -178,12 +184,13 @@ impl Reading {
         None
     }
 
-    /// The revision of the last change that the node still has.
-    pub(crate) fn last(&self) -> Option<Revision> {
+    /// A revision that differs from the result of an earlier call if a key has changed in between. It is that of the last
+    /// change, or else of the buffer's last turnover, which may have taken a change with it.
+    pub(crate) fn last(&self) -> Revision {
         let recent = self.recent.read();
         self.reader.unseen.store(0, Ordering::Relaxed);
         let last = recent.changes.iter().rfind(|change| change.key.starts_with(&self.prefix));
-        last.map(|change| change.revision)
+        last.map_or(recent.turnover, |change| change.revision)
     }
 }
 
@@ -310,6 +317,19 @@ mod tests {
         let gap = Watched::Gap { from: revision.next(), to: Revision(9_000) };
         assert!(is_woken(&reading));
         assert_eq!(reading.after(&mut seen), Some(gap));
+    }
+
+    #[test]
+    fn a_change_is_noticed_even_after_the_buffer_has_forgotten_it() {
+        for others_before in [0, 1, CHANGES_MAX, CHANGES_MAX + 9, 2 * CHANGES_MAX] {
+            let changes = Changes::default();
+            add(&changes, &vec!["other"; others_before]);
+            let last = || changes.read(Bytes::from_static(b"mine")).last();
+            let before = last();
+            add(&changes, &["mine"]);
+            add(&changes, &["other"; CHANGES_MAX]);
+            assert_ne!(last(), before, "after {others_before} other changes");
+        }
     }
 
     #[test]
