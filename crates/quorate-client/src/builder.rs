@@ -1,10 +1,12 @@
 //! [`ClientBuilder`]: the options of a client, and its first connection.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::ClusterId;
+use quorate_dist_state::running::Pools;
 use quorate_wire::{CLIENT_VERSIONS, ClientHello, ClientToken};
 use tokio::time::Instant;
 
@@ -70,9 +72,11 @@ impl ClientBuilder {
             token: self.token,
             more: Bytes::new(),
         };
-        let reconnector = Reconnector::new(addresses, hello, self.tls_ca);
+        let pools = Arc::new(Pools::default());
+        let reconnector =
+            Reconnector::new(addresses, hello, self.tls_ca, pools.lifecycle().clone());
         reconnector.connection(Instant::now() + WAIT).await?;
-        Ok(Client::over_pooled(Remote::new(reconnector)))
+        Ok(Client::over_pooled(Remote::new(reconnector, pools)))
     }
 }
 

@@ -1,11 +1,12 @@
 //! [`Client`], and [`Remote`]: its link to the nodes of a cluster.
 
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{ConsistencyLevel, LogId, NodeId, Unanswered, WriteStatus};
+use quorate_core::{Asked, ConsistencyLevel, LogId, NodeId, Unanswered, WriteStatus};
 use quorate_dist_state::running::{
     self, Changes, Dial, Error, Link, Pools, TakeLock, TakenLock, WriteFailure,
 };
@@ -16,6 +17,7 @@ use quorate_dist_state::{
 
 use crate::builder::ClientBuilder;
 use crate::error::{ReadError, Unreachable, WriteError};
+use crate::polls::PollSlots;
 use crate::reconnect::Reconnector;
 use crate::retries::Retry;
 use crate::watch::Watch;
@@ -25,6 +27,9 @@ use crate::watch::Watch;
 ///
 /// Any node forwards calls to the leader. Every call ends by its deadline. If a node is lost, the
 /// client repeats reads and the writes of a [`Session`]. Other writes then end as `Unknown`.
+///
+/// A client never moves to another cluster. If for 10 s it finds only one that has replaced its own, as after a restore,
+/// it fails permanently like a node: calls and mirrors return errors, and its jobs and its [`Runner`] end with the cause.
 pub type Client = running::State<Remote>;
 
 /// A session of the cluster, opened by [`Client::session`].
@@ -43,6 +48,7 @@ pub struct Remote {
     /// The highest revision in any response to this client or its clones.
     pub(crate) seen: Arc<AtomicU64>,
     pools: Arc<Pools>,
+    pub(crate) poll_slots: Arc<AssertUnwindSafe<PollSlots>>,
 }
 
 impl Link for Remote {
@@ -94,7 +100,7 @@ impl Link for Remote {
     }
 
     async fn changed(&self, prefix: &str, seen: u64, wait: Duration) -> Result<u64, Unanswered> {
-        match self.wait_for(WaitCall::Change { prefix: prefix.to_owned(), seen }, wait).await {
+        match self.poll(WaitCall::Change { prefix: prefix.to_owned(), seen }, wait).await {
             Ok(Found::Changed(number)) => Ok(number),
             // The deadline can pass while the response is in flight.
             Err(WriteError::Unknown(_)) => Ok(seen),
@@ -121,6 +127,24 @@ impl Link for Remote {
 
     fn changes(&self, prefix: Bytes, since: Seen) -> Changes {
         Changes::new(self.watch(prefix, since), since)
+    }
+
+    fn has_stopped(&self) -> bool {
+        self.reconnector.replaced().is_some()
+    }
+
+    fn stopped(&self) -> Asked<'_, ()> {
+        let replaced = self.reconnector.replaced();
+        let result = replaced.map_or(Ok(()), |why| Err(Unanswered::Refused(why.to_string())));
+        Box::pin(std::future::ready(result))
+    }
+
+    fn stop(&self) -> Asked<'_, ()> {
+        self.begin_stop();
+        Box::pin(async {
+            self.pools.lifecycle().close().await;
+            self.stopped().await
+        })
     }
 
     #[cfg(feature = "simulated")]
@@ -191,20 +215,9 @@ impl From<ReadError> for Error {
 }
 
 impl Remote {
-    pub(crate) fn new(reconnector: Arc<Reconnector>) -> Self {
-        Self { reconnector, seen: Arc::default(), pools: Arc::default() }
-    }
-
-    /// Sends a call that waits for other clients. It may be repeated at another node.
-    pub(crate) async fn wait_for(
-        &self,
-        call: WaitCall,
-        wait: Duration,
-    ) -> Result<Found, WriteError> {
-        match self.ask(ClientCall::Wait(call), wait, Retry::Numbered).await? {
-            Answer::Found { found, .. } => Ok(found),
-            _ => Err(unexpected()),
-        }
+    pub(crate) fn new(reconnector: Arc<Reconnector>, pools: Arc<Pools>) -> Self {
+        let poll_slots = Arc::new(AssertUnwindSafe(PollSlots::new()));
+        Self { reconnector, seen: Arc::default(), pools, poll_slots }
     }
 }
 

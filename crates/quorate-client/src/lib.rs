@@ -82,6 +82,7 @@ mod dial;
 mod error;
 mod locks;
 mod platform;
+mod polls;
 mod reconnect;
 mod retries;
 mod watch;

@@ -2,12 +2,13 @@
 
 use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use quorate_core::{ClusterId, NodeId, Rng, entropy};
-use quorate_wire::ClientHello;
+use quorate_dist_state::running::Lifecycle;
+use quorate_wire::{ClientHello, ClientRefusal};
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
@@ -27,6 +28,9 @@ pub(crate) struct Reconnector {
     waiting: AssertUnwindSafe<Mutex<()>>,
     /// The number of successive failures to connect to a node or to use it.
     failures: AtomicU32,
+    /// The refusal of the cluster that has replaced this client's own. Once it is set, every call fails.
+    replaced: OnceLock<Unreachable>,
+    lifecycle: Lifecycle,
 }
 
 #[derive(Debug)]
@@ -41,11 +45,37 @@ struct Current {
     last: Unreachable,
     /// Whether every node has refused this client permanently.
     refused: bool,
+    /// Set if a node of another cluster has responded since the last connection.
+    foreign: Option<ForeignCluster>,
+}
+
+/// How long a client has been finding another cluster in place of its own.
+#[derive(Debug)]
+struct ForeignCluster {
+    since: Instant,
+    /// The attempts to dial since then.
+    attempts: usize,
 }
 
 impl Current {
     fn open(&self) -> Option<Arc<Connection>> {
         self.connection.clone().filter(|connection| connection.is_open())
+    }
+
+    /// Counts the attempt that has just failed, and returns whether another cluster has replaced this client's own.
+    ///
+    /// One foreign node proves nothing, because its address may only have been reused while a node restarts. And some
+    /// addresses may never respond again, as after the loss of a quorum.
+    fn finds_replacement(&mut self, addresses: usize) -> bool {
+        if let Some(foreign) = &mut self.foreign {
+            foreign.attempts += 1;
+        }
+        if !matches!(self.last.why, DialError::Refused(ClientRefusal::ForeignCluster { .. })) {
+            return false;
+        }
+        let now = Instant::now();
+        let foreign = self.foreign.get_or_insert(ForeignCluster { since: now, attempts: 0 });
+        foreign.attempts >= addresses && now - foreign.since >= REPLACED_AFTER
     }
 }
 
@@ -55,6 +85,7 @@ impl Reconnector {
         addresses: Vec<String>,
         hello: ClientHello,
         tls_ca: Option<PathBuf>,
+        lifecycle: Lifecycle,
     ) -> Arc<Self> {
         // Start at a random node, so that clients with the same list spread over the nodes.
         let next = random_rng().index(addresses.len());
@@ -66,6 +97,7 @@ impl Reconnector {
             cluster: hello.cluster,
             last,
             refused: false,
+            foreign: None,
         };
         let current = watch::Sender::new(current);
         Arc::new(Self {
@@ -75,7 +107,13 @@ impl Reconnector {
             current,
             waiting: AssertUnwindSafe(Mutex::new(())),
             failures: AtomicU32::new(0),
+            replaced: OnceLock::new(),
+            lifecycle,
         })
+    }
+
+    pub(crate) fn replaced(&self) -> Option<&Unreachable> {
+        self.replaced.get()
     }
 
     pub(crate) fn node(&self) -> Option<NodeId> {
@@ -89,6 +127,9 @@ impl Reconnector {
     ) -> Result<Arc<Connection>, Unreachable> {
         if let Some(connection) = self.current.borrow().open() {
             return Ok(connection);
+        }
+        if let Some(why) = self.replaced() {
+            return Err(why.clone());
         }
         self.start_dialing();
         let Ok(_first) = timeout_at(deadline, self.waiting.lock()).await else {
@@ -131,11 +172,18 @@ impl Reconnector {
         }
     }
 
+    /// Ends this client, because only a new one can use the cluster that has replaced its own.
+    fn fail(&self, why: &Unreachable) {
+        let error = self.replaced.get_or_init(|| why.clone());
+        tracing::error!(%error, "the cluster of this client has been replaced, so the client has failed");
+        self.lifecycle.begin_stop();
+    }
+
     /// Starts a [`DialTask`] unless there is one.
     fn start_dialing(self: &Arc<Self>) {
         let mut begins = false;
         self.current.send_if_modified(|current| {
-            begins = !current.dialing && current.open().is_none();
+            begins = !current.dialing && current.open().is_none() && self.replaced().is_none();
             if begins {
                 current.dialing = true;
                 current.refused = false;
@@ -186,6 +234,7 @@ impl DialTask {
                     reconnector.current.send_modify(|current| {
                         current.cluster = cluster;
                         current.connection = Some(connection);
+                        current.foreign = None;
                     });
                     return;
                 }
@@ -194,9 +243,13 @@ impl DialTask {
             };
             reconnector.failures.fetch_add(1, Ordering::Relaxed);
             refusals = if why.is_lasting() { refusals + 1 } else { 0 };
-            let refused = refusals >= reconnector.addresses.len();
+            let mut refused = refusals >= reconnector.addresses.len();
             reconnector.current.send_if_modified(|current| {
                 current.last = Unreachable { address, why };
+                if current.finds_replacement(reconnector.addresses.len()) {
+                    reconnector.fail(&current.last);
+                    refused = true;
+                }
                 current.refused = refused;
                 false
             });
@@ -227,6 +280,9 @@ fn random_rng() -> Rng {
 
 /// The time limit for a connection attempt, including the handshake.
 const DIAL_MAX: Duration = Duration::from_secs(2);
+
+/// How long a client must find only nodes of another cluster before it gives up its own.
+const REPLACED_AFTER: Duration = Duration::from_secs(10);
 
 const PAUSE_MIN: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_secs(1);

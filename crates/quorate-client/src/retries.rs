@@ -15,10 +15,21 @@ use crate::reconnect::pause;
 
 impl Remote {
     /// Sends a call to one node after another, until one responds conclusively or the deadline passes.
-    pub(crate) async fn ask(
+    pub(crate) fn ask(
         &self,
         call: ClientCall,
         wait: Duration,
+        retry: Retry,
+    ) -> impl Future<Output = Result<Answer, WriteError>> + Send {
+        self.ask_holding(call, wait, wait, retry)
+    }
+
+    /// Like [`ask`](Self::ask), but a node works on the call for at most `hold`.
+    pub(crate) async fn ask_holding(
+        &self,
+        call: ClientCall,
+        wait: Duration,
+        hold: Duration,
         retry: Retry,
     ) -> Result<Answer, WriteError> {
         let deadline = Instant::now() + wait.min(WAIT_MAX);
@@ -39,7 +50,7 @@ impl Remote {
                     return Err(final_error(unknown_outcome, WriteError::Unreachable(error)));
                 }
             };
-            let failure = match connection.ask(&call, deadline, abandon_at).await {
+            let failure = match connection.ask(&call, deadline, hold, abandon_at).await {
                 CallResult::Answered(Answer::Failed(failure)) => failure,
                 CallResult::Answered(Answer::Unknown(why)) => {
                     // The next leader recognises the sequence number.

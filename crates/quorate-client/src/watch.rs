@@ -36,7 +36,14 @@ impl fmt::Debug for Watch {
 
 impl ChangeSource for Watch {
     async fn next_change(&mut self) -> Option<Result<Watched, Error>> {
-        Some(self.next().await.map_err(Error::from))
+        Some(self.wait(Asking::AsSlotsAllow).await.map_err(Error::from))
+    }
+
+    async fn next_change_until(
+        &mut self,
+        revision: Revision,
+    ) -> Option<Result<Option<Watched>, Error>> {
+        Some(self.next_until(revision).await.map_err(Error::from))
     }
 
     fn position(&self) -> Seen {
@@ -71,44 +78,89 @@ impl Watch {
     ///
     /// Safe: no change is lost.
     pub async fn next(&mut self) -> Result<Watched, ReadError> {
+        self.wait(Asking::LongPoll).await
+    }
+
+    async fn wait(&mut self, asking: Asking) -> Result<Watched, ReadError> {
         loop {
-            let change = self.received.pop_front();
-            self.seen = match (&change, self.received.front()) {
-                (Some(change), Some(next)) => between(self.seen, change, next),
-                _ => self.received_up_to,
-            };
-            if let Some(change) = change {
+            if let Some(change) = self.take_received() {
                 return Ok(change);
             }
-            let is_resumed = self.pending.get_mut().is_ok_and(|pending| pending.is_some());
-            match self.response().await {
-                Ok(Found::Watched { changes, seen }) => {
-                    self.received = changes.into();
-                    self.received_up_to = seen;
-                }
-                // The deadline can pass while the response is in flight.
-                Err(WriteError::Unknown(_)) => {}
-                // The deadline of the request may have passed while nobody waited for it.
-                Err(_) if is_resumed => {}
-                Err(WriteError::Unreachable(error)) => return Err(ReadError::Unreachable(error)),
-                Err(WriteError::Failed(failure)) => return Err(ReadError::Failed(failure)),
-                Ok(_) => return Err(ReadError::Failed(Failure::ForwardLost)),
+            self.receive(asking).await?;
+        }
+    }
+
+    /// The next change, or `None` if there is none up to `revision`.
+    async fn next_until(&mut self, revision: Revision) -> Result<Option<Watched>, ReadError> {
+        let mut has_asked = false;
+        loop {
+            let change = self.take_received();
+            if change.is_some() || self.seen.revision >= revision {
+                return Ok(change);
             }
+            if has_asked {
+                // The node is behind.
+                tokio::time::sleep(CATCH_UP_POLL).await;
+            }
+            self.receive(Asking::ShortPoll).await?;
+            has_asked = true;
+        }
+    }
+
+    fn take_received(&mut self) -> Option<Watched> {
+        let change = self.received.pop_front();
+        self.seen = match (&change, self.received.front()) {
+            (Some(change), Some(next)) => between(self.seen, change, next),
+            _ => self.received_up_to,
+        };
+        change
+    }
+
+    /// Gets the next response of the node, which may have no changes.
+    async fn receive(&mut self, asking: Asking) -> Result<(), ReadError> {
+        let is_resumed = self.pending.get_mut().is_ok_and(|pending| pending.is_some());
+        match self.response(asking).await {
+            Ok(Found::Watched { changes, seen }) => {
+                self.received = changes.into();
+                self.received_up_to = seen;
+                Ok(())
+            }
+            // The request was lost with its node, so the next one goes to another.
+            Err(WriteError::Unknown(_)) => Ok(()),
+            // The deadline of the request may have passed while nobody waited for it.
+            Err(_) if is_resumed => Ok(()),
+            Err(WriteError::Unreachable(error)) => Err(ReadError::Unreachable(error)),
+            Err(WriteError::Failed(failure)) => Err(ReadError::Failed(failure)),
+            Ok(_) => Err(ReadError::Failed(Failure::ForwardLost)),
         }
     }
 
     /// Waits for the response to the request in flight, and sends one if there is none.
-    async fn response(&mut self) -> Result<Found, WriteError> {
+    async fn response(&mut self, asking: Asking) -> Result<Found, WriteError> {
         let pending = self.pending.get_mut().unwrap_or_else(PoisonError::into_inner);
         let request = pending.get_or_insert_with(|| {
             let link = self.link.clone();
             let call = WaitCall::Watch { prefix: self.prefix.clone(), seen: self.seen };
-            Box::pin(async move { link.wait_for(call, ASK_EVERY).await })
+            Box::pin(async move {
+                match asking {
+                    Asking::LongPoll => link.long_poll(call, ASK_EVERY).await,
+                    Asking::ShortPoll => link.short_poll(call).await,
+                    Asking::AsSlotsAllow => link.poll(call, ASK_EVERY).await,
+                }
+            })
         });
         let response = request.await;
         *pending = None;
         response
     }
+}
+
+/// How a watch asks its node for changes.
+#[derive(Clone, Copy)]
+enum Asking {
+    LongPoll,
+    ShortPoll,
+    AsSlotsAllow,
 }
 
 /// The position between two changes of one response. `before` is the position before the first of them.
@@ -127,3 +179,5 @@ fn between(before: Seen, change: &Watched, next: &Watched) -> Seen {
 
 /// How long one request waits for a change. A lost node is noticed earlier.
 const ASK_EVERY: Duration = Duration::from_secs(30);
+
+const CATCH_UP_POLL: Duration = Duration::from_millis(10);

@@ -197,11 +197,12 @@ impl Connection {
     }
 
     /// Sends a call and waits for its response until `deadline`, or until the connection reaches the state
-    /// `abandon_at`, after which the call may go to another node.
+    /// `abandon_at`, after which the call may go to another node. The node works on it for at most `hold`.
     pub(crate) async fn ask(
         &self,
         call: &ClientCall,
         deadline: Instant,
+        hold: Duration,
         abandon_at: Option<ConnectionState>,
     ) -> CallResult {
         if call.version() > self.head.version {
@@ -213,7 +214,7 @@ impl Connection {
         let request = |number| {
             let left = deadline.saturating_duration_since(Instant::now());
             // The node must respond a little earlier, since its response may report how far a write got.
-            let wait_ms = millis(left - ANSWER_MARGIN.min(left / 4));
+            let wait_ms = millis(hold.min(left - ANSWER_MARGIN.min(left / 4)));
             ClientRequest::Ask { number, wait_ms, call: call.clone() }
         };
         let cost = Cost { bytes: payload_size(call), waits: matches!(call, ClientCall::Wait(_)) };

@@ -14,6 +14,7 @@ mod jobs;
 mod lifecycle;
 mod link;
 mod locks;
+mod outage_checks;
 mod platform;
 mod pools;
 mod reads;

@@ -9,15 +9,17 @@ use parking_lot::Mutex;
 use tokio::sync::OwnedMutexGuard;
 
 use super::lifecycle::Lifecycle;
+use super::outage_checks::NextCheck;
 use super::session_pool::SessionPool;
 
 /// What all handles of one [`Link`](crate::running::Link) share: the sessions for retried writes, the queues of
-/// concurrent updates, and the progress of a shutdown.
+/// concurrent updates, the outage checks of watches, and the progress of a shutdown.
 #[derive(Debug, Default)]
 pub struct Pools {
     lifecycle: Lifecycle,
     sessions: Arc<SessionPool>,
     queues: Mutex<BTreeMap<Bytes, Queue>>,
+    next_check: NextCheck,
 }
 
 // No code of a caller runs under the mutexes, so a panic leaves the pools intact.
@@ -39,6 +41,10 @@ impl Pools {
 
     pub(super) const fn sessions(&self) -> &Arc<SessionPool> {
         &self.sessions
+    }
+
+    pub(super) const fn next_check(&self) -> &NextCheck {
+        &self.next_check
     }
 
     /// Waits until all earlier updates of `key` in this process have ended.

@@ -46,29 +46,28 @@ impl<L: Link> State<L> {
     /// All keys that start with `prefix`, in order. To follow them, [watch](Self::changes) from the revision of
     /// the listing. If a key changes meanwhile, the listing may have the change already, and the watch repeats it.
     pub async fn list<M>(&self, prefix: impl IntoKey<M> + Send) -> Result<Listing, L::ReadError> {
-        let (listing, _) = self.list_pages(prefix.into_key()).await?;
-        Ok(listing)
+        let prefix = prefix.into_key();
+        // The keys of the first page may have changed before the last page is read, so a watch begins at its revision.
+        let (Page { mut items, mut more }, revision) = self.page(&prefix, None).await?;
+        while more {
+            let after = items.last().map(|(key, _)| key.clone());
+            let (page, _) = self.page(&prefix, after).await?;
+            items.extend(page.items);
+            more = page.more;
+        }
+        Ok(Listing { items, revision })
     }
 
-    /// The listing, and for each of its pages the key after which it begins and the revision at which it was read.
-    pub(super) async fn list_pages(
+    /// The largest page of a listing, and the revision at which it was read.
+    pub(super) async fn page(
         &self,
-        prefix: Bytes,
-    ) -> Result<(Listing, Vec<(Option<Bytes>, Revision)>), L::ReadError> {
-        let mut pages = Vec::new();
-        let mut all = Vec::new();
-        loop {
-            let after = all.last().map(|(key, _): &(Bytes, Item)| key.clone());
-            let query =
-                Query::Range { prefix: prefix.clone(), after: after.clone(), limit: u32::MAX };
-            let (found, revision) = self.read_at(query, ReadLevel::Linearizable).await?;
-            let Found::Page { items, more } = found else { return Err(wrong_answer()) };
-            pages.push((after, revision));
-            all.extend(items);
-            if !more {
-                // The keys of the first page may have changed before the last page was read.
-                return Ok((Listing { items: all, revision: pages[0].1 }, pages));
-            }
+        prefix: &Bytes,
+        after: Option<Bytes>,
+    ) -> Result<(Page, Revision), L::ReadError> {
+        let query = Query::Range { prefix: prefix.clone(), after, limit: u32::MAX };
+        match self.read_at(query, ReadLevel::Linearizable).await? {
+            (Found::Page { items, more }, revision) => Ok((Page { items, more }, revision)),
+            _ => Err(wrong_answer()),
         }
     }
 

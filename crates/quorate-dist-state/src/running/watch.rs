@@ -2,25 +2,34 @@
 
 use std::fmt;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream, Stream, StreamExt as _};
+use parking_lot::Mutex;
 
 use super::State;
 use super::error::{Error, ErrorKind};
 use super::link::Link;
 use crate::caller::into_key::IntoKey;
+use crate::protocol::item::Revision;
 use crate::protocol::key_change::{Seen, Watched};
 
 /// Every change of the keys with a common prefix, once and in order, or an explicit gap: see [`State::changes`].
 ///
-/// The stream continues after an error. It ends only when a [`Runner`](super::Runner) drains its tasks, or the node in
-/// this process has stopped.
+/// During an outage the stream yields an error, within 7 s and then repeatedly. It continues after every error, and ends
+/// only when a [`Runner`](super::Runner) drains its tasks, or the node in this process has stopped.
 #[must_use = "a stream does nothing until it is polled"]
 pub struct Changes {
-    items: BoxStream<'static, (Result<Watched, Error>, Seen)>,
+    /// The responses of the source, each with the position after it.
+    responses: BoxStream<'static, (Result<Option<Watched>, Error>, Seen)>,
+    /// The revision at which the next request to the source should return, if there is no change before it.
+    until: Arc<Mutex<Option<Revision>>>,
+    outage_checks: BoxStream<'static, Result<(), Error>>,
+    /// Whether the source has failed since the last outage check.
+    has_failed: bool,
     seen: Seen,
 }
 
@@ -29,32 +38,71 @@ pub trait ChangeSource: Send + 'static {
     /// The next change; `None` if there will be none.
     fn next_change(&mut self) -> impl Future<Output = Option<Result<Watched, Error>>> + Send;
 
+    /// Like [`next_change`](Self::next_change), but returns `Ok(None)` instead of waiting once the
+    /// [position](Self::position) has reached `revision`, which is committed.
+    ///
+    /// A mirror uses this to find the end of a transaction. The default returns `Ok(None)` at once, so a mirror over such
+    /// a source may show part of one.
+    fn next_change_until(
+        &mut self,
+        _revision: Revision,
+    ) -> impl Future<Output = Option<Result<Option<Watched>, Error>>> + Send {
+        async { Some(Ok(None)) }
+    }
+
     /// The position after the last change that was returned.
     fn position(&self) -> Seen;
+}
+
+/// What a watch has learned.
+pub(super) enum Progress {
+    Watched(Watched),
+    /// There is no further change up to the revision that the caller asked for.
+    Reached,
+    /// Nothing has changed lately, and there is no outage.
+    Quiet,
 }
 
 impl<L: Link> State<L> {
     /// The changes of all keys that begin with `prefix`, as a stream. `since` is a revision, such as that of a
     /// [listing](Self::list), or the position of an earlier stream at any node.
     pub fn changes<M>(&self, prefix: impl IntoKey<M>, since: impl Into<Seen>) -> Changes {
-        let Changes { items, seen } = self.link.changes(prefix.into_key(), since.into());
-        Changes { items: items.take_until(self.lifecycle().watches_end()).boxed(), seen }
+        let changes = self.changes_beyond_drain(prefix.into_key(), since.into());
+        let responses = changes.responses.take_until(self.lifecycle().watches_end()).boxed();
+        Changes { responses, ..changes }
+    }
+
+    /// Like [`changes`](Self::changes), but the stream outlasts the drain, in which requests still read their mirrors.
+    pub(super) fn changes_beyond_drain(&self, prefix: Bytes, since: Seen) -> Changes {
+        Changes { outage_checks: self.outage_checks(), ..self.link.changes(prefix, since) }
     }
 }
 
 impl Changes {
     /// The changes from `source`, which begins after `since`. For implementations of [`Link::changes`].
     pub fn new(source: impl ChangeSource, since: Seen) -> Self {
-        let items = stream::unfold((source, false), |(mut source, has_failed)| async move {
+        let until = Arc::new(Mutex::new(None));
+        let start = (source, Arc::clone(&until), false);
+        let responses = stream::unfold(start, |(mut source, until, has_failed)| async move {
             if has_failed {
                 tokio::time::sleep(RETRY).await;
             }
-            let item = source.next_change().await?;
-            let has_failed = item.is_err();
+            let revision = *until.lock();
+            let response = match revision {
+                Some(revision) => source.next_change_until(revision).await?,
+                None => source.next_change().await?.map(Some),
+            };
+            let has_failed = response.is_err();
             let seen = source.position();
-            Some(((item, seen), (source, has_failed)))
+            Some(((response, seen), (source, until, has_failed)))
         });
-        Self { items: items.fuse().boxed(), seen: since }
+        Self {
+            responses: responses.fuse().boxed(),
+            until,
+            outage_checks: stream::empty().boxed(),
+            has_failed: false,
+            seen: since,
+        }
     }
 
     /// A stream that only yields errors with this `reason`, for a link that cannot watch.
@@ -77,17 +125,47 @@ impl Changes {
     pub const fn seen(&self) -> Seen {
         self.seen
     }
+
+    /// Like [`next`](Self::next), but also says when the stream has reached `until`, or is quiet.
+    pub(super) async fn progress(
+        &mut self,
+        until: Option<Revision>,
+    ) -> Option<Result<Progress, Error>> {
+        *self.until.lock() = until;
+        std::future::poll_fn(|cx| self.poll_progress(cx)).await
+    }
+
+    fn poll_progress(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Progress, Error>>> {
+        if let Poll::Ready(next) = self.responses.poll_next_unpin(cx) {
+            let Some((response, seen)) = next else { return Poll::Ready(None) };
+            self.seen = seen;
+            self.has_failed |= response.is_err();
+            let progress = response.map(|found| found.map_or(Progress::Reached, Progress::Watched));
+            return Poll::Ready(Some(progress));
+        }
+        while let Some(check) = ready!(self.outage_checks.poll_next_unpin(cx)) {
+            // Reads may work although the source keeps failing, so it must get through a whole interval.
+            let has_failed = std::mem::take(&mut self.has_failed);
+            if !has_failed {
+                return Poll::Ready(Some(check.map(|()| Progress::Quiet)));
+            }
+        }
+        Poll::Pending
+    }
 }
 
 impl Stream for Changes {
     type Item = Result<Watched, Error>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        let next = ready!(self.items.poll_next_unpin(cx));
-        Poll::Ready(next.map(|(item, seen)| {
-            self.seen = seen;
-            item
-        }))
+        loop {
+            return Poll::Ready(match ready!(self.poll_progress(cx)) {
+                Some(Ok(Progress::Watched(watched))) => Some(Ok(watched)),
+                Some(Ok(Progress::Reached | Progress::Quiet)) => continue,
+                Some(Err(error)) => Some(Err(error)),
+                None => None,
+            });
+        }
     }
 }
 
@@ -104,6 +182,10 @@ struct Unsupported {
 
 impl ChangeSource for Unsupported {
     async fn next_change(&mut self) -> Option<Result<Watched, Error>> {
+        Some(Err(self.error.clone()))
+    }
+
+    async fn next_change_until(&mut self, _: Revision) -> Option<Result<Option<Watched>, Error>> {
         Some(Err(self.error.clone()))
     }
 

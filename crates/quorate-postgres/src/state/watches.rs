@@ -35,6 +35,8 @@ struct Page {
 pub(super) struct Request {
     prefix: Bytes,
     seen: Seen,
+    /// The revision at which the watch wants its page even if that is empty.
+    until: Option<Revision>,
     is_urgent: bool,
     reply: oneshot::Sender<Page>,
 }
@@ -47,16 +49,16 @@ impl Watch {
             page: Page { seen, changes: VecDeque::new(), has_more: true, fault: None },
         }
     }
-}
 
-impl ChangeSource for Watch {
-    async fn next_change(&mut self) -> Option<Result<Watched, Error>> {
+    /// The next change, or `Ok(None)` if there is none up to `until`.
+    async fn next(&mut self, until: Option<Revision>) -> Option<Result<Option<Watched>, Error>> {
         if self.page.changes.is_empty() {
             let (reply, page) = oneshot::channel();
             let request = Request {
                 prefix: self.prefix.clone(),
                 seen: self.page.seen,
-                is_urgent: self.page.has_more,
+                until,
+                is_urgent: self.page.has_more || until.is_some(),
                 reply,
             };
             self.link.0.watches.send(request).await.ok()?;
@@ -65,9 +67,22 @@ impl ChangeSource for Watch {
         if let Some(fault) = self.page.fault.take() {
             return Some(Err(NotDone::from(fault).into()));
         }
-        let (change, seen) = self.page.changes.pop_front()?;
+        let Some((change, seen)) = self.page.changes.pop_front() else { return Some(Ok(None)) };
         self.page.seen = seen;
-        Some(Ok(change))
+        Some(Ok(Some(change)))
+    }
+}
+
+impl ChangeSource for Watch {
+    async fn next_change(&mut self) -> Option<Result<Watched, Error>> {
+        self.next(None).await?.transpose()
+    }
+
+    async fn next_change_until(
+        &mut self,
+        revision: Revision,
+    ) -> Option<Result<Option<Watched>, Error>> {
+        self.next(Some(revision)).await
     }
 
     fn position(&self) -> Seen {
@@ -99,9 +114,11 @@ pub(super) async fn run(connection: Arc<Connection>, mut requests: mpsc::Receive
         next = Instant::now() + EVERY;
         let pages = poll(&connection, &waiting).await;
         for (request, page) in std::mem::take(&mut waiting).into_iter().zip(pages) {
-            if page.changes.is_empty() && page.fault.is_none() {
+            let is_reached = request.until.is_some_and(|until| page.seen.revision >= until);
+            if page.changes.is_empty() && page.fault.is_none() && !is_reached {
                 waiting.push(Request { seen: page.seen, is_urgent: page.has_more, ..request });
             } else {
+                // An error means that the watch was dropped.
                 let _ = request.reply.send(page);
             }
         }
@@ -156,7 +173,8 @@ async fn poll(connection: &Connection, watches: &[Request]) -> Vec<Page> {
 }
 
 fn page(seen: Seen, rows: &[Row], oldest: Revision, newest: Revision) -> Page {
-    if seen.revision < oldest {
+    // A position beyond the newest revision means that the database was restored.
+    if seen.revision < oldest || seen.revision > newest {
         let changes = [(Watched::Gap { from: seen.revision, to: newest }, newest.into())].into();
         return Page { seen, changes, has_more: false, fault: None };
     }

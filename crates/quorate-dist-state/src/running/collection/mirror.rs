@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
+use quorate_core::Unanswered;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::Collection;
-use super::events::{Event, Follower};
+use super::follower::{Follower, Update, Values, apply};
 use crate::running::error::{Error, ErrorKind};
 use crate::running::lifecycle::Lifecycle;
 use crate::running::link::Link;
@@ -19,8 +20,9 @@ use crate::running::link::Link;
 /// the cache, and the task ends with the last one.
 ///
 /// Reads wait for the first listing, so a new mirror never looks empty. After that they never wait and never touch the
-/// node. They may be stale: usually by milliseconds, but during an outage for as long as it lasts. All methods are
-/// cancel safe.
+/// node, and they see each transaction as a whole or not at all. They may be stale: usually by milliseconds, but during
+/// an outage for as long as it lasts, which [`error`](Self::error) reports. Reads fail if waiting won't help, because
+/// the node in this process has stopped or the backend refuses this client. All methods are cancel safe.
 #[derive(Clone)]
 pub struct Mirror<T> {
     cache: watch::Receiver<Cache<T>>,
@@ -31,83 +33,122 @@ pub struct Mirror<T> {
 struct Cache<T> {
     /// `None` until the first listing.
     values: Option<Values<T>>,
-    /// Why the last attempt to list or watch failed.
+    /// Why the mirror is not following its collection at the moment.
     error: Option<Error>,
+    /// Whether the task has ended, so that `error` is final.
+    has_ended: bool,
 }
-
-type Values<T> = BTreeMap<String, Result<T, Error>>;
 
 impl<T: Serialize + DeserializeOwned + Clone + Send + Sync + 'static, L: Link> Collection<T, L> {
     /// Starts a local cache of this collection.
     #[must_use]
     pub fn mirror(&self) -> Mirror<T> {
-        let (sender, cache) = watch::channel(Cache { values: None, error: None });
-        self.state.link.spawn(follow(Follower::new(self.clone()), sender));
+        let (sender, cache) = watch::channel(Cache { values: None, error: None, has_ended: false });
+        self.state.link.spawn(follow(self.clone(), CacheWriter { sender, why_ended: None }));
         Mirror { cache, wait: self.state.wait, lifecycle: self.state.lifecycle().clone() }
     }
 }
 
-async fn follow<T, L>(mut follower: Follower<T, L>, sender: watch::Sender<Cache<T>>)
+async fn follow<T, L>(collection: Collection<T, L>, mut writer: CacheWriter<T>)
 where
     T: Serialize + DeserializeOwned + Send + Sync + 'static,
     L: Link,
 {
+    let link = collection.state.link.clone();
+    let mut follower = Follower::new(collection);
     loop {
         let next = tokio::select! {
             biased;
-            () = sender.closed() => None,
+            () = writer.sender.closed() => return,
             next = follower.next() => next,
         };
-        let Some(next) = next else { return };
-        sender.send_if_modified(|cache| cache.apply(next));
+        let Some(next) = next else { break };
+        writer.sender.send_if_modified(|cache| match next {
+            Ok(update) => cache.update(update),
+            Err(error) => cache.fail(error),
+        });
+    }
+    let cause = link.stopped().await.err().unwrap_or(Unanswered::Stopped);
+    writer.why_ended = Some(cause.into());
+}
+
+/// Makes reads fail when the task ends, even by a panic or with its runtime.
+struct CacheWriter<T> {
+    sender: watch::Sender<Cache<T>>,
+    why_ended: Option<Error>,
+}
+
+impl<T> Drop for CacheWriter<T> {
+    fn drop(&mut self) {
+        let error = self.why_ended.take().unwrap_or_else(|| {
+            let why = "the task of the mirror has panicked, or its runtime has shut down";
+            Error::new(ErrorKind::Unavailable, why)
+        });
+        // Closing the channel wakes the readers. A notification would look like a change.
+        self.sender.send_if_modified(|cache| {
+            cache.error = Some(error);
+            cache.has_ended = true;
+            false
+        });
     }
 }
 
 impl<T> Cache<T> {
+    /// The error with which reads fail, because it will not pass by itself.
+    fn lasting_error(&self) -> Option<&Error> {
+        let error = self.error.as_ref()?;
+        let is_lasting = matches!(error.kind(), ErrorKind::Rejected | ErrorKind::LockLost);
+        (is_lasting || self.has_ended).then_some(error)
+    }
+
     /// Whether a read has nothing to wait for.
     fn is_settled(&self) -> bool {
-        self.values.is_some()
-            || self.error.as_ref().is_some_and(|error| error.kind() == ErrorKind::Rejected)
+        self.values.is_some() || self.lasting_error().is_some()
     }
 
     /// Returns whether readers must be woken.
-    fn apply(&mut self, event: Result<Event<Result<T, Error>>, Error>) -> bool {
-        let event = match event {
-            Ok(event) => event,
-            Err(error) => {
-                if self.error.is_none() {
-                    tracing::warn!(%error, "a mirror cannot follow its collection; retrying");
-                }
-                self.error = Some(error);
-                return self.values.is_none() && self.is_settled();
-            }
-        };
-        self.error = None;
+    fn fail(&mut self, error: Error) -> bool {
+        if self.error.is_none() {
+            tracing::warn!(%error, "a mirror cannot follow its collection; retrying");
+        }
+        let could_be_read = self.lasting_error().is_none();
+        self.error = Some(error);
+        could_be_read && self.lasting_error().is_some()
+    }
+
+    /// Returns whether readers must be woken.
+    fn update(&mut self, update: Update<T>) -> bool {
+        if self.error.take().is_some() {
+            tracing::info!("a mirror follows its collection again");
+        }
         let values = self.values.get_or_insert_default();
-        let warn = |key: &String, value: &Result<T, Error>| {
-            // Warn only once about a key that stays undecodable.
-            if let Err(error) = value
-                && !matches!(values.get(key), Some(Err(_)))
-            {
-                tracing::warn!(%error, "a mirror leaves a value out");
-            }
-        };
-        match event {
-            Event::Reset(all) => {
+        match update {
+            Update::Listing(all) => {
                 for (key, value) in &all {
-                    warn(key, value);
+                    warn_if_newly_undecodable(values, key, value);
                 }
                 *values = all;
+                true
             }
-            Event::Set(key, value) => {
-                warn(&key, &value);
-                values.insert(key, value);
-            }
-            Event::Delete(key) => {
-                values.remove(&key);
+            Update::Changes(changes) => {
+                let has_changed = !changes.is_empty();
+                for (key, value) in changes {
+                    if let Some(value) = &value {
+                        warn_if_newly_undecodable(values, &key, value);
+                    }
+                    apply(values, key, value);
+                }
+                has_changed
             }
         }
-        true
+    }
+}
+
+fn warn_if_newly_undecodable<T>(values: &Values<T>, key: &str, value: &Result<T, Error>) {
+    if let Err(error) = value
+        && !matches!(values.get(key), Some(Err(_)))
+    {
+        tracing::warn!(%error, "a mirror leaves a value out");
     }
 }
 
@@ -116,17 +157,19 @@ impl<T: Clone> Mirror<T> {
     ///
     /// # Errors
     ///
-    /// [`Decode`](ErrorKind::Decode), or [`Unavailable`](ErrorKind::Unavailable) if the first listing does not arrive
-    /// within the timeout of the collection.
+    /// - [`Decode`](ErrorKind::Decode) if the stored value is not a `T`.
+    /// - [`Unavailable`](ErrorKind::Unavailable) if the first listing does not arrive within the timeout of the
+    ///   collection, or the node in this process has stopped.
+    /// - [`Rejected`](ErrorKind::Rejected) if that node has failed, or the backend refuses this client.
     pub async fn get(&self, key: &str) -> Result<Option<T>, Error> {
         self.read(|values| values.get(key).cloned()).await?.transpose()
     }
 
-    /// All cached values, without those that cannot be decoded.
+    /// All cached values, without those that cannot be decoded: [`error`](Self::error) reports them.
     ///
     /// # Errors
     ///
-    /// [`Unavailable`](ErrorKind::Unavailable), as for [`get`](Self::get).
+    /// As [`get`](Self::get), except for `Decode`.
     pub async fn list(&self) -> Result<BTreeMap<String, T>, Error> {
         let valid = |(key, value): (&String, &Result<T, Error>)| {
             Some((key.clone(), value.as_ref().ok()?.clone()))
@@ -134,22 +177,36 @@ impl<T: Clone> Mirror<T> {
         self.read(|values| values.iter().filter_map(valid).collect()).await
     }
 
+    /// Why the cache is stale or incomplete; `None` if it is current. Use it in a health check, for example.
+    ///
+    /// An outage shows here within 7 s, and until a few seconds after its end. Otherwise this is the
+    /// [`Decode`](ErrorKind::Decode) error of the first value that [`list`](Self::list) leaves out, which takes a scan.
+    #[must_use]
+    pub fn error(&self) -> Option<Error> {
+        let cache = self.cache.borrow();
+        match (&cache.error, &cache.values) {
+            (Some(error), _) => Some(error.clone()),
+            (None, Some(values)) => values.values().find_map(|value| value.as_ref().err()).cloned(),
+            (None, None) => Some(no_listing()),
+        }
+    }
+
     /// Waits until the cache has changed since this handle last returned from here. The first listing is a change.
     ///
     /// # Errors
     ///
     /// [`Unavailable`](ErrorKind::Unavailable) once a [`Runner`](crate::running::Runner) drains its tasks, or the node
-    /// in this process has stopped. A loop of `while mirror.changed().await.is_ok()` therefore ends with the service.
+    /// in this process has stopped; [`Rejected`](ErrorKind::Rejected) if it has failed. A loop of
+    /// `while mirror.changed().await.is_ok()` therefore ends with the service.
     pub async fn changed(&mut self) -> Result<(), Error> {
-        let cause = tokio::select! {
+        let shutting_down = || Error::new(ErrorKind::Unavailable, "this process is shutting down");
+        tokio::select! {
             biased;
-            () = self.lifecycle.watches_end() => "this process is shutting down",
-            changed = self.cache.changed(), if !self.lifecycle.is_draining() => match changed {
-                Ok(()) => return Ok(()),
-                Err(_) => "the node has stopped",
-            },
-        };
-        Err(Error::new(ErrorKind::Unavailable, cause))
+            () = self.lifecycle.watches_end() => Err(shutting_down()),
+            changed = self.cache.changed(), if !self.lifecycle.is_draining() => {
+                changed.map_err(|_| self.error().unwrap_or_else(shutting_down))
+            }
+        }
     }
 
     async fn read<R>(&self, read: impl FnOnce(&Values<T>) -> R) -> Result<R, Error> {
@@ -158,14 +215,16 @@ impl<T: Clone> Mirror<T> {
             let _ = timeout(self.wait, self.cache.clone().wait_for(Cache::is_settled)).await;
         }
         let cache = self.cache.borrow();
-        match (&cache.values, &cache.error) {
-            (Some(values), _) => Ok(read(values)),
-            (None, Some(error)) => Err(error.clone()),
-            (None, None) => {
-                Err(Error::new(ErrorKind::Unavailable, "the mirror has no listing yet"))
-            }
+        match (&cache.values, cache.lasting_error()) {
+            (_, Some(error)) => Err(error.clone()),
+            (Some(values), None) => Ok(read(values)),
+            (None, None) => Err(cache.error.clone().unwrap_or_else(no_listing)),
         }
     }
+}
+
+fn no_listing() -> Error {
+    Error::new(ErrorKind::Unavailable, "the mirror has no listing yet")
 }
 
 impl<T> fmt::Debug for Mirror<T> {

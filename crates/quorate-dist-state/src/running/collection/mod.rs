@@ -4,8 +4,11 @@
 //! them, each in a file of its own.
 
 pub(super) mod events;
+mod feed;
+mod follower;
 pub(super) mod mirror;
 pub(crate) mod service_registration;
+mod unknown_fields;
 mod update;
 
 use std::collections::BTreeMap;

@@ -11,6 +11,7 @@ use tokio::time::{sleep, timeout};
 use tracing::Instrument as _;
 use tracing::field::Empty;
 
+use super::unknown_fields::{Versions, with_unknown_fields};
 use super::{Collection, decode, encode};
 use crate::protocol::command::{Expected, Op};
 use crate::protocol::item::{Item, Revision};
@@ -25,8 +26,11 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     /// Changes the value of `key` atomically, and returns the new value.
     ///
     /// `change` runs again if another writer was faster, so it should have no side effects. `Ok` means that exactly
-    /// one of its results was committed, [`Unknown`](ErrorKind::Unknown) at most one, and any other error none. Fields
-    /// of the stored JSON that `T` does not know are dropped.
+    /// one of its results was committed, [`Unknown`](ErrorKind::Unknown) at most one, and any other error none.
+    ///
+    /// Fields of the stored JSON that `T` does not know are kept, at any depth, so that an older program does not erase
+    /// those of a newer one. An element of an array keeps them if it is unchanged, or changed in its place while the
+    /// array keeps its length. Use [`set`](Self::set) to remove them.
     ///
     /// # Errors
     ///
@@ -90,17 +94,11 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
                     Some(item) => decode(&key, &item.value)?,
                     None => missing().ok_or(ErrorKind::NotFound)?,
                 };
+                let before = serde_json::to_string(&value).ok();
                 if let Err(refusal) = change(&mut value) {
                     return Ok(Err(refusal));
                 }
-                // A value that cannot be read back, such as NaN, would fail all later calls.
-                let new = encode(&key, &value)?;
-                decode::<T>(&key, &new).map_err(|_| {
-                    Error::new(
-                        ErrorKind::Rejected,
-                        "the new value could not be read back from JSON",
-                    )
-                })?;
+                let new = encode_changed(&key, current.as_ref(), before, &value)?;
                 current = match update.swap(revision(current.as_ref()), new).await? {
                     Swap::Done => return Ok(Ok(value)),
                     Swap::Conflict(newer) => update.after_conflict(newer, attempts, &place).await?,
@@ -116,6 +114,26 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
         span.record("outcome", outcome);
         result.map_err(|error| error.at(&key))
     }
+}
+
+/// Encodes the changed `value`, with the unknown fields of `stored`. `before` is its JSON before the change.
+fn encode_changed<T: Serialize + DeserializeOwned>(
+    key: &[u8],
+    stored: Option<&Item>,
+    before: Option<String>,
+    value: &T,
+) -> Result<Bytes, Error> {
+    let new = encode(key, value)?;
+    // A value that cannot be read back, such as NaN, would fail all later calls.
+    decode::<T>(key, &new).map_err(|_| {
+        Error::new(ErrorKind::Rejected, "the new value could not be read back from JSON")
+    })?;
+    let merged = || {
+        let stored = str::from_utf8(&stored?.value).ok()?;
+        let after = str::from_utf8(&new).ok()?;
+        with_unknown_fields::<T>(Versions { stored, before: &before?, after })
+    };
+    Ok(merged().map_or(new, Bytes::from))
 }
 
 fn infallible<T>(

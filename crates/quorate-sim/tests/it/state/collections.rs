@@ -11,30 +11,11 @@ use quorate_sim::Direction;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use crate::support::scene::{at, client_of, crash, node, note, now, partition, play};
+use super::over_both_links;
+use crate::support::scene::{at, crash, node, note, now, partition, play};
 use crate::support::tricky_link::{Trick, Tricky};
 
 const SECOND: Duration = Duration::from_secs(1);
-
-/// Runs `$check(state)` in process 1: through its own node, and as a client of node 2. `n0` leads.
-macro_rules! over_both_links {
-    ($faults:expr, $check:ident) => {
-        for is_remote in [false, true] {
-            let notes = play((1, 40), $faults, move |me| async move {
-                let node = node(&me).await?;
-                if me.index() == 1 {
-                    match is_remote {
-                        true => $check(client_of(&me, 2).await?).await?,
-                        false => $check(node.state()).await?,
-                    }
-                    note(&me, "done");
-                }
-                Ok(())
-            });
-            notes.time("done");
-        }
-    };
-}
 
 fn kind<T: std::fmt::Debug>(result: Result<T, quorate::Error>) -> ErrorKind {
     result.expect_err("the call fails").kind()

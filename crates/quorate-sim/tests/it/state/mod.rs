@@ -3,5 +3,27 @@
 pub(crate) mod collections;
 pub(crate) mod collections_under_faults;
 pub(crate) mod direct_reads;
+mod readers;
 pub(crate) mod reads_in_the_loop;
 mod session_pool;
+
+/// Runs `$check(state)` in process 1: through its own node, and as a client of node 2. `n0` leads.
+macro_rules! over_both_links {
+    ($faults:expr, $check:ident) => {
+        for is_remote in [false, true] {
+            let notes = $crate::support::scene::play((1, 40), $faults, move |me| async move {
+                let node = $crate::support::scene::node(&me).await?;
+                if me.index() == 1 {
+                    match is_remote {
+                        true => $check($crate::support::scene::client_of(&me, 2).await?).await?,
+                        false => $check(node.state()).await?,
+                    }
+                    $crate::support::scene::note(&me, "done");
+                }
+                Ok(())
+            });
+            notes.time("done");
+        }
+    };
+}
+use over_both_links;

@@ -215,6 +215,16 @@ impl ChangeSource for Watch {
         self.next().await.map(Ok)
     }
 
+    async fn next_change_until(
+        &mut self,
+        revision: Revision,
+    ) -> Option<Result<Option<Watched>, Error>> {
+        match &mut self.0 {
+            BackendWatch::Node(watch) => watch.next_change_until(revision).await,
+            BackendWatch::Other(_) => Some(Ok(None)),
+        }
+    }
+
     fn position(&self) -> Seen {
         self.seen()
     }

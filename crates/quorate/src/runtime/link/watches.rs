@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_dist_state::running::{ChangeSource, Error};
-use quorate_dist_state::{Query, ReadLevel, Seen, Watched};
+use quorate_dist_state::{Query, ReadLevel, Revision, Seen, Watched};
 
 use super::local::Local;
 use crate::runtime::inner::{Inner, Reading, change_size};
@@ -23,6 +23,23 @@ pub(crate) struct NodeWatch {
 impl ChangeSource for NodeWatch {
     async fn next_change(&mut self) -> Option<Result<Watched, Error>> {
         self.next().await.map(Ok)
+    }
+
+    async fn next_change_until(
+        &mut self,
+        revision: Revision,
+    ) -> Option<Result<Option<Watched>, Error>> {
+        loop {
+            let found = self.reading.after(&mut self.seen);
+            if found.is_some() || self.seen.revision >= revision {
+                return Some(Ok(found));
+            }
+            if self.inner.stop.ended().is_set() {
+                return None;
+            }
+            // This node is behind, and the changes of other keys don't wake the reader.
+            self.inner.calls.sleep(CATCH_UP_POLL).await;
+        }
     }
 
     fn position(&self) -> Seen {
@@ -109,6 +126,8 @@ impl NodeWatch {
         Some(changes)
     }
 }
+
+const CATCH_UP_POLL: Duration = Duration::from_millis(5);
 
 /// The most changes in one response to a remote client.
 const BATCH_MAX: usize = 256;

@@ -1,0 +1,89 @@
+//! Requests that wait for changes.
+//!
+//! A node keeps a limited number of waiting requests for each client. Streams, mirrors and jobs take only part of them,
+//! so that waits for locks still fit. Beyond that part they ask once a second, with requests that don't wait.
+
+use std::time::Duration;
+
+use quorate_dist_state::{Answer, ClientCall, Found, WAITS_MAX, WaitCall};
+use tokio::sync::Semaphore;
+
+use crate::client::{Remote, unexpected};
+use crate::error::WriteError;
+use crate::retries::Retry;
+
+/// The requests that one client may have open.
+#[derive(Debug)]
+pub(crate) struct PollSlots {
+    long: Semaphore,
+    short: Semaphore,
+}
+
+impl PollSlots {
+    pub(crate) const fn new() -> Self {
+        Self {
+            long: Semaphore::const_new(LONG_POLLS_MAX),
+            short: Semaphore::const_new(SHORT_POLLS_MAX),
+        }
+    }
+}
+
+impl Remote {
+    /// Waits up to `wait` for a change: at the node if a slot is free, and otherwise here.
+    pub(crate) async fn poll(&self, call: WaitCall, wait: Duration) -> Result<Found, WriteError> {
+        if let Ok(_slot) = self.poll_slots.long.try_acquire() {
+            return self.long_poll(call, wait).await;
+        }
+        let found = self.short_poll(call.clone()).await?;
+        if is_unchanged(&call, &found) {
+            tokio::time::sleep(wait.min(POLL_EVERY)).await;
+        }
+        Ok(found)
+    }
+
+    /// Lets the node wait for a change, and expects its response within `wait`.
+    pub(crate) async fn long_poll(
+        &self,
+        call: WaitCall,
+        wait: Duration,
+    ) -> Result<Found, WriteError> {
+        // A watch that misses the response keeps its old position, which soon falls out of the node's buffer.
+        let is_watch = matches!(call, WaitCall::Watch { .. });
+        let hold = if is_watch { wait.saturating_sub(RESPOND_WITHIN) } else { wait };
+        self.send_poll(call, wait, hold).await
+    }
+
+    /// Asks for the changes that the node has now.
+    pub(crate) async fn short_poll(&self, call: WaitCall) -> Result<Found, WriteError> {
+        // The semaphore is never closed.
+        let _slot = self.poll_slots.short.acquire().await;
+        self.send_poll(call, RESPOND_WITHIN, Duration::ZERO).await
+    }
+
+    async fn send_poll(
+        &self,
+        call: WaitCall,
+        wait: Duration,
+        hold: Duration,
+    ) -> Result<Found, WriteError> {
+        match self.ask_holding(ClientCall::Wait(call), wait, hold, Retry::Numbered).await? {
+            Answer::Found { found, .. } => Ok(found),
+            _ => Err(unexpected()),
+        }
+    }
+}
+
+fn is_unchanged(call: &WaitCall, found: &Found) -> bool {
+    match (call, found) {
+        (WaitCall::Change { seen, .. }, Found::Changed(number)) => seen == number,
+        (_, Found::Watched { changes, .. }) => changes.is_empty(),
+        _ => true,
+    }
+}
+
+const LONG_POLLS_MAX: usize = 512;
+const SHORT_POLLS_MAX: usize = 64;
+const _: () = assert!(LONG_POLLS_MAX + SHORT_POLLS_MAX < WAITS_MAX);
+
+const POLL_EVERY: Duration = Duration::from_secs(1);
+const RESPOND_WITHIN: Duration = Duration::from_secs(5);

@@ -1,0 +1,68 @@
+//! [`Feed`]: the changes of a collection, in whole transactions.
+
+use std::mem;
+
+use crate::protocol::item::Revision;
+use crate::protocol::key_change::{KeyChange, Watched};
+use crate::running::error::Error;
+use crate::running::watch::{Changes, Progress};
+
+pub(super) struct Feed {
+    changes: Changes,
+    /// The changes of a revision that may have more.
+    open: Vec<KeyChange>,
+}
+
+pub(super) enum FeedItem {
+    /// All changes of one revision. There is at least one.
+    Transaction(Vec<KeyChange>),
+    /// All transactions up to the revision that the caller asked for have been returned.
+    Reached,
+    /// Nothing has changed lately, and there is no outage.
+    Quiet,
+    /// Changes are missing.
+    Gap,
+}
+
+impl Feed {
+    pub(super) const fn new(changes: Changes) -> Self {
+        Self { changes, open: Vec::new() }
+    }
+
+    /// The next item, or `None` once the node in this process has stopped. After an error, the feed continues.
+    pub(super) async fn next(
+        &mut self,
+        until: Option<Revision>,
+    ) -> Option<Result<FeedItem, Error>> {
+        loop {
+            let open = self.open.first().map(|change| change.revision);
+            let target = open.or(until);
+            if target.is_some_and(|target| self.changes.seen().revision >= target) {
+                return Some(Ok(self.close()));
+            }
+            let item = match self.changes.progress(target).await? {
+                Ok(Progress::Watched(Watched::Changed(change))) => {
+                    if open.is_none_or(|open| open == change.revision) {
+                        self.open.push(change);
+                        continue;
+                    }
+                    FeedItem::Transaction(mem::replace(&mut self.open, vec![change]))
+                }
+                Ok(Progress::Watched(Watched::Gap { .. })) => FeedItem::Gap,
+                Ok(Progress::Reached) => self.close(),
+                Ok(Progress::Quiet) => FeedItem::Quiet,
+                Err(error) => return Some(Err(error)),
+            };
+            return Some(Ok(item));
+        }
+    }
+
+    /// Returns the open transaction, which is known to be complete, if there is one.
+    fn close(&mut self) -> FeedItem {
+        if self.open.is_empty() {
+            FeedItem::Reached
+        } else {
+            FeedItem::Transaction(mem::take(&mut self.open))
+        }
+    }
+}
