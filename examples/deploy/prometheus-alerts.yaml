@@ -115,19 +115,28 @@ groups:
   - name: quorate-jobs
     rules:
       - alert: QuorateJobFailing
-        expr: max by (job, exported_job) (quorate_job_failed_attempts) > 0
-        for: 5m
+        expr: max by (job, exported_job) (quorate_job_problem{problem=~"gave_up|failing"}) == 1
+        for: 1m
         labels: { severity: warning }
         annotations:
           summary: "Job {{ $labels.exported_job }} keeps failing, or has given up"
           description: >-
-            Read its error in `quoratectl jobs`. Then fix it and `run` it, or `cancel`, `pause` or `forget` it:
+            Read its error in `quoratectl status`. Then fix it and `run` it, or `cancel`, `pause` or `forget` it:
             docs/guides/jobs.md#operating-jobs
 
       - alert: QuorateJobLate
-        expr: time() - max by (job, exported_job) (quorate_job_next_run_timestamp_seconds) > 3600
+        expr: max by (job, exported_job) (quorate_job_problem{problem="overdue"}) == 1
+        for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "Job {{ $labels.exported_job }} is {{ $value | humanizeDuration }} late"
+          summary: "Job {{ $labels.exported_job }} is overdue"
           description: >-
-            Start its program, or check whether a run hangs. Raise the threshold if a healthy run takes over an hour.
+            `quoratectl status` says whether no process offers it or a run hangs: docs/guides/jobs.md#operating-jobs
+
+      - alert: QuoratePrimaryFailing
+        expr: max by (job) (quorate_failover_work_failing) == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: The work of the primary keeps failing
+          description: "Read its error in `quoratectl status`: docs/guides/failover.md"

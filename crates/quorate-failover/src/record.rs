@@ -50,8 +50,20 @@ pub struct PrimaryFailure {
     pub error: String,
     /// The wall clock of that node, in milliseconds since 1970.
     pub at_ms: u64,
+    /// How many failures on any node this one completes, each within two minutes of the one before.
+    #[serde(default)]
+    pub in_a_row: u32,
     #[serde(flatten)]
     pub(crate) later: LaterFields,
+}
+
+impl PrimaryFailure {
+    /// Whether a failure at `now_ms` would continue the row.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn is_recent(&self, now_ms: u64) -> bool {
+        self.at_ms.abs_diff(now_ms) < ROW_ENDS_AFTER_MS
+    }
 }
 
 /// A node that can become primary.
@@ -226,6 +238,9 @@ impl Record {
         self.changes.drain(..surplus);
     }
 }
+
+/// The longest pause after a failure, the minute after which the work counts as stable, and a margin.
+const ROW_ENDS_AFTER_MS: u64 = 120_000;
 
 const HOUR_MS: u64 = 3_600_000;
 

@@ -27,7 +27,8 @@ pub use quorate_health::{ComponentType, InvalidCheck, Overall, Recovery};
 #[doc(hidden)]
 pub use {
     crate::runtime::{
-        BackupError, DiskLease, KeyringError, Local, LockStats, OperationKindStats, OperationStats,
+        BackupError, DiskLease, FailingJob, JobProblem, KeyringError, Local, LockStats,
+        OperationKindStats, OperationStats, is_primary_failing,
     },
     quorate_storage::{DataDirError, OpenError},
     quorate_tokio::{BindError, KeyError, KeyringError as RingError, TransportStats},

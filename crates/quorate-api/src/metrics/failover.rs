@@ -9,6 +9,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
+use quorate::status::is_primary_failing;
 use quorate::{FailoverKind, FailoverStatus, NodeId};
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -22,6 +23,7 @@ pub(crate) struct FailoverMetrics {
     events: Family<Event, Counter>,
     without_primary: Gauge<f64, AtomicU64>,
     is_primary: Gauge,
+    is_failing: Gauge,
     /// The wall clock at the start. Earlier changes belong to an earlier run of this node.
     started_ms: u64,
     /// The newest counted epoch.
@@ -36,6 +38,7 @@ impl Default for FailoverMetrics {
             events: Family::default(),
             without_primary: Gauge::default(),
             is_primary: Gauge::default(),
+            is_failing: Gauge::default(),
             started_ms: u64::try_from(now.as_millis()).unwrap_or(u64::MAX),
             counted: AtomicU64::new(0),
         }
@@ -59,11 +62,17 @@ impl FailoverMetrics {
             "1 if this node is the primary",
             self.is_primary.clone(),
         );
+        registry.register(
+            "quorate_failover_work_failing",
+            "1 if the work of the primary keeps failing",
+            self.is_failing.clone(),
+        );
     }
 
     /// Counts the changes since the last call that made `me` the primary.
     pub(crate) fn observe(&self, me: &NodeId, status: &FailoverStatus) {
         self.is_primary.set(status.is_primary.into());
+        self.is_failing.set(is_primary_failing(status).into());
         // The epoch of the status may be newer than the newest change, which is written after the lock.
         let newest = status.changes.last().map_or(0, |change| change.epoch.0);
         let counted = self.counted.fetch_max(newest, Ordering::Relaxed);

@@ -4,6 +4,7 @@ use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use quorate::jobs::JobStatus;
+use quorate::status::{FailingJob, JobProblem};
 
 use super::labels::escaped;
 use super::metric_set::metric_set;
@@ -11,6 +12,12 @@ use super::metric_set::metric_set;
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct Job {
     job: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct Problem {
+    job: String,
+    problem: &'static str,
 }
 
 metric_set! {
@@ -23,6 +30,8 @@ metric_set! {
         next_run: Family<Job, Gauge> = "quorate_job_next_run_timestamp_seconds",
         /// due times of a job that have passed without a run
         missed: Family<Job, Gauge> = "quorate_job_missed_runs",
+        /// 1 if the health summary reports this problem of a job
+        problem: Family<Problem, Gauge> = "quorate_job_problem",
         /// 1 if a job is paused
         paused: Family<Job, Gauge> = "quorate_job_paused",
     }
@@ -30,7 +39,8 @@ metric_set! {
 
 impl JobMetrics {
     /// Updates the gauges.
-    pub(super) fn observe(&self, jobs: &[JobStatus]) {
+    pub(super) fn observe(&self, jobs: &[JobStatus], failing: &[FailingJob]) {
+        self.observe_problems(jobs, failing);
         for family in
             [&self.failed_attempts, &self.last_success, &self.next_run, &self.missed, &self.paused]
         {
@@ -51,6 +61,26 @@ impl JobMetrics {
                     family.get_or_create(&label).set(value.try_into().unwrap_or(i64::MAX));
                 }
             }
+        }
+    }
+
+    fn observe_problems(&self, jobs: &[JobStatus], failing: &[FailingJob]) {
+        let set = |job: &str, problem, value| {
+            let problem = match problem {
+                JobProblem::GaveUp => "gave_up",
+                JobProblem::Failing => "failing",
+                JobProblem::Overdue => "overdue",
+            };
+            self.problem.get_or_create(&Problem { job: escaped(job), problem }).set(value);
+        };
+        self.problem.clear();
+        for job in jobs {
+            for problem in [JobProblem::GaveUp, JobProblem::Failing, JobProblem::Overdue] {
+                set(&job.name, problem, 0);
+            }
+        }
+        for job in failing {
+            set(&job.name, job.problem, 1);
         }
     }
 }

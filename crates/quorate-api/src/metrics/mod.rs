@@ -253,7 +253,7 @@ impl Metrics {
         // page without them.
         let registry = self.registry.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         self.observe(node, &replicas);
-        self.jobs.observe(&jobs);
+        self.jobs.observe(&jobs, &node.cluster().failing_jobs());
         self.limits.observe(&node.limits());
         if let Ok(failover) = &failover {
             self.failover.observe(node.id(), failover);

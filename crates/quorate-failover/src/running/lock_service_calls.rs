@@ -123,9 +123,17 @@ impl<S: LockService> Group<S> {
     pub(super) async fn record_failure(&self, failure: &PrimaryFailure) -> Result<(), Unanswered> {
         while let Some((text, version)) = self.service.get(&self.record()).await? {
             let mut record = parse(&text)?;
-            let before = record.last_failure.replace(failure.clone());
-            let is_outdated = before.is_some_and(|before| before.epoch >= failure.epoch);
-            if is_outdated || self.write(version, &record).await? {
+            let mut in_a_row: u32 = 1;
+            if let Some(before) = &record.last_failure {
+                if before.epoch >= failure.epoch {
+                    break;
+                }
+                if before.is_recent(failure.at_ms) {
+                    in_a_row = before.in_a_row.saturating_add(1);
+                }
+            }
+            record.last_failure = Some(PrimaryFailure { in_a_row, ..failure.clone() });
+            if self.write(version, &record).await? {
                 break;
             }
         }

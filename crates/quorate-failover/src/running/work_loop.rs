@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use quorate_core::{FencingToken, LockService, NodeId, Unanswered, millis, since_1970};
-use quorate_lock::internal::{Ending, FORGIVE_AFTER, described, run_attempt};
+use quorate_lock::internal::{ERROR_MAX, Ending, FORGIVE_AFTER, described, run_attempt};
 use quorate_lock::{Lock, RunError, repeat};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
@@ -78,8 +78,8 @@ impl<S: LockService + Clone + 'static> Failover<S> {
         Ok(())
     }
 
-    /// Like [`try_run`](Self::try_run), but the result of `work` is only logged, and a panic reaches the caller. `work` owns
-    /// the guard, so its future gives up the role by dropping or releasing it. If the guard never gets into that future,
+    /// Like [`try_run`](Self::try_run), but an error of `work` doesn't lengthen the pause, and a panic reaches the caller.
+    /// `work` owns the guard, so its future gives up the role by dropping or releasing it. If the guard never gets into that future,
     /// the node has the role until the future ends.
     #[doc(hidden)]
     pub fn run<F, W>(
@@ -94,14 +94,23 @@ impl<S: LockService + Clone + 'static> Failover<S> {
         let failover = self.clone();
         async move {
             let mut pauses = Pauses::new();
-            while let Some(Granted { guard, role, .. }) = failover.next_turn().await? {
+            while let Some(Granted { guard, role, node, group, .. }) = failover.next_turn().await? {
                 let began = Instant::now();
+                let epoch = guard.token();
                 let (program, stand_in) = guard.lend(&mut work);
-                if let Some(outcome) = while_primary(&role, program).await {
-                    tracing::info!(?outcome, "the primary's task has exited");
-                }
+                let outcome = while_primary(&role, program).await.map(|it| format!("{it:?}"));
                 drop(stand_in);
-                let restart = pauses.after_return(began, role.borrow().is_taken_away());
+                let was_asked_to_end = role.borrow().is_taken_away();
+                let restart = pauses.after_return(began, was_asked_to_end);
+                if let Some(outcome) = outcome {
+                    tracing::info!(%outcome, "the primary's task has exited");
+                    if let Some(error) = error_in(&outcome)
+                        && !was_asked_to_end
+                        && group.service.stopping().now_or_never().is_none()
+                    {
+                        record_failure(&group, node, epoch, error).await;
+                    }
+                }
                 failover.pause_until(restart).await;
             }
             Ok(())
@@ -128,6 +137,12 @@ impl<S: LockService + Clone + 'static> Failover<S> {
     }
 }
 
+/// The error in the debug text of a `Result`. [`Failover::run`] accepts any type of result, so it has nothing else to go by.
+fn error_in(outcome: &str) -> Option<String> {
+    let error = outcome.strip_prefix("Err(")?.strip_suffix(')')?;
+    Some(error.chars().take(ERROR_MAX).collect())
+}
+
 async fn record_failure(
     group: &Group<impl LockService>,
     node: NodeId,
@@ -136,7 +151,8 @@ async fn record_failure(
 ) {
     tracing::warn!(error, "the primary's work has failed, so this node gives up the role");
     let at_ms = millis(since_1970());
-    let failure = PrimaryFailure { node, epoch, error, at_ms, later: LaterFields::new() };
+    let failure =
+        PrimaryFailure { node, epoch, error, at_ms, in_a_row: 1, later: LaterFields::new() };
     if let Err(error) = repeat(RECORD_WITHIN, || group.record_failure(&failure)).await {
         tracing::warn!(%error, "could not record the failure of the primary's work");
     }

@@ -20,6 +20,7 @@ mod outside_failover;
 mod promises;
 mod runner;
 #[cfg(feature = "axum")]
+mod service_work;
 mod shop;
 mod sources;
 mod state;

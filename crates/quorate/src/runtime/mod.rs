@@ -20,7 +20,7 @@ mod inner;
 mod link;
 mod upgrades;
 
-pub use diagnosis::{Level, StopGuard, Verdict};
+pub use diagnosis::{Level, StopGuard, Verdict, is_primary_failing};
 pub use driver::{DiskLease, NodeBuilder, StartError};
 pub use error::{ReadError, StopReason, TransferError, WriteError};
 pub use handles::{
@@ -29,7 +29,8 @@ pub use handles::{
     RolledBackWrites, StopDelay, Transferred,
 };
 pub use inner::{
-    KeyStatus, Keyring, KeyringError, Leadership, LockStats, OperationKindStats, OperationStats,
+    FailingJob, JobProblem, KeyStatus, Keyring, KeyringError, Leadership, LockStats,
+    OperationKindStats, OperationStats,
 };
 pub use link::{
     ApplyError, BackupError, Collection, Local, Lock, Runner, Session, State, StateMachineHandle,

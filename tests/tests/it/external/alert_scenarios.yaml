@@ -45,9 +45,26 @@ tests:
   - name: two nodes report one failing job
     interval: 1m
     input_series:
-      - { series: 'quorate_job_failed_attempts{job="quorate", instance="a", exported_job="j"}', values: 2x10 }
-      - { series: 'quorate_job_failed_attempts{job="quorate", instance="b", exported_job="j"}', values: 2x10 }
+      - { series: 'quorate_job_problem{job="quorate", instance="a", exported_job="j", problem="failing"}', values: 1x10 }
+      - { series: 'quorate_job_problem{job="quorate", instance="b", exported_job="j", problem="failing"}', values: 1x10 }
     promql_expr_test:
       - expr: count(ALERTS{alertname="QuorateJobFailing", alertstate="firing"})
         eval_time: 10m
         exp_samples: [{ labels: '{}', value: 1 }]
+      - expr: count(ALERTS{alertname="QuorateJobLate", alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
+
+  - name: a job is overdue, and two nodes report a failing primary
+    interval: 1m
+    input_series:
+      - { series: 'quorate_job_problem{job="quorate", instance="a", exported_job="j", problem="overdue"}', values: 1x10 }
+      - { series: 'quorate_job_problem{job="quorate", instance="a", exported_job="j", problem="failing"}', values: 0x10 }
+      - { series: 'quorate_failover_work_failing{job="quorate", instance="a"}', values: 1x10 }
+      - { series: 'quorate_failover_work_failing{job="quorate", instance="b"}', values: 1x10 }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertname=~"QuorateJob.*|QuoratePrimary.*", alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="QuorateJobLate"}', value: 1 }
+          - { labels: '{alertname="QuoratePrimaryFailing"}', value: 1 }

@@ -103,7 +103,10 @@ fn show(api: &Api, name: &str) -> Result<(), CommandError> {
 }
 
 fn print_jobs(jobs: &[Value]) {
-    print_table(["JOB", "NODE", "LAST RUN", "NEXT RUN", "STATE"], jobs.iter().map(row).collect());
+    print_table(
+        ["JOB", "NODE", "LAST SUCCESS", "NEXT RUN", "STATE"],
+        jobs.iter().map(row).collect(),
+    );
     for job in jobs {
         let name = text(&job["name"]);
         let run = &job["run"];

@@ -83,13 +83,7 @@ impl Situation {
             return vec![cause];
         }
         let mut problems = Vec::new();
-        if let Some(failover) = &self.failover
-            && !failover.has_primary
-        {
-            let steps = std::iter::once(sentence(&failover.reason)).chain(failover.command());
-            let title = "No node is primary".to_owned();
-            problems.push(Problem { level: Level::Bad, title, steps: steps.collect() });
-        }
+        problems.extend(self.failover.as_ref().and_then(Failover::without_primary));
         problems.extend(self.away());
         problems.extend(self.stopped());
         problems.extend(self.hanging());
@@ -112,7 +106,20 @@ impl Situation {
             let title = format!("{} may lack the newest writes", self.me);
             problems.push(Problem::warning(title, vec![next]));
         }
+        problems.extend(self.failover.as_ref().and_then(Failover::failing_primary));
+        problems.extend(self.jobs());
         problems
+    }
+
+    fn jobs(&self) -> Option<Problem> {
+        let (title, _) = self.jobs.first()?;
+        let mut steps: Vec<String> =
+            self.jobs.iter().take(JOBS_NAMED_MAX).map(|(_, step)| step.clone()).collect();
+        if self.jobs.len() > JOBS_NAMED_MAX {
+            steps
+                .push(format!("{} jobs need attention in all: `quoratectl jobs`", self.jobs.len()));
+        }
+        Some(Problem::warning(title.clone(), steps))
     }
 
     /// Why this node cannot accept writes. If there is such a reason, the other problems are uncertain.
@@ -297,6 +304,27 @@ impl Situation {
 }
 
 impl Failover {
+    fn without_primary(&self) -> Option<Problem> {
+        if self.has_primary {
+            return None;
+        }
+        let mut steps: Vec<String> = self.failure.iter().cloned().collect();
+        // After a failure no node is ready because their programs pause, so there is none to start.
+        if self.failure.is_none() || !self.ready.is_empty() {
+            steps.push(sentence(&self.reason));
+        }
+        steps.extend(self.command());
+        // The role comes and goes with each attempt. A title that did so too would never settle, and so never be logged.
+        let title = if self.keeps_failing { PRIMARY_FAILING } else { "No node is primary" };
+        Some(Problem { level: Level::Bad, title: title.to_owned(), steps })
+    }
+
+    fn failing_primary(&self) -> Option<Problem> {
+        let steps = self.failure.iter().cloned().collect();
+        let is_failing = self.has_primary && self.keeps_failing;
+        is_failing.then(|| Problem::warning(PRIMARY_FAILING.to_owned(), steps))
+    }
+
     /// How an operator chooses the next primary.
     fn command(&self) -> Option<String> {
         if !self.needs_order {
@@ -315,6 +343,10 @@ impl Failover {
         format!("{} {ready}", sentence(&self.reason))
     }
 }
+
+const PRIMARY_FAILING: &str = "The work of the primary keeps failing";
+
+const JOBS_NAMED_MAX: usize = 5;
 
 /// `text` with a full stop.
 fn sentence(text: &str) -> String {
@@ -406,7 +438,7 @@ mod tests {
         let is_paused = true;
         let needs_order = true;
         let ready = vec!["n2".to_owned()];
-        let failover = Failover { reason, is_paused, needs_order, ready, has_primary: false };
+        let failover = Failover { reason, is_paused, needs_order, ready, ..Failover::default() };
         let run = "Run `quoratectl resume`, or `quoratectl switchover n2`.";
         assert_eq!(failover.command().as_deref(), Some(run));
         let paused = Situation { failover: Some(failover), ..situation(Some("n1"), &[]) };

@@ -6,6 +6,7 @@ mod can_stop_rules;
 mod certificate_expiry;
 pub(super) mod ephemeral;
 mod health_summary;
+pub(super) mod service_work;
 mod situation;
 mod size_advice;
 pub(super) mod summary_log;
@@ -21,6 +22,7 @@ use self::situation::Situation;
 use crate::runtime::handles::{Cluster, Node};
 
 pub use self::can_stop_rules::StopGuard;
+pub use self::service_work::is_primary_failing;
 pub(crate) use self::size_advice::SizeLog;
 
 /// The state of the cluster as one node sees it, with the next steps. The sentences are for people, and may change
@@ -44,7 +46,7 @@ pub struct Verdict {
 pub enum Level {
     /// Nothing needs attention.
     Good,
-    /// The cluster needs attention, or this node is not a member of it.
+    /// The cluster, a job or the work of the primary needs attention, or this node is not a member of it.
     Warning,
     /// This node takes no writes, or no node is primary.
     Bad,

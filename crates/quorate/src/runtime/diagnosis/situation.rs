@@ -9,6 +9,7 @@ use quorate_machine::{LimitUsage, NodeState};
 use super::advice::{api_address, disk_of, problems};
 use super::apply_lag::{Lagging, lagging};
 use super::certificate_expiry::renewals;
+use super::service_work::{is_primary_failing, job_advice, primary_advice};
 use super::warning_tags::HANGS;
 use crate::runtime::handles::Node;
 use crate::runtime::inner::RecentRefusal;
@@ -66,6 +67,8 @@ pub(super) struct Situation {
     pub(super) expired: Vec<String>,
     /// The title and the next step for each limit that is almost reached.
     pub(super) limits: Vec<(String, String)>,
+    /// The title and the next step for each job that needs an operator, the worst one first.
+    pub(super) jobs: Vec<(String, String)>,
     /// Further problems that need attention.
     pub(super) advice: Vec<String>,
     /// Advice that would make the cluster stronger.
@@ -91,6 +94,9 @@ pub(super) struct Failover {
     pub(super) needs_order: bool,
     pub(super) reason: String,
     pub(super) ready: Vec<String>,
+    /// The step after a recent failure of the primary's work.
+    pub(super) failure: Option<String>,
+    pub(super) keeps_failing: bool,
 }
 
 impl Situation {
@@ -181,6 +187,7 @@ impl Situation {
                 .enabled
                 .then(|| super::ephemeral::without_leader(inner, &status)),
             limits: node.limits().iter().filter_map(LimitUsage::problem).collect(),
+            jobs: inner.symptoms.failing_jobs().iter().map(job_advice).collect(),
             hints: pending_upgrade(node).into_iter().chain(node.cluster().size_advice()).collect(),
         }
     }
@@ -203,6 +210,8 @@ fn names<'a>(ids: impl Iterator<Item = &'a NodeId>) -> Vec<String> {
 impl From<FailoverStatus> for Failover {
     fn from(status: FailoverStatus) -> Self {
         Self {
+            failure: primary_advice(&status),
+            keeps_failing: is_primary_failing(&status),
             has_primary: status.primary_node.is_some(),
             is_paused: status.is_paused,
             needs_order: status.action_required,

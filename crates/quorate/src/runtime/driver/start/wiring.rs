@@ -15,7 +15,9 @@ use tokio::sync::mpsc::error::TrySendError;
 use super::cluster_port::{ClusterPort, Credentials};
 use super::data_dir::DataDir;
 use super::replay::Replayed;
-use crate::runtime::diagnosis::{SizeLog, ephemeral, summary_log, unserved_api, warning_tags};
+use crate::runtime::diagnosis::{
+    SizeLog, ephemeral, service_work, summary_log, unserved_api, warning_tags,
+};
 use crate::runtime::driver::builder::Part;
 use crate::runtime::driver::disk_lease::DiskLease;
 use crate::runtime::driver::effects::{Performer, Storage, storage_failed};
@@ -221,5 +223,6 @@ fn spawn_pollers(node: &Node, master: Option<Part<dyn MasterSource>>) {
 fn spawn_diagnosis(node: &Node, directory: Option<PathBuf>) {
     tokio::spawn(unserved_api::warn(node.inner.clone()));
     tokio::spawn(warning_tags::publish(node.inner.clone(), directory));
+    tokio::spawn(service_work::watch_jobs(node.clone()));
     tokio::spawn(summary_log::follow(node.clone()));
 }

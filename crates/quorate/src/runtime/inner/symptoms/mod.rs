@@ -1,6 +1,7 @@
 //! [`Symptoms`]: the signs of trouble that the driver notices, for the diagnosis.
 
 mod disk_progress;
+mod failing_jobs;
 mod refusals;
 mod udp_loss;
 
@@ -16,6 +17,7 @@ use self::disk_progress::DiskProgress;
 use self::refusals::Refusals;
 use self::udp_loss::GossipHeard;
 
+pub use self::failing_jobs::{FailingJob, JobProblem};
 pub(crate) use self::refusals::RecentRefusal;
 
 /// Whether this node keeps the role of the primary in the same store as the rest of its failover group.
@@ -45,6 +47,7 @@ pub(crate) struct Symptoms {
     outside: Mutex<BTreeMap<&'static str, String>>,
     /// The newest incident of each kind, and until when the health summary shows it.
     incidents: Mutex<BTreeMap<&'static str, (String, Instant)>>,
+    failing_jobs: Mutex<Vec<FailingJob>>,
     turns: Mutex<LoopTurns>,
     limits: Mutex<Option<[LimitUsage; 3]>>,
     /// Whether the crate `quorate-api` serves this node.
@@ -65,6 +68,7 @@ impl Symptoms {
             silent_seeds: Mutex::default(),
             outside: Mutex::default(),
             incidents: Mutex::default(),
+            failing_jobs: Mutex::default(),
             turns: Mutex::new(LoopTurns { last: now, resumed: now }),
             limits: Mutex::default(),
             has_api: AtomicBool::new(false),
@@ -128,6 +132,14 @@ impl Symptoms {
         if before.is_none_or(|(_, until)| until <= now) {
             tracing::warn!("{text}");
         }
+    }
+
+    pub(crate) fn failing_jobs(&self) -> Vec<FailingJob> {
+        self.failing_jobs.lock().clone()
+    }
+
+    pub(crate) fn set_failing_jobs(&self, jobs: Vec<FailingJob>) {
+        *self.failing_jobs.lock() = jobs;
     }
 
     pub(crate) fn limits(&self) -> Vec<LimitUsage> {
