@@ -3,7 +3,8 @@
 use std::path::Path;
 use std::time::Duration;
 
-use quorate::{Applied, ConfigBuilder, Node, NodeBuilder, StateMachine, StopReason};
+use quorate::parts::{Asked, BoxFuture, MasterNomination, MasterSource, PeerSource};
+use quorate::{Applied, ConfigBuilder, Node, NodeBuilder, NodeId, StateMachine, StopReason};
 use quorate_core::{BootClock, Clock as _};
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Builder;
@@ -179,4 +180,34 @@ async fn a_seed_of_another_cluster_is_reported_although_this_one_works() {
     until("b is a member", || b.is_ready()).await;
     until_advised(&b, &format!("the seed {} belongs to another cluster", foreign.address())).await;
     assert_eq!(b.cluster().verdict().await.level, quorate::status::Level::Warning);
+}
+
+/// A source with a bug.
+struct Panicking;
+
+impl PeerSource for Panicking {
+    fn peers<'a>(&'a self, _: &'a NodeId, _: &'a str) -> Asked<'a, Vec<String>> {
+        panic!("a bug in the peer source")
+    }
+}
+
+impl MasterSource for Panicking {
+    fn named(&mut self) -> BoxFuture<'_, MasterNomination> {
+        panic!("a bug in the master source")
+    }
+}
+
+#[tokio::test]
+async fn a_panicking_source_shows_in_the_health_summary_and_the_node_keeps_running() {
+    let directory = tempfile::tempdir().unwrap();
+    let builder = || Node::builder(member(directory.path(), "a", None).build().unwrap());
+    let node = builder().master(Panicking).start().await.unwrap();
+    until("the node is ready", || node.readiness().is_ok()).await;
+    until_advised(&node, "a has stopped following the named master").await;
+    node.shutdown().await;
+
+    let node = builder().peers(Panicking).start().await.unwrap();
+    until("the node is ready", || node.readiness().is_ok()).await;
+    until_advised(&node, "a has stopped discovering peers").await;
+    node.shutdown().await;
 }

@@ -60,10 +60,12 @@ pub(crate) async fn start(
         Failover::start(state, inner.me.clone(), options).map_err(ConfigError::Failover)?;
     // A new node must catch up before it can become primary.
     failover.set_healthy(false).await;
-    tokio::spawn(report_health(inner.clone(), failover.clone(), is_outside));
-    tokio::spawn(report_moves(inner.clone(), failover.clone(), is_outside));
+    let health = report_health(inner.clone(), failover.clone(), is_outside);
+    inner.tasks.spawn("reporting its health to failover", health);
+    let moves = report_moves(inner.clone(), failover.clone(), is_outside);
+    inner.tasks.spawn("monitoring failover", moves);
     inner.symptoms.set_store_check(StoreCheck::Pending);
-    tokio::spawn(check_store(inner.clone(), store, binding));
+    inner.tasks.spawn("checking the failover store", check_store(inner.clone(), store, binding));
     Ok(failover)
 }
 

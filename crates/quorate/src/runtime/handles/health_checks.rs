@@ -52,7 +52,9 @@ fn start(inner: &Arc<Inner>) -> Health {
             Some(Err(why)) => (false, why.to_string()),
             None => (false, NotReady::Stopping.to_string()),
         });
-    tokio::spawn(publish(Arc::downgrade(inner), health.changes()));
+    inner
+        .tasks
+        .spawn("publishing its health checks", publish(Arc::downgrade(inner), health.changes()));
     health
 }
 

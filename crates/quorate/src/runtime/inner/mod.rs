@@ -1,6 +1,7 @@
 //! [`Inner`]: the state that the handles share with the node's loop. Each part keeps its fields private, and none
 //! knows `Inner`.
 
+mod background_tasks;
 mod calls;
 mod discovery;
 mod health_reports;
@@ -26,6 +27,7 @@ use tokio::time::Sleep;
 use crate::runtime::error::StopReason;
 use crate::runtime::upgrades::{DryRuns, ThisNode};
 
+pub(crate) use self::background_tasks::Tasks;
 pub(crate) use self::calls::{Caller, Calls, Number, Ready, Responses, StateMachineCalls};
 pub use self::calls::{OperationKindStats, OperationStats};
 pub(crate) use self::discovery::{CreationIntent, Discovery};
@@ -55,6 +57,7 @@ pub(crate) struct Inner {
     pub(crate) symptoms: Arc<Symptoms>,
     pub(crate) health: NodeHealth,
     pub(crate) stop: Stop,
+    pub(crate) tasks: Tasks,
     #[cfg(feature = "multi-master")]
     pub(crate) merged: Option<MergedData>,
 }

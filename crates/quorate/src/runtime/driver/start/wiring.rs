@@ -30,7 +30,7 @@ use crate::runtime::error::StopReason;
 use crate::runtime::handles::ephemeral::survey;
 use crate::runtime::handles::{Failover, Node, shutdown};
 use crate::runtime::inner::{
-    Calls, Discovery, Inner, Network, NodeHealth, Published, Stop, Symptoms, Waits,
+    Calls, Discovery, Inner, Network, NodeHealth, Published, Stop, Symptoms, Tasks, Waits,
 };
 
 /// How many inputs the loop queues before their senders must wait.
@@ -77,6 +77,8 @@ impl WiredNode {
         let Credentials { keyring, tls } = port.credentials;
         let calls = Calls::new(sender, replayed.state_machine_calls, Handle::current());
         let stop = Stop::new(calls.pools().lifecycle().clone());
+        let tasks =
+            Tasks::new(identity.node.clone(), replayed.symptoms.clone(), stop_sender.clone());
         let inner = Arc::new(Inner {
             config,
             me: identity.node,
@@ -94,6 +96,7 @@ impl WiredNode {
             symptoms: replayed.symptoms,
             health: NodeHealth::default(),
             stop,
+            tasks,
             #[cfg(feature = "multi-master")]
             merged: replayed.merged,
         });
@@ -138,12 +141,9 @@ impl WiredNode {
             Some(thread) => thread.handle().clone(),
             None => Handle::current(),
         };
-        node_runtime.spawn(listen(
-            self.events,
-            inner.calls.inputs().clone(),
-            inner.clone(),
-            self.stop_sender.clone(),
-        ));
+        let inputs = inner.calls.inputs().clone();
+        let listening = listen(self.events, inputs, inner.clone(), self.stop_sender.clone());
+        inner.tasks.spawn_essential(&node_runtime, listening);
         spawn_pollers(&node, master);
 
         let known_peers =
@@ -173,7 +173,7 @@ impl WiredNode {
                 drop(thread);
             });
         }
-        tokio::spawn(shutdown::on_request(node.clone()));
+        node.inner.tasks.spawn_essential(&Handle::current(), shutdown::on_request(node.clone()));
         spawn_diagnosis(&node, self.directory);
         node
     }
@@ -207,19 +207,20 @@ fn start_storage(
 fn spawn_pollers(node: &Node, master: Option<Part<dyn MasterSource>>) {
     let inner = &node.inner;
     if let Some(Part(source)) = master {
-        tokio::spawn(named_master::follow(source, node.clone()));
+        inner.tasks.spawn("following the named master", named_master::follow(source, node.clone()));
     }
     if inner.discovery.source().is_some() {
-        tokio::spawn(peer_discovery::run(inner.clone()));
+        inner.tasks.spawn("discovering peers", peer_discovery::run(inner.clone()));
     }
     if inner.config.ephemeral.enabled {
-        tokio::spawn(ephemeral::keep_surveying(inner.clone()));
+        inner.tasks.spawn("surveying the other nodes", ephemeral::keep_surveying(inner.clone()));
     }
 }
 
 /// Spawns the tasks that warn operators of problems.
 fn spawn_diagnosis(node: &Node, directory: Option<PathBuf>) {
-    tokio::spawn(unserved_api::warn(node.inner.clone()));
-    tokio::spawn(warning_tags::publish(node.inner.clone(), directory));
-    tokio::spawn(summary_log::follow(node.clone()));
+    let inner = &node.inner;
+    inner.tasks.spawn("checking that its API is served", unserved_api::warn(inner.clone()));
+    inner.tasks.spawn("publishing its warnings", warning_tags::publish(inner.clone(), directory));
+    inner.tasks.spawn("logging the health summary", summary_log::follow(node.clone()));
 }
