@@ -6,6 +6,8 @@ use std::time::Duration;
 use quorate_tests::{Client, Cluster, ClusterOptions};
 use serde_json::{Value, json};
 
+use crate::common::{exit_of, ready_cluster};
+
 const WRITERS: usize = 8;
 const WRITES: usize = 5_000;
 
@@ -121,4 +123,21 @@ fn a_removed_node_refuses_writes_and_says_why() {
         let (status, answer) = add(&removed, "eventual")?;
         (status == 503 && answer["detail"].as_str()?.contains("removed")).then_some(())
     });
+}
+
+#[test]
+fn a_node_stops_when_its_multi_master_journal_fails() {
+    let file = "[replication]\nmode = 'multi_master'\n";
+    let (mut cluster, _) =
+        ready_cluster(ClusterOptions { file: Some(file.into()), ..ClusterOptions::of(1) });
+    // The journal fails as soon as it needs a new file.
+    let journal = cluster.data_dir(0).join("merged");
+    std::fs::rename(&journal, journal.with_extension("gone")).expect("the directory exists");
+    let client = cluster.client(0);
+    let body = json!({ "value": "x".repeat(500_000) });
+    let write = || client.call("POST", "/v1/merged/register/r", Some(&body));
+    // Once the node has stopped, there is no response.
+    cluster.until(|| write().is_none().then_some(()));
+    assert_eq!(exit_of(&mut cluster, 0).code(), Some(70), "{}", cluster.logs());
+    assert!(cluster.log(0).contains("the journal failed: multi-master data"), "{}", cluster.logs());
 }

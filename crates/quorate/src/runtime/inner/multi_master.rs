@@ -9,11 +9,12 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use quorate_core::{Configuration, Lane, MemberKind, NodeId};
-use quorate_multi_master::{Link, Merged, MultiMaster};
+use quorate_multi_master::{End, Link, Merged, MultiMaster};
 use quorate_tokio::TransportEvent;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 
 use super::network::Network;
+use crate::runtime::error::StopReason;
 
 /// The first byte of messages between masters. No encoded `PeerMessage` begins with it, because
 /// the encoding numbers the variants from 0.
@@ -69,6 +70,25 @@ impl MergedData {
     pub(crate) fn attach(&self, network: &Arc<Network>) {
         // It is set once.
         let _ = self.network.set(Arc::downgrade(network));
+    }
+
+    /// Stops the node if the multi-master data fails, because it would otherwise serve stale reads until its next start.
+    pub(crate) fn stop_node_on_failure(&self, stop_sender: mpsc::Sender<StopReason>) {
+        let merged = self.merged.clone();
+        tokio::spawn(async move {
+            let end = tokio::select! {
+                biased;
+                () = stop_sender.closed() => return,
+                end = merged.ended() => end,
+            };
+            let reason = match end {
+                End::Disk(why) => StopReason::Storage(format!("multi-master data: {why}")),
+                End::Panicked => StopReason::Panicked,
+                _ => return,
+            };
+            // An error means that the node is already stopping.
+            let _ = stop_sender.try_send(reason);
+        });
     }
 
     /// Takes the messages of other masters, and notes the connections. Returns all other events.

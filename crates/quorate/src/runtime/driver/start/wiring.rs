@@ -136,6 +136,7 @@ impl WiredNode {
         #[cfg(feature = "multi-master")]
         if let Some(data) = &inner.merged {
             data.attach(&inner.network);
+            data.stop_node_on_failure(self.stop_sender.clone());
         }
         let node_runtime = match &self.thread {
             Some(thread) => thread.handle().clone(),
