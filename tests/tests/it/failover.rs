@@ -3,7 +3,7 @@
 use quorate_tests::{Cluster, ClusterOptions, PATIENCE, wait_until};
 use serde_json::{Value, json};
 
-use crate::common::transfer;
+use crate::common::{ready_cluster, sigterm, transfer};
 
 fn start() -> Cluster {
     let options = ClusterOptions::default().with_flags(&["--enable", "failover"]);
@@ -59,4 +59,19 @@ fn a_change_of_the_leader_alone_moves_nothing() {
         (&status["epoch"], &status["is_primary"]),
         (&before.expect("an epoch"), &json!(true))
     );
+}
+
+#[test]
+fn the_metrics_of_a_draining_node_do_not_call_it_the_primary() {
+    let file = "[failover]\nenabled = true\n[api]\ndrain_grace = '10m'\n";
+    let options = ClusterOptions { file: Some(file.into()), ..ClusterOptions::of(1) };
+    let (mut cluster, _) = ready_cluster(options);
+    let client = cluster.client(0);
+    let shows = |sample: &str| {
+        let (_, page) = client.call("GET", "/metrics", None)?;
+        page.as_str()?.lines().any(|line| line == sample).then_some(())
+    };
+    cluster.until(|| shows("quorate_failover_is_primary 1"));
+    sigterm(&mut cluster, 0);
+    cluster.until(|| shows("quorate_failover_is_primary 0"));
 }

@@ -77,6 +77,11 @@ impl FailoverMetrics {
         }
     }
 
+    /// Notes that failover is off or has stopped, as it does while the node drains. The node isn't the primary then.
+    pub(crate) fn not_running(&self) {
+        self.is_primary.set(0);
+    }
+
     /// Counts a manual move of the role that did not succeed.
     pub(crate) fn not_moved(&self, kind: FailoverKind, is_unknown: bool) {
         self.count(kind, if is_unknown { "unknown" } else { "failed" });

@@ -255,8 +255,9 @@ impl Metrics {
         self.observe(node, &replicas);
         self.jobs.observe(&jobs);
         self.limits.observe(&node.limits());
-        if let Ok(failover) = &failover {
-            self.failover.observe(node.id(), failover);
+        match &failover {
+            Ok(failover) => self.failover.observe(node.id(), failover),
+            Err(_) => self.failover.not_running(),
         }
         let mut text = String::new();
         // Writing to a `String` cannot fail.
