@@ -1,5 +1,6 @@
 //! Reports to systemd, for units with `Type=notify`. Without systemd nothing is sent.
 
+use std::sync::Once;
 use std::time::Duration;
 
 use quorate::status::BootstrapStatus;
@@ -66,8 +67,11 @@ pub(crate) fn stopping() {
 }
 
 fn send(states: &[NotifyState<'_>]) {
+    static WARNED: Once = Once::new();
     if let Err(error) = notify(states) {
-        tracing::debug!(%error, "cannot report to systemd");
+        WARNED.call_once(|| {
+            tracing::warn!(%error, "cannot report to systemd, which may kill this process after its timeout");
+        });
     }
 }
 
