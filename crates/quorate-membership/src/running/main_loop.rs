@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use quorate_core::{Clock as _, Instant, NodeId, Outbox};
 use quorate_tokio::driver::{EndGuard, MainLoop};
 use quorate_tokio::{
@@ -95,6 +96,8 @@ pub(super) struct Performer {
     shared: Arc<Shared>,
     transport: Arc<Transport>,
     resolver: Resolver,
+    /// The names whose last lookup failed, so that each outage is logged once.
+    unresolved: Arc<Mutex<BTreeSet<String>>>,
     datagrams: bool,
     peer_saver: Option<PeerSaver>,
     /// The events of this turn. They are sent after the snapshot of the members is updated.
@@ -117,6 +120,7 @@ impl Performer {
         Self {
             transport: transport.expect("the transport is open until the end"),
             resolver,
+            unresolved: Arc::default(),
             datagrams,
             peer_saver,
             pending: Vec::new(),
@@ -148,11 +152,20 @@ impl Performer {
     fn resolve(&self, name: String) {
         let resolver = self.resolver.clone();
         let shared = self.shared.clone();
+        let unresolved = Arc::clone(&self.unresolved);
         tokio::spawn(async move {
-            let addresses = resolver.resolve(&name).await.unwrap_or_else(|error| {
-                tracing::debug!(%name, %error, "a name could not be resolved");
-                Vec::new()
-            });
+            let addresses = match resolver.resolve(&name).await {
+                Ok(addresses) => {
+                    unresolved.lock().remove(&name);
+                    addresses
+                }
+                Err(error) => {
+                    if unresolved.lock().insert(name.clone()) {
+                        tracing::warn!(%name, %error, "a host name did not resolve; it will be looked up again");
+                    }
+                    Vec::new()
+                }
+            };
             // An error means that the membership has ended.
             let _ = shared.inputs.send(Input::Resolved { name, addresses }).await;
         });
