@@ -123,7 +123,7 @@ fn exit_code(done: Result<(), CommandError>) -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             // Ignore errors, because standard error may be closed.
-            let _ = writeln!(io::stderr(), "quoratectl: {}", error.text());
+            let _ = writeln!(io::stderr(), "quoratectl: {}", output::printable_lines(error.text()));
             error.code().into()
         }
     }

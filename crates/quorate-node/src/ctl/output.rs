@@ -49,7 +49,7 @@ pub(crate) fn print_line(text: &str) {
 pub(crate) fn print_wrapped(first: &str, text: &str) {
     let mut line = first.to_owned();
     let mut is_empty = true;
-    for word in text.split_whitespace() {
+    for word in text.split_whitespace().map(printable) {
         if !is_empty && line.chars().count() + 1 + word.chars().count() > WIDTH {
             print_line(&line);
             line = " ".repeat(first.chars().count());
@@ -58,7 +58,7 @@ pub(crate) fn print_wrapped(first: &str, text: &str) {
         if !is_empty {
             line.push(' ');
         }
-        line.push_str(word);
+        line.push_str(&word);
         is_empty = false;
     }
     print_line(&line);
@@ -79,8 +79,15 @@ pub(crate) fn print_table<const N: usize>(heads: [&str; N], rows: Vec<[String; N
     }
 }
 
-/// Escapes the characters with which a name could forge a row, reorder it, or control the terminal.
-fn printable(text: &str) -> String {
+/// Like [`printable`], but keeps the line breaks and tabs of a text that has several lines.
+pub(crate) fn printable_lines(text: &str) -> String {
+    let line = |line: &str| line.split('\t').map(printable).collect::<Vec<_>>().join("\t");
+    text.split('\n').map(line).collect::<Vec<_>>().join("\n")
+}
+
+/// Escapes the characters with which users' text could forge a row, reorder it, or control the terminal.
+/// [`print_table`] and [`print_wrapped`] do this themselves, but [`print_line`] doesn't.
+pub(crate) fn printable(text: &str) -> String {
     let mut printable = String::new();
     for c in text.chars() {
         if c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}') {
@@ -97,5 +104,10 @@ mod tests {
     #[test]
     fn a_cell_cannot_control_the_terminal() {
         assert_eq!(super::printable("größe\n\u{1b}[2J\u{202e}'a'"), r"größe\n\u{1b}[2J\u{202e}'a'");
+    }
+
+    #[test]
+    fn a_text_keeps_only_its_line_breaks_and_tabs() {
+        assert_eq!(super::printable_lines("a\tb\r\n\u{1b}[2J\n"), "a\tb\\r\n\\u{1b}[2J\n");
     }
 }

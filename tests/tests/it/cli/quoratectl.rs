@@ -446,3 +446,16 @@ fn quoratectl_takes_its_variables_as_platforms_provide_them() {
     let (code, said) = ask("QUORATE_TOKEN", "0123456789abcdef\n0123456789abcdef");
     assert!(code == Some(64) && said.contains("QUORATE_TOKEN"), "{said}");
 }
+
+#[test]
+fn keys_and_values_cannot_control_the_terminal() {
+    let cluster = single_node();
+    let operator = Operator { api: cluster.api_address(0).to_owned() };
+    let key = "a\u{1b}[2J\nb";
+    assert_eq!(operator.ask(&["kv", "put", key, "1\t\u{7}"]).1, Some(0));
+    assert_eq!(operator.ask(&["kv", "list"]).0, "a\\u{1b}[2J\\nb\t1\\t\\u{7}\n");
+    // A pipe gets the value as it is.
+    assert_eq!(operator.ask(&["kv", "get", key]).0, "1\t\u{7}\n");
+    let (error, _) = operator.ask(&["kv", "get", "b\u{1b}[2J"]);
+    assert!(error.contains(r"there is no key `b\u{1b}[2J`"), "{error:?}");
+}

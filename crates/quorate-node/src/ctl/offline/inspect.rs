@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::join_names;
 use crate::error_chain::chain;
 use crate::exit::CommandError;
-use crate::output::{Output, print_line};
+use crate::output::{Output, print_line, printable};
 
 /// Shows the owner, the contents and the damage of a data directory
 ///
@@ -36,7 +36,7 @@ impl Inspect {
         let inspection = inspect(&self.data_dir)?;
         if !output.print_json(&json(&inspection)) {
             for (name, text) in rows(&inspection) {
-                print_line(&format!("{name:<10}{text}"));
+                print_line(&format!("{name:<10}{}", printable(&text)));
             }
         }
         match &inspection.damage {

@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::http_client::encode;
 use super::{Api, pause};
 use crate::exit::CommandError;
-use crate::output::print_line;
+use crate::output::{print_line, printable};
 
 /// Shows the recent events of a node: elections, lost and returned members, rolled-back writes
 #[derive(Debug, Args)]
@@ -73,7 +73,7 @@ fn show(api: &Api, event: &Value) {
     let Some(text) = event["text"].as_str() else { return };
     let since = Duration::from_millis(event["time_ms"].as_u64().unwrap_or(0));
     let time = humantime::format_rfc3339_seconds(SystemTime::UNIX_EPOCH + since);
-    print_line(&format!("{time}  {text}"));
+    print_line(&format!("{time}  {}", printable(text)));
 }
 
 /// The next event of a stream of server-sent events; `None` at its end.

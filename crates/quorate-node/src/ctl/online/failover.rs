@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::{Api, texts, time};
 use crate::exit::CommandError;
-use crate::output::{print_line, print_wrapped};
+use crate::output::{print_line, print_wrapped, printable};
 
 /// Shows the primary, or why there is none, and moves the primary role
 ///
@@ -117,7 +117,7 @@ impl Order {
 }
 
 fn print_primary(status: &Value) {
-    let reason = status["reason"].as_str().unwrap_or_default();
+    let reason = printable(status["reason"].as_str().unwrap_or_default());
     print_line(&format!("{}: {reason}", status["state"].as_str().unwrap_or_default()));
     if status["is_paused"] == true {
         print_line("failover is paused: no node replaces a failed primary");

@@ -1,6 +1,6 @@
 //! `quoratectl kv`: reads and writes keys.
 
-use std::io::{Read as _, stdin};
+use std::io::{IsTerminal as _, Read as _, stdin, stdout};
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::http_client::encode;
 use super::{Api, rows};
 use crate::exit::CommandError;
-use crate::output::print_line;
+use crate::output::{print_line, printable, printable_lines};
 
 /// Reads and writes keys of the shared state
 #[derive(Debug, Args)]
@@ -50,7 +50,7 @@ impl Kv {
             Action::Get { key } => {
                 let item = api.get(&path(key))?;
                 if !api.output.print_json(&item) {
-                    print_line(&value(&item));
+                    print_value(&value(&item));
                 }
             }
             Action::Put { key, value, .. } => {
@@ -71,6 +71,15 @@ impl Kv {
     }
 }
 
+/// Prints a value unchanged for a file or a pipe, and without control characters for a terminal.
+fn print_value(value: &str) {
+    if stdout().is_terminal() {
+        print_line(&printable_lines(value));
+    } else {
+        print_line(value);
+    }
+}
+
 /// Prints the keys that begin with `prefix`, page by page.
 fn list(api: &Api, prefix: &str) -> Result<(), CommandError> {
     let mut after = String::new();
@@ -80,7 +89,7 @@ fn list(api: &Api, prefix: &str) -> Result<(), CommandError> {
         if !api.output.print_json(&page) {
             for item in items {
                 let key = item["key"].as_str().unwrap_or_default();
-                print_line(&format!("{key}\t{}", value(item)));
+                print_line(&format!("{}\t{}", printable(key), printable(&value(item))));
             }
         }
         let has_more = page["more"].as_bool() == Some(true);
@@ -104,7 +113,7 @@ const INPUT_MAX: u64 = 4 << 20;
 
 /// A successful write prints nothing, unless the user wants JSON.
 fn print_if_json(api: &Api, answer: &Value) {
-    let _ = api.output.print_json(answer);
+    api.output.print_json(answer);
 }
 
 /// The value of an item: plain text, or marked as base64.

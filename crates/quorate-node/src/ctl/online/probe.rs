@@ -5,7 +5,7 @@ use clap::builder::PossibleValuesParser;
 
 use super::Api;
 use crate::exit::CommandError;
-use crate::output::print_line;
+use crate::output::{print_line, printable_lines};
 
 /// Probes this node only, for container health checks
 ///
@@ -28,7 +28,7 @@ impl Probe {
         let node = api.nodes().next();
         let answer = node.as_ref().unwrap_or(api).get(&format!("/{}", self.question))?;
         if !api.output.print_json(&answer) {
-            print_line(answer.as_str().unwrap_or_default());
+            print_line(&printable_lines(answer.as_str().unwrap_or_default()));
         }
         Ok(())
     }
