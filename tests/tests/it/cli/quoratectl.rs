@@ -459,3 +459,19 @@ fn keys_and_values_cannot_control_the_terminal() {
     let (error, _) = operator.ask(&["kv", "get", "b\u{1b}[2J"]);
     assert!(error.contains(r"there is no key `b\u{1b}[2J`"), "{error:?}");
 }
+
+#[test]
+fn a_list_continues_after_a_page_that_ends_with_a_binary_key() {
+    let cluster = single_node();
+    // Each value fills a page. The first two keys are `k\x80` and `k\x81`, and the third is `kü`.
+    let body = json!({ "value": "x".repeat(1 << 20) });
+    for key in ["a4A", "a4E", "a8O8"] {
+        let path = format!("/v1/kv/{key}?key_encoding=base64url");
+        assert_eq!(cluster.client(0).call_with_retry("PUT", &path, Some(&body)).0, 200);
+    }
+    let operator = Operator { api: cluster.api_address(0).to_owned() };
+    let (listed, code) = operator.ask(&["kv", "list", "k"]);
+    let keys: Vec<_> = listed.lines().filter_map(|line| line.split('\t').next()).collect();
+    assert_eq!(keys, ["base64url:a4A", "base64url:a4E", "kü"]);
+    assert_eq!(code, Some(0));
+}

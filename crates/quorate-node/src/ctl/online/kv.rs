@@ -3,6 +3,8 @@
 use std::io::{IsTerminal as _, Read as _, stdin, stdout};
 use std::time::Duration;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
@@ -82,22 +84,41 @@ fn print_value(value: &str) {
 
 /// Prints the keys that begin with `prefix`, page by page.
 fn list(api: &Api, prefix: &str) -> Result<(), CommandError> {
-    let mut after = String::new();
+    let mut query = format!("prefix={}", encode(prefix));
     loop {
-        let page = api.get(&format!("/v1/kv?prefix={}{after}", encode(prefix)))?;
+        let page = api.get(&format!("/v1/kv?{query}"))?;
         let items = rows(&page["items"]);
         if !api.output.print_json(&page) {
             for item in items {
-                let key = item["key"].as_str().unwrap_or_default();
-                print_line(&format!("{}\t{}", printable(key), printable(&value(item))));
+                print_line(&format!("{}\t{}", printable(&key(item)), printable(&value(item))));
             }
         }
-        let has_more = page["more"].as_bool() == Some(true);
-        match items.last().and_then(|item| item["key"].as_str()) {
-            Some(last) if has_more => after = format!("&after={}", encode(last)),
+        match items.last() {
+            Some(last) if page["more"] == true => query = query_after(prefix, last),
             _ => return Ok(()),
         }
     }
+}
+
+/// The query for the page that follows the item `last`.
+fn query_after(prefix: &str, last: &Value) -> String {
+    let after = encode(last["key"].as_str().unwrap_or_default());
+    if last["key_encoding"] == "base64url" {
+        // The encoding applies to the prefix, too.
+        format!("prefix={}&after={after}&key_encoding=base64url", URL_SAFE_NO_PAD.encode(prefix))
+    } else {
+        format!("prefix={}&after={after}", encode(prefix))
+    }
+}
+
+/// The key of an item: plain text, or marked as base64url if it isn't UTF-8.
+fn key(item: &Value) -> String {
+    let text = item["key"].as_str().unwrap_or_default();
+    if item["key_encoding"] != "base64url" {
+        return text.to_owned();
+    }
+    let decoded = URL_SAFE_NO_PAD.decode(text).ok().and_then(|key| String::from_utf8(key).ok());
+    decoded.unwrap_or_else(|| format!("base64url:{text}"))
 }
 
 /// Reads a value that is too long for a command line, or that other users must not see there.
