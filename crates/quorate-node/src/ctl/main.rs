@@ -115,7 +115,7 @@ fn main() -> ExitCode {
             Ok(())
         }
     };
-    exit_code(done)
+    exit_code(done.and_then(|()| output::check_printed()))
 }
 
 fn exit_code(done: Result<(), CommandError>) -> ExitCode {

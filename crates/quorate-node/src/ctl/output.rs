@@ -1,9 +1,12 @@
 //! What `quoratectl` prints: tables for people, JSON for programs.
 
-use std::io::{self, Write as _};
+use std::io::{self, ErrorKind, Write as _};
+use std::sync::OnceLock;
 
 use clap::{Args, ValueEnum};
 use serde_json::Value;
+
+use crate::exit::CommandError;
 
 /// The option `-o`.
 #[derive(Debug, Clone, Copy, Default, Args)]
@@ -39,9 +42,28 @@ impl Output {
     }
 }
 
-/// Prints a line. An error is ignored: the reader may have closed the pipe, as `head` does.
+/// The first error of standard output.
+static WRITE_ERROR: OnceLock<io::Error> = OnceLock::new();
+
+/// Prints a line. An error doesn't interrupt the command; [`check_printed`] reports it afterwards.
 pub(crate) fn print_line(text: &str) {
-    let _ = writeln!(io::stdout().lock(), "{text}");
+    let written = writeln!(io::stdout().lock(), "{text}");
+    // A reader such as `head` closes the pipe when it has seen enough.
+    if let Err(error) = written
+        && error.kind() != ErrorKind::BrokenPipe
+    {
+        WRITE_ERROR.get_or_init(|| error);
+    }
+}
+
+/// Fails if a line was lost, for example because the output goes to a full disk.
+pub(crate) fn check_printed() -> Result<(), CommandError> {
+    match WRITE_ERROR.get() {
+        None => Ok(()),
+        Some(error) => Err(CommandError::Failed(format!(
+            "standard output: {error}; the command was carried out, but its output is incomplete"
+        ))),
+    }
 }
 
 /// Prints `text` in lines of at most 80 columns. The first line begins with `first`, the others are

@@ -213,3 +213,15 @@ fn a_data_directory_is_restored_or_refused() {
     assert_eq!(code, Some(0), "{said}");
     assert_ne!(inspect(&data)["cluster_id"], before["cluster_id"]);
 }
+
+#[test]
+fn lost_output_fails_a_command_unless_its_reader_has_seen_enough() {
+    let completions = ["completions", "bash"];
+    let full = File::options().write(true).open("/dev/full").expect("a device of Linux");
+    let (code, said) = ctl(&completions, full.into(), None);
+    assert!(code == Some(1) && said.contains("No space left"), "{said}");
+
+    let (reader, writer) = std::io::pipe().expect("a pipe");
+    drop(reader);
+    assert_eq!(ctl(&completions, writer.into(), None), (Some(0), String::new()));
+}
