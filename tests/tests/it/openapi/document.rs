@@ -28,7 +28,7 @@ impl Operation {
         })
     }
 
-    fn of(method: &str, target: &str) -> Self {
+    pub(super) fn of(method: &str, target: &str) -> Self {
         let path = target.split_once('?').map_or(target, |(path, _)| path);
         let matches = |template: &str| {
             let mut pairs = template.split('/').zip(path.split('/'));
@@ -51,6 +51,33 @@ impl Operation {
     /// The schema of the JSON request body; null without one.
     pub(super) fn body(&self) -> &'static Value {
         resolve(&DOCUMENT, &self.spec["requestBody"]["content"]["application/json"]["schema"])
+    }
+
+    /// Returns the first difference between the document and the parameters in `target` or a JSON `body`.
+    pub(super) fn validate_request(&self, target: &str, body: &str) -> Result<(), String> {
+        let (path, query) = target.split_once('?').unwrap_or((target, ""));
+        let shared = elements(&DOCUMENT["paths"][self.path]["parameters"]);
+        for parameter in shared.chain(elements(&self.spec["parameters"])) {
+            let parameter = resolve(&DOCUMENT, parameter);
+            let name = parameter["name"].as_str().expect("a parameter has a name");
+            let text = if parameter["in"] == "path" {
+                let position = self.path.split('/').position(|it| it == format!("{{{name}}}"));
+                position.and_then(|position| path.split('/').nth(position))
+            } else {
+                query.split('&').find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='))
+            };
+            let Some(text) = text else { continue };
+            let schema = resolve(&DOCUMENT, &parameter["schema"]);
+            let value = match serde_json::from_str::<Value>(text) {
+                Ok(number) if schema["type"] == "integer" => number,
+                _ => Value::from(text),
+            };
+            validate(&DOCUMENT, schema, &value)?;
+        }
+        match serde_json::from_str::<Value>(body) {
+            Ok(body) => validate(&DOCUMENT, self.body(), &body),
+            Err(_) => Ok(()),
+        }
     }
 
     /// What the document says about the status and the media type of `reply`.
@@ -144,13 +171,15 @@ impl Checked<'_> {
         let mut wire = RawHttp::connect(&self.address).ok()?;
         let reply = wire.call(method, target, self.head, body.as_bytes()).ok()?;
         let operation = Operation::of(method, target);
-        if let Some(schema) = operation.content(&reply).get("schema") {
+        if let Some(schema) = operation.content(&reply).get("schema")
+            && schema["format"] != "binary"
+        {
             operation.check(schema, &reply.json());
         }
         if reply.status < 300 {
             // The document must allow what the node accepts.
-            if let Ok(body) = serde_json::from_str(body) {
-                operation.check(operation.body(), &body);
+            if let Err(error) = operation.validate_request(target, body) {
+                panic!("openapi.json forbids {request}: {error}");
             }
             self.coverage.add(&operation);
         }

@@ -1,6 +1,7 @@
 //! `/openapi.json` agrees with the routes, requests and responses of real nodes.
 
 mod document;
+mod requests;
 mod responses;
 mod schema;
 
