@@ -61,7 +61,7 @@ pub struct Server {
     /// The API, once the node has started. Dropping the sender ends the server.
     started: watch::Sender<Option<Api>>,
     closing: watch::Sender<bool>,
-    /// Completes when the port is closed.
+    /// Completes when the port is closed. Its sender is only dropped, so the result is always an error.
     unbound: oneshot::Receiver<()>,
     serving: JoinHandle<()>,
 }

@@ -324,6 +324,7 @@ async fn run(
         };
         let inputs = &mut main.inputs;
         let pulse = Pulse::new();
+        // If the transfer fails, the others elect a leader after their timeout.
         let _ = drive(&mut machine, &BootClock, inputs, &mut performer, &pulse, transferred).await;
     }
     drop(main.inputs);

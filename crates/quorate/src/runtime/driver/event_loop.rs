@@ -192,6 +192,7 @@ async fn serve(
     }
     for effect in out.drain() {
         if ended.is_ok() || matches!(effect, Effect::Reply { .. }) {
+            // The other responses must still go out. The storage thread reports a disk error itself.
             let _ = performer.perform(clock.now(), effect);
         }
     }
