@@ -115,7 +115,7 @@ fn main() -> ExitCode {
             Ok(())
         }
     };
-    exit_code(done)
+    exit_code(done.and_then(|()| output::check_printed()))
 }
 
 fn exit_code(done: Result<(), CommandError>) -> ExitCode {
@@ -123,7 +123,7 @@ fn exit_code(done: Result<(), CommandError>) -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             // Ignore errors, because standard error may be closed.
-            let _ = writeln!(io::stderr(), "quoratectl: {}", error.text());
+            let _ = writeln!(io::stderr(), "quoratectl: {}", output::printable_lines(error.text()));
             error.code().into()
         }
     }

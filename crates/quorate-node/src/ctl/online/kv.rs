@@ -1,15 +1,17 @@
 //! `quoratectl kv`: reads and writes keys.
 
-use std::io::{Read as _, stdin};
+use std::io::{IsTerminal as _, Read as _, stdin, stdout};
 use std::time::Duration;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
 use super::http_client::encode;
 use super::{Api, rows};
 use crate::exit::CommandError;
-use crate::output::print_line;
+use crate::output::{print_line, printable, printable_lines};
 
 /// Reads and writes keys of the shared state
 #[derive(Debug, Args)]
@@ -50,7 +52,7 @@ impl Kv {
             Action::Get { key } => {
                 let item = api.get(&path(key))?;
                 if !api.output.print_json(&item) {
-                    print_line(&value(&item));
+                    print_value(&value(&item));
                 }
             }
             Action::Put { key, value, .. } => {
@@ -71,24 +73,52 @@ impl Kv {
     }
 }
 
+/// Prints a value unchanged for a file or a pipe, and without control characters for a terminal.
+fn print_value(value: &str) {
+    if stdout().is_terminal() {
+        print_line(&printable_lines(value));
+    } else {
+        print_line(value);
+    }
+}
+
 /// Prints the keys that begin with `prefix`, page by page.
 fn list(api: &Api, prefix: &str) -> Result<(), CommandError> {
-    let mut after = String::new();
+    let mut query = format!("prefix={}", encode(prefix));
     loop {
-        let page = api.get(&format!("/v1/kv?prefix={}{after}", encode(prefix)))?;
+        let page = api.get(&format!("/v1/kv?{query}"))?;
         let items = rows(&page["items"]);
         if !api.output.print_json(&page) {
             for item in items {
-                let key = item["key"].as_str().unwrap_or_default();
-                print_line(&format!("{key}\t{}", value(item)));
+                print_line(&format!("{}\t{}", printable(&key(item)), printable(&value(item))));
             }
         }
-        let has_more = page["more"].as_bool() == Some(true);
-        match items.last().and_then(|item| item["key"].as_str()) {
-            Some(last) if has_more => after = format!("&after={}", encode(last)),
+        match items.last() {
+            Some(last) if page["more"] == true => query = query_after(prefix, last),
             _ => return Ok(()),
         }
     }
+}
+
+/// The query for the page that follows the item `last`.
+fn query_after(prefix: &str, last: &Value) -> String {
+    let after = encode(last["key"].as_str().unwrap_or_default());
+    if last["key_encoding"] == "base64url" {
+        // The encoding applies to the prefix, too.
+        format!("prefix={}&after={after}&key_encoding=base64url", URL_SAFE_NO_PAD.encode(prefix))
+    } else {
+        format!("prefix={}&after={after}", encode(prefix))
+    }
+}
+
+/// The key of an item: plain text, or marked as base64url if it isn't UTF-8.
+fn key(item: &Value) -> String {
+    let text = item["key"].as_str().unwrap_or_default();
+    if item["key_encoding"] != "base64url" {
+        return text.to_owned();
+    }
+    let decoded = URL_SAFE_NO_PAD.decode(text).ok().and_then(|key| String::from_utf8(key).ok());
+    decoded.unwrap_or_else(|| format!("base64url:{text}"))
 }
 
 /// Reads a value that is too long for a command line, or that other users must not see there.
@@ -104,7 +134,7 @@ const INPUT_MAX: u64 = 4 << 20;
 
 /// A successful write prints nothing, unless the user wants JSON.
 fn print_if_json(api: &Api, answer: &Value) {
-    let _ = api.output.print_json(answer);
+    api.output.print_json(answer);
 }
 
 /// The value of an item: plain text, or marked as base64.
