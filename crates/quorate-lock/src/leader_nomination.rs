@@ -43,6 +43,8 @@ impl MasterSource for LockMaster {
             }
             loop {
                 if self.nomination.changed().await.is_err() {
+                    let why = "the task that competes for the lock has panicked: restart this node";
+                    *self.problem.lock() = Some(why.to_owned());
                     return std::future::pending().await;
                 }
                 if let Some(nomination) = self.nomination.borrow_and_update().clone() {

@@ -248,12 +248,15 @@ impl Metrics {
         let replicas = replicas(node).await;
         let failover = node.failover().last_status().await;
         // The jobs as this node knows them.
-        let jobs = node.state().jobs_as_known_here().list().await.unwrap_or_default();
+        let jobs = node.state().jobs_as_known_here().list().await;
         // Locked before `observe` clears the families. Otherwise a concurrent request could write a
         // page without them.
         let registry = self.registry.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         self.observe(node, &replicas);
-        self.jobs.observe(&jobs, &node.cluster().failing_jobs());
+        // Otherwise the last values stay, so that a failed read resolves no alert.
+        if let Ok(jobs) = &jobs {
+            self.jobs.observe(jobs, &node.cluster().failing_jobs());
+        }
         self.limits.observe(&node.limits());
         match &failover {
             Ok(failover) => self.failover.observe(node.id(), failover),

@@ -119,11 +119,16 @@ impl<S: LockService + Clone + 'static> Failover<S> {
         self.lease
     }
 
-    /// Why the last call to the lock service failed, or `None` if it succeeded.
+    /// Why the last call to the lock service failed, or `None` if it succeeded. After failover has ended by itself, this
+    /// is the cause.
     pub async fn problem(&self) -> Option<Unanswered> {
         let (answer, problem) = oneshot::channel();
-        self.send(Command::Problem(answer)).await.ok()?;
-        problem.await.ok().flatten()
+        if self.send(Command::Problem(answer)).await.is_ok()
+            && let Ok(problem) = problem.await
+        {
+            return problem;
+        }
+        self.failure.get().cloned()
     }
 
     /// Waits until this node is the primary, and returns the guard of the role. Dropping the guard lets

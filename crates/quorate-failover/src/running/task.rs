@@ -71,6 +71,8 @@ pub(super) struct Task<S> {
     trouble: Option<Unanswered>,
     is_stopping: bool,
     has_service_stopped: bool,
+    /// Set if a call of the lock service has panicked, which stops the agent.
+    panic: Option<Unanswered>,
     has_handles: bool,
 }
 
@@ -88,6 +90,7 @@ impl<S: LockService + Clone + 'static> Task<S> {
             trouble: None,
             is_stopping: false,
             has_service_stopped: false,
+            panic: None,
             has_handles: true,
         }
     }
@@ -133,7 +136,9 @@ impl<S: LockService + Clone + 'static> Task<S> {
         // Others can take over as soon as the locks are released.
         while self.releases.join_next().await.is_some() {}
         drop(delay);
-        if self.has_service_stopped
+        if let Some(panic) = self.panic {
+            failure.get_or_init(|| panic);
+        } else if self.has_service_stopped
             && let Err(error) = self.group.service.stopped().await
         {
             failure.get_or_init(|| error);
@@ -141,7 +146,12 @@ impl<S: LockService + Clone + 'static> Task<S> {
     }
 
     fn answered(&mut self, answer: Result<Answer, JoinError>) {
-        // An error means that the call panicked. The agent would wait for its response for ever.
+        if let Err(error) = &answer
+            && error.is_panic()
+        {
+            self.panic = Some(Unanswered::Refused(format!("the lock service has failed: {error}")));
+        }
+        // Without a response the agent would wait forever, so it stops.
         let (input, error) = answer.unwrap_or((None, Some(Unanswered::Stopped)));
         // The locks may work while the record is refused, so only reading it ends a refusal.
         let is_refused = matches!(self.trouble, Some(Unanswered::Refused(_)));

@@ -18,7 +18,7 @@ use super::owner_name::owner_name;
 use super::record::{OpenRun, Outcome, Record};
 use super::record_writer::{RecordError, RecordWriter, Stored};
 use super::rules::{Inherited, Order, Rules, Schedule, Step, obsolete_retry};
-use super::store_retries::{RetryingStore, edit};
+use super::store_retries::{RetryingStore, edit, parse_or_default};
 use crate::guard::Lock;
 use crate::work::{Ending, FORGIVE_AFTER, run_attempt};
 
@@ -250,8 +250,9 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
     }
 
     async fn commands(&self) -> Result<Commands, Unanswered> {
-        let (text, _) = self.offer.store.read(&reserved_names::job_commands(self.job())).await?;
-        Ok(serde_json::from_slice(&text).unwrap_or_default())
+        let key = reserved_names::job_commands(self.job());
+        let (text, _) = self.offer.store.read(&key).await?;
+        Ok(parse_or_default(&key, &text))
     }
 
     /// Runs `step` unless the lock is lost first.

@@ -12,7 +12,7 @@ use super::owner_name::owner_name;
 use super::record::Record;
 use super::rules::{JUST_FAILED, has_just_failed};
 use super::status::{JobState, JobStatus};
-use super::store_retries::edit;
+use super::store_retries::{edit, parse_or_default};
 
 /// Lists and controls the jobs in a lock service, from any process.
 ///
@@ -171,7 +171,7 @@ impl<S: LockService> Jobs<S> {
 
     async fn names(&self) -> Result<BTreeSet<String>, Unanswered> {
         let (text, _) = self.service.get(reserved_names::JOB_INDEX).await?.unwrap_or_default();
-        Ok(serde_json::from_slice(&text).unwrap_or_default())
+        Ok(parse_or_default(reserved_names::JOB_INDEX, &text))
     }
 
     /// A record that cannot be read counts as empty, so that the job can still be listed and forgotten.

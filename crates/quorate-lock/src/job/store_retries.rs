@@ -99,7 +99,7 @@ impl Retries<'_> {
     }
 }
 
-/// Applies `edit` to the JSON value of `key`, which several processes change. An unreadable value counts as the default.
+/// Applies `edit` to the JSON value of `key`, which several processes change.
 pub(super) async fn edit<T>(
     service: &impl LockService,
     key: &str,
@@ -111,7 +111,7 @@ where
     let mut spread_ms = 20;
     loop {
         let (text, version) = service.get(key).await?.unwrap_or_default();
-        let old: T = serde_json::from_slice(&text).unwrap_or_default();
+        let old: T = parse_or_default(key, &text);
         let mut new = old.clone();
         edit(&mut new);
         if new == old || service.compare_and_swap(key, version, to_json(&new)).await? {
@@ -121,6 +121,17 @@ where
         tokio::time::sleep(Duration::from_millis(quorate_core::entropy() % spread_ms)).await;
         spread_ms = (spread_ms * 3).min(SPREAD_MS_MAX);
     }
+}
+
+/// The JSON value of `key`. A missing value counts as the default. So does a damaged one, so that the next edit repairs it.
+pub(super) fn parse_or_default<T: DeserializeOwned + Default>(key: &str, text: &[u8]) -> T {
+    if text.is_empty() {
+        return T::default();
+    }
+    serde_json::from_slice(text).unwrap_or_else(|error| {
+        tracing::error!(?key, %error, "a key of the jobs is damaged, and counts as empty");
+        T::default()
+    })
 }
 
 const PAUSE_MIN: Duration = Duration::from_millis(100);

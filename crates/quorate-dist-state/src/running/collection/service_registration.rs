@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::mutant;
+use quorate_core::{BootClock, Clock as _, mutant};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
@@ -110,19 +110,19 @@ impl<L: Link> Registration<L> {
 
     /// Returns only an error that a retry cannot fix.
     async fn keep_registered(&mut self) -> Error {
-        let mut has_warned = false;
+        let mut warn_at = BootClock.now();
         loop {
             match self.register().await {
-                Ok(()) => has_warned = false,
+                Ok(()) => warn_at = BootClock.now(),
                 Err(error) if matches!(error.kind(), ErrorKind::Rejected | ErrorKind::LockLost) => {
                     return error;
                 }
-                Err(error) if has_warned => {
+                Err(error) if BootClock.now() < warn_at => {
                     tracing::debug!(key = ?self.key, %error, "could not register; retrying");
                 }
                 Err(error) => {
                     tracing::warn!(key = ?self.key, %error, "could not register; retrying");
-                    has_warned = true;
+                    warn_at = BootClock.now() + WARN_EVERY;
                 }
             }
             sleep(RETRY).await;
@@ -192,4 +192,5 @@ impl<L: Link> Registration<L> {
 
 const TTL: Duration = Duration::from_secs(10);
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+const WARN_EVERY: Duration = Duration::from_secs(60);
 const CHECK_EVERY: Duration = Duration::from_millis(100);

@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::http_client::encode;
 use super::{Api, rows, time};
 use crate::exit::CommandError;
-use crate::output::{print_line, print_table};
+use crate::output::{print_line, print_table, printable};
 
 /// Lists the jobs with their nodes, runs and errors, and controls them
 ///
@@ -64,7 +64,7 @@ fn control(
 ) -> Result<(), CommandError> {
     let answer = api.call(method, &format!("/v1/jobs/{}{command}", encode(name)), None, WAIT)?;
     if !api.output.print_json(&answer) {
-        print_line(&format!("{name} {done}"));
+        print_line(&format!("{} {done}", printable(name)));
     }
     Ok(())
 }
@@ -164,7 +164,7 @@ fn row(job: &Value) -> [String; 5] {
 }
 
 fn text(value: &Value) -> String {
-    value.as_str().filter(|text| !text.is_empty()).unwrap_or("-").to_owned()
+    value.as_str().filter(|text| !text.is_empty()).map_or_else(|| "-".to_owned(), printable)
 }
 
 const WAIT: Duration = Duration::from_secs(10);

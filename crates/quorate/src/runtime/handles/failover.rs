@@ -167,6 +167,10 @@ async fn report_moves(inner: Arc<Inner>, failover: Failover, is_outside: bool) {
             () = tokio::time::sleep(failover.lease() / 4) => {}
         }
     }
+    // Failover has ended before the node, so its status no longer shows that there is no primary.
+    if let Some(cause) = failover.problem().await {
+        report_problem(&inner, Some(cause), is_outside);
+    }
 }
 
 fn report_problem(inner: &Inner, problem: Option<Unanswered>, is_outside: bool) {

@@ -83,9 +83,15 @@ impl NodeWatch {
             tokio::select! {
                 biased;
                 () = self.reading.changed() => {}
+                // An outage has kept the position from being checked.
+                () = self.check_again(), if !self.is_reached => {}
                 changed = stopped.changed() => changed.ok()?,
             }
         }
+    }
+
+    async fn check_again(&self) {
+        self.inner.calls.sleep(Duration::from_secs(1)).await;
     }
 
     /// Returns a gap if the position is above the newest revision of the cluster. The watch would be silent
