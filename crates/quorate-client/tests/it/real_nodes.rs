@@ -1,5 +1,6 @@
 //! All client calls, with a single real node in this process.
 
+use std::future::pending;
 use std::time::Duration;
 
 use quorate::{Config, ConfigBuilder, Node};
@@ -98,4 +99,36 @@ async fn oversized_keys_and_values_are_rejected() {
     client.set("k", "v").await.expect("written");
     assert_eq!(node.transport_stats().clients, 1);
     node.shutdown().await;
+}
+
+#[tokio::test]
+async fn a_client_whose_cluster_was_replaced_ends_its_runner_and_its_mirrors() {
+    // Two clusters have the same name. Once the client's own is gone, one address is dead and the other one foreign.
+    let mut nodes = Vec::new();
+    for id in ["a", "b"] {
+        let (node, data_dir) = node(|config| config.node_id(id)).await;
+        client(&node).await;
+        nodes.push((node, data_dir));
+    }
+    let addresses = nodes.iter().map(|(node, _)| node.address().to_string());
+    let client = Client::connect(addresses).await.expect("connected").within(WAIT_MAX);
+    nodes.sort_by_key(|(node, _)| client.node().as_ref() != Some(node.id()));
+    let prices = client.collection::<u32>("price/");
+    prices.set("tea", &450).await.expect("written");
+    let mirror = prices.mirror();
+    assert_eq!(mirror.get("tea").await.expect("listed"), Some(450));
+    let job = client.job("tick").every(Duration::from_secs(1)).run(|_| async {});
+    let runner = tokio::spawn(client.runner().task("tick", job).run_until(pending::<()>()));
+
+    nodes[0].0.shutdown().await;
+    let ended = timeout(2 * WAIT_MAX, runner).await.expect("the runner ends").expect("no panic");
+    let error = ended.expect_err("the supervisor must restart the process").to_string();
+    assert!(error.contains("restart the client"), "{error}");
+    within_limit(async {
+        while mirror.get("tea").await.is_ok() {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    })
+    .await;
+    nodes[1].0.shutdown().await;
 }

@@ -1,5 +1,7 @@
 //! Locks and jobs over the lock service in memory.
 
+#[cfg(feature = "cron")]
+mod commands;
 mod conformance;
 mod failures;
 mod jobs;

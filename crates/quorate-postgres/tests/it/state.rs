@@ -117,6 +117,50 @@ async fn old_changes_and_free_locks_are_deleted_and_a_late_watch_gets_a_gap() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_watch_that_is_ahead_of_the_database_gets_a_gap() {
+    let Some(database) = Database::start() else { return };
+    let state = database.state().await;
+    state.set("a", "").await.unwrap();
+    let item = timeout(PATIENCE, state.changes("", Revision(9)).next()).await.unwrap();
+    assert_eq!(item.unwrap().unwrap(), Watched::Gap { from: Revision(9), to: Revision(1) });
+}
+
+/// The accounts span two pages of a listing, and a poll's page ends in the middle of a transfer.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_mirror_shows_whole_transactions() {
+    let Some(database) = Database::start() else { return };
+    let state = database.state().await.within(PATIENCE);
+    let transfer = async |first: u32, amount: i32| {
+        let mut transfer = state.transaction();
+        for pair in first..first + 60 {
+            transfer = transfer.set(format!("account/a{pair}"), amount.to_string());
+            transfer = transfer.set(format!("account/b{pair}"), (-amount).to_string());
+        }
+        assert!(transfer.commit().await.unwrap().succeeded);
+    };
+    for first in (0..900).step_by(60) {
+        transfer(first, 0).await;
+    }
+    let transfers = async {
+        for amount in 1..=60 {
+            transfer(0, amount).await;
+        }
+    };
+    let reads = async {
+        let mut mirror = state.collection::<i32>("account/").mirror();
+        loop {
+            mirror.changed().await.unwrap();
+            let accounts = mirror.list().await.unwrap();
+            assert_eq!(accounts.values().sum::<i32>(), 0);
+            if accounts["a0"] == 60 {
+                break;
+            }
+        }
+    };
+    timeout(PATIENCE, async { tokio::join!(transfers, reads) }).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_keys_of_a_dead_process_expire_and_their_last_owner_learns_it() {
     // The living session tolerates a stall of almost half of this time.
     const TTL: Duration = Duration::from_secs(6);

@@ -1,0 +1,131 @@
+//! Commands and limits that depend on the holder's loop. The rules behind them have a model test of their own.
+
+use std::future::pending;
+use std::time::Duration;
+
+use quorate_core::{Asked, FencingToken, LockService, Unanswered};
+use quorate_lock::{Job, JobState, Jobs, MemoryLocks, Outcome, RunError};
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{sleep, timeout};
+
+use crate::clocks::in_simulated_time;
+
+const SECOND: Duration = Duration::from_secs(1);
+const YEARLY: &str = "0 0 1 7 *";
+
+/// A store whose waits for a change never report one. They end after a second with this result.
+#[derive(Clone)]
+struct Deaf(MemoryLocks, Result<u64, Unanswered>);
+
+impl LockService for Deaf {
+    fn try_lock<'a>(
+        &'a self,
+        name: &'a str,
+        owner: &'a str,
+        ttl: Duration,
+    ) -> Asked<'a, Option<FencingToken>> {
+        self.0.try_lock(name, owner, ttl)
+    }
+
+    fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, bool> {
+        self.0.extend(name, ticket)
+    }
+
+    fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, ()> {
+        self.0.release(name, ticket)
+    }
+
+    fn holder<'a>(&'a self, name: &'a str) -> Asked<'a, Option<(String, FencingToken)>> {
+        self.0.holder(name)
+    }
+
+    fn get<'a>(&'a self, key: &'a str) -> Asked<'a, Option<(Vec<u8>, u64)>> {
+        self.0.get(key)
+    }
+
+    fn compare_and_swap<'a>(&'a self, key: &'a str, at: u64, value: Vec<u8>) -> Asked<'a, bool> {
+        self.0.compare_and_swap(key, at, value)
+    }
+
+    fn changed<'a>(&'a self, _: &'a str, _: u64, _: Duration) -> Asked<'a, u64> {
+        Box::pin(async {
+            sleep(SECOND).await;
+            self.1.clone()
+        })
+    }
+}
+
+#[test]
+fn a_command_is_obeyed_even_if_no_wait_reports_it() {
+    for result in [Ok(7), Err(Unanswered::Unknown("too many waits".to_owned()))] {
+        in_simulated_time(async {
+            let store = Deaf(MemoryLocks::new(), result);
+            tokio::spawn(
+                Job::new(store.clone(), "import").every(3_600 * SECOND).run(|_| pending()),
+            );
+            sleep(5 * SECOND).await;
+            let jobs = Jobs::new(store);
+            jobs.cancel("import").await.unwrap();
+            sleep(5 * SECOND).await;
+            assert_eq!(jobs.get("import").await.unwrap().state, JobState::Idle);
+        });
+    }
+}
+
+#[test]
+fn z6_a_rollout_does_not_spend_a_request_on_the_run_that_it_resumes() {
+    in_simulated_time(async {
+        let store = MemoryLocks::new();
+        let jobs = Jobs::new(store.clone());
+        let job = || Job::new(store.clone(), "report").cron(YEARLY, "UTC").finish_within(SECOND);
+        let (stop, stopped) = oneshot::channel::<()>();
+        let old = tokio::spawn(job().until(stopped).run(|_| pending()));
+        for _ in 0..2 {
+            sleep(SECOND).await;
+            jobs.run_now("report").await.unwrap();
+        }
+        drop(stop);
+        old.await.unwrap().unwrap();
+
+        tokio::spawn(job().run(|_| async { Ok(()) }));
+        sleep(5 * SECOND).await;
+        let history = jobs.get("report").await.unwrap().history;
+        let runs: Vec<_> = history.iter().map(|past| (past.outcome, past.attempts)).collect();
+        assert_eq!(
+            runs,
+            [(Outcome::Succeeded, 1), (Outcome::Succeeded, 2), (Outcome::Interrupted, 1)]
+        );
+    });
+}
+
+#[test]
+fn a_step_that_could_not_be_recorded_does_not_run() {
+    in_simulated_time(async {
+        let store = MemoryLocks::new();
+        let (report, mut reported) = mpsc::channel(1);
+        let job = Job::new(store.clone(), "pay").cron("* * * * * *", "UTC");
+        tokio::spawn(job.run(move |run| {
+            let report = report.clone();
+            async move {
+                let mut ran = 0;
+                for number in 0.. {
+                    // JSON has no NaN, so only the name of each step is recorded.
+                    let name = format!("{number:010000}");
+                    let step = run.step(&name, || async {
+                        ran += 1;
+                        Ok::<_, RunError>(f64::NAN)
+                    });
+                    if let Err(error) = step.await {
+                        report.send((number, ran, error.to_string())).await?;
+                        break;
+                    }
+                    assert!(number < 200, "the record has outgrown every store");
+                }
+                Ok(())
+            }
+        }));
+        let (failed, ran, error) = timeout(5 * SECOND, reported.recv()).await.unwrap().unwrap();
+        assert_eq!((failed, ran), (13, 13), "13 such names fit into 128 KiB");
+        assert!(error.contains("too many steps"), "{error}");
+    });
+}
