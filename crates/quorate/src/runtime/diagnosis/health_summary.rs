@@ -309,8 +309,8 @@ impl Failover {
             return None;
         }
         let mut steps: Vec<String> = self.failure.iter().cloned().collect();
-        // After a failure no node is ready because their programs pause, so there is none to start.
-        if self.failure.is_none() || !self.ready.is_empty() {
+        // A failure explains why the role is moving, or why no node is ready: their programs pause, and need no start.
+        if self.failure.is_none() || self.is_detecting || self.command().is_some() {
             steps.push(sentence(&self.reason));
         }
         steps.extend(self.command());

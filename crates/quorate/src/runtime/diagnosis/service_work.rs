@@ -25,7 +25,10 @@ impl Cluster {
 #[must_use]
 pub fn is_primary_failing(status: &FailoverStatus) -> bool {
     let now = millis(since_1970());
-    status.last_failure.as_ref().is_some_and(|it| it.in_a_row >= FAILING_FROM && it.is_recent(now))
+    status
+        .last_failure
+        .as_ref()
+        .is_some_and(|it| it.in_a_row >= PRIMARY_FAILING_FROM && it.is_recent(now))
 }
 
 /// Looks at all jobs every few seconds, until the node begins to stop.
@@ -204,6 +207,9 @@ const NOT_OFFERED: &str = "no process offers it";
 
 /// Fewer failures in a row are what retries are for. A crash of the holder is one, too.
 const FAILING_FROM: u32 = 3;
+
+/// The failures of a primary include no crashes, and each one interrupts the service.
+const PRIMARY_FAILING_FROM: u32 = 2;
 
 /// Longer than a takeover or a restart takes, and than clocks may differ.
 const LATE_MAX: Duration = Duration::from_secs(60);

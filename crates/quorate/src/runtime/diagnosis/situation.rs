@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_core::{MemberKind, NodeId, since_1970};
-use quorate_failover::FailoverStatus;
+use quorate_failover::{FailoverState, FailoverStatus};
 use quorate_machine::{LimitUsage, NodeState};
 
 use super::advice::{api_address, disk_of, problems};
@@ -97,6 +97,8 @@ pub(super) struct Failover {
     /// The step after a recent failure of the primary's work.
     pub(super) failure: Option<String>,
     pub(super) keeps_failing: bool,
+    /// Whether this node cannot tell if there is a primary.
+    pub(super) is_detecting: bool,
 }
 
 impl Situation {
@@ -212,6 +214,7 @@ impl From<FailoverStatus> for Failover {
         Self {
             failure: primary_advice(&status),
             keeps_failing: is_primary_failing(&status),
+            is_detecting: status.state == FailoverState::Detecting,
             has_primary: status.primary_node.is_some(),
             is_paused: status.is_paused,
             needs_order: status.action_required,
