@@ -120,7 +120,7 @@ async fn a_client_whose_cluster_was_replaced_ends_its_runner_and_its_mirrors() {
     let job = client.job("tick").every(Duration::from_secs(1)).run(|_| async {});
     let runner = tokio::spawn(client.runner().task("tick", job).run_until(pending::<()>()));
 
-    nodes[0].0.shutdown().await;
+    nodes[0].0.clone().shutdown().await;
     let ended = timeout(2 * WAIT_MAX, runner).await.expect("the runner ends").expect("no panic");
     let error = ended.expect_err("the supervisor must restart the process").to_string();
     assert!(error.contains("restart the client"), "{error}");
@@ -130,5 +130,5 @@ async fn a_client_whose_cluster_was_replaced_ends_its_runner_and_its_mirrors() {
         }
     })
     .await;
-    nodes[1].0.shutdown().await;
+    nodes[1].0.clone().shutdown().await;
 }
