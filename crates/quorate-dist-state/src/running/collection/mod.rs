@@ -176,7 +176,9 @@ fn decode<T: DeserializeOwned>(key: &[u8], value: &[u8]) -> Result<T, Error> {
 /// The message of `error` without the stored data that serde quotes, because errors are logged.
 fn without_value(error: &serde_json::Error) -> String {
     let message = error.to_string();
-    if !error.is_data() || message.starts_with("missing field") {
+    let names_a_field =
+        ["missing field", "duplicate field"].iter().any(|it| message.starts_with(it));
+    if !error.is_data() || names_a_field {
         return message;
     }
     match message.rsplit_once(", expected ") {

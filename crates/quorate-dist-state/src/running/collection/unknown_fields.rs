@@ -25,116 +25,221 @@ pub(super) fn with_unknown_fields<T: Serialize + DeserializeOwned>(
     if versions.stored == versions.before {
         return None;
     }
-    let mut names = BTreeSet::new();
-    merge(versions, &mut |name| {
-        names.insert(name.to_owned());
+    let mut unknown = BTreeSet::new();
+    let mut all = Merge::new(|field| {
+        unknown.insert(field.clone());
         0
     });
-    if !names.is_empty() && !are_ignored::<T>(versions, |name| names.contains(name)) {
-        names.retain(|name| are_ignored::<T>(versions, |other| other == name));
+    all.value(versions, 0);
+    if all.has_unmatched_element {
+        tracing::warn!(
+            "an update drops the unknown fields of an array element that it has replaced, or whose first field it has changed"
+        );
     }
-    if names.is_empty() {
+    if !unknown.is_empty() && !are_ignored::<T>(versions, |field| unknown.contains(field)) {
+        unknown.retain(|field| are_ignored::<T>(versions, |other| other == field));
+    }
+    if unknown.is_empty() {
         return None;
     }
-    Some(merge(versions, &mut |name| usize::from(names.contains(name))))
+    Some(Merge::new(|field| usize::from(unknown.contains(field))).value(versions, 0))
 }
+
+/// The depth and the name of a field. All elements of an array or a map share them.
+type Field = (usize, String);
 
 /// Whether `T` ignores the fields that are `chosen`. It may also read a field that it doesn't write, through `alias` or
 /// `skip_serializing`. Serde rejects a duplicate of any field that it reads, so the trial has each field twice.
 fn are_ignored<T: Serialize + DeserializeOwned>(
     versions: Versions<'_>,
-    chosen: impl Fn(&str) -> bool,
+    chosen: impl Fn(&Field) -> bool,
 ) -> bool {
-    let trial = merge(versions, &mut |name| if chosen(name) { 2 } else { 0 });
+    let trial = Merge::new(|field| if chosen(field) { 2 } else { 0 }).value(versions, 0);
     let as_read = |text: &str| -> Option<Value> {
         let encoded = serde_json::to_vec(&serde_json::from_str::<T>(text).ok()?).ok()?;
-        serde_json::from_slice(&encoded).ok()
+        let mut value = serde_json::from_slice(&encoded).ok()?;
+        normalise(&mut value);
+        Some(value)
     };
     as_read(&trial).is_some_and(|trial| Some(trial) == as_read(versions.after))
 }
 
-/// How many copies of the unknown field with this name the result gets.
-type Copies<'a> = &'a mut dyn FnMut(&str) -> usize;
-
-fn merge(versions: Versions<'_>, copies: Copies<'_>) -> String {
-    if versions.stored == versions.before {
-        return versions.after.to_owned();
-    }
-    merge_objects(versions, copies)
-        .or_else(|| merge_arrays(versions, copies))
-        .unwrap_or_else(|| versions.after.to_owned())
-}
-
-fn merge_objects(versions: Versions<'_>, copies: Copies<'_>) -> Option<String> {
-    let stored = fields(versions.stored)?;
-    let before = fields(versions.before)?;
-    let after = fields(versions.after)?;
-    let field = |name: &str, value: &str| format!("{}:{value}", Value::from(name));
-    let mut merged = Vec::new();
-    for (name, after) in &after {
-        let value = match (stored.get(name), before.get(name)) {
-            (Some(stored), Some(before)) => {
-                let versions =
-                    Versions { stored: stored.get(), before: before.get(), after: after.get() };
-                merge(versions, copies)
+/// Sorts all arrays and objects, because a hash set has another order each time that it is decoded.
+fn normalise(value: &mut Value) {
+    match value {
+        Value::Array(elements) => {
+            for element in elements.iter_mut() {
+                normalise(element);
             }
-            _ => after.get().to_owned(),
-        };
-        merged.push(field(name, &value));
-    }
-    for (name, value) in &stored {
-        if !before.contains_key(name) && !after.contains_key(name) {
-            merged.extend(std::iter::repeat_n(field(name, value.get()), copies(name)));
+            elements.sort_by_cached_key(Value::to_string);
         }
+        Value::Object(fields) => {
+            for field in fields.values_mut() {
+                normalise(field);
+            }
+            fields.sort_keys();
+        }
+        _ => {}
     }
-    Some(format!("{{{}}}", merged.join(",")))
 }
 
-fn merge_arrays(versions: Versions<'_>, copies: Copies<'_>) -> Option<String> {
-    let stored = elements(versions.stored)?;
-    let before = elements(versions.before)?;
-    let after = elements(versions.after)?;
-    if stored.len() != before.len() {
-        return None;
-    }
-    let mut merged = Vec::new();
-    for (after, origin) in after.iter().zip(origins(&before, &after)) {
-        merged.push(match origin {
-            Some(at) => merge(Versions { stored: stored[at], before: before[at], after }, copies),
-            None => (*after).to_owned(),
-        });
-    }
-    Some(format!("[{}]", merged.join(",")))
+/// One pass over the three versions.
+struct Merge<F> {
+    /// How many copies of an unknown field the result gets.
+    copies: F,
+    /// Whether an element with unknown fields is gone, while another one is new and may be the same.
+    has_unmatched_element: bool,
 }
 
-/// For each element of `after`, the index that it had in `before`; `None` for a new one. An unchanged element is
-/// recognised wherever it has moved, and a changed one only in its place, in an array of the same length.
+impl<F: FnMut(&Field) -> usize> Merge<F> {
+    const fn new(copies: F) -> Self {
+        Self { copies, has_unmatched_element: false }
+    }
+
+    fn value(&mut self, versions: Versions<'_>, depth: usize) -> String {
+        if versions.stored == versions.before {
+            return versions.after.to_owned();
+        }
+        self.object(versions, depth)
+            .or_else(|| self.array(versions, depth))
+            .unwrap_or_else(|| versions.after.to_owned())
+    }
+
+    fn object(&mut self, versions: Versions<'_>, depth: usize) -> Option<String> {
+        let stored = fields(versions.stored)?;
+        let before = fields(versions.before)?;
+        let after = fields(versions.after)?;
+        let field = |name: &str, value: &str| format!("{}:{value}", Value::from(name));
+        let mut unknown = Vec::new();
+        for (name, value) in &stored {
+            if !before.contains_key(name) && !after.contains_key(name) {
+                let copies = (self.copies)(&(depth, name.clone()));
+                unknown.extend(std::iter::repeat_n(field(name, value), copies));
+            }
+        }
+        let mut merged = Vec::new();
+        for (name, &after) in &after {
+            match (stored.get(name), before.get(name)) {
+                (Some(stored), Some(before)) => {
+                    let value = self.value(Versions { stored, before, after }, depth + 1);
+                    merged.push(field(name, &value));
+                }
+                // If the newer program has renamed this field and has an alias for it, it can't read both names.
+                (None, Some(&before))
+                    if !unknown.is_empty() && before == after && is_empty(after) => {}
+                _ => merged.push(field(name, after)),
+            }
+        }
+        merged.append(&mut unknown);
+        Some(format!("{{{}}}", merged.join(",")))
+    }
+
+    fn array(&mut self, versions: Versions<'_>, depth: usize) -> Option<String> {
+        let before = elements(versions.before)?;
+        let after = elements(versions.after)?;
+        let stored = stored_elements(&elements(versions.stored)?, &before)?;
+        let origins = origins(&before, &after);
+        if origins.contains(&None) {
+            let kept: BTreeSet<usize> = origins.iter().flatten().copied().collect();
+            let has_more = |at: usize| stored[at].len() > before[at].len();
+            self.has_unmatched_element |=
+                (0..before.len()).any(|at| !kept.contains(&at) && has_more(at));
+        }
+        let mut merged = Vec::new();
+        for (after, origin) in after.into_iter().zip(origins) {
+            merged.push(match origin {
+                Some(at) => self
+                    .value(Versions { stored: stored[at], before: before[at], after }, depth + 1),
+                None => after.to_owned(),
+            });
+        }
+        Some(format!("[{}]", merged.join(",")))
+    }
+}
+
+/// Whether this is the JSON of a typical default.
+fn is_empty(json: &str) -> bool {
+    ["null", "false", "0", "0.0", r#""""#, "[]", "{}"].contains(&json)
+}
+
+/// For each element of `before`, the stored one from which it was decoded. A set may have changed their order.
+fn stored_elements<'a>(stored: &[&'a str], before: &[&'a str]) -> Option<Vec<&'a str>> {
+    let parse = |elements: &[&str]| -> Option<Vec<Value>> {
+        elements.iter().map(|element| serde_json::from_str(element).ok()).collect()
+    };
+    let mut unused: VecDeque<_> = parse(stored)?.into_iter().zip(stored).collect();
+    let mut found = Vec::new();
+    for (value, text) in parse(before)?.iter().zip(before) {
+        let has_fields = value.is_object() || value.is_array();
+        let at = has_fields.then(|| unused.iter().position(|(stored, _)| agree(stored, value)));
+        let source = at.flatten().and_then(|at| unused.remove(at));
+        found.push(source.map_or(*text, |(_, stored)| *stored));
+    }
+    Some(found)
+}
+
+/// Whether `known` may be what a type has made of `stored`: they differ in no field that both have.
+fn agree(stored: &Value, known: &Value) -> bool {
+    match (stored, known) {
+        (Value::Object(stored), Value::Object(known)) => known
+            .iter()
+            .all(|(name, known)| stored.get(name).is_none_or(|stored| agree(stored, known))),
+        (Value::Array(stored), Value::Array(known)) => {
+            let is_in_place = |(stored, known)| agree(stored, known);
+            let is_anywhere = |known| stored.iter().any(|stored| agree(stored, known));
+            stored.len() == known.len()
+                && (stored.iter().zip(known).all(is_in_place) || known.iter().all(is_anywhere))
+        }
+        // A float may be stored without its fraction, or with more digits than an `f32` keeps.
+        (Value::Number(stored), Value::Number(known)) if known.is_f64() => {
+            let both = stored.as_f64().zip(known.as_f64());
+            both.is_some_and(|(stored, known)| (stored - known).abs() <= stored.abs() * 1e-6)
+        }
+        _ => stored == known,
+    }
+}
+
+/// For each element of `after`, the index that it had in `before`; `None` for a new one.
+///
+/// JSON doesn't show whether an element was changed or replaced, and a new one must not inherit the fields of another. A
+/// changed element therefore counts as the same only if its first field, which usually identifies it, is.
 fn origins(before: &[&str], after: &[&str]) -> Vec<Option<usize>> {
-    let is_same_length = before.len() == after.len();
-    let mut origins = vec![None; after.len()];
-    let mut moved: BTreeMap<&str, VecDeque<usize>> = BTreeMap::new();
+    let mut unchanged: BTreeMap<&str, VecDeque<usize>> = BTreeMap::new();
     for (at, element) in before.iter().enumerate() {
-        if is_same_length && after[at] == *element {
-            origins[at] = Some(at);
-        } else {
-            moved.entry(element).or_default().push_back(at);
-        }
+        unchanged.entry(element).or_default().push_back(at);
     }
-    for (origin, element) in origins.iter_mut().zip(after) {
-        if origin.is_none() {
-            *origin = moved.get_mut(element).and_then(VecDeque::pop_front);
-        }
+    let mut origins: Vec<Option<usize>> =
+        after.iter().map(|element| unchanged.get_mut(element)?.pop_front()).collect();
+
+    // The elements that are left, on both sides, by their first field.
+    let mut changed: BTreeMap<Option<&str>, (Vec<usize>, Vec<usize>)> = BTreeMap::new();
+    for at in unchanged.into_values().flatten() {
+        changed.entry(first_member(before[at])).or_default().0.push(at);
     }
-    if is_same_length {
-        for at in moved.into_values().flatten() {
-            origins[at].get_or_insert(at);
+    for at in (0..after.len()).filter(|at| origins[*at].is_none()) {
+        changed.entry(first_member(after[at])).or_default().1.push(at);
+    }
+    changed.remove(&None);
+    for (from, to) in changed.into_values() {
+        if let ([from], [to]) = (&from[..], &to[..]) {
+            origins[*to] = Some(*from);
         }
     }
     origins
 }
 
-fn fields(json: &str) -> Option<BTreeMap<String, &RawValue>> {
-    serde_json::from_str(json).ok()
+/// The value of the first field of an object, or the first element of a tuple.
+fn first_member(json: &str) -> Option<&str> {
+    match fields(json) {
+        // The values are slices of `json`.
+        Some(fields) => fields.into_values().min_by_key(|value| value.as_ptr()),
+        None => elements(json)?.first().copied(),
+    }
+}
+
+fn fields(json: &str) -> Option<BTreeMap<String, &str>> {
+    let fields: BTreeMap<String, &RawValue> = serde_json::from_str(json).ok()?;
+    Some(fields.into_iter().map(|(name, value)| (name, value.get())).collect())
 }
 
 fn elements(json: &str) -> Option<Vec<&str>> {
@@ -175,21 +280,73 @@ mod tests {
         assert_eq!(updated(stored, change), expected);
     }
 
+    #[derive(Serialize, Deserialize, PartialEq, Eq, PartialOrd, Ord)]
+    struct Player {
+        name: char,
+        goals: u32,
+    }
+
+    const PLAYERS: &str =
+        r#"[{"name":"z","goals":1,"admin":true},{"name":"a","goals":1,"admin":false}]"#;
+
+    /// The name, the goals and the unknown field of each player.
+    fn players(json: &str) -> String {
+        let players: Vec<Value> = serde_json::from_str(json).unwrap();
+        let text =
+            |it: &Value| format!("{}{} {}", it["name"].as_str().unwrap(), it["goals"], it["admin"]);
+        players.iter().map(text).collect::<Vec<_>>().join(", ")
+    }
+
     #[test]
-    fn the_fields_of_an_element_stay_with_it() {
-        let stored = r#"[{"n":1,"x":"a"},{"n":2,"x":"b"}]"#;
-        let check = |change: fn(&mut Vec<Item>), expected: &str| {
-            assert_eq!(updated(stored, change), expected);
+    fn the_fields_of_an_element_stay_with_it_and_never_go_to_another() {
+        let check = |change: fn(&mut Vec<Player>), expected: &str| {
+            assert_eq!(players(&updated(PLAYERS, change)), expected);
         };
-        check(|items| items[1].n = 3, r#"[{"n":1,"x":"a"},{"n":3,"x":"b"}]"#);
-        check(|items| items[0].n = 2, r#"[{"n":2,"x":"a"},{"n":2,"x":"b"}]"#);
-        check(|items| items.reverse(), r#"[{"n":2,"x":"b"},{"n":1,"x":"a"}]"#);
-        check(|items| items.retain(|item| item.n == 2), r#"[{"n":2,"x":"b"}]"#);
-        let rotate: fn(&mut Vec<Item>) = |items| {
-            items.remove(0);
-            items.push(Item { n: 3 });
+        check(|all| all[1].goals = 3, "z1 true, a3 false");
+        check(|all| all.reverse(), "a1 false, z1 true");
+        check(|all| all.retain(|player| player.name == 'a'), "a1 false");
+        check(|all| all[0] = Player { name: 'g', goals: 1 }, "g1 null, a1 false");
+        let score_and_sort: fn(&mut Vec<Player>) = |all| {
+            all[0].goals = 2;
+            all[1].goals = 3;
+            all.push(Player { name: 'g', goals: 0 });
+            all.sort();
         };
-        check(rotate, r#"[{"n":2,"x":"b"},{"n":3}]"#);
+        check(score_and_sort, "a3 false, g0 null, z2 true");
+        assert_eq!(players(&updated::<BTreeSet<Player>>(PLAYERS, |_| {})), "a1 false, z1 true");
+    }
+
+    #[test]
+    fn the_order_of_a_hash_set_does_not_matter() {
+        #[derive(Serialize, Deserialize)]
+        struct User {
+            roles: std::collections::HashSet<u32>,
+        }
+        let stored = r#"{"roles":[1,2,3,4,5,6,7,8,9,10,11,12],"mfa":true}"#;
+        assert!(updated::<User>(stored, |_| {}).ends_with(r#"],"mfa":true}"#));
+    }
+
+    #[test]
+    fn a_renamed_field_does_not_get_its_old_name_as_well() {
+        #[derive(Serialize, Deserialize)]
+        struct User {
+            logins: u32,
+            mail: Option<String>,
+        }
+        let stored = r#"{"logins":1,"email":"a"}"#;
+        assert_eq!(updated::<User>(stored, |user| user.logins = 2), r#"{"logins":2,"email":"a"}"#);
+    }
+
+    #[test]
+    fn a_known_field_does_not_hide_an_unknown_one_of_the_same_name() {
+        #[derive(Serialize, Deserialize)]
+        struct Order {
+            #[serde(skip_serializing_if = "Option::is_none")]
+            note: Option<String>,
+            line: Item,
+        }
+        let stored = r#"{"note":null,"line":{"n":1,"note":"x"}}"#;
+        assert_eq!(updated::<Order>(stored, |_| {}), r#"{"line":{"n":1,"note":"x"}}"#);
     }
 
     #[test]

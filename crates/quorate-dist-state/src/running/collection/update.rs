@@ -29,8 +29,8 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     /// one of its results was committed, [`Unknown`](ErrorKind::Unknown) at most one, and any other error none.
     ///
     /// Fields of the stored JSON that `T` does not know are kept, at any depth, so that an older program does not erase
-    /// those of a newer one. An element of an array keeps them if it is unchanged, or changed in its place while the
-    /// array keeps its length. Use [`set`](Self::set) to remove them.
+    /// those of a newer one. An element of an array keeps them as long as its first field, such as an ID, stays the same.
+    /// Use [`set`](Self::set) to remove them.
     ///
     /// # Errors
     ///
