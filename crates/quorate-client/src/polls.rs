@@ -66,7 +66,10 @@ impl Remote {
         wait: Duration,
         hold: Duration,
     ) -> Result<Found, WriteError> {
-        match self.ask_holding(ClientCall::Wait(call), wait, hold, Retry::Numbered).await? {
+        // A watch follows the reads to another node at once, because those tell whether it is current.
+        let is_watch = matches!(call, WaitCall::Watch { .. });
+        let retry = if is_watch { Retry::Always } else { Retry::Numbered };
+        match self.ask_holding(ClientCall::Wait(call), wait, hold, retry).await? {
             Answer::Found { found, .. } => Ok(found),
             _ => Err(unexpected()),
         }

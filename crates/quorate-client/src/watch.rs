@@ -125,7 +125,7 @@ impl Watch {
                 self.received_up_to = seen;
                 Ok(())
             }
-            // The request was lost with its node, so the next one goes to another.
+            // The deadline can pass while the response is in flight.
             Err(WriteError::Unknown(_)) => Ok(()),
             // The deadline of the request may have passed while nobody waited for it.
             Err(_) if is_resumed => Ok(()),

@@ -26,6 +26,8 @@ pub(super) struct Watch {
 struct Page {
     /// The position before `changes`.
     seen: Seen,
+    /// The [`History::restores`] to which that position belongs; `None` before the first poll.
+    restores: Option<u64>,
     changes: VecDeque<(Watched, Seen)>,
     /// Whether more changes may be waiting, so that the next poll should not wait for its tick.
     has_more: bool,
@@ -35,6 +37,7 @@ struct Page {
 pub(super) struct Request {
     prefix: Bytes,
     seen: Seen,
+    restores: Option<u64>,
     /// The revision at which the watch wants its page even if that is empty.
     until: Option<Revision>,
     is_urgent: bool,
@@ -46,7 +49,13 @@ impl Watch {
         Self {
             link,
             prefix,
-            page: Page { seen, changes: VecDeque::new(), has_more: true, fault: None },
+            page: Page {
+                seen,
+                restores: None,
+                changes: VecDeque::new(),
+                has_more: true,
+                fault: None,
+            },
         }
     }
 
@@ -57,6 +66,7 @@ impl Watch {
             let request = Request {
                 prefix: self.prefix.clone(),
                 seen: self.page.seen,
+                restores: self.page.restores,
                 until,
                 is_urgent: self.page.has_more || until.is_some(),
                 reply,
@@ -93,6 +103,7 @@ impl ChangeSource for Watch {
 pub(super) async fn run(connection: Arc<Connection>, mut requests: mpsc::Receiver<Request>) {
     let mut waiting = Vec::<Request>::new();
     let mut next = Instant::now();
+    let mut history = History::default();
     loop {
         while !waiting.iter().any(|request| request.is_urgent) {
             let request = if waiting.is_empty() {
@@ -112,11 +123,12 @@ pub(super) async fn run(connection: Arc<Connection>, mut requests: mpsc::Receive
         }
         waiting.retain(|request| !request.reply.is_closed());
         next = Instant::now() + EVERY;
-        let pages = poll(&connection, &waiting).await;
+        let pages = poll(&connection, &waiting, &mut history).await;
         for (request, page) in std::mem::take(&mut waiting).into_iter().zip(pages) {
             let is_reached = request.until.is_some_and(|until| page.seen.revision >= until);
             if page.changes.is_empty() && page.fault.is_none() && !is_reached {
-                waiting.push(Request { seen: page.seen, is_urgent: page.has_more, ..request });
+                let Page { seen, restores, has_more, .. } = page;
+                waiting.push(Request { seen, restores, is_urgent: has_more, ..request });
             } else {
                 // An error means that the watch was dropped.
                 let _ = request.reply.send(page);
@@ -125,8 +137,31 @@ pub(super) async fn run(connection: Arc<Connection>, mut requests: mpsc::Receive
     }
 }
 
+/// Notices when the database goes back in time. Its revisions are then used again, so each poll checks that the newest
+/// commit of the previous one still has the same timestamp.
+#[derive(Default)]
+struct History {
+    /// The revision and the timestamp of that commit.
+    newest: Option<(Revision, u64)>,
+    /// How often the check has failed.
+    restores: u64,
+}
+
+impl History {
+    /// `found` is the timestamp that the remembered commit has now, if it isn't older than `oldest`.
+    fn update(&mut self, found: u64, oldest: Revision, newest: (Revision, u64)) {
+        if let Some((revision, at)) = self.newest.replace(newest)
+            && revision >= oldest
+            && found != at
+        {
+            tracing::warn!("the database has gone back in time, so all watches have a gap");
+            self.restores += 1;
+        }
+    }
+}
+
 /// The next page of each watch.
-async fn poll(connection: &Connection, watches: &[Request]) -> Vec<Page> {
+async fn poll(connection: &Connection, watches: &[Request], history: &mut History) -> Vec<Page> {
     let mut prefixes = Vec::with_capacity(watches.len());
     let mut revisions = Vec::with_capacity(watches.len());
     let mut parts = Vec::with_capacity(watches.len());
@@ -138,6 +173,7 @@ async fn poll(connection: &Connection, watches: &[Request]) -> Vec<Page> {
     let window = bigint(WINDOW);
     let page_max = bigint(PAGE_MAX as u64);
     let page_bytes_max = bigint(PAGE_BYTES_MAX as u64);
+    let remembered = bigint(history.newest.map_or(0, |(revision, _)| revision.0));
     let params = [
         param(&prefixes),
         param(&revisions),
@@ -145,12 +181,14 @@ async fn poll(connection: &Connection, watches: &[Request]) -> Vec<Page> {
         param(&window),
         param(&page_max),
         param(&page_bytes_max),
+        param(&remembered),
     ];
     let rows = match connection.read(POLL, &params).await {
         Ok(rows) => rows,
         Err(fault) => {
             let failed = |watch: &Request| Page {
                 seen: watch.seen,
+                restores: watch.restores,
                 changes: VecDeque::new(),
                 has_more: true,
                 fault: Some(fault.clone()),
@@ -158,25 +196,29 @@ async fn poll(connection: &Connection, watches: &[Request]) -> Vec<Page> {
             return watches.iter().map(failed).collect();
         }
     };
-    // The places -1 and 0 are the oldest revision whose successors are retained, and the newest one.
-    let revision_at = |at: usize| Revision(rows.get(at).map_or(0, |row| unsigned(row, "revision")));
-    let oldest = revision_at(0);
-    let newest = revision_at(1);
-    let mut rest = rows.get(2..).unwrap_or_default();
+    // The places up to 0 have the timestamps of the remembered commit and of the newest one, the oldest revision whose
+    // successors are retained, and the newest revision.
+    let number = |at: usize| rows.get(at).map_or(0, |row| unsigned(row, "revision"));
+    let oldest = Revision(number(2));
+    let newest = Revision(number(3));
+    history.update(number(0), oldest, (newest, number(1)));
+    let mut rest = rows.get(4..).unwrap_or_default();
     let mut pages = Vec::with_capacity(watches.len());
     for (watch, place) in watches.iter().zip(1..) {
         let count = rest.partition_point(|row| unsigned(row, "place") == place);
-        pages.push(page(watch.seen, &rest[..count], oldest, newest));
+        pages.push(page(watch, &rest[..count], oldest, newest, history.restores));
         rest = &rest[count..];
     }
     pages
 }
 
-fn page(seen: Seen, rows: &[Row], oldest: Revision, newest: Revision) -> Page {
-    // A position beyond the newest revision means that the database was restored.
-    if seen.revision < oldest || seen.revision > newest {
+fn page(watch: &Request, rows: &[Row], oldest: Revision, newest: Revision, restores: u64) -> Page {
+    let seen = watch.seen;
+    let is_restored = seen.revision > newest || watch.restores.is_some_and(|it| it != restores);
+    let restores = Some(restores);
+    if seen.revision < oldest || is_restored {
         let changes = [(Watched::Gap { from: seen.revision, to: newest }, newest.into())].into();
-        return Page { seen, changes, has_more: false, fault: None };
+        return Page { seen, restores, changes, has_more: false, fault: None };
     }
     let mut changes = VecDeque::new();
     let mut size = 0;
@@ -193,7 +235,8 @@ fn page(seen: Seen, rows: &[Row], oldest: Revision, newest: Revision) -> Page {
     }
     let scanned = newest.min(Revision(seen.revision.0.saturating_add(WINDOW)));
     let is_full = changes.len() >= PAGE_MAX || size >= PAGE_BYTES_MAX;
-    let mut page = Page { seen, changes, has_more: is_full || scanned < newest, fault: None };
+    let mut page =
+        Page { seen, restores, changes, has_more: is_full || scanned < newest, fault: None };
     if !is_full && scanned > seen.revision {
         // Nothing else changed up to `scanned`, so the next poll can begin there.
         match page.changes.back_mut() {
@@ -205,7 +248,11 @@ fn page(seen: Seen, rows: &[Row], oldest: Revision, newest: Revision) -> Page {
 }
 
 const POLL: &str = "
-    SELECT -1::bigint AS place, min(revision) AS revision, 0 AS part, NULL::bytea AS key, NULL::bytea AS value FROM quorate_commits
+    SELECT -3::bigint AS place, coalesce((extract(epoch FROM max(at)) * 1e6)::bigint, 0) AS revision, 0 AS part,
+        NULL::bytea AS key, NULL::bytea AS value FROM (SELECT at FROM quorate_commits WHERE revision = $7 LIMIT 1) AS remembered
+    UNION ALL SELECT -2, coalesce((extract(epoch FROM max(at)) * 1e6)::bigint, 0), 0, NULL, NULL
+        FROM (SELECT at FROM quorate_commits ORDER BY revision DESC LIMIT 1) AS newest
+    UNION ALL SELECT -1, min(revision), 0, NULL, NULL FROM quorate_commits
     UNION ALL SELECT 0, max(revision), 0, NULL, NULL FROM quorate_commits
     UNION ALL SELECT place, revision, part, key, value
     FROM unnest($1, $2, $3) WITH ORDINALITY AS watch (prefix, seen, seen_parts, place), LATERAL (

@@ -125,6 +125,21 @@ async fn a_watch_that_is_ahead_of_the_database_gets_a_gap() {
     assert_eq!(item.unwrap().unwrap(), Watched::Gap { from: Revision(9), to: Revision(1) });
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_mirror_follows_a_restore_after_which_the_revisions_were_used_again() {
+    let Some(database) = Database::start() else { return };
+    let prices = database.state().await.collection::<u32>("price/");
+    let mirror = prices.mirror();
+    mirror.list().await.unwrap();
+    prices.set("tea", &999).await.unwrap();
+    until("the change", async || mirror.get("tea").await.unwrap() == Some(999)).await;
+    // The restored database has the old price, and has used the same revision for another key.
+    let restore = "UPDATE quorate_keys SET value = '1'; UPDATE quorate_changes SET key = 'other';
+        UPDATE quorate_commits SET at = at + interval '1 s'";
+    database.run(restore).await;
+    until("the old price", async || mirror.get("tea").await.unwrap() == Some(1)).await;
+}
+
 /// The accounts span two pages of a listing, and a poll's page ends in the middle of a transfer.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_mirror_shows_whole_transactions() {
