@@ -12,6 +12,14 @@ groups:
             If all nodes report this, writes are down. Start the missing voters, or recover the cluster:
             docs/operations/recovery.md#a-quorum-is-lost
 
+      - alert: QuorateNoPrimary
+        expr: quorate_failover_primary_lost == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} knows of no primary"
+          description: "`quoratectl status` says why, and what to do: docs/guides/failover.md"
+
       - alert: QuorateAllNodesDown
         expr: max(up{job="quorate"}) == 0
         for: 30s
@@ -121,7 +129,7 @@ groups:
         annotations:
           summary: "Job {{ $labels.exported_job }} keeps failing, or has given up"
           description: >-
-            Read its error in `quoratectl status`. Then fix it and `run` it, or `cancel`, `pause` or `forget` it:
+            Read its error in `quoratectl status`. Then fix it and `run` it, or `pause` or `forget` it:
             docs/guides/jobs.md#operating-jobs
 
       - alert: QuorateJobLate

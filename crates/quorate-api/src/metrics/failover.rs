@@ -24,6 +24,7 @@ pub(crate) struct FailoverMetrics {
     without_primary: Gauge<f64, AtomicU64>,
     is_primary: Gauge,
     is_failing: Gauge,
+    has_lost_primary: Gauge,
     /// The wall clock at the start. Earlier changes belong to an earlier run of this node.
     started_ms: u64,
     /// The newest counted epoch.
@@ -39,6 +40,7 @@ impl Default for FailoverMetrics {
             without_primary: Gauge::default(),
             is_primary: Gauge::default(),
             is_failing: Gauge::default(),
+            has_lost_primary: Gauge::default(),
             started_ms: u64::try_from(now.as_millis()).unwrap_or(u64::MAX),
             counted: AtomicU64::new(0),
         }
@@ -67,12 +69,19 @@ impl FailoverMetrics {
             "1 if the work of the primary keeps failing",
             self.is_failing.clone(),
         );
+        registry.register(
+            "quorate_failover_primary_lost",
+            "1 if there has been a primary, and this node knows of none now",
+            self.has_lost_primary.clone(),
+        );
     }
 
     /// Counts the changes since the last call that made `me` the primary.
     pub(crate) fn observe(&self, me: &NodeId, status: &FailoverStatus) {
         self.is_primary.set(status.is_primary.into());
         self.is_failing.set(is_primary_failing(status).into());
+        let has_lost_primary = status.primary_node.is_none() && !status.changes.is_empty();
+        self.has_lost_primary.set(has_lost_primary.into());
         // The epoch of the status may be newer than the newest change, which is written after the lock.
         let newest = status.changes.last().map_or(0, |change| change.epoch.0);
         let counted = self.counted.fetch_max(newest, Ordering::Relaxed);
@@ -89,6 +98,8 @@ impl FailoverMetrics {
     /// Notes that failover is off or has stopped, as it does while the node drains. The node isn't the primary then.
     pub(crate) fn not_running(&self) {
         self.is_primary.set(0);
+        self.is_failing.set(0);
+        self.has_lost_primary.set(0);
     }
 
     /// Counts a manual move of the role that did not succeed.

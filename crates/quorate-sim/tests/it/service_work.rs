@@ -85,6 +85,30 @@ fn a_job_that_no_process_offers_is_overdue_after_a_minute() {
 }
 
 #[test]
+fn a_request_that_no_process_takes_up_and_failures_that_take_minutes_are_reported() {
+    let notes = play((1, 420), &[], |me| async move {
+        let node = node(&me).await?;
+        if me.index() != 0 {
+            return Ok(());
+        }
+        let yearly = node.job("yearly").cron("0 0 1 7 *", "UTC").until(sleep(2 * SECOND));
+        yearly.run(|_| async { Ok(()) }).await?;
+        node.state().jobs().run_now("yearly").await?;
+        tokio::spawn(node.job("feed").try_run(|_| async {
+            sleep(if now() < 190_000 { 70 * SECOND } else { FOREVER }).await;
+            Err("the connection timed out".into())
+        }));
+        assert_warns(&summary_at(90_000, &node).await, "The job yearly is overdue", "no process");
+        node.state().jobs().forget("yearly").await?;
+        assert_warns(&summary_at(300_000, &node).await, "The job feed keeps failing", "timed out");
+        assert_eq!(summary_at(400_000, &node).await.level, Level::Good);
+        note(&me, "done");
+        Ok(())
+    });
+    notes.time("done");
+}
+
+#[test]
 fn a_run_is_overdue_only_when_it_has_held_up_the_next_one_for_an_hour() {
     let notes = play((1, 30), &[], |me| async move {
         let node = node(&me).await?;

@@ -124,6 +124,9 @@ fn print_jobs(jobs: &[Value]) {
                 text(&last["error"])
             ));
         }
+        if job["is_run_requested"] == true {
+            print_line(&format!("{name}: a request to run is pending"));
+        }
         if job["ignores_commands"] == true {
             print_line(&format!(
                 "{name}: its holder runs an older release, which ignores commands and limits"

@@ -7,7 +7,7 @@ use std::time::Duration;
 use quorate_core::{Instant, millis, reserved_names, since_1970};
 use quorate_dist_state::{Answer, Found, Query, ReadLevel, Request};
 use quorate_failover::FailoverStatus;
-use quorate_lock::{JobError, JobState, JobStatus};
+use quorate_lock::{JobError, JobState, JobStatus, Outcome, PastRun};
 
 use crate::runtime::handles::{Cluster, Node};
 use crate::runtime::inner::{FailingJob, JobProblem};
@@ -119,17 +119,32 @@ fn problem_of(
         }
         _ => {}
     }
+    if let Some(error) = slow_failures(job, wall_ms) {
+        return Some((JobProblem::Failing, error));
+    }
     let cause = why_overdue(job, not_offered_for, wall_ms)?;
     Some((JobProblem::Overdue, cause.to_owned()))
 }
 
+/// The last error of a continuous job whose attempts keep failing, but last long enough to be forgiven. It has recovered
+/// once an attempt has lasted twice as long as those.
+fn slow_failures(job: &JobStatus, wall_ms: u64) -> Option<String> {
+    let latest = job.history.get(..FAILING_FROM as usize)?;
+    let age = |past: &PastRun| Duration::from_millis(wall_ms.saturating_sub(past.ended_ms));
+    if !latest.iter().all(|past| past.outcome == Outcome::Failed && age(past) < FAILURES_WITHIN) {
+        return None;
+    }
+    let longest = latest.iter().map(|past| past.ended_ms.saturating_sub(past.began_ms)).max()?;
+    let has_recovered = age(&latest[0]) > Duration::from_millis(longest.saturating_mul(2));
+    if has_recovered { None } else { latest[0].error.clone() }
+}
+
 fn why_overdue(job: &JobStatus, not_offered_for: Duration, wall_ms: u64) -> Option<&'static str> {
     let late = Duration::from_millis(wall_ms.saturating_sub(job.upcoming_ms.unwrap_or(u64::MAX)));
+    // Only a continuous job, and a periodic one before its first run, have no due time.
+    let is_due_now = job.run.is_some() || job.is_run_requested || job.upcoming_ms.is_none();
     match job.state {
-        // An unfinished run is due at once. A continuous job always has one, unless its work has just returned.
-        JobState::NotOffered if job.run.is_some() || job.upcoming_ms.is_none() => {
-            (not_offered_for > LATE_MAX).then_some(NOT_OFFERED)
-        }
+        JobState::NotOffered if is_due_now => (not_offered_for > LATE_MAX).then_some(NOT_OFFERED),
         JobState::NotOffered => (late > LATE_MAX).then_some(NOT_OFFERED),
         // An older release doesn't keep the record current.
         _ if job.ignores_commands => None,
@@ -145,7 +160,8 @@ fn why_overdue(job: &JobStatus, not_offered_for: Duration, wall_ms: u64) -> Opti
 pub(super) fn job_advice(job: &FailingJob) -> (String, String) {
     let name = plain(&job.name);
     let cause = plain(&job.cause);
-    let argument = shell_word(&name);
+    // A name that can't be shown as it is can't be pasted either.
+    let argument = if name == job.name { shell_word(&name) } else { "NAME".to_owned() };
     let (what, step) = match job.problem {
         JobProblem::GaveUp => (
             "has given up",
@@ -210,6 +226,8 @@ const FAILING_FROM: u32 = 3;
 
 /// The failures of a primary include no crashes, and each one interrupts the service.
 const PRIMARY_FAILING_FROM: u32 = 2;
+
+const FAILURES_WITHIN: Duration = Duration::from_secs(3_600);
 
 /// Longer than a takeover or a restart takes, and than clocks may differ.
 const LATE_MAX: Duration = Duration::from_secs(60);
