@@ -59,13 +59,15 @@ impl Journal {
         let begin = || -> io::Result<_> {
             file.write_at(0, &bytes)?;
             file.sync()?;
+            // A handle need not follow its file through a rename, so the segment is opened again.
+            drop(file);
             // The rename comes after the sync, so that every file with the name of a segment has a
             // complete head. Otherwise the file is damaged.
             self.disk.rename(&name, &segment)?;
             if !mutant!("segment-name-not-durable") {
                 self.disk.sync_names()?;
             }
-            Ok(file)
+            self.disk.open(&segment)
         };
         let file = begin().map_err(|source| WriteError::Disk { source })?;
         let sealed = Sealed { generation: head.generation, highest: Default::default(), capacity };

@@ -142,9 +142,12 @@ fn write_segment(
     file.write_at(0, content)?;
     fill(&mut *file, content.len() as u64, size)?;
     file.sync()?;
-    disk.rename(spare, &Name::Segment(generation).text())?;
+    // A handle need not follow its file through a rename, so the segment is opened again.
+    drop(file);
+    let segment = Name::Segment(generation).text();
+    disk.rename(spare, &segment)?;
     disk.sync_names()?;
-    Ok(file)
+    disk.open(&segment)
 }
 
 impl LiveSegments {
