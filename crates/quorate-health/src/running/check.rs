@@ -18,9 +18,11 @@ use crate::status::{ComponentType, Finding};
 /// Examines a component. Implement it for a custom check that needs state; otherwise pass a closure to
 /// [`Check::call`]. [`check_checker`](super::check_checker) tests an implementation.
 pub trait Checker: Send + Sync + 'static {
-    /// Examines the component once.
+    /// Examines the component once. The finding is healthy while the component works, and only then: an outage shows
+    /// in every check until it is over. A cached finding must not be older than 30 s.
     ///
-    /// The future is dropped when the check times out. It must not block its thread.
+    /// Neither this method nor its future may block the thread. The future is dropped at any of its awaits when the
+    /// check times out, which must not affect later checks.
     fn check(&self) -> BoxFuture<'_, Finding>;
 }
 

@@ -1,11 +1,14 @@
 //! The suite that every [`Checker`] must pass.
 
+use std::future::poll_fn;
+use std::task::Poll;
 use std::time::Duration;
 
-use tokio::time::{sleep, timeout};
+use quorate_core::{BootClock, Clock as _};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::Checker;
-use crate::status::HealthStatus;
+use crate::status::{Finding, HealthStatus};
 
 /// Checks a [`Checker`] whose component works at first. The suite calls `set_working(false)`, which must break the
 /// component, for example by stopping a server, and later `set_working(true)`, which must repair it.
@@ -19,12 +22,8 @@ pub async fn check_checker(
 ) -> Result<(), String> {
     becomes(checker, true, "a working component must be reported as healthy").await?;
     // A check is dropped at its timeout, which must not affect the next one.
-    for _ in 0..20 {
-        tokio::select! {
-            biased;
-            _ = checker.check() => {}
-            () = std::future::ready(()) => {}
-        }
+    for waits in [1; 20].into_iter().chain(2..=10) {
+        cancel_check(checker, waits).await;
     }
     becomes(checker, true, "a cancelled check must not affect later ones").await?;
     set_working(false).await;
@@ -33,23 +32,77 @@ pub async fn check_checker(
     becomes(checker, true, "a repaired component must be reported as healthy again").await
 }
 
+/// Waits until [`STREAK`] checks in a row have the expected result.
 async fn becomes(checker: &impl Checker, is_healthy: bool, rule: &str) -> Result<(), String> {
-    let mut last = None;
-    let reached = async {
-        loop {
-            // As in a running check, no response in time counts as a failure.
-            last = timeout(CHECK_TIMEOUT, checker.check()).await.ok();
-            if last.as_ref().is_some_and(|finding| finding.status == HealthStatus::Healthy)
-                == is_healthy
-            {
-                return;
-            }
-            sleep(Duration::from_millis(100)).await;
+    let began = Instant::now();
+    let mut streak = 0;
+    let mut blocking_streak = 0;
+    while streak < STREAK {
+        let Checked { finding, has_blocked } = run_check(checker).await;
+        blocking_streak = if has_blocked { blocking_streak + 1 } else { 0 };
+        if blocking_streak == BLOCKING_STREAK {
+            return Err(format!(
+                "a check must not block its thread, but does so for {BLOCKS:?} or more"
+            ));
         }
-    };
-    timeout(PATIENCE, reached).await.map_err(|_| format!("{rule}, but the last result is {last:?}"))
+        let status = finding.as_ref().map(|finding| finding.status);
+        if (status == Some(HealthStatus::Healthy)) == is_healthy {
+            streak += 1;
+        } else if began.elapsed() < PATIENCE {
+            streak = 0;
+        } else {
+            return Err(format!(
+                "{rule}, {STREAK} times in a row, but the last result is {finding:?}"
+            ));
+        }
+        sleep(PAUSE).await;
+    }
+    Ok(())
+}
+
+struct Checked {
+    /// `None` after a timeout, which counts as a failure, as it does in a running check.
+    finding: Option<Finding>,
+    has_blocked: bool,
+}
+
+async fn run_check(checker: &impl Checker) -> Checked {
+    let mut check = None;
+    let mut has_blocked = false;
+    let timed = poll_fn(|context| {
+        let began = BootClock.now();
+        let poll = check.get_or_insert_with(|| checker.check()).as_mut().poll(context);
+        has_blocked |= BootClock.now().since(began) >= BLOCKS;
+        poll
+    });
+    let finding = timeout(CHECK_TIMEOUT, timed).await.ok();
+    Checked { finding, has_blocked }
+}
+
+/// Runs a check, and drops it once it has had to wait `waits` times.
+async fn cancel_check(checker: &impl Checker, mut waits: u32) {
+    let mut check = checker.check();
+    let cancelled = poll_fn(|context| {
+        waits -= 1;
+        match check.as_mut().poll(context) {
+            Poll::Pending if waits > 0 => Poll::Pending,
+            Poll::Pending | Poll::Ready(_) => Poll::Ready(()),
+        }
+    });
+    // The timeout cancels the check, too.
+    let _ = timeout(CHECK_TIMEOUT, cancelled).await;
 }
 
 /// The default timeout of a check.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 const PATIENCE: Duration = Duration::from_secs(30);
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// By default, a component changes its status only after two or three equal results.
+const STREAK: u32 = 5;
+
+/// A poll that takes this long has blocked its thread, or the test's machine has stalled.
+const BLOCKS: Duration = Duration::from_millis(500);
+
+/// Stalls don't hit this many checks in a row.
+const BLOCKING_STREAK: u32 = 3;
