@@ -36,17 +36,21 @@ impl MasterNomination {
 /// A source that nominates the master: a setting, an operator, a lock service, gossip.
 ///
 /// Each node asks its own source. While the sources disagree, leadership can change often, but the
-/// data is safe: there is at most one leader per term.
+/// data is safe: there is at most one leader per term. `quorate_lock::check_master_source` tests an implementation.
 pub trait MasterSource: Send {
     /// Returns the current nomination at the first call, and waits for a newer nomination at each
-    /// later call. Nominations that were replaced between two calls may be skipped.
+    /// later call. A newer nomination has a higher epoch, wakes a waiting call, and is returned once. Nominations that
+    /// were replaced between two calls may be skipped.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future loses no nomination.
+    /// Dropping the future loses no nomination, even if it was never polled. A node drops it after 500 ms and calls
+    /// again. A source may query a server in each call, but must keep a request or a pause that can take longer than
+    /// that outside of the future, for example in a task.
     fn named(&mut self) -> BoxFuture<'_, MasterNomination>;
 
-    /// Why the source currently cannot nominate anybody, for the node's health summary. The default is `None`.
+    /// Why the source currently cannot nominate anybody, for the node's health summary. It is `None` while the source
+    /// works, which is also the default.
     fn problem(&self) -> Option<String> {
         None
     }

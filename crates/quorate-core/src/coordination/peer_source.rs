@@ -8,28 +8,36 @@ use crate::id::{ClusterId, DiskId, NodeId};
 /// The addresses are only *contacts*, to which a node announces itself. They are never seeds or votes, so an empty,
 /// stale or missing response can neither remove a member nor create a cluster. `quorate_lock::check_peer_source` tests
 /// an implementation.
+///
+/// If the source keeps a registry, all connections to it give the same responses, and each call returns within seconds.
 pub trait PeerSource: Send + Sync {
     /// The cluster ports of other nodes, as `host:port`. A host name stands for all of its addresses. `address` is where
     /// the node `me` can be reached, for a source that keeps a registry. The result may include it.
+    ///
+    /// A registry must list the latest address of each node that keeps calling, although not necessarily at once.
     fn peers<'a>(&'a self, me: &'a NodeId, address: &'a str) -> Asked<'a, Vec<String>>;
 
     /// Whether the node with this disk may bootstrap a new cluster. The default is `false`.
     ///
     /// Return `true` for at most one disk, ever, and keep returning it for that disk until a cluster is
     /// [recorded](Self::record_cluster). If two disks get `true`, and two groups of `min_nodes` nodes never hear of each
-    /// other, each group creates a cluster.
+    /// other, each group creates a cluster. The choice must therefore not expire, even if the chosen node is silent.
     fn may_create(&self, _disk: DiskId) -> Asked<'_, bool> {
         Box::pin(async { Ok(false) })
     }
 
     /// The cluster that the nodes of this source belong to. A new node joins no other, even if one with the same name
     /// contacts it at a reused address. The default is [`ClusterRecord::NotKept`].
+    ///
+    /// A record is `Vacant` at first, and `Claimed` once [`may_create`](Self::may_create) has returned `true`. It never
+    /// expires.
     fn recorded_cluster(&self) -> Asked<'_, ClusterRecord> {
         Box::pin(async { Ok(ClusterRecord::NotKept) })
     }
 
     /// Records `cluster` if the record is still `expected`, atomically, and returns whether it did. From then on,
-    /// [`may_create`](Self::may_create) must return `false`.
+    /// [`may_create`](Self::may_create) must return `false` for every disk. After a recovery, `expected` names the
+    /// cluster that `cluster` replaces.
     fn record_cluster(&self, _expected: ClusterRecord, _cluster: ClusterId) -> Asked<'_, bool> {
         Box::pin(async { Ok(false) })
     }
