@@ -38,7 +38,7 @@ pub enum Unanswered {
     Stopped,
 }
 
-/// The future of a call to a [`LockService`]. It completes within a few seconds.
+/// The future of a call to a [`LockService`]. It completes within a few seconds, unless the call is meant to wait.
 pub type Asked<'a, T> = BoxFuture<'a, Result<T, Unanswered>>;
 
 /// Locks that expire, plus a key-value store for a few small records.
@@ -47,10 +47,22 @@ pub type Asked<'a, T> = BoxFuture<'a, Result<T, Unanswered>>;
 /// quorate, its client, or another store. `quorate_lock::check_lock_service` tests an implementation.
 ///
 /// An error never means "no": the call may have taken effect.
+///
+/// Every call but [`changed`](Self::changed) is atomic, and sees all calls that returned before it began, on any
+/// connection to the store. Names of locks and keys may contain any character, including NUL, and are compared byte by
+/// byte.
+///
+/// # Expiry
+///
+/// Each lock has its own TTL, which need not be a whole number of seconds. Keys never expire. The holder relies on its
+/// lock for [four fifths](crate::certain) of the TTL, so a service must never round a TTL down. It may round it up, as
+/// etcd does to whole seconds and a minimum of two, and may count it from when another process first sees the lock.
+/// Either only delays a takeover, and should add no more than a few seconds.
 pub trait LockService: Send + Sync {
-    /// Acquires the lock `name` for `ttl`, if it is free. Returns its ticket, or `None` if another owner holds the
-    /// lock. If `owner` holds it already, the call returns the same ticket without extending the lock or changing its
-    /// TTL. Use a different owner for a different `ttl`.
+    /// Acquires the lock `name` for `ttl`, if it is free. Returns its ticket, which is higher than all earlier tickets of
+    /// any lock, or `None` at once if another owner holds the lock. If `owner` holds it already, the call returns the
+    /// same ticket and never shortens the lock or its TTL. It may extend them, as the shared state does, but callers
+    /// can't rely on that: use a different owner for a different `ttl`.
     fn try_lock<'a>(
         &'a self,
         name: &'a str,
@@ -58,20 +70,22 @@ pub trait LockService: Send + Sync {
         ttl: Duration,
     ) -> Asked<'a, Option<FencingToken>>;
 
-    /// Restarts the lock's TTL. Returns `false` if `ticket` no longer holds it.
+    /// Restarts the TTL with which the lock was acquired: it counts from now, whatever was left of it. Returns `false`
+    /// if `ticket` no longer holds the lock.
     fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, bool>;
 
     /// Releases the lock. If `ticket` does not hold it, nothing changes.
     fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, ()>;
 
-    /// The owner and the ticket of the holder; `None` if the lock is free.
+    /// The owner and the ticket of the holder; `None` if the lock is free or has expired. A standby doesn't call
+    /// [`try_lock`](Self::try_lock) before this returns `None`.
     fn holder<'a>(&'a self, name: &'a str) -> Asked<'a, Option<(String, FencingToken)>>;
 
     /// The value of `key`, and its version, which increases with every change; `None` if the key does not exist.
     fn get<'a>(&'a self, key: &'a str) -> Asked<'a, Option<(Vec<u8>, u64)>>;
 
     /// Sets `key` to `value` if it still has `version`. Version 0 means that the key does not exist. Returns whether
-    /// the value was set.
+    /// the value was set. A value is any sequence of 0 to 1,000,000 bytes.
     fn compare_and_swap<'a>(
         &'a self,
         key: &'a str,
@@ -79,9 +93,14 @@ pub trait LockService: Send + Sync {
         value: Vec<u8>,
     ) -> Asked<'a, bool>;
 
-    /// Waits until a key or the holder of a lock below `prefix` has changed since the call that returned `seen`, for at
-    /// most `wait`. Returns the value of `seen` for the next call. Start with 0, which returns at once. It may also
-    /// return without a change.
+    /// Waits until a key or the holder of a lock whose name begins with `prefix` has changed since the call that
+    /// returned `seen`, for at most `wait`. Returns the value of `seen` for the next call. Start with 0, which returns
+    /// at once.
+    ///
+    /// A change is reported by a number that differs from `seen`; jobs of older releases ignore any other response. An
+    /// expiry need not be reported. The call may also return early without a change, with any number, so a store that
+    /// cannot watch may sleep briefly and return `seen + 1`. It must not always return at once, because callers call
+    /// it in a loop.
     fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> Asked<'a, u64>;
 
     /// How long the service may be silent while it elects a new leader. Failover keeps the role for longer than that.

@@ -7,8 +7,9 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use quorate_core::{Asked, FencingToken, LockService, Unanswered};
 use quorate_lock::{check_lock_service, check_lock_service_pair};
+use tokio::sync::Notify;
 use tokio::task::yield_now;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::clocks::in_simulated_time;
 
@@ -28,6 +29,26 @@ enum Defect {
     TokensPerLock,
     TokensPerConnection,
     TokenReadsThenWrites,
+    SameOwnerReplacesTheTtl,
+    ExtendAddsItsTtl,
+    TokensStartOver,
+    ChangedWatchesOneName,
+    ChangedIgnoresItsWait,
+    ExtendUsesTenSeconds,
+    HolderShowsExpired,
+    TtlIsRoundedDown,
+    ValuesAreCut,
+    ChangedKeepsItsNumber,
+    ChangedNeverWaits,
+    NamesIgnoreCase,
+    /// Only a job has such an owner.
+    OwnersAreCut,
+    /// Only a job watches a name with a NUL.
+    ChangedMissesNul,
+    // The trait allows the remaining ones.
+    TtlIsRoundedUp,
+    ChangedPolls,
+    Slow,
 }
 
 #[derive(Default)]
@@ -36,7 +57,16 @@ struct Store {
     records: BTreeMap<String, (Vec<u8>, u64)>,
     /// The last token of each sequence. A correct store has only one.
     tokens: BTreeMap<String, u64>,
-    changes: u64,
+    /// The names that have changed, in order.
+    changes: Vec<String>,
+    has_changed: Arc<Notify>,
+}
+
+impl Store {
+    fn note_change(&mut self, name: &str) {
+        self.changes.push(name.to_owned());
+        self.has_changed.notify_waiters();
+    }
 }
 
 #[derive(Clone)]
@@ -56,13 +86,18 @@ struct Connection {
 }
 
 impl Connection {
-    fn name(&self, name: &str) -> Result<String, Unanswered> {
+    /// Begins a call: carries `name` to the store, and returns what arrives there.
+    async fn send(&self, name: &str) -> Result<String, Unanswered> {
+        if self.defect == Defect::Slow {
+            sleep(Duration::from_millis(700)).await;
+        }
         Ok(match (self.defect, name.split_once('\0')) {
             (Defect::RefusesNul, Some(_)) => {
                 return Err(Unanswered::Refused("invalid text".to_owned()));
             }
             (Defect::EndsNamesAtNul, Some((start, _))) => start.to_owned(),
             (Defect::DropsNul, _) => name.replace('\0', ""),
+            (Defect::NamesIgnoreCase, _) => name.to_lowercase(),
             _ => name.to_owned(),
         })
     }
@@ -82,7 +117,32 @@ impl Connection {
         }
     }
 
+    fn granted_ttl(&self, ttl: Duration) -> Duration {
+        match self.defect {
+            Defect::OneTtlForAllLocks => Duration::from_secs(2),
+            Defect::TtlIsRoundedDown => Duration::from_secs(ttl.as_secs()),
+            Defect::TtlIsRoundedUp => {
+                Duration::from_secs(ttl.as_secs() + 1).max(Duration::from_secs(5))
+            }
+            _ => ttl,
+        }
+    }
+
+    /// The number that `changed` returns for the current state below `prefix`.
+    fn change_number(&self, prefix: &str) -> u64 {
+        let is_watched = |name: &&String| match self.defect {
+            Defect::ChangedWatchesOneName => *name == prefix,
+            Defect::ChangedMissesNul => name.starts_with(prefix) && !name.contains('\0'),
+            _ => name.starts_with(prefix),
+        };
+        self.store.lock().changes.iter().filter(is_watched).count() as u64 + 1
+    }
+
     async fn next_token(&self, name: &str) -> FencingToken {
+        if self.defect == Defect::TokensStartOver {
+            let highest = self.store.lock().locks.values().map(|held| held.token.0).max();
+            return FencingToken(highest.unwrap_or(0) + 1);
+        }
         let sequence = match self.defect {
             Defect::TokensPerLock => name.to_owned(),
             Defect::TokensPerConnection => self.id.to_string(),
@@ -104,9 +164,16 @@ impl LockService for Connection {
         ttl: Duration,
     ) -> Asked<'a, Option<FencingToken>> {
         Box::pin(async move {
-            let name = self.name(name)?;
+            let name = self.send(name).await?;
             let _turn = self.take_turn().await;
+            let owner = match self.defect {
+                Defect::OwnersAreCut => &owner[..owner.len().min(1)],
+                _ => owner,
+            };
             if let Some(held) = self.held(&name) {
+                if self.defect == Defect::SameOwnerReplacesTheTtl && held.owner == owner {
+                    self.store.lock().locks.insert(name, Held { ttl, ..held.clone() });
+                }
                 return Ok((held.owner == owner).then_some(held.token));
             }
             let has_expired = self.store.lock().locks.contains_key(&name);
@@ -117,27 +184,28 @@ impl LockService for Connection {
             })
             .await;
             let token = self.next_token(&name).await;
-            let ttl =
-                if self.defect == Defect::OneTtlForAllLocks { Duration::from_secs(2) } else { ttl };
+            let ttl = self.granted_ttl(ttl);
             let mut store = self.store.lock();
+            store.note_change(&name);
             store.locks.insert(
                 name,
                 Held { owner: owner.to_owned(), token, ttl, until: Instant::now() + ttl },
             );
-            store.changes += 1;
             Ok(Some(token))
         })
     }
 
     fn extend<'a>(&'a self, name: &'a str, token: FencingToken) -> Asked<'a, bool> {
         Box::pin(async move {
-            let name = self.name(name)?;
+            let name = self.send(name).await?;
             let Some(held) = self.held(&name).filter(|held| held.token == token) else {
                 return Ok(false);
             };
             let until = match self.defect {
                 Defect::ExtendDoesNothing => held.until,
                 Defect::ExtendLastsForever => Instant::now() + 1_000 * held.ttl,
+                Defect::ExtendAddsItsTtl => held.until + held.ttl,
+                Defect::ExtendUsesTenSeconds => Instant::now() + Duration::from_secs(10),
                 _ => Instant::now() + held.ttl,
             };
             self.store.lock().locks.insert(name, Held { until, ..held });
@@ -147,33 +215,42 @@ impl LockService for Connection {
 
     fn release<'a>(&'a self, name: &'a str, token: FencingToken) -> Asked<'a, ()> {
         Box::pin(async move {
-            let name = self.name(name)?;
+            let name = self.send(name).await?;
             let mut store = self.store.lock();
             store.locks.retain(|other, held| (other, held.token) != (&name, token));
-            store.changes += 1;
+            store.note_change(&name);
             Ok(())
         })
     }
 
     fn holder<'a>(&'a self, name: &'a str) -> Asked<'a, Option<(String, FencingToken)>> {
-        Box::pin(
-            async move { Ok(self.held(&self.name(name)?).map(|held| (held.owner, held.token))) },
-        )
+        Box::pin(async move {
+            let name = self.send(name).await?;
+            let held = match self.defect {
+                Defect::HolderShowsExpired => self.store.lock().locks.get(&name).cloned(),
+                _ => self.held(&name),
+            };
+            Ok(held.map(|held| (held.owner, held.token)))
+        })
     }
 
     fn get<'a>(&'a self, key: &'a str) -> Asked<'a, Option<(Vec<u8>, u64)>> {
-        Box::pin(async move { Ok(self.store.lock().records.get(&self.name(key)?).cloned()) })
+        Box::pin(async move {
+            let key = self.send(key).await?;
+            Ok(self.store.lock().records.get(&key).cloned())
+        })
     }
 
     fn compare_and_swap<'a>(
         &'a self,
         key: &'a str,
         version: u64,
-        value: Vec<u8>,
+        mut value: Vec<u8>,
     ) -> Asked<'a, bool> {
         Box::pin(async move {
+            let key = self.send(key).await?;
             let _turn = self.take_turn().await;
-            if self.get(key).await?.map_or(0, |(_, version)| version) != version {
+            if self.store.lock().records.get(&key).map_or(0, |(_, version)| *version) != version {
                 return Ok(false);
             }
             self.gap(if version == 0 {
@@ -182,20 +259,40 @@ impl LockService for Connection {
                 Defect::SwapReadsThenWrites
             })
             .await;
+            if self.defect == Defect::ValuesAreCut {
+                value.truncate(65_535);
+            }
             let mut store = self.store.lock();
-            store.records.insert(self.name(key)?, (value, version + 1));
-            store.changes += 1;
+            store.note_change(&key);
+            store.records.insert(key, (value, version + 1));
             Ok(true)
         })
     }
 
-    fn changed<'a>(&'a self, _prefix: &'a str, seen: u64, wait: Duration) -> Asked<'a, u64> {
+    fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> Asked<'a, u64> {
         Box::pin(async move {
-            let end = Instant::now() + wait;
-            while self.store.lock().changes == seen && Instant::now() < end {
-                yield_now().await;
+            let prefix = self.send(prefix).await?;
+            let has_changed = Arc::clone(&self.store.lock().has_changed);
+            let change = async {
+                while self.change_number(&prefix) == seen {
+                    has_changed.notified().await;
+                }
+            };
+            let pause = sleep(wait.min(Duration::from_millis(100)));
+            match self.defect {
+                Defect::ChangedPolls => {
+                    pause.await;
+                    return Ok(seen + 1);
+                }
+                Defect::ChangedKeepsItsNumber => {
+                    pause.await;
+                    return Ok(1);
+                }
+                Defect::ChangedNeverWaits => yield_now().await,
+                Defect::ChangedIgnoresItsWait => change.await,
+                _ => timeout(wait, change).await.unwrap_or_default(),
             }
-            Ok(self.store.lock().changes)
+            Ok(self.change_number(&prefix))
         })
     }
 }
@@ -234,6 +331,23 @@ fn the_suite_names_each_planted_defect() {
             (Defect::TokensPerLock, Some("across all locks")),
             (Defect::TokensPerConnection, Some("across all locks")),
             (Defect::TokenReadsThenWrites, Some("different tokens")),
+            (Defect::SameOwnerReplacesTheTtl, Some("a lock with a long ttl")),
+            (Defect::ExtendAddsItsTtl, Some("expires soon after its ttl")),
+            (Defect::TokensStartOver, Some("tickets rise")),
+            (Defect::ChangedWatchesOneName, Some("a new holder is a change")),
+            (Defect::ChangedIgnoresItsWait, Some("returns after its `wait`")),
+            (Defect::ExtendUsesTenSeconds, Some("a lock with a long ttl")),
+            (Defect::HolderShowsExpired, Some("an expired lock has no holder")),
+            (Defect::TtlIsRoundedDown, Some("expired before 0.8")),
+            (Defect::ValuesAreCut, Some("1,000,000 bytes")),
+            (Defect::ChangedKeepsItsNumber, Some("a new holder is a change")),
+            (Defect::ChangedNeverWaits, Some("waits while nothing changes")),
+            (Defect::NamesIgnoreCase, Some("are different names")),
+            (Defect::OwnersAreCut, Some("on two nodes at once")),
+            (Defect::ChangedMissesNul, Some("a job obeys `pause`")),
+            (Defect::TtlIsRoundedUp, None),
+            (Defect::ChangedPolls, None),
+            (Defect::Slow, None),
         ] {
             // A single connection has a single sequence of tokens.
             for is_pair in [true, false]
