@@ -30,6 +30,10 @@ use crate::protocol::write_result::Ran;
 /// Locks, jobs and a graceful shutdown work with the required methods alone. For efficient collections, also provide
 /// [`changes`](Self::changes) and [`WriteFailure::failure`]. A link that wraps another should forward all methods,
 /// above all [`pools`](Self::pools). [`check_link`](super::check_link) tests an implementation.
+///
+/// All links to one state together behave as a single [`Store`](crate::Store): they give the same replies to commands
+/// and queries, including those for transactions, sessions and fenced writes. A [`State`] over the link must also keep
+/// the promises of [`LockService`](quorate_core::LockService).
 pub trait Link: Clone + fmt::Debug + Send + Sync + 'static {
     /// Why a write did not succeed.
     type WriteError: WriteFailure;
@@ -40,7 +44,8 @@ pub trait Link: Clone + fmt::Debug + Send + Sync + 'static {
     /// The changes of keys with a common prefix.
     type Watch;
 
-    /// Writes at `level`, or at the configured level.
+    /// Writes at `level`, or at the configured level. A link that cannot reach `level` fails instead of writing at a
+    /// lower one.
     fn write(
         &self,
         command: Command,
@@ -48,7 +53,7 @@ pub trait Link: Clone + fmt::Debug + Send + Sync + 'static {
         wait: Duration,
     ) -> impl Future<Output = Result<Ran, Self::WriteError>> + Send;
 
-    /// Reads, and returns the revision of the state that was read.
+    /// Reads, and returns the revision of the state that was read. The result must be at least as fresh as `level` asks.
     fn read(
         &self,
         query: Query,
@@ -56,8 +61,8 @@ pub trait Link: Clone + fmt::Debug + Send + Sync + 'static {
         wait: Duration,
     ) -> impl Future<Output = Result<(Found, Revision), Self::ReadError>> + Send;
 
-    /// Waits for a lock. If the future is dropped, the place in the queue is given back. [`take_lock`](super::take_lock)
-    /// implements this.
+    /// Waits for a lock, for at most the `wait` of the call, and acquires it with the call's `ttl`. If the future is
+    /// dropped, the place in the queue is given back. [`take_lock`](super::take_lock) implements this.
     fn take_lock(
         &self,
         call: TakeLock,
@@ -79,7 +84,7 @@ pub trait Link: Clone + fmt::Debug + Send + Sync + 'static {
         wait: Duration,
     ) -> impl Future<Output = Result<u64, Unanswered>> + Send;
 
-    /// The highest revision in any response.
+    /// The highest revision in any response, to a read or to a write.
     fn seen(&self) -> Revision;
 
     /// Converts the result of a release.
@@ -152,7 +157,9 @@ pub trait Link: Clone + fmt::Debug + Send + Sync + 'static {
         None
     }
 
-    /// As [`watch`](Self::watch), for [`State::changes`], collections and mirrors.
+    /// As [`watch`](Self::watch), for [`State::changes`], collections and mirrors. The stream yields each change
+    /// below `prefix` once and in order, even if `since` lies within a transaction. By default it only yields errors,
+    /// and collections poll instead.
     fn changes(&self, prefix: Bytes, since: Seen) -> Changes {
         Changes::unsupported("this link cannot stream changes", &prefix, since)
     }

@@ -1,21 +1,25 @@
 //! The suite that every [`Link`] must pass.
 
+mod locks;
 mod model;
+mod watches;
 
 use std::fmt::Display;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::time::timeout;
+use quorate_core::ConsistencyLevel;
+use tokio::sync::oneshot;
+use tokio::time::{Instant, timeout};
 
 use super::State;
 use super::link::{Link, WriteFailure as _};
 use crate::protocol::command::Op;
 use crate::protocol::item::Revision;
-use crate::protocol::key_change::Watched;
 
-/// Checks an implementation of [`Link`] in about ten seconds, through two independent handles to the same state. It
-/// uses keys and locks that begin with `prefix`, which must be unused.
+/// Checks an implementation of [`Link`] in about twenty seconds, through two independent handles to the same state. It
+/// uses keys and locks that begin with `prefix`, which must be unused. It includes
+/// [the suite for lock services](quorate_lock::check_lock_service_pair), which runs a real job.
 ///
 /// # Errors
 ///
@@ -27,20 +31,23 @@ pub async fn check_link<L: Link>(
 ) -> Result<(), String> {
     let name = |name: &str| format!("{prefix}/{name}");
     let suite = async {
+        spawns(one).await?;
         keys(one, other, &name("key")).await?;
+        levels(one, &name("level")).await?;
         for round in 0..ROUNDS {
             race(one, other, &name(&format!("race {round}"))).await?;
         }
         transactions(one, other, &name("transaction/")).await?;
         ranges(one, other, &name("range/")).await?;
         sessions(one, other, &name("session")).await?;
-        locks(one, other, &name("lock")).await?;
-        changes(one, other, &name("changes/")).await?;
-        model::compare([one, other], &name("model/")).await?;
-        counters(one, other, &name("counter/")).await?;
-        quorate_lock::check_lock_service_pair(one, other, &name("service")).await
+        locks::check(one, other, &name("lock/")).await?;
+        let watches = watches::changes(one, other, &name("changes/")).await?;
+        model::compare([one, other], &name("model/"), watches).await?;
+        watches::mirror(one, other, &name("mirror/")).await?;
+        counters(one, other, &name("counter/")).await
     };
-    timeout(PATIENCE, Box::pin(suite)).await.map_err(|_| "a call does not return")?
+    timeout(PATIENCE, Box::pin(suite)).await.map_err(|_| "a call does not return")??;
+    quorate_lock::check_lock_service_pair(one, other, &name("service")).await
 }
 
 fn ok<T>(result: Result<T, impl Display>) -> Result<T, String> {
@@ -55,17 +62,63 @@ async fn value<L: Link>(state: &State<L>, key: &String) -> Result<Option<Bytes>,
     Ok(ok(state.get(key).await)?.map(|item| item.value))
 }
 
+/// Gives `call` a handle with a short timeout, and checks that it returns soon after that. The limit grows with the
+/// link's latency, and only one of three calls has to meet it, because the test's machine may stall.
+async fn ends_by_deadline<L: Link, F: Future>(
+    state: &State<L>,
+    key: &String,
+    what: &str,
+    call: impl Fn(State<L>) -> F,
+) -> Result<(), String> {
+    for _ in 0..3 {
+        let began = Instant::now();
+        ok(state.get(key).await)?;
+        let limit = Duration::from_secs(2) + began.elapsed() * 10;
+        if timeout(limit, call(state.clone().within(Duration::from_millis(100)))).await.is_ok() {
+            return Ok(());
+        }
+    }
+    Err(format!("{what} must end by its deadline"))
+}
+
+async fn spawns<L: Link>(state: &State<L>) -> Result<(), String> {
+    let (ran, has_run) = oneshot::channel();
+    state.link().spawn(async {
+        // An error means that the suite has given up.
+        let _ = ran.send(());
+    });
+    expect(matches!(timeout(SOON, has_run).await, Ok(Ok(()))), "`spawn` must run its task")
+}
+
+async fn levels<L: Link>(state: &State<L>, key: &String) -> Result<(), String> {
+    // A link may refuse this level, or miss it while a replica is down.
+    if let Ok(written) = state.clone().at_level(ConsistencyLevel::Strong).set(key, "").await {
+        expect(
+            written.reached == ConsistencyLevel::Strong,
+            "a write must reach its level or fail",
+        )?;
+    }
+    // A link that waits for this revision never gets it.
+    let future = Revision(state.seen().0 + u64::from(u32::MAX));
+    let read = |state: State<L>| async move { state.get_since(key, future).await };
+    ends_by_deadline(state, key, "a read", read).await
+}
+
 async fn keys<L: Link>(one: &State<L>, other: &State<L>, key: &String) -> Result<(), String> {
     let mut last = Revision::ZERO;
     let mut created = None;
     for (version, bytes) in (1..).zip([&b"one"[..], b"", b"\0\xff"]) {
         let written = ok(one.set(key, bytes).await)?;
+        let seen_by_writer = one.seen();
         let item = ok(other.get(key).await)?.filter(|item| item.value == bytes);
         let item = item.ok_or("a read must see every write that was acknowledged before it")?;
         expect(item.mod_revision > last, "each write must raise the revision")?;
         last = item.mod_revision;
         expect(written.mod_revision == Some(last), "a write must return its revision")?;
-        expect(other.seen() >= last, "`seen` must include the revision of each response")?;
+        let is_seen = seen_by_writer >= last && other.seen() >= last;
+        expect(is_seen, "`seen` must include the revision of each response")?;
+        let read_at = ok(other.list(key).await)?.revision;
+        expect(read_at >= last, "a read must return the revision of the state that it has read")?;
         let created = *created.get_or_insert(last);
         let is_counted = item.version == version && item.create_revision == created;
         expect(is_counted, "`version` and `create_revision` must count from the key's creation")?;
@@ -140,41 +193,6 @@ async fn sessions<L: Link>(one: &State<L>, other: &State<L>, key: &String) -> Re
     expect(is_unknown, "a write in a closed session must end as unknown")
 }
 
-async fn locks<L: Link>(one: &State<L>, other: &State<L>, name: &String) -> Result<(), String> {
-    let first = ok(one.lock(name, PATIENCE).await)?;
-    let token = first.token();
-    let fenced = first.state();
-    ok(fenced.set(name, "first").await)?;
-    let impatient = other.clone().within(Duration::from_millis(100));
-    expect(impatient.lock(name, PATIENCE).await.is_err(), "a held lock must not be given away")?;
-    let (second, released) = tokio::join!(other.lock(name, PATIENCE), first.release());
-    ok(released)?;
-    let second = ok(second)?;
-    expect(second.token() > token, "a later holder must get a higher token")?;
-    let is_refused = fenced.set(name, "late").await.is_err();
-    let is_fenced = is_refused && value(other, name).await? == Some("first".into());
-    expect(is_fenced, "a write under a lost lock must fail")?;
-    ok(second.release().await)
-}
-
-async fn changes<L: Link>(one: &State<L>, other: &State<L>, prefix: &String) -> Result<(), String> {
-    let key = format!("{prefix}key");
-    let since = ok(other.list(prefix).await)?.revision;
-    ok(one.set(&key, "1").await)?;
-    let mut changes = other.changes(prefix, since);
-    ok(one.set(prefix.trim_end_matches('/').to_owned(), "outside the prefix").await)?;
-    ok(one.set(&key, "2").await)?;
-    ok(one.delete(&key).await)?;
-    for expected in [Some("1"), Some("2"), None] {
-        let next = ok(changes.next().await.ok_or("a watch must not end")?)?;
-        let value = expected.map(Bytes::from);
-        let is_next =
-            matches!(next, Watched::Changed(change) if change.key == key && change.value == value);
-        expect(is_next, "a watch must report each change under its prefix once, in order")?;
-    }
-    Ok(())
-}
-
 /// Both links increment one counter with `update`, and another one with plain writes under a lock.
 async fn counters<L: Link>(
     one: &State<L>,
@@ -211,5 +229,8 @@ const LOCKED_ROUNDS: usize = 3;
 /// How often the race is repeated.
 const ROUNDS: usize = 20;
 
-/// The time for the whole suite.
+/// How long the suite waits for something that a correct link does within a few seconds.
+const SOON: Duration = Duration::from_secs(30);
+
+/// The time for the whole suite, apart from that for lock services.
 const PATIENCE: Duration = Duration::from_secs(180);

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use quorate_core::{Applied, ClusterTime, LogId, Rng};
 
+use super::watches::Watches;
 use super::{expect, ok};
 use crate::protocol::command::{Command, Condition, Expected, Op};
 use crate::protocol::failure::Failure;
@@ -17,6 +18,7 @@ use crate::store::Store;
 pub(super) async fn compare<L: Link>(
     states: [&State<L>; 2],
     prefix: &String,
+    watches: Watches,
 ) -> Result<(), String> {
     let mut model = Model { store: Store::new(Limits::default()), rng: Rng::seeded(1), prefix };
     model.store.begin_format(4);
@@ -24,17 +26,19 @@ pub(super) async fn compare<L: Link>(
     let mut changes = Vec::new();
     for index in 1..=COMMANDS {
         let command = model.command();
+        let at = Applied { id: LogId::new(1, index), time: ClusterTime::ZERO };
+        let mut trial = model.store.clone();
+        let is_invalid = matches!(trial.apply(at, command.clone()), Reply::Rejected(_));
         let actual = match states[model.below(2)].write(command.clone()).await {
             Ok(ran) => ran.reply,
             Err(error) => match error.failure() {
                 Some(Failure::Rejected(why)) => Reply::Rejected(*why),
+                // A link need not say why it rejects a command.
+                None if is_invalid && error.unknown_outcome().is_none() => continue,
                 _ => return ok(Err(error)),
             },
         };
         // Other users of the state may have raised its revision.
-        let at = Applied { id: LogId::new(1, index), time: ClusterTime::ZERO };
-        let mut trial = model.store.clone();
-        trial.apply(at, command.clone());
         let step = trial.revision().0 - model.store.revision().0;
         let before = actual.revision().unwrap_or_default().0.saturating_sub(step);
         model.store.advance_revision_to(Revision(before));
@@ -51,7 +55,19 @@ pub(super) async fn compare<L: Link>(
         ok(states[1].list(prefix).await)?.items == items,
         "a link must store what a `Store` does",
     )?;
+    match watches {
+        Watches::Supported => resume_watches(states, prefix, since, &changes).await,
+        Watches::Unsupported => Ok(()),
+    }
+}
 
+/// Reads `changes` a few at a time, from alternating links.
+async fn resume_watches<L: Link>(
+    states: [&State<L>; 2],
+    prefix: &String,
+    since: Revision,
+    changes: &[KeyChange],
+) -> Result<(), String> {
     let mut seen = since.into();
     for (some, state) in changes.chunks(7).zip(states.into_iter().cycle()) {
         let mut watch = state.changes(prefix, seen);
