@@ -2,13 +2,16 @@
 //! `docs/guides/swapping.md` shows how to use them.
 
 pub use quorate_core::{
-    Asked, BoxFuture, ClusterRecord, Disk, DiskFile, DiskId, DnsPeers, FixedMaster, LockService,
-    MasterNomination, MasterSource, NamedMaster, PeerSource,
+    Asked, BootClock, BoxFuture, Clock, ClusterRecord, Disk, DiskFile, DiskId, DnsPeers,
+    FixedMaster, LockService, MasterNomination, MasterSource, NamedMaster, PeerSource,
 };
 pub use quorate_dist_state::running::{
-    ChangeSource, Link, Pools, State, TakeLock, TakenLock, WriteFailure, check_link,
+    ChangeSource, Link, LockQueue, Pools, QueuePlace, State, TakeLock, TakenLock, Turn,
+    WriteFailure, check_link, poll_turn, take_lock,
 };
-pub use quorate_dist_state::{Command, Found, NotDone, Query, Ran, ReadLevel};
+pub use quorate_dist_state::{
+    Command, Found, LockOp, LockReply, NotDone, Query, Ran, ReadLevel, TicketState,
+};
 #[cfg(feature = "health")]
 pub use quorate_health::{Checker, check_checker};
 pub use quorate_lock::{
