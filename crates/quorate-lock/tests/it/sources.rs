@@ -204,10 +204,12 @@ impl BrokenMaster {
             MasterDefect::Silent => return pending().await,
             MasterDefect::StopsAfterOneChange if epoch > 1 => return pending().await,
             MasterDefect::Repeats => return MasterNomination::new(1, id("a")),
-            MasterDefect::RepeatsAChange if epoch > 1 => return self.last.clone().unwrap(),
+            MasterDefect::RepeatsAChange if epoch > 1 => {
+                return self.last.clone().expect("it has an epoch");
+            }
             MasterDefect::NeverWakes => return poll_fn(|_| self.take()).await,
             MasterDefect::ReportsOnlyChanges if epoch == 0 => {
-                self.last = Some(self.source.named().await)
+                self.last = Some(self.source.named().await);
             }
             MasterDefect::PausesInEachCall => sleep(Duration::from_secs(1)).await,
             MasterDefect::QueriesAServer | MasterDefect::LosesWhenCancelledLate => {

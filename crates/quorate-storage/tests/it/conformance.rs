@@ -129,7 +129,7 @@ impl DiskFile for FlawedFile {
                 return Ok(());
             }
             Defect::HandlesRecreateTheirName => {
-                self.file = self.disk.disk.attach().open(&self.name)?
+                self.file = self.disk.disk.attach().open(&self.name)?;
             }
             Defect::HandlesFailAfterRename if !self.disk.exists(&self.name)? => {
                 return Err(io::ErrorKind::NotFound.into());

@@ -184,7 +184,7 @@ struct Run {
 impl Run {
     fn begin(runs: watch::Sender<Runs>, node: Node, lock: &Arc<Lock<Relay>>) -> Self {
         runs.send_modify(|runs| {
-            // After a stall, the work under an expired lock may not have been dropped yet. That is not the store's fault.
+            // After a stall, the work under an expired lock may not have been dropped yet, which is no overlap.
             runs.has_overlapped |=
                 runs.current.iter().any(|(_, lock)| lock.until() > Instant::now());
             runs.current.push((node, lock.clone()));
