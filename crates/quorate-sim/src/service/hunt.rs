@@ -64,8 +64,9 @@ pub(super) fn search(
             }
             Err(RecvTimeoutError::Timeout) => {
                 let progress = watch.progress();
-                stuck_polls =
-                    if progress == last && progress.seat.is_some() { stuck_polls + 1 } else { 0 };
+                let is_stuck =
+                    progress == last && progress.seat.is_some() && !panics::is_printing();
+                stuck_polls = if is_stuck { stuck_polls + 1 } else { 0 };
                 last = progress;
                 reducing += u32::from(progress.reductions > 0);
                 if reducing % 5 == 4 {

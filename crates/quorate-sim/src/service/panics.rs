@@ -3,6 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::panic;
 use std::sync::Once;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use quorate_core::panic_message;
 
@@ -10,6 +11,9 @@ thread_local! {
     static FIRST: RefCell<Option<String>> = const { RefCell::new(None) };
     static IS_QUIET: Cell<bool> = const { Cell::new(false) };
 }
+
+/// How many panics are being printed, on any thread.
+static PRINTING: AtomicUsize = AtomicUsize::new(0);
 
 pub(super) fn install_hook() {
     static HOOK: Once = Once::new();
@@ -21,10 +25,17 @@ pub(super) fn install_hook() {
             // This fails only while a thread exits.
             let _ = FIRST.try_with(|first| first.replace_with(|first| first.take().or(Some(text))));
             if !IS_QUIET.get() {
+                PRINTING.fetch_add(1, Ordering::Relaxed);
                 print(panic);
+                PRINTING.fetch_sub(1, Ordering::Relaxed);
             }
         }));
     });
+}
+
+/// Whether a panic is being printed. A backtrace can take many seconds on a busy machine, which is no endless loop.
+pub(super) fn is_printing() -> bool {
+    PRINTING.load(Ordering::Relaxed) > 0
 }
 
 /// Stops printing the panics of this thread, because minimising a failure repeats the same panic hundreds of times.
