@@ -72,7 +72,14 @@ impl Clocks {
     /// Sleeps for `wait`, but at most for a minute, and wakes early if the wall clock jumps.
     pub(super) async fn sleep(&mut self, wait: Duration) {
         // Tokio's timers stop in suspend, so the boot clock decides.
-        let end = BootClock.now() + wait.min(MINUTE);
+        let now = BootClock.now();
+        let mut end = now + wait.min(MINUTE);
+        // The holder may yield again then, even if something has woken it in between.
+        if let Some(yielded_at) = self.yielded_at
+            && yielded_at + MINUTE > now
+        {
+            end = end.min(yielded_at + MINUTE);
+        }
         while BootClock.now() < end {
             self.update_readings();
             if self.last_jump >= JUMP_MIN {
