@@ -14,6 +14,7 @@ use quorate_dist_state::{
     Answer, ClientCall, Command, Failure, Found, LockError, Op, Query, Ran, ReadLevel, Revision,
     Seen, UnknownOutcome, WaitCall,
 };
+use tokio::runtime::Handle;
 
 use crate::builder::ClientBuilder;
 use crate::error::{ReadError, Unreachable, WriteError};
@@ -118,7 +119,7 @@ impl Link for Remote {
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        tokio::spawn(task);
+        Handle::try_current().unwrap_or_else(|_| self.reconnector.runtime.clone()).spawn(task);
     }
 
     fn pools(&self) -> Option<&Pools> {

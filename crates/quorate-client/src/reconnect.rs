@@ -9,6 +9,7 @@ use std::time::Duration;
 use quorate_core::{ClusterId, NodeId, Rng, entropy};
 use quorate_dist_state::running::Lifecycle;
 use quorate_wire::{ClientHello, ClientRefusal};
+use tokio::runtime::Handle;
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
@@ -31,6 +32,8 @@ pub(crate) struct Reconnector {
     /// The refusal of the cluster that has replaced this client's own. Once it is set, every call fails.
     replaced: OnceLock<Unreachable>,
     lifecycle: Lifecycle,
+    /// The runtime in which the client has connected, for callers outside of any.
+    pub(crate) runtime: Handle,
 }
 
 #[derive(Debug)]
@@ -109,6 +112,7 @@ impl Reconnector {
             failures: AtomicU32::new(0),
             replaced: OnceLock::new(),
             lifecycle,
+            runtime: Handle::current(),
         })
     }
 

@@ -115,7 +115,8 @@ async fn a_client_whose_cluster_was_replaced_ends_its_runner_and_its_mirrors() {
     nodes.sort_by_key(|(node, _)| client.node().as_ref() != Some(node.id()));
     let prices = client.collection::<u32>("price/");
     prices.set("tea", &450).await.expect("written");
-    let mirror = prices.mirror();
+    // A mirror can be started outside of any runtime.
+    let mirror = std::thread::spawn(move || prices.mirror()).join().expect("no panic");
     assert_eq!(mirror.get("tea").await.expect("listed"), Some(450));
     let job = client.job("tick").every(Duration::from_secs(1)).run(|_| async {});
     let runner = tokio::spawn(client.runner().task("tick", job).run_until(pending::<()>()));
