@@ -19,8 +19,8 @@ mod node;
 mod outside_failover;
 mod promises;
 mod runner;
-#[cfg(feature = "axum")]
 mod service_work;
+#[cfg(feature = "axum")]
 mod shop;
 mod sources;
 mod state;

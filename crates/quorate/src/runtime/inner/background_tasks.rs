@@ -1,9 +1,10 @@
 //! [`Tasks`]: spawns the node's background tasks, so that none of them can panic unnoticed.
 
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
+use futures_util::FutureExt as _;
 use quorate_core::NodeId;
-use quorate_tokio::driver::EndGuard;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
@@ -60,14 +61,11 @@ impl Tasks {
 }
 
 /// Runs `task`, and calls `report` if it panics.
-async fn on_panic(task: impl Future<Output = ()>, report: impl FnOnce() + Send + 'static) {
-    let ending = EndGuard::new(true, false, move |has_panicked: bool| {
-        if has_panicked {
-            report();
-        }
-    });
-    task.await;
-    ending.set(false);
+async fn on_panic(task: impl Future<Output = ()>, report: impl FnOnce()) {
+    // Nothing of the task is used after its panic.
+    if AssertUnwindSafe(task).catch_unwind().await.is_err() {
+        report();
+    }
 }
 
 #[cfg(test)]
