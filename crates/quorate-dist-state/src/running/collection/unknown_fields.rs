@@ -317,6 +317,7 @@ mod tests {
     }
 
     #[test]
+    #[expect(clippy::disallowed_types, reason = "users have such types")]
     fn the_order_of_a_hash_set_does_not_matter() {
         #[derive(Serialize, Deserialize)]
         struct User {
