@@ -2,6 +2,8 @@
 
 use std::mem;
 
+use quorate_core::mutant;
+
 use crate::protocol::item::Revision;
 use crate::protocol::key_change::{KeyChange, Watched};
 use crate::running::error::Error;
@@ -42,7 +44,9 @@ impl Feed {
             }
             let item = match self.changes.progress(target).await? {
                 Ok(Progress::Watched(Watched::Changed(change))) => {
-                    if open.is_none_or(|open| open == change.revision) {
+                    let is_same =
+                        |open| open == change.revision && !mutant!("mirror-splits-transaction");
+                    if open.is_none_or(is_same) {
                         self.open.push(change);
                         continue;
                     }

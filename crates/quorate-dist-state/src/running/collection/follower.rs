@@ -95,7 +95,9 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Follower<
             }
             let catching_up = catch_up(&mut feed, revision, state.wait, &mut changed);
             if !page.more {
-                catching_up.await?;
+                if !mutant!("listing-does-not-catch-up") {
+                    catching_up.await?;
+                }
                 break;
             }
             let after = page.items.last().map(|(key, _)| key.clone());

@@ -5,13 +5,12 @@ use std::time::Duration;
 
 use quorate::status::HealthDigest;
 use quorate::{ErrorKind, Event};
-use quorate_core::choose_mutant;
 use quorate_dist_state::running::{Link, State};
 use quorate_sim::Direction;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::over_both_links;
+use super::{assert_found, over_both_links};
 use crate::support::scene::{at, crash, node, note, now, partition, play};
 use crate::support::tricky_link::{Trick, Tricky};
 
@@ -216,13 +215,6 @@ fn a_reader_that_falls_behind_gets_the_contents_again() {
     }
     over_both_links!(&[], check);
     assert_found("mirror-ignores-gap", || over_both_links!(&[], check));
-}
-
-fn assert_found(bug: &str, scene: fn()) {
-    choose_mutant(Some(bug));
-    let result = std::panic::catch_unwind(scene);
-    choose_mutant(None);
-    assert!(result.is_err(), "{bug} is not found");
 }
 
 #[test]

@@ -27,3 +27,11 @@ macro_rules! over_both_links {
     };
 }
 use over_both_links;
+
+/// Checks that `scene` fails with the seeded `bug`.
+fn assert_found(bug: &str, scene: fn()) {
+    quorate_core::choose_mutant(Some(bug));
+    let result = std::panic::catch_unwind(scene);
+    quorate_core::choose_mutant(None);
+    assert!(result.is_err(), "{bug} is not found");
+}

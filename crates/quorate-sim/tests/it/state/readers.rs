@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use quorate::{ErrorKind, Event};
 use quorate_dist_state::running::{Link, State};
-use quorate_sim::Direction;
+use quorate_sim::{Direction, Fault};
 use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
 
-use super::over_both_links;
+use super::{assert_found, over_both_links};
 use crate::support::scene::{at, crash, node, note, now, partition, play};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -44,8 +44,12 @@ fn an_outage_is_reported_and_so_is_its_end() {
             }
         }
     }
-    let faults = [0, 1].map(|index| (6_000, partition(index, Direction::Both, 15_000)));
-    over_both_links!(&faults, check);
+    const FAULTS: [(u64, Fault); 2] = [
+        (6_000, partition(0, Direction::Both, 15_000)),
+        (6_000, partition(1, Direction::Both, 15_000)),
+    ];
+    over_both_links!(&FAULTS, check);
+    assert_found("watch-hides-outage", || over_both_links!(&FAULTS, check));
 }
 
 #[test]
@@ -150,6 +154,9 @@ fn a_mirror_shows_whole_transactions_from_its_first_listing_on() {
         Ok(())
     }
     over_both_links!(&[], check);
+    for bug in ["mirror-splits-transaction", "listing-does-not-catch-up"] {
+        assert_found(bug, || over_both_links!(&[], check));
+    }
 }
 
 #[test]
