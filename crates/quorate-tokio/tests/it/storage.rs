@@ -216,8 +216,7 @@ fn records_are_written_during_a_large_snapshot() {
 #[test]
 fn a_large_snapshot_advances_under_constant_small_records() {
     let sim = SimDisk::new();
-    // Files have this prefix until they become segments.
-    let (disk, gate) = Gated::new(&sim, "spare");
+    let (disk, gate) = Gated::new(&sim, "journal");
     let (thread, _reports) = start(Box::new(disk));
     let three_pieces = Snapshot { state: Bytes::from(vec![7; 700 << 10]), ..snapshot() };
     gate.close();
