@@ -11,7 +11,8 @@ use tokio::time::{Instant, sleep};
 use super::connection::Pair;
 use super::patience::{eventually, within};
 use super::relay::Relay;
-use crate::{Job, JobError, JobState, Jobs, Lock};
+use crate::guard::Lock;
+use crate::job::{Job, JobError, JobState, Jobs};
 
 /// The TTL of the job whose node crashes.
 const SHORT_TTL: Duration = Duration::from_millis(1_500);

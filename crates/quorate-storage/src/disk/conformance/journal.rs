@@ -8,7 +8,9 @@ use quorate_core::{
 };
 
 use super::{Reopen, pattern};
-use crate::{Journal, Options, WriteError};
+use crate::error::WriteError;
+use crate::journal::Journal;
+use crate::journal::options::Options;
 
 const SEGMENT_BYTES: u64 = 64 << 10;
 const PIECE_BYTES: usize = 32 << 10;
