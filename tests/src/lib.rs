@@ -31,7 +31,11 @@ pub use client::{Client, Item, Outcome};
 pub use clock::{PATIENCE, now, wait_until};
 pub use cluster::{Cluster, ClusterOptions};
 pub use external::browser::Browser;
-pub use external::server::{Server, pgbouncer, postgres, start_postgres, start_postgres_with};
+pub use external::postgres::{
+    pgbouncer, pgbouncer_with, postgres, postgres_program, promote_standby, start_postgres,
+    start_postgres_with, start_standby, wait_for_postgres,
+};
+pub use external::server::Server;
 pub use external::stores::{apply_rbac, etcd, kubernetes, kubernetes_call};
 pub use load::{Load, LoadReport};
 pub use namespace::Namespace;

@@ -165,60 +165,6 @@ fn processes_in(directory: &Path) -> usize {
     directories.filter(|current| current.starts_with(directory)).count()
 }
 
-/// The directory with the programs of the newest installed PostgreSQL.
-fn postgres_programs() -> PathBuf {
-    let versions = fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
-    let newest = versions.map(|version| version.path()).max();
-    newest.unwrap_or_else(|| "/usr/lib/postgresql/any".into()).join("bin")
-}
-
-/// A PostgreSQL with an empty database, not started yet; `None` if it is not installed.
-///
-/// # Panics
-///
-/// If the system does not permit it.
-#[must_use]
-pub fn postgres() -> Option<Server> {
-    let programs = postgres_programs();
-    let server = Server::of(&programs.join("postgres"))?;
-    let initdb = programs.join("initdb");
-    server.prepare(&format!("{} -D DIR/data -U postgres -A trust --no-sync", initdb.display()));
-    Some(server)
-}
-
-/// Starts a server of [`postgres`] without a password.
-pub fn start_postgres(server: &mut Server) {
-    start_postgres_with(server, "-c fsync=off");
-}
-
-/// As [`start_postgres`], with these `flags` instead of `-c fsync=off`.
-pub fn start_postgres_with(server: &mut Server, flags: &str) {
-    let program = postgres_programs().join("postgres");
-    let options = "-c listen_addresses=127.0.0.1 -c unix_socket_directories=";
-    server.start(&format!("{} -D DIR/data -p PORT {options} {flags}", program.display()), &[]);
-}
-
-/// Starts a PgBouncer in transaction mode for the PostgreSQL at `port`; `None` if it is not installed.
-///
-/// # Panics
-///
-/// If the system does not permit it.
-#[must_use]
-pub fn pgbouncer(port: u16) -> Option<Server> {
-    let mut server = Server::of(Path::new("/usr/sbin/pgbouncer"))?;
-    let settings = format!(
-        "[databases]\n* = host=127.0.0.1 port={port} user=postgres\n[pgbouncer]\nlisten_addr = 127.0.0.1\n\
-         listen_port = {}\nunix_socket_dir =\nauth_type = any\npool_mode = transaction\nmax_client_conn = 1000\n",
-        server.port
-    );
-    fs::write(server.path("pgbouncer.ini"), settings).expect("the directory is writable");
-    server.start("/usr/sbin/pgbouncer DIR/pgbouncer.ini", &[]);
-    let listens =
-        wait_until(PATIENCE, || std::net::TcpStream::connect(("127.0.0.1", server.port)).ok());
-    assert!(listens.is_some(), "{}", server.log());
-    Some(server)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
