@@ -106,6 +106,12 @@ pub trait Link: Clone + fmt::Debug + Send + Sync + 'static {
         None
     }
 
+    /// Whether one call of [`write`](Self::write) may send its command again after a lost response.
+    #[doc(hidden)]
+    fn resends_writes(&self) -> bool {
+        self.node_here().is_none()
+    }
+
     /// As [`LockService::election_max`](quorate_core::LockService::election_max).
     fn election_max(&self) -> Duration {
         Duration::ZERO

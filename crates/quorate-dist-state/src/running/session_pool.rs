@@ -15,6 +15,8 @@ pub(super) struct SessionPool {
     idle: Mutex<Vec<PooledSession>>,
     /// Each loan takes one permit. A session is opened only for a loan that found none idle, so this bounds them too.
     permits: Semaphore,
+    /// A session is left to expire after this many writes.
+    writes_max: u64,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -28,11 +30,15 @@ struct PooledSession {
 
 impl Default for SessionPool {
     fn default() -> Self {
-        Self { idle: Mutex::default(), permits: Semaphore::new(SESSIONS_MAX) }
+        Self::new(u64::MAX)
     }
 }
 
 impl SessionPool {
+    pub(super) fn new(writes_max: u64) -> Self {
+        Self { idle: Mutex::default(), permits: Semaphore::new(SESSIONS_MAX), writes_max }
+    }
+
     /// Returns `None` if all sessions are lent.
     pub(super) fn try_borrow(self: &Arc<Self>, now: Instant) -> Option<Loan> {
         let permit = self.permits.try_acquire().ok()?;
@@ -97,7 +103,9 @@ impl Loan {
 
 impl Drop for Loan {
     fn drop(&mut self) {
-        if let Some(session) = self.session {
+        if let Some(session) = self.session
+            && session.seq < self.pool.writes_max
+        {
             self.pool.idle.lock().push(session);
         }
         self.pool.permits.add_permits(1);

@@ -153,9 +153,8 @@ impl<L: Link> State<L> {
                 Ok(ran) => return Ok(ran),
                 Err(error) => error,
             };
-            // If the write was sent only once, a missing session proves that it had no effect. Only the node in this
-            // process can tell, because a remote client resends writes by itself.
-            let was_sent_once = unknown.is_none() && self.link.node_here().is_some();
+            // If the write was sent only once, a missing session proves that it had no effect.
+            let was_sent_once = unknown.is_none() && !self.link.resends_writes();
             if was_sent_once && has_session_ended::<L>(&error) {
                 return Err(NotDone::Failed(SESSION_EXPIRED).into());
             }

@@ -21,6 +21,7 @@ macro_rules! common_methods {
         $each!(fn sees_changes() -> bool);
         $each!(fn seen() -> Revision);
         $each!(fn node_here() -> Option<&NodeId>);
+        $each!(fn resends_writes() -> bool);
         $each!(fn election_max() -> Duration);
         $each!(fn pools() -> Option<&Pools>);
         $each!(fn changes(prefix: Bytes, since: Seen) -> Changes);
