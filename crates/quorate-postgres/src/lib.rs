@@ -57,6 +57,8 @@
 //! - **B3** At most one process relies on a lock.
 //! - **B4** The shared state responds as a `Store` does, and is linearizable. A write that is reported as failed has no
 //!   effect.
+//! - **B5** A read never comes from a standby, or shows a commit that still waits for its synchronous standby. If the
+//!   database loses a commit that a watch has seen, the watch gets a gap.
 //!
 //! For B2, a claim terminates the connections on which earlier holders have open transactions. If its role may not do
 //! that, it fails after 3 s and names them.
@@ -83,6 +85,7 @@
 mod connection;
 mod fence;
 mod locks;
+mod scan_pace;
 mod sql_values;
 mod state;
 
@@ -122,7 +125,7 @@ pub type Collection<T> = running::Collection<T, Postgres>;
 ///
 /// `url` is a connection string of libpq or sqlx, such as `postgresql://shop@db/shop?sslmode=verify-full` or
 /// `host=db user=shop`. The `PG*` variables and `~/.pgpass` supply what it leaves out. Of several hosts, the one that
-/// accepts writes is used. Connecting is cancel safe.
+/// accepts writes is used. Passwords and certificates are read again for each new connection. Connecting is cancel safe.
 ///
 /// # Errors
 ///
@@ -130,6 +133,31 @@ pub type Collection<T> = running::Collection<T, Postgres>;
 /// cannot be reached, or does not accept writes.
 pub async fn connect(url: &str) -> Result<State, Unanswered> {
     Postgres::connect(Database::from_url(url)?).await
+}
+
+/// Like [`connect`], but calls `password` for each new connection. Use it for tokens that expire, such as those of a
+/// cloud's identity service.
+///
+/// ```no_run
+/// # async fn fetch_token() -> std::io::Result<String> { Ok(String::new()) }
+/// # async fn run() -> Result<(), quorate_postgres::Unanswered> {
+/// let url = "postgresql://shop@db/shop?sslmode=verify-full";
+/// let state = quorate_postgres::connect_with_password(url, || async { Ok(fetch_token().await?) }).await?;
+/// # Ok(())
+/// # }
+/// ```
+///
+/// # Errors
+///
+/// As [`connect`]. If `password` fails or takes more than 10 s, so does that attempt to connect.
+pub async fn connect_with_password<F>(
+    url: &str,
+    password: impl Fn() -> F + Send + Sync + 'static,
+) -> Result<State, Unanswered>
+where
+    F: Future<Output = Result<String, running::BoxError>> + Send + 'static,
+{
+    Postgres::connect(Database::with_password(url, password)).await
 }
 
 /// Like [`connect`], with a configuration and a TLS connector of your own. It fails in the same ways.

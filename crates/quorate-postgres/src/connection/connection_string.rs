@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use percent_encoding::percent_decode_str;
 use tokio_postgres::Config;
 
-use crate::connection::password_file::password_in;
+use crate::connection::password_file::{password_in, read_password_file};
 use crate::connection::sslmode::{TlsOptions, take_tls};
 
 pub(super) type Options = BTreeMap<String, String>;
@@ -37,10 +37,13 @@ pub(super) fn parse(
             options.entry(name.to_owned()).or_insert(value);
         }
     }
-    if !options.contains_key("hostaddr") {
-        let local = if Path::new(SOCKETS).is_dir() { SOCKETS } else { "localhost" };
-        options.entry("host".to_owned()).or_insert_with(|| local.to_owned());
+    if options.contains_key("require_auth") {
+        return Err(REQUIRE_AUTH.to_owned());
     }
+    // TLS needs a host, even if `hostaddr` says where to connect.
+    let local = if Path::new(SOCKETS).is_dir() { SOCKETS } else { "localhost" };
+    let default_host = options.get("hostaddr").map_or(local, String::as_str).to_owned();
+    options.entry("host".to_owned()).or_insert(default_host);
     let home = environment("HOME").map(PathBuf::from);
     let passwords = options
         .remove("passfile")
@@ -48,8 +51,8 @@ pub(super) fn parse(
         .or_else(|| Some(home.as_ref()?.join(".pgpass")));
     if !options.contains_key("password")
         && let Some(file) = passwords
-        && let Ok(text) = std::fs::read_to_string(file)
-        && let Some(password) = password_in(&text, &options)
+        && let Some(text) = read_password_file(&file)
+        && let Some(password) = password_in(&text, &options, environment("USER").as_deref())
     {
         options.insert("password".to_owned(), password);
     }
@@ -71,6 +74,10 @@ fn insert(options: &mut Options, name: &str, mut value: String) {
     let setting = name.strip_prefix("options[").and_then(|rest| rest.strip_suffix(']'));
     let name = match name {
         "ssl-mode" => "sslmode",
+        "ssl" if value == "true" => {
+            "require".clone_into(&mut value);
+            "sslmode"
+        }
         "ssl-root-cert" | "ssl-ca" => "sslrootcert",
         "ssl-cert" => "sslcert",
         "ssl-key" => "sslkey",
@@ -170,7 +177,7 @@ fn keyword_pairs(mut text: &str) -> Option<Vec<(String, String)>> {
     Some(pairs)
 }
 
-const VARIABLES: [(&str, &str); 15] = [
+const VARIABLES: [(&str, &str); 17] = [
     ("PGHOST", "host"),
     ("PGHOSTADDR", "hostaddr"),
     ("PGPORT", "port"),
@@ -186,10 +193,15 @@ const VARIABLES: [(&str, &str); 15] = [
     ("PGSSLROOTCERT", "sslrootcert"),
     ("PGSSLCERT", "sslcert"),
     ("PGSSLKEY", "sslkey"),
+    ("PGSSLMINPROTOCOLVERSION", "ssl_min_protocol_version"),
+    ("PGSSLMAXPROTOCOLVERSION", "ssl_max_protocol_version"),
 ];
 
 /// Where Linux distributions keep the server's socket.
 pub(super) const SOCKETS: &str = "/var/run/postgresql";
+
+const REQUIRE_AUTH: &str =
+    "`require_auth` is not supported: use `channel_binding=require`, which demands SCRAM over TLS";
 
 const EXAMPLE: &str = "Examples: `host=db user=shop dbname=shop`, `postgresql://shop@db/shop`";
 
@@ -246,6 +258,19 @@ mod tests {
     }
 
     #[test]
+    fn the_password_file_is_searched_for_the_default_user() {
+        let home = tempfile::tempdir().unwrap();
+        std::fs::write(home.path().join(".pgpass"), "*:*:me:me:secret").unwrap();
+        let environment = |name: &str| match name {
+            "HOME" => home.path().to_str().map(str::to_owned),
+            "USER" => Some("me".to_owned()),
+            _ => None,
+        };
+        let (config, _) = parse("host=db", environment).unwrap();
+        assert_eq!(config.get_password(), Some(&b"secret"[..]));
+    }
+
+    #[test]
     fn an_error_names_the_mistake_and_never_the_password() {
         for (text, mistake) in [
             ("mysql://shop:secret@db", "postgresql://"),
@@ -256,6 +281,8 @@ mod tests {
             ("host=db password=my secret user=shop", "malformed"),
             ("postgres://shop:secret@db?sslmode=on", "verify-full"),
             ("postgres://shop:secret@db?sslmode=require&sslrootcert=system", "verify-full"),
+            ("postgres://shop:secret@db?require_auth=scram-sha-256", "channel_binding"),
+            ("postgres://shop:secret@db?ssl_min_protocol_version=1.2", "TLSv1.2"),
             ("postgres://shop:secret@db?sslcrl=revoked.pem", "sslcrl"),
         ] {
             let error = parse(text, |_| None).unwrap_err();

@@ -1,6 +1,7 @@
 //! [`Fault`]: why a statement did not succeed, and whether it may have taken effect.
 
 use std::error::Error as _;
+use std::io;
 
 use quorate_core::Unanswered;
 use quorate_dist_state::{Failure, NotDone, UnknownOutcome};
@@ -34,8 +35,39 @@ impl Fault {
         Self::new(kind, "PostgreSQL did not respond in time")
     }
 
+    /// Adds the fault of an earlier attempt, which may name the cause of this one.
+    pub(crate) fn after(mut self, earlier: Option<&Self>) -> Self {
+        if let Some(earlier) = earlier.filter(|earlier| !self.text.contains(&earlier.text)) {
+            self.text = format!("{}. Before that: {earlier}", self.text);
+        }
+        self
+    }
+
+    /// Whether the statement has waited too long for another transaction.
+    pub(crate) fn is_blocked(&self) -> bool {
+        self.code == Some(SqlState::LOCK_NOT_AVAILABLE)
+    }
+
+    pub(super) fn backlog() -> Self {
+        let text =
+            "PostgreSQL has not responded to the statements that were waiting before this one";
+        Self::new(Kind::Unavailable, text)
+    }
+
     pub(crate) fn stopped() -> Self {
         Self::new(Kind::Refused, "the runtime of the connection to PostgreSQL has shut down")
+    }
+
+    /// Why `server` did not accept a connection.
+    pub(super) fn of_connecting(server: &str, error: &Error) -> Self {
+        let mut fault = Self::of(server, error).without_effect();
+        if is_misconfigured(error) {
+            fault.kind = Kind::Refused;
+        }
+        if fault.text.contains("unsupported startup parameter") {
+            fault.text.push_str(POOLER_OPTIONS);
+        }
+        fault
     }
 
     /// `server` is empty, or names the server: ` at db:5432`.
@@ -48,6 +80,9 @@ impl Fault {
             }
         };
         let code = error.code().map_or("", SqlState::code);
+        if error.code() == Some(&SqlState::LOCK_NOT_AVAILABLE) {
+            text.push_str(BLOCKED);
+        }
         let is_rolled_back =
             error.as_db_error().and_then(|it| it.parsed_severity()) == Some(Severity::Error);
         let class = code.get(..2).unwrap_or_default();
@@ -73,11 +108,28 @@ impl Fault {
     pub(crate) fn without_effect(self) -> Self {
         if self.kind == Kind::Unknown { Self { kind: Kind::Unavailable, ..self } } else { self }
     }
+}
 
-    /// Whether a new connection may help. After a switchover, it leads to the new primary.
-    pub(super) fn needs_reconnect(&self) -> bool {
-        self.kind == Kind::Unknown || self.code == Some(SqlState::READ_ONLY_SQL_TRANSACTION)
+/// Whether the connection is broken, or leads to a former primary.
+pub(super) fn ends_connection(error: &Error) -> bool {
+    error.as_db_error().is_none_or(|error| {
+        error.parsed_severity() != Some(Severity::Error)
+            || *error.code() == SqlState::READ_ONLY_SQL_TRANSACTION
+    })
+}
+
+/// Whether connecting has failed for a reason that has no SQLSTATE of its own, and won't go away by itself.
+/// `tokio-postgres` and PgBouncer tell these apart only by their text.
+fn is_misconfigured(error: &Error) -> bool {
+    if let Some(error) = error.as_db_error() {
+        let refusals = ["unsupported startup parameter", "authentication failed", "no such "];
+        return refusals.iter().any(|refusal| error.message().contains(refusal));
     }
+    // A TLS library reports a bad certificate as invalid data.
+    let io_error = error.source().and_then(|cause| cause.downcast_ref::<io::Error>());
+    let is_network = io_error.is_some_and(|error| error.kind() != io::ErrorKind::InvalidData);
+    let text = error.to_string();
+    !is_network && ["TLS", "configuration", "authentication"].iter().any(|word| text.contains(word))
 }
 
 impl From<Fault> for Unanswered {
@@ -96,5 +148,11 @@ impl From<Fault> for NotDone {
     }
 }
 
+const BLOCKED: &str = ". Another transaction has locked quorate's tables, or a commit is waiting for a synchronous standby";
+
+const POOLER_OPTIONS: &str =
+    ". Behind a pooler, replace `options` with `ALTER ROLE .. SET`, for example for `search_path`";
+
 const GRANTS: &str = ". Run `quorate_postgres::SETUP` as the owner of the schema, and grant this role all privileges on the \
-                      `quorate_*` tables and on the sequence `quorate_tokens`";
+                      `quorate_*` tables and on the sequence `quorate_tokens`. If they belong to another service, give this \
+                      role a schema of its own instead";

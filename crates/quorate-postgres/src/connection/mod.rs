@@ -1,123 +1,128 @@
 //! Connections to the database. Nothing relies on session state, so a pooler in transaction mode may be in between.
+//!
+//! A task owns each connection. Callers only hand it statements, so one that gives up cannot affect the others.
 
 mod connection_string;
+mod database;
 mod fault;
 mod multiple_hosts;
 mod password_file;
+mod pipeline;
 mod reconnect;
 mod schema;
+mod search_path;
+mod session;
 mod sql_parameters;
 mod sslmode;
+mod statement;
 #[cfg(feature = "tls")]
 mod tls;
+#[cfg(feature = "tls")]
+mod x509;
 
-use std::fmt;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
+use std::time::Duration;
 
-use quorate_core::Unanswered;
-use tokio::runtime::Handle;
-use tokio::sync::OnceCell;
-use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
-use tokio_postgres::{Config, Row, Socket};
+use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::time::timeout;
+use tokio_postgres::Row;
 
 pub(crate) use self::connection_string::malformed;
+pub(crate) use self::database::Database;
 pub(crate) use self::fault::{Fault, Kind};
-use self::reconnect::Session;
 pub use self::schema::SETUP;
+use self::sql_parameters::Encoded;
 pub(crate) use self::sql_parameters::{Param, param};
+use self::statement::{Access, PROBE, Statement};
 
-/// Opens connections to one database, and creates or migrates its tables before the first statement.
-#[derive(Clone)]
-pub(crate) struct Database {
-    pub(crate) runtime: Handle,
-    open: Arc<dyn Fn(&Handle) -> Session + Send + Sync>,
-    migrated: Arc<OnceCell<()>>,
-}
+/// A connection that opens on first use, and again after a failure. It stays open while one of its lanes exists.
+pub(crate) struct Connection(mpsc::UnboundedSender<Statement>);
 
-/// A connection that opens on first use, and reconnects by itself. Concurrent statements are pipelined.
-#[derive(Debug)]
-pub(crate) struct Connection {
-    database: Database,
-    session: OnceLock<Session>,
-}
-
-impl Database {
-    pub(crate) fn new<T>(config: Config, tls: T) -> Self
-    where
-        T: MakeTlsConnect<Socket> + Clone + Send + Sync + 'static,
-        T::Stream: Send,
-        T::TlsConnect: Send,
-        <T::TlsConnect as TlsConnect<Socket>>::Future: Send,
-    {
-        let open =
-            Arc::new(move |runtime: &Handle| Session::open(runtime, config.clone(), tls.clone()));
-        Self { runtime: Handle::current(), open, migrated: Arc::default() }
-    }
-
-    /// The database of a connection string of libpq or sqlx.
-    pub(crate) fn from_url(url: &str) -> Result<Self, Unanswered> {
-        let (config, tls) = connection_string::parse(url, |name| std::env::var(name).ok())
-            .map_err(Unanswered::Refused)?;
-        #[cfg(feature = "tls")]
-        return Ok(Self::new(config, tls::connector(&tls).map_err(Unanswered::Refused)?));
-        #[cfg(not(feature = "tls"))]
-        {
-            let has_files = tls.root.is_some() || tls.cert.is_some() || tls.key.is_some();
-            if tls.mode > sslmode::SslMode::Prefer || has_files {
-                let why = "this connection string needs TLS: enable the feature `tls` of quorate-postgres";
-                return Err(Unanswered::Refused(why.to_owned()));
-            }
-            Ok(Self::new(config, tokio_postgres::NoTls))
-        }
-    }
-
-    pub(crate) fn connection(&self) -> Connection {
-        Connection { database: self.clone(), session: OnceLock::new() }
-    }
+/// A share of a connection, with a limit of statements in flight. However many callers wait in one lane, they delay
+/// those of another only by that many statements.
+#[derive(Debug, Clone)]
+pub(crate) struct Lane {
+    /// Each statement holds a slot until the database has responded, which bounds the channel.
+    statements: mpsc::UnboundedSender<Statement>,
+    slots: Arc<Semaphore>,
 }
 
 impl Connection {
-    /// Waits for the first connection, and migrates the schema.
-    pub(crate) async fn ready(&self) -> Result<&Session, Fault> {
-        let Database { runtime, open, migrated } = &self.database;
-        let session = self.session.get_or_init(|| open(runtime));
-        migrated
-            .get_or_try_init(|| Box::pin(schema::migrate(session)))
-            .await
-            .map_err(Fault::without_effect)?;
-        Ok(session)
+    pub(crate) fn to(database: &Database) -> Self {
+        let (statements, queue) = mpsc::unbounded_channel();
+        database.runtime().spawn(reconnect::run(database.clone(), queue));
+        Self(statements)
     }
 
-    /// Runs a statement that only reads.
+    pub(crate) fn lane(&self, slots: usize) -> Lane {
+        Lane { statements: self.0.clone(), slots: Arc::new(Semaphore::new(slots)) }
+    }
+}
+
+impl Lane {
+    /// Waits until the connection is open, and the tables are migrated.
+    pub(crate) async fn ready(&self) -> Result<(), Fault> {
+        self.read(PROBE, &[]).await.map(drop)
+    }
+
+    /// Calls a function that only reads.
     pub(crate) async fn read(
         &self,
-        statement: &str,
+        routine: &'static str,
         params: &[Param<'_>],
     ) -> Result<Vec<Row>, Fault> {
-        let session = self.ready().await?;
-        let rows = session.ask(async |client| client.query_typed(statement, params).await).await;
-        rows.map_err(Fault::without_effect)
+        self.send(routine, params, Access::Read).await.map_err(Fault::without_effect)
     }
 
-    /// Calls a procedure, and returns its output parameters, if it has any.
+    /// Calls a procedure without output parameters.
     pub(crate) async fn run(
         &self,
-        statement: &str,
+        routine: &'static str,
         params: &[Param<'_>],
-    ) -> Result<Option<Row>, Fault> {
-        let session = self.ready().await?;
-        session.ask(async |client| client.query_typed_opt(statement, params).await).await
+    ) -> Result<(), Fault> {
+        self.send(routine, params, Access::Write).await.map(drop)
     }
 
-    /// Calls a procedure with output parameters.
-    pub(crate) async fn call(&self, statement: &str, params: &[Param<'_>]) -> Result<Row, Fault> {
-        let row = self.run(statement, params).await?;
-        row.ok_or_else(|| Fault::new(Kind::Unknown, "PostgreSQL returned no result"))
+    /// Calls a procedure, and returns its output parameters.
+    pub(crate) async fn call(
+        &self,
+        routine: &'static str,
+        params: &[Param<'_>],
+    ) -> Result<Row, Fault> {
+        only_row(self.send(routine, params, Access::Write).await?)
+    }
+
+    /// Like [`call`](Self::call), but replaces the connection if it is silent for `patience`.
+    pub(crate) async fn heartbeat(
+        &self,
+        routine: &'static str,
+        params: &[Param<'_>],
+        patience: Duration,
+    ) -> Result<Row, Fault> {
+        only_row(self.send(routine, params, Access::Heartbeat { patience }).await?)
+    }
+
+    async fn send(
+        &self,
+        routine: &'static str,
+        params: &[Param<'_>],
+        access: Access,
+    ) -> Result<Vec<Row>, Fault> {
+        let Ok(Ok(slot)) = timeout(SLOT_WITHIN, Arc::clone(&self.slots).acquire_owned()).await
+        else {
+            return Err(Fault::backlog());
+        };
+        let params = params.iter().map(Encoded::of).collect::<Result<_, _>>()?;
+        let (reply, response) = oneshot::channel();
+        let statement = Statement::new(routine, params, access, reply, slot);
+        self.statements.send(statement).map_err(|_| Fault::stopped())?;
+        response.await.unwrap_or_else(|_| Err(Fault { kind: Kind::Unknown, ..Fault::stopped() }))
     }
 }
 
-impl fmt::Debug for Database {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Database").finish_non_exhaustive()
-    }
+fn only_row(mut rows: Vec<Row>) -> Result<Row, Fault> {
+    rows.pop().ok_or_else(|| Fault::new(Kind::Unknown, "PostgreSQL returned no result"))
 }
+
+/// Shorter than a call's default deadline, so that a statement that was never sent ends as failed and not as unknown.
+const SLOT_WITHIN: Duration = Duration::from_secs(4);

@@ -1,63 +1,157 @@
-//! Creates the tables and functions, or migrates those of an older release.
+//! Finds the tables and functions, and creates them or migrates those of an older release.
 
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
+use tokio_postgres::Error;
 use tokio_postgres::error::SqlState;
 
-use super::Fault;
-use super::reconnect::Session;
+use super::fault::{Fault, Kind};
+use super::search_path::{first_schema, requested_search_path};
+use super::session::Session;
 
 /// The SQL script that creates or migrates this crate's tables and functions. It is idempotent. Connecting runs it for
 /// you; if your service's role may not create tables, run it in one transaction as the owner of the schema.
 pub const SETUP: &str = concat!(
     include_str!("../sql/tables.sql"),
+    include_str!("../sql/transactions.sql"),
     include_str!("../sql/fence.sql"),
     include_str!("../sql/locks.sql"),
+    include_str!("../sql/reads.sql"),
     include_str!("../sql/state.sql"),
+    include_str!("../sql/sweep.sql"),
 );
 
-pub(super) async fn migrate(session: &Session) -> Result<(), Fault> {
+/// Brings the tables up to date, and returns their schema.
+pub(super) async fn prepare(session: &Session) -> Result<String, Fault> {
+    let found = locate(session).await?;
+    found.check(requested_search_path(session.options()))?;
+    if found.version < VERSION {
+        run_setup(session).await?;
+    }
+    Ok(found.schema)
+}
+
+/// Where a connection finds the tables.
+struct Location {
+    search_path: String,
+    /// The search path that `ALTER ROLE` has set, unless this connection overrides it.
+    role_path: Option<String>,
+    /// Where new tables are created; empty if no schema of the path can be used.
+    current_schema: String,
+    /// The schema that has the tables, or else the current one.
+    schema: String,
+    /// 0 if there are no tables.
+    version: i32,
+}
+
+async fn locate(session: &Session) -> Result<Location, Fault> {
+    let row = respond(session.client().query_typed_one(LOCATE, &[])).await?;
+    Ok(Location {
+        search_path: row.get("search_path"),
+        role_path: row.get("role_path"),
+        current_schema: row.get("current_schema"),
+        schema: row.get("schema"),
+        version: row.get("version"),
+    })
+}
+
+impl Location {
+    /// Fails if the service would use another schema than it has asked for. `requested` is from the connection string.
+    fn check(&self, requested: Option<String>) -> Result<(), Fault> {
+        let Self { search_path, schema, .. } = self;
+        let refuse = |why: String| {
+            let text = format!("PostgreSQL uses the search path `{search_path}`, {why}");
+            Err(Fault::new(Kind::Refused, text))
+        };
+        let first = first_schema(search_path);
+        let differs = |path: &&String| first_schema(path) != first;
+        if let Some(path) = requested.as_ref().filter(differs) {
+            return refuse(format!(
+                "not `{path}`, probably because a pooler ignores `options`. Remove the option, and run \
+                 `ALTER ROLE .. SET search_path` for a role that only this service uses"
+            ));
+        }
+        if let Some(path) = self.role_path.as_ref().filter(differs) {
+            return refuse(format!(
+                "not the role's `{path}`, because a pooler's connection is older than that setting. Make the pooler \
+                 reconnect: `RECONNECT` in PgBouncer"
+            ));
+        }
+        let is_first = *first.as_ref().unwrap_or(&self.current_schema) == *schema;
+        if schema.is_empty() || !is_first && requested.is_some() && self.version == 0 {
+            return refuse(
+                "but its first schema does not exist, or this role lacks `USAGE` on it".to_owned(),
+            );
+        }
+        if !is_first && requested.is_some() {
+            return refuse(format!(
+                "so it would use quorate's tables in the schema `{schema}`, which may belong to another service. Name \
+                 only the schema that you mean"
+            ));
+        }
+        if !is_first {
+            // The tables may be older than the first schema, so this can be what the service wants.
+            tracing::warn!(
+                "quorate uses the schema `{schema}`, which is not the first of the search path `{search_path}`; \
+                 every service with tables in that schema shares its keys and locks"
+            );
+        }
+        Ok(())
+    }
+}
+
+async fn run_setup(session: &Session) -> Result<(), Fault> {
     let deadline = Instant::now() + PATIENCE;
+    let script = format!("{BEGIN}{SETUP}");
     loop {
-        let migrated = session.ask(async |client| {
-            let version: Option<i32> = client.query_typed_one(FIND_VERSION, &[]).await?.get(0);
-            if version >= Some(VERSION) {
-                Ok(())
-            } else {
-                client.batch_execute(&format!("{BEGIN}{SETUP}")).await
-            }
-        });
-        match migrated.await {
-            Err(mut fault) if is_blocked(&fault) => {
-                fault.text = format!(
-                    "open transactions keep quorate from migrating its tables ({})",
-                    fault.text
-                );
-                if Instant::now() >= deadline {
-                    return Err(fault);
-                }
-                tracing::warn!("{fault}; retrying");
-                // Lets the transactions through that have queued behind the migration.
-                sleep(PAUSE).await;
-            }
+        let mut fault = match respond(session.client().batch_execute(&script)).await {
+            Err(fault) if is_blocked(&fault) => fault,
             result => return result,
+        };
+        fault.text = format!("open transactions keep quorate from migrating its tables ({fault})");
+        if Instant::now() >= deadline {
+            return Err(fault);
+        }
+        tracing::warn!("{fault}; retrying");
+        // Lets the transactions through that have queued behind the migration.
+        sleep(PAUSE).await;
+        if locate(session).await?.version >= VERSION {
+            return Ok(());
         }
     }
 }
 
+async fn respond<T>(statement: impl Future<Output = Result<T, Error>>) -> Result<T, Fault> {
+    let response = timeout(RESPONSE_WITHIN, statement).await;
+    response.map_err(|_| Fault::late(Kind::Unavailable))?.map_err(|error| Fault::of("", &error))
+}
+
 /// Whether the migration failed only because other transactions hold locks on the tables.
 fn is_blocked(fault: &Fault) -> bool {
-    fault.code == Some(SqlState::LOCK_NOT_AVAILABLE)
-        || fault.code == Some(SqlState::T_R_DEADLOCK_DETECTED)
+    fault.is_blocked() || fault.code == Some(SqlState::T_R_DEADLOCK_DETECTED)
 }
 
 /// The version that `sql/fence.sql` names.
-const VERSION: i32 = 2;
+const VERSION: i32 = 3;
 
-const FIND_VERSION: &str = "\
-    SELECT max(substring(prosrc FROM 'schema version ([0-9]+)')::int) FROM pg_proc \
-    WHERE oid = to_regprocedure('quorate_fence(text, bigint)') AND to_regclass('quorate_locks') IS NOT NULL";
+/// Functions that still pin the former name of a renamed schema count as version 1, so that they are replaced.
+const LOCATE: &str = "
+    SELECT setting AS search_path, coalesce(current_schema(), '')::text AS current_schema,
+        coalesce(nspname, current_schema(), '')::text AS schema,
+        coalesce(substring(prosrc FROM 'schema version ([0-9]+)')::int, (c.oid IS NOT NULL)::int) AS version,
+        (
+            SELECT substring(config FROM '^search_path=(.*)') FROM pg_db_role_setting, unnest(setconfig) AS config
+            WHERE source NOT IN ('client', 'session') AND config LIKE 'search_path=%'
+                AND setrole = (SELECT oid FROM pg_roles WHERE rolname = session_user)
+                AND setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = current_database()))
+            ORDER BY setdatabase DESC LIMIT 1
+        ) AS role_path
+    FROM pg_settings LEFT JOIN pg_class c ON c.oid = to_regclass('quorate_locks')
+    LEFT JOIN pg_namespace n ON n.oid = relnamespace
+    LEFT JOIN pg_proc p ON p.oid = to_regprocedure('quorate_fence(text, bigint)')
+        AND 'search_path=' || quote_ident(nspname) = ANY (proconfig)
+    WHERE name = 'search_path'";
 
 /// Existing tables may be in any schema of the search path, and are migrated where they are.
 const BEGIN: &str = "\
@@ -67,3 +161,4 @@ const BEGIN: &str = "\
 
 const PATIENCE: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(500);
+const RESPONSE_WITHIN: Duration = Duration::from_secs(5);

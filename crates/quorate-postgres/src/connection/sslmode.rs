@@ -1,5 +1,6 @@
 //! Parses `sslmode` and the other TLS options of a connection string, with the defaults of libpq.
 
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
 use crate::connection::connection_string::Options;
@@ -12,6 +13,8 @@ pub(super) struct TlsOptions {
     pub(super) root: Option<PathBuf>,
     pub(super) cert: Option<PathBuf>,
     pub(super) key: Option<PathBuf>,
+    /// The allowed versions of TLS 1.
+    pub(super) minor_versions: RangeInclusive<usize>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -65,5 +68,19 @@ pub(super) fn take_tls(options: &mut Options, home: Option<&Path>) -> Result<Tls
         _ => "require",
     };
     options.insert("sslmode".to_owned(), negotiated.to_owned());
-    Ok(TlsOptions { mode, root, cert, key })
+    let lowest = take_minor_version(options, "ssl_min_protocol_version")?.unwrap_or(0);
+    let highest = take_minor_version(options, "ssl_max_protocol_version")?.unwrap_or(3);
+    let minor_versions = lowest..=highest;
+    if mode == SslMode::Disable {
+        // The files need not exist.
+        return Ok(TlsOptions { mode, root: None, cert: None, key: None, minor_versions });
+    }
+    Ok(TlsOptions { mode, root, cert, key, minor_versions })
+}
+
+fn take_minor_version(options: &mut Options, option: &str) -> Result<Option<usize>, String> {
+    let Some(value) = options.remove(option) else { return Ok(None) };
+    let versions = ["TLSv1", "TLSv1.1", "TLSv1.2", "TLSv1.3"];
+    let minor = versions.iter().position(|version| version.eq_ignore_ascii_case(&value));
+    minor.map(Some).ok_or_else(|| format!("`{option}` must be TLSv1.2 or TLSv1.3"))
 }

@@ -1,6 +1,7 @@
 //! [`PostgresLocks`]: a lock is a row with its holder's token and a heartbeat counter.
 
 mod expiry;
+mod lanes;
 mod renewal_and_waiting;
 
 use std::collections::BTreeMap;
@@ -10,6 +11,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate_core::{Asked, FencingToken, LockService, Unanswered, millis, reserved_names};
+use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout};
 use tokio_postgres::config::Host;
@@ -18,12 +20,14 @@ use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
 use tokio_postgres::{Config, Row, Socket};
 
 use self::expiry::{Beat, Heartbeats};
+use self::lanes::Lanes;
 use self::renewal_and_waiting::{Extend, Request, TICK, Wait};
-use crate::connection::{Connection, Database, Fault, Kind, malformed, param};
+use crate::connection::{Database, Fault, Kind, Lane, malformed, param};
+use crate::scan_pace::ScanPace;
 use crate::sql_values::{bigint, escape, unescape};
 
-/// Locks, and the records of jobs and failover, in a PostgreSQL database. Clones share one connection, and a second one
-/// once they hold a job or the primary role.
+/// Locks, and the records of jobs and failover, in a PostgreSQL database. Clones share up to three connections: for
+/// heartbeats and jobs, for other locks, and for cleanup.
 #[derive(Debug, Clone)]
 pub struct PostgresLocks {
     table: Arc<Table>,
@@ -32,9 +36,9 @@ pub struct PostgresLocks {
 
 #[derive(Debug)]
 struct Table {
-    connection: Connection,
-    /// For statements that may wait, and must not delay a heartbeat.
-    background: Connection,
+    lanes: Lanes,
+    sweeps: ScanPace,
+    runtime: Handle,
     heartbeats: Heartbeats,
     /// The locks that this process has acquired, by token.
     own: Mutex<BTreeMap<FencingToken, Own>>,
@@ -121,26 +125,25 @@ impl PostgresLocks {
     }
 
     pub(crate) fn new(database: &Database) -> Self {
-        let connection = database.connection();
-        let background = database.connection();
         let table = Arc::new(Table {
-            connection,
-            background,
+            lanes: Lanes::to(database),
+            sweeps: ScanPace::new(SWEEP_EVERY),
+            runtime: database.runtime().clone(),
             heartbeats: Heartbeats::default(),
             own: Mutex::default(),
         });
         let (poller, requests) = mpsc::channel(REQUESTS_MAX);
-        database.runtime.spawn(renewal_and_waiting::run(Arc::clone(&table), requests));
+        database.runtime().spawn(renewal_and_waiting::run(Arc::clone(&table), requests));
         Self { table, poller }
     }
 
-    pub(crate) async fn ready(self) -> Result<Self, Unanswered> {
-        self.table.connection.ready().await?;
+    async fn ready(self) -> Result<Self, Unanswered> {
+        self.table.lanes.records().ready().await?;
         Ok(self)
     }
 
-    pub(crate) fn background(&self) -> &Connection {
-        &self.table.background
+    pub(crate) fn background(&self) -> &Lane {
+        self.table.lanes.background()
     }
 
     /// Tries to take a lock. Returns its holder, and whether this call has acquired it.
@@ -163,11 +166,7 @@ impl PostgresLocks {
             let token = expired.map(|expired| expired.token);
             let beat = expired.map(|expired| expired.beat);
             let params = [param(&key), param(&owner), param(&ttl_ms), param(&token), param(&beat)];
-            let row = self
-                .table
-                .connection
-                .call("CALL quorate_acquire($1, $2, $3, $4, $5)", &params)
-                .await?;
+            let row = self.table.lanes.acquiring(name).call("quorate_acquire", &params).await?;
             // If the row shows no live holder, the lock has become free during the call, so try again.
             if let Some(held) = self.table.held(&key, &row) {
                 let is_new: bool = row.get("is_new");
@@ -182,8 +181,22 @@ impl PostgresLocks {
             if reserved_names::is_job_or_primary(name) {
                 Box::pin(self.claim(&key, &held)).await?;
             }
+            self.sweep_if_due();
         }
         Ok((held, is_new))
+    }
+
+    /// Deletes the rows of old locks. A program without the shared state does this only when it adds a row.
+    pub(crate) fn sweep_if_due(&self) {
+        let Some(began) = self.table.sweeps.try_begin() else { return };
+        let table = Arc::clone(&self.table);
+        self.table.runtime.spawn(async move {
+            let swept = table.lanes.background().run("quorate_sweep_locks", &[]).await;
+            table.sweeps.end(began);
+            if let Err(error) = swept {
+                tracing::warn!(%error, "could not delete the rows of old locks");
+            }
+        });
     }
 
     /// Shuts out the fenced transactions of earlier holders before the work begins.
@@ -195,8 +208,8 @@ impl PostgresLocks {
         let token = bigint(held.token.0);
         let patience = bigint(millis((held.ttl / 5).min(CLAIM_MAX)));
         let params = [param(&name), param(&token), param(&store), param(&patience)];
-        match self.table.background.run("CALL quorate_claim_first($1, $2, $3, $4)", &params).await {
-            Ok(_) => Ok(()),
+        match self.background().run("quorate_claim_first", &params).await {
+            Ok(()) => Ok(()),
             // A fence does not know the store, so it would take the lock away from one that may still be running.
             Err(error) if error.code == Some(SqlState::from_code("QR002")) => Err(error),
             // Work that does not use the fence must still run. Other work fails at its first fence, for the same reason.
@@ -231,26 +244,21 @@ impl PostgresLocks {
     /// Releases a lock. Returns whether `token` held it.
     pub(crate) async fn unlock(&self, name: &str, token: FencingToken) -> Result<bool, Fault> {
         let owner = self.table.own.lock().get(&token).map(|own| own.owner.clone());
+        let lane = self.table.lanes.releasing(name);
         let name = escape(name);
         let stored_token = bigint(token.0);
         let params = [param(&name), param(&stored_token), param(&owner)];
-        let row = self.table.connection.call("CALL quorate_release($1, $2, $3)", &params).await?;
+        let row = lane.call("quorate_release", &params).await?;
         self.table.own.lock().remove(&token);
         self.wake_waiters();
         Ok(row.get(0))
     }
 
     pub(crate) async fn held(&self, name: &str) -> Result<Option<Held>, Fault> {
-        let name = escape(name);
-        let rows = self
-            .table
-            .connection
-            .read("SELECT * FROM quorate_locks WHERE name = $1", &[param(&name)])
-            .await?;
-        Ok(rows
-            .first()
-            .and_then(|row| self.table.held(&name, row))
-            .filter(|held| !held.left.is_zero()))
+        let key = escape(name);
+        let rows = self.read_held(&only(&key), None).await?;
+        let held = rows.first().and_then(|row| self.table.held(&key, row));
+        Ok(held.filter(|held| !held.left.is_zero()))
     }
 
     /// A page of the held locks under `prefix`, and whether more follow.
@@ -260,14 +268,10 @@ impl PostgresLocks {
         after: &str,
     ) -> Result<(Vec<(String, Held)>, bool), Fault> {
         let prefix = escape(prefix);
+        let names = prefix.clone()..prefix_end(&prefix);
         let mut after = escape(after);
-        let end = prefix_end(&prefix);
         loop {
-            let rows = self
-                .table
-                .connection
-                .read(LIST, &[param(&prefix), param(&end), param(&after), param(&PAGE)])
-                .await?;
+            let rows = self.read_held(&names, Some(&after)).await?;
             let held = rows.iter().filter_map(|row| {
                 Some((unescape(row.get("name")), self.table.held(row.get("name"), row)?))
             });
@@ -279,9 +283,19 @@ impl PostgresLocks {
         }
     }
 
+    async fn read_held(
+        &self,
+        names: &Range<String>,
+        after: Option<&str>,
+    ) -> Result<Vec<Row>, Fault> {
+        let params = [param(&names.start), param(&names.end), param(&after), param(&PAGE)];
+        let lane = self.table.lanes.reading(&unescape(&names.start));
+        lane.read("quorate_held", &params).await
+    }
+
     pub(crate) async fn record(&self, key: &str) -> Result<Option<(Vec<u8>, u64)>, Fault> {
-        let statement = "SELECT value, version FROM quorate_records WHERE name = $1";
-        let rows = self.table.connection.read(statement, &[param(&escape(key))]).await?;
+        let statement = "quorate_record";
+        let rows = self.table.lanes.records().read(statement, &[param(&escape(key))]).await?;
         Ok(rows.first().map(|row| (row.get(0), row.get::<_, i64>(1).unsigned_abs())))
     }
 
@@ -289,7 +303,7 @@ impl PostgresLocks {
         let key = escape(key);
         let version = bigint(version);
         let params = [param(&key), param(&version), param(&value)];
-        let row = self.table.connection.call("CALL quorate_swap($1, $2, $3)", &params).await?;
+        let row = self.table.lanes.records().call("quorate_swap", &params).await?;
         self.wake_waiters();
         Ok(row.get(0))
     }
@@ -306,8 +320,7 @@ impl PostgresLocks {
         seen: u64,
         wait: Duration,
     ) -> Result<u64, Fault> {
-        let name = escape(name);
-        self.wait_in(name.clone()..format!("{name}\u{1}"), seen, wait).await
+        self.wait_in(only(&escape(name)), seen, wait).await
     }
 
     async fn wait_in(&self, names: Range<String>, seen: u64, wait: Duration) -> Result<u64, Fault> {
@@ -360,7 +373,7 @@ impl Table {
         );
     }
 
-    /// How long a tick may take: a fifth of the shortest TTL.
+    /// How long a heartbeat may go unanswered: a fifth of the shortest TTL.
     fn patience(&self) -> Duration {
         let shortest = self
             .own
@@ -420,6 +433,11 @@ impl LockService for PostgresLocks {
     }
 }
 
+/// The range that contains nothing but `name`.
+fn only(name: &str) -> Range<String> {
+    name.to_owned()..format!("{name}\u{1}")
+}
+
 /// The lowest text after all that begin with `prefix`.
 fn prefix_end(prefix: &str) -> String {
     let mut end = prefix.to_owned();
@@ -431,13 +449,9 @@ fn prefix_end(prefix: &str) -> String {
     char::MAX.into()
 }
 
-const LIST: &str = r#"
-    SELECT * FROM quorate_locks
-    WHERE name COLLATE "C" >= $1 AND name COLLATE "C" < $2 AND name COLLATE "C" > $3 AND owner IS NOT NULL
-    ORDER BY name COLLATE "C" LIMIT $4"#;
-
 const PAGE: i64 = 1_000;
 const REQUESTS_MAX: usize = 4_096;
+const SWEEP_EVERY: Duration = Duration::from_secs(2);
 const CLAIM_MAX: Duration = Duration::from_secs(3);
 const PATIENCE_MIN: Duration = Duration::from_secs(1);
 const PATIENCE_MAX: Duration = Duration::from_secs(5);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout_at};
 use tokio_postgres::Row;
 
 use super::Table;
@@ -94,9 +94,7 @@ impl Poller {
         if self.extends.is_empty() && self.waits.is_empty() {
             return;
         }
-        // Giving up replaces the connection, while there is still time to extend the locks over a new one.
-        let late = |_| Err(Fault::late(Kind::Unknown));
-        match timeout(self.table.patience(), self.poll()).await.unwrap_or_else(late) {
+        match self.poll().await {
             Ok(row) => {
                 self.answer_extends(&row);
                 self.answer_waits(&row);
@@ -124,7 +122,9 @@ impl Poller {
             .map(|wait| (wait.names.start.as_str(), wait.names.end.as_str()))
             .collect();
         let params = [param(&names), param(&tokens), param(&owners), param(&starts), param(&ends)];
-        self.table.connection.call("CALL quorate_poll($1, $2, $3, $4, $5)", &params).await
+        // A dead connection is replaced while there is still time to extend the locks over a new one.
+        let patience = self.table.patience();
+        self.table.lanes.heartbeats().heartbeat("quorate_poll", &params, patience).await
     }
 
     fn answer_extends(&mut self, row: &Row) {

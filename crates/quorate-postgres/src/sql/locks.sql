@@ -8,6 +8,11 @@ BEGIN
     RETURN CASE WHEN token >= now_ms THEN token ELSE setval('quorate_tokens', now_ms + 100) END;
 END $$;
 
+-- How many seconds ago a TTL ended that began at `since`, by the server's clock.
+CREATE OR REPLACE FUNCTION quorate_overdue(since timestamptz, ttl_ms bigint) RETURNS float8 LANGUAGE sql AS $$
+    SELECT coalesce(date_part('epoch', clock_timestamp() - since) - ttl_ms / 1000::float8, 'infinity')
+$$;
+
 -- Takes a lock if it is free, or if its holder has been silent for a TTL: either the caller has timed `silent_beat`, or
 -- an earlier caller has recorded its doubt. Returns the holder.
 CREATE OR REPLACE PROCEDURE quorate_acquire(
@@ -19,36 +24,40 @@ CREATE OR REPLACE PROCEDURE quorate_acquire(
 DECLARE
     seen quorate_locks;
     is_doubted boolean;
+    new_token bigint;
 BEGIN
     CALL quorate_begin();
     SELECT * INTO seen FROM quorate_locks WHERE name = lock_name;
     is_doubted := (seen.token, seen.beat) IS NOT DISTINCT FROM (seen.doubted_token, seen.doubted_beat);
-    -- This process's heartbeats may be waiting behind this call.
+    -- This process's other locks may be waiting behind this call.
     PERFORM set_config('lock_timeout', '500ms', true);
     IF seen.owner IS NULL OR (seen.token, seen.beat) = (silent_token, silent_beat)
-        OR is_doubted AND extract(epoch FROM clock_timestamp() - seen.doubted_at) * 1000 > seen.ttl_ms
+        OR is_doubted AND quorate_overdue(seen.doubted_at, seen.ttl_ms) > 0
     THEN
         -- First, so that a locked row delays no other lock.
         PERFORM FROM quorate_locks WHERE name = lock_name FOR NO KEY UPDATE;
         PERFORM set_config('lock_timeout', '2s', true);
         -- Orders the tokens, and orders a takeover with the fenced writes of quorate_commit.
         PERFORM pg_advisory_xact_lock('quorate_locks'::regclass::oid::int, -2);
-        INSERT INTO quorate_locks AS held (name, owner, ttl_ms, token, beat, beat_at)
-            VALUES (lock_name, new_owner, new_ttl_ms, quorate_next_token(), 0, clock_timestamp())
+        new_token := quorate_next_token();
+        INSERT INTO quorate_locks AS held (name, owner, ttl_ms, token, timed_token, beat, beat_at)
+            VALUES (lock_name, new_owner, new_ttl_ms, new_token, new_token, 0, clock_timestamp())
         ON CONFLICT (name) DO UPDATE
-            SET owner = new_owner, ttl_ms = new_ttl_ms, token = quorate_next_token(), beat = 0, beat_at = clock_timestamp()
+            -- Schema version 1 draws its tokens without the advisory lock, so draw again now that the row is locked.
+            SET (token, timed_token) = (SELECT drawn, drawn FROM quorate_next_token() AS drawn),
+                owner = new_owner, ttl_ms = new_ttl_ms, beat = 0, beat_at = clock_timestamp()
             WHERE held.owner IS NULL OR (held.token, held.beat) = (seen.token, seen.beat);
         is_new := FOUND;
         SELECT * INTO seen FROM quorate_locks WHERE name = lock_name;
-    ELSIF NOT is_doubted AND coalesce(extract(epoch FROM clock_timestamp() - seen.beat_at) * 1000 > seen.ttl_ms, true) THEN
+    ELSIF NOT is_doubted AND quorate_overdue(seen.beat_at, seen.ttl_ms) > 0 THEN
         UPDATE quorate_locks SET doubted_token = seen.token, doubted_beat = seen.beat, doubted_at = clock_timestamp()
             WHERE name = lock_name;
     END IF;
     owner := seen.owner; token := seen.token; beat := seen.beat; ttl_ms := seen.ttl_ms;
-    COMMIT;
+    CALL quorate_end();
 END $$;
 
--- The beat -1 lets quorate_sweep delete the row later. An older release needs the row while it uses the lock.
+-- The beat -1 lets quorate_sweep_locks delete the row later. An older release needs the row while it uses the lock.
 CREATE OR REPLACE PROCEDURE quorate_release(
     lock_name text, lock_token bigint, lock_owner text, INOUT is_released boolean DEFAULT false
 ) LANGUAGE plpgsql AS $$
@@ -57,7 +66,7 @@ BEGIN
     UPDATE quorate_locks SET owner = NULL, beat = -1, beat_at = clock_timestamp()
         WHERE name = lock_name AND token = lock_token AND owner = coalesce(lock_owner, owner);
     is_released := FOUND;
-    COMMIT;
+    CALL quorate_end();
 END $$;
 
 -- Extends all due locks of a process, and reads the locks and records in the ranges that it waits for.
@@ -70,15 +79,20 @@ CREATE OR REPLACE PROCEDURE quorate_poll(
 BEGIN
     CALL quorate_begin();
     WITH asked AS (
-        SELECT a.*, l.name IS NOT NULL AS is_held
+        SELECT a.*, coalesce(
+            (SELECT l.token = a.token AND l.owner = coalesce(a.owner, l.owner) FROM quorate_locks l WHERE l.name = a.name),
+            false
+        ) AS is_held
         FROM unnest(lock_names, lock_tokens, lock_owners) WITH ORDINALITY AS a (name, token, owner, place)
-        LEFT JOIN quorate_locks l ON l.name = a.name AND l.token = a.token AND l.owner = coalesce(a.owner, l.owner)
     ), locked AS (
-        SELECT l.name FROM asked JOIN quorate_locks l USING (name, token)
-        WHERE is_held AND l.owner IS NOT NULL FOR NO KEY UPDATE OF l SKIP LOCKED
+        SELECT l.name FROM asked, LATERAL (
+            -- The row may have changed since the snapshot.
+            SELECT name FROM quorate_locks WHERE name = asked.name AND token = asked.token AND owner IS NOT NULL
+            FOR NO KEY UPDATE SKIP LOCKED
+        ) AS l WHERE is_held
     ), done AS (
-        UPDATE quorate_locks l SET beat = beat + 1, beat_at = clock_timestamp()
-        FROM locked WHERE l.name = locked.name RETURNING l.name
+        UPDATE quorate_locks SET beat = beat + 1, beat_at = clock_timestamp()
+        WHERE name = ANY (ARRAY(SELECT name FROM locked)) RETURNING name
     )
     SELECT array_agg(CASE WHEN NOT is_held THEN false WHEN name IN (SELECT name FROM done) THEN true END ORDER BY place)
     INTO extended FROM asked;
@@ -90,8 +104,9 @@ BEGIN
         WHERE name COLLATE "C" >= low AND name COLLATE "C" < high
         UNION ALL
         SELECT name, version, NULL, NULL FROM quorate_records WHERE name COLLATE "C" >= low AND name COLLATE "C" < high
+        OFFSET 0
     ) AS matching;
-    COMMIT;
+    CALL quorate_end();
 END $$;
 
 CREATE OR REPLACE PROCEDURE quorate_swap(
@@ -106,6 +121,6 @@ BEGIN
             WHERE name = record_name AND version = old_version;
     END IF;
     is_swapped := FOUND;
-    COMMIT;
+    CALL quorate_end();
 END $$;
 

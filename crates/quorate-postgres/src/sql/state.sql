@@ -1,29 +1,4 @@
--- The shared state. These functions only load and store rows: the client applies the commands.
-
--- The revision and the named rows, from one snapshot. Also the keys of `owning_sessions`, without their values.
-CREATE OR REPLACE FUNCTION quorate_load(
-    keys bytea[], needs_value boolean[], sessions bigint[], owning_sessions bigint[], lock_names text[], lock_tokens bigint[]
-) RETURNS TABLE (
-    kind text, key bytea, value bytea, create_revision bigint, mod_revision bigint, version bigint, session bigint
-) LANGUAGE plpgsql STABLE SET search_path FROM CURRENT SET plan_cache_mode = force_generic_plan SET jit = off
-SET enable_seqscan = off SET enable_hashjoin = off SET enable_mergejoin = off AS $$
-BEGIN
-    RETURN QUERY
-    SELECT 'revision', NULL::bytea, NULL::bytea, NULL::bigint, max(revision), NULL::bigint, NULL::bigint FROM quorate_commits
-    UNION ALL
-    SELECT 'key', k.key, CASE WHEN n.is_needed THEN k.value END, k.create_revision, k.mod_revision, k.version, k.session
-    FROM unnest(keys, needs_value) AS n (key, is_needed) JOIN quorate_keys k ON k.key = n.key;
-    IF cardinality(sessions) + cardinality(lock_names) = 0 THEN RETURN; END IF;
-    RETURN QUERY
-    SELECT 'key', k.key, NULL::bytea, k.create_revision, k.mod_revision, k.version, k.session
-    FROM quorate_keys k WHERE k.session = ANY (owning_sessions) AND k.key <> ALL (keys)
-    UNION ALL
-    SELECT 'session', NULL, s.data, NULL, s.base, s.version, s.id FROM quorate_sessions s WHERE s.id = ANY (sessions)
-    UNION ALL
-    SELECT 'lock', NULL, NULL, NULL, NULL, n.place, NULL
-    FROM unnest(lock_names, lock_tokens) WITH ORDINALITY AS n (name, token, place)
-    JOIN quorate_locks l USING (name, token) WHERE l.owner IS NOT NULL;
-END $$;
+-- The commit of the shared state. It only stores rows: the client applies the commands.
 
 -- Writes a batch, unless a row that it has read has changed. Returns the revision before the batch, or else null and the
 -- keys that have changed. Revisions from 2^62 on are provisional, and count from the returned one.
@@ -47,7 +22,7 @@ BEGIN
     PERFORM pg_advisory_xact_lock('quorate_commits'::regclass::oid::int, -2);
     SELECT array_agg(key) INTO stale_keys FROM (
         SELECT key FROM unnest(read_keys, read_revisions) AS r (key, revision)
-        LEFT JOIN quorate_keys k USING (key) WHERE coalesce(k.mod_revision, 0) <> r.revision
+        WHERE coalesce((SELECT mod_revision FROM quorate_keys k WHERE k.key = r.key), 0) <> r.revision
         UNION
         SELECT key FROM quorate_turns WHERE key = ANY (keys)
             AND writer <> writer_id AND (waiting_since < since OR waited_ms = 0) AND until > clock_timestamp()
@@ -61,16 +36,20 @@ BEGIN
     END IF;
     IF stale_keys IS NOT NULL OR EXISTS (
         SELECT FROM unnest(session_ids, session_versions) AS r (id, version)
-        LEFT JOIN quorate_sessions s USING (id) WHERE coalesce(s.version, 0) <> r.version
+        WHERE coalesce((SELECT s.version FROM quorate_sessions s WHERE s.id = r.id), 0) <> r.version
         UNION ALL
         SELECT FROM unnest(lock_names, lock_tokens) AS r (name, token)
-        LEFT JOIN quorate_locks l USING (name, token) WHERE l.owner IS NULL
+        WHERE (SELECT l.owner FROM quorate_locks l WHERE l.name = r.name AND l.token = r.token) IS NULL
     ) THEN
-        COMMIT;
+        CALL quorate_end();
         RETURN;
     END IF;
 
-    SELECT max(revision) INTO base_revision FROM quorate_commits;
+    SELECT revision INTO base_revision FROM quorate_head();
+    IF NOT FOUND THEN
+        -- The tables are empty. This row says that all changes after revision 0 are retained.
+        INSERT INTO quorate_commits VALUES (0, clock_timestamp()) RETURNING revision INTO base_revision;
+    END IF;
     shift := base_revision - provisional;
     IF cardinality(keys) > 0 THEN
         WITH change AS (
@@ -102,34 +81,6 @@ BEGIN
         ON CONFLICT (id) DO UPDATE
             SET version = EXCLUDED.version, used_at = EXCLUDED.used_at, base = EXCLUDED.base, data = EXCLUDED.data;
     END IF;
-    COMMIT;
+    CALL quorate_end();
 END $$;
 
--- Deletes changes, free locks and turns that are older than 5 minutes. It commits in small steps, for at most a second.
-CREATE OR REPLACE PROCEDURE quorate_sweep() LANGUAGE plpgsql AS $$
-DECLARE
-    began timestamptz := clock_timestamp();
-    old timestamptz := began - interval '5 min';
-    oldest bigint;
-    cut bigint;
-BEGIN
-    LOOP
-        CALL quorate_begin();
-        PERFORM set_config('synchronous_commit', 'off', true);
-        EXIT WHEN NOT pg_try_advisory_xact_lock('quorate_changes'::regclass::oid::int, -2);
-        SELECT min(revision) INTO oldest FROM quorate_commits;
-        -- A commit has at most 256 revisions.
-        SELECT max(revision) INTO cut FROM quorate_commits WHERE revision > oldest AND revision <= oldest + 256 AND at < old;
-        DELETE FROM quorate_changes WHERE revision > oldest AND revision <= cut;
-        DELETE FROM quorate_commits WHERE revision >= oldest AND revision < cut;
-        CONTINUE WHEN cut IS NOT NULL AND clock_timestamp() < began + interval '1 s';
-        DELETE FROM quorate_locks WHERE name = ANY (ARRAY(
-            SELECT name FROM quorate_locks WHERE owner IS NULL AND beat = -1 AND beat_at < old LIMIT 10000 FOR UPDATE SKIP LOCKED
-        ));
-        DELETE FROM quorate_turns WHERE until < old;
-        EXIT;
-    END LOOP;
-    COMMIT;
-END $$;
-
-SELECT set_config('search_path', coalesce(nullif(current_setting('quorate.search_path', true), ''), current_setting('search_path')), true);

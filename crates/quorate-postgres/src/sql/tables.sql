@@ -101,21 +101,14 @@ BEGIN
     -- The revision after each recent commit. All changes after the lowest one are retained. Appending is faster than
     -- updating one row, whose old versions pile up beside a long transaction.
     CREATE TABLE IF NOT EXISTS quorate_commits (revision bigint PRIMARY KEY, at timestamptz NOT NULL);
-    INSERT INTO quorate_commits SELECT 0, now() WHERE NOT EXISTS (SELECT FROM quorate_commits) ON CONFLICT DO NOTHING;
 END $$;
 
--- All our writes are procedures that begin with this and commit by themselves, so a stalled client holds no lock.
-CREATE OR REPLACE PROCEDURE quorate_begin() LANGUAGE plpgsql AS $$
+-- Schema version 3.
+DO $$
 BEGIN
-    COMMIT;
-    SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
-    -- Every statement looks up a few rows by key, also if its plan was made while the table was empty.
-    PERFORM set_config('plan_cache_mode', 'force_generic_plan', true), set_config('jit', 'off', true),
-        set_config('enable_seqscan', 'off', true), set_config('enable_hashjoin', 'off', true),
-        set_config('enable_mergejoin', 'off', true), set_config('lock_timeout', '2s', true),
-        set_config('client_min_messages', 'warning', true);
-    IF current_setting('synchronous_commit') = 'off' THEN
-        PERFORM set_config('synchronous_commit', 'on', true);
+    IF NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = 'quorate_locks'::regclass AND attname = 'timed_token') THEN
+        -- Equals `token` if the holder's heartbeats set `beat_at`. Those of schema version 1 don't.
+        ALTER TABLE quorate_locks ADD COLUMN IF NOT EXISTS timed_token bigint;
     END IF;
 END $$;
 

@@ -8,7 +8,7 @@ use quorate_core::{Applied, ClusterTime, LogId, entropy, millis};
 use quorate_dist_state::{Command, KeyChange, Op, Reply, Revision, SessionId, Store};
 
 use super::rows::{Loaded, PROVISIONAL, Wanted, limits, lock_columns};
-use crate::connection::{Connection, Fault, Kind, param};
+use crate::connection::{Fault, Kind, Lane, param};
 use crate::sql_values::bigint;
 
 pub(super) struct Batch {
@@ -45,7 +45,7 @@ pub(super) enum Committed {
 
 impl Batch {
     pub(super) fn new(wanted: Wanted, loaded: Loaded) -> Self {
-        let Loaded { revision, rows, session_versions } = loaded;
+        let Loaded { head, rows, session_versions } = loaded;
         let mut read: BTreeMap<_, _> = wanted.keys.into_keys().map(|key| (key, 0)).collect();
         read.extend(
             rows.keys.iter().map(|(key, (item, _))| (key.clone(), bigint(item.mod_revision.0))),
@@ -54,7 +54,7 @@ impl Batch {
         let store = Store::from_rows(limits(), PROVISIONAL, rows);
         Self {
             store,
-            loaded_at: revision,
+            loaded_at: head.revision,
             read,
             lock_names,
             lock_tokens,
@@ -102,7 +102,7 @@ impl Batch {
     /// `writer` identifies this process. If `waited` is not zero and the batch conflicts, it reserves the next turn.
     pub(super) async fn commit(
         &self,
-        connection: &Connection,
+        lane: &Lane,
         writer: i64,
         waited: Duration,
     ) -> Result<Committed, Fault> {
@@ -133,7 +133,7 @@ impl Batch {
             param(&writer),
             param(&waited_ms),
         ];
-        let row = connection.call(COMMIT, &params).await?;
+        let row = lane.call("quorate_commit", &params).await?;
         Ok(match row.get::<_, Option<i64>>("base_revision") {
             Some(base) => Committed::After(Revision(base.unsigned_abs())),
             None => {
@@ -173,7 +173,7 @@ impl Batch {
     }
 }
 
-/// The sessions of a batch, as array parameters of [`COMMIT`]. A closed session has no TTL and no data.
+/// The sessions of a batch, as array parameters of `quorate_commit`. A closed session has no TTL and no data.
 #[derive(Default)]
 struct SessionColumns {
     ids: Vec<i64>,
@@ -182,7 +182,7 @@ struct SessionColumns {
     data: Vec<Option<Vec<u8>>>,
 }
 
-/// The changes of a batch, as array parameters of [`COMMIT`].
+/// The changes of a batch, as array parameters of `quorate_commit`.
 #[derive(Default)]
 struct ChangeColumns<'a> {
     revisions: Vec<i64>,
@@ -193,5 +193,3 @@ struct ChangeColumns<'a> {
     versions: Vec<i64>,
     sessions: Vec<Option<i64>>,
 }
-
-const COMMIT: &str = "CALL quorate_commit($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17)";

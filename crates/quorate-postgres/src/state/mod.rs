@@ -2,6 +2,7 @@
 
 mod apply_commands;
 mod expiry_sweeper;
+mod get_batching;
 mod locks;
 mod reads;
 mod rows;
@@ -14,6 +15,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use quorate_core::{ConsistencyLevel, LockService as _, LogId, Unanswered};
 use quorate_dist_state::running::{Changes, Link, Pools, TakeLock, TakenLock};
 use quorate_dist_state::{
@@ -21,48 +23,50 @@ use quorate_dist_state::{
     UnknownOutcome, is_reserved,
 };
 use tokio::runtime::Handle;
-use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use self::rows::limits;
-use self::watches::Watch;
+use self::get_batching::Getter;
+use self::rows::{Commit, limits};
+use self::watches::{Watch, Watches};
 use self::write_batching::Writer;
 use crate::State;
-use crate::connection::{Connection, Database, Fault, Kind};
+use crate::connection::{Connection, Database, Fault, Kind, Lane};
 use crate::locks::PostgresLocks;
 
-/// The link of a [`State`] to its database. Clones share up to four connections: for writes, reads, locks and cleanup.
+/// The link of a [`State`] to its database. Clones share up to five connections: for writes, reads, heartbeats,
+/// locks and cleanup.
 #[derive(Clone)]
 pub struct Postgres(Arc<Shared>);
 
 struct Shared {
     runtime: Handle,
     locks: PostgresLocks,
-    reader: Arc<Connection>,
+    getter: Getter,
+    ranges: Lane,
     writer: Writer,
-    watches: mpsc::Sender<watches::Request>,
+    watches: Watches,
+    /// The newest commit that the last read has seen.
+    last_read: Mutex<Commit>,
     pools: Pools,
     seen: AtomicU64,
 }
 
 impl Postgres {
     pub(crate) async fn connect(database: Database) -> Result<State, Unanswered> {
-        let locks = PostgresLocks::new(&database).ready().await?;
-        let reader = Arc::new(database.connection());
-        let runtime = database.runtime.clone();
-        let writer = Writer::start(&database);
-        let (watches, requests) = mpsc::channel(WATCHES_MAX);
-        runtime.spawn(watches::run(Arc::clone(&reader), requests));
+        let runtime = database.runtime();
+        let reads = Connection::to(&database);
         let shared = Arc::new(Shared {
-            runtime,
-            locks,
-            reader,
-            writer,
-            watches,
-            pools: Pools::default(),
+            runtime: runtime.clone(),
+            locks: PostgresLocks::new(&database),
+            getter: Getter::start(runtime, &reads),
+            ranges: reads.lane(RANGES_MAX),
+            writer: Writer::start(&database),
+            watches: Watches::start(runtime, &reads),
+            last_read: Mutex::default(),
+            pools: Pools::with_session_writes_max(SESSION_WRITES_MAX),
             seen: AtomicU64::default(),
         });
-        // Reports a missing privilege now rather than in the first request.
+        // Connects, and reports a missing privilege now rather than in the first request.
         shared.revision().await?;
         shared.runtime.spawn(expiry_sweeper::run(Arc::downgrade(&shared)));
         Ok(State::over_pooled(Self(shared)))
@@ -221,6 +225,10 @@ impl Link for Postgres {
         error.into()
     }
 
+    fn resends_writes(&self) -> bool {
+        false
+    }
+
     fn election_max(&self) -> Duration {
         self.0.locks.election_max()
     }
@@ -237,17 +245,21 @@ async fn patiently<T, F: Future<Output = Result<T, Fault>>>(
     deadline: Instant,
     call: impl Fn() -> F,
 ) -> Result<T, Fault> {
+    let mut earlier = None;
     loop {
-        match call().await {
-            // The last attempt needs time to learn the cause.
-            Err(error)
-                if error.kind == Kind::Unavailable && Instant::now() + 2 * RETRY < deadline =>
-            {
-                tracing::debug!(%error, "PostgreSQL is unavailable; retrying");
-                sleep(RETRY).await;
-            }
+        let began = Instant::now();
+        let error = match call().await {
+            Err(error) if error.kind == Kind::Unavailable => error,
             result => return result,
+        };
+        // A commit that is still blocked at the deadline would end as unknown.
+        let needed = if error.is_blocked() { began.elapsed() } else { RETRY };
+        if Instant::now() + RETRY + needed >= deadline {
+            return Err(error.after(earlier.as_ref()));
         }
+        tracing::debug!(%error, "PostgreSQL is unavailable; retrying");
+        earlier = Some(error);
+        sleep(RETRY).await;
     }
 }
 
@@ -263,7 +275,12 @@ fn unsupported(what: &str) -> NotDone {
 
 const RETRY: Duration = Duration::from_millis(100);
 const POLL: Duration = Duration::from_millis(250);
-const WATCHES_MAX: usize = 1_024;
+
+/// Beside a long snapshot, each lookup of a session visits all earlier versions of its row.
+const SESSION_WRITES_MAX: u64 = 250;
+
+/// The pages that are read at once, and that a get may have to wait for.
+const RANGES_MAX: usize = 4;
 
 /// Keeps `Duration::MAX` from overflowing.
 const WAIT_MAX: Duration = Duration::from_secs(365 * 86_400);

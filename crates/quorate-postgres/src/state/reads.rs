@@ -4,7 +4,7 @@ use bytes::Bytes;
 use quorate_dist_state::{Found, Page, Query, Revision, Rows, Store, TicketState, is_reserved};
 
 use super::Shared;
-use super::rows::{Wanted, bytes, item, limits, unsigned};
+use super::rows::{Commit, bytes, item, limits};
 use crate::connection::{Fault, param};
 use crate::sql_values::bigint;
 
@@ -34,14 +34,19 @@ impl Shared {
     }
 
     pub(super) async fn revision(&self) -> Result<Revision, Fault> {
-        Ok(Wanted::default().load(&self.reader).await?.revision)
+        let (_, head) = self.getter.get(None).await?;
+        Ok(self.read_at(head))
     }
 
     async fn get(&self, key: &Bytes) -> Result<(Found, Revision), Fault> {
-        let mut wanted = Wanted::default();
-        wanted.keys.insert(key.clone(), true);
-        let mut loaded = wanted.load(&self.reader).await?;
-        Ok((Found::Item(loaded.rows.keys.remove(key).map(|(item, _)| item)), loaded.revision))
+        let (item, head) = self.getter.get(Some(key.clone())).await?;
+        Ok((Found::Item(item), self.read_at(head)))
+    }
+
+    /// A watch may continue from this read, and must notice if the database loses its commit.
+    fn read_at(&self, head: Commit) -> Revision {
+        *self.last_read.lock() = head;
+        head.revision
     }
 
     /// Loads one row more than can fit, and lets [`Store`] cut the page.
@@ -60,24 +65,19 @@ impl Shared {
         let last = [prefix, &vec![u8::MAX; limits.key_bytes_max as usize][..]].concat();
         let count = bigint(u64::from(limit).clamp(1, limits.page_items_max) + 1);
         let size = bigint(limits.page_bytes_max);
-        let mut revision = Revision::ZERO;
+        let mut head = Commit::default();
         let mut rows = Rows::default();
         let params = [param(&first), param(&last), param(&count), param(&size)];
-        for row in self.reader.read(RANGE, &params).await? {
-            revision = Revision(unsigned(&row, "revision"));
-            if row.get("is_key") {
+        for row in self.ranges.read("quorate_range", &params).await? {
+            if row.get::<_, &str>("kind") == "key" {
                 rows.keys.insert(bytes(&row, "key"), (item(&row), None));
+            } else {
+                head = Commit::of(&row);
             }
         }
+        let revision = self.read_at(head);
         let store = Store::from_rows(limits, revision, rows);
         let Page { items, more } = store.range(prefix, after.map(|key| &key[..]), limit as usize);
         Ok((Found::Page { items, more }, revision))
     }
 }
-
-const RANGE: &str = "
-    SELECT head.revision, page.key IS NOT NULL AS is_key, page.*
-    FROM (SELECT max(revision) AS revision FROM quorate_commits) AS head LEFT JOIN (
-        SELECT *, sum(length(key) + length(value)) OVER (ORDER BY key ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS bytes
-        FROM quorate_keys WHERE key >= $1 AND key <= $2 ORDER BY key LIMIT $3
-    ) AS page ON coalesce(bytes, 0) <= $4";

@@ -9,7 +9,7 @@ use quorate_dist_state::{
 };
 use tokio_postgres::Row;
 
-use crate::connection::{Connection, Fault, Kind, param};
+use crate::connection::{Fault, Kind, Lane, param};
 use crate::sql_values::{bigint, escape};
 
 /// The rows to load.
@@ -25,9 +25,25 @@ pub(super) struct Wanted {
 
 #[derive(Debug, Default)]
 pub(super) struct Loaded {
-    pub(super) revision: Revision,
+    pub(super) head: Commit,
     pub(super) rows: Rows,
     pub(super) session_versions: BTreeMap<SessionId, i64>,
+}
+
+/// A commit of the shared state. The default stands for empty tables.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Commit {
+    pub(super) revision: Revision,
+    /// Tells it from a commit that uses the same revision after the database has gone back in time.
+    pub(super) stamp: i64,
+}
+
+impl Commit {
+    /// Reads the row of the kind `revision` from `quorate_load` or `quorate_range`.
+    pub(super) fn of(row: &Row) -> Self {
+        let revision = Revision(unsigned(row, "mod_revision"));
+        Self { revision, stamp: bigint(unsigned(row, "version")) }
+    }
 }
 
 impl Wanted {
@@ -69,7 +85,7 @@ impl Wanted {
         }
     }
 
-    pub(super) async fn load(&self, connection: &Connection) -> Result<Loaded, Fault> {
+    pub(super) async fn load(&self, lane: &Lane) -> Result<Loaded, Fault> {
         let (keys, needs_value): (Vec<_>, Vec<_>) =
             self.keys.iter().map(|(key, needed)| (&key[..], *needed)).collect();
         let sessions: Vec<_> = self.sessions.iter().map(|id| bigint(id.0)).collect();
@@ -84,13 +100,11 @@ impl Wanted {
             param(&tokens),
         ];
         let mut loaded = Loaded::default();
-        for row in
-            connection.read("SELECT * FROM quorate_load($1, $2, $3, $4, $5, $6)", &params).await?
-        {
+        for row in lane.read("quorate_load", &params).await? {
             let session =
                 row.get::<_, Option<i64>>("session").map(|id| SessionId(id.unsigned_abs()));
             match (row.get("kind"), session) {
-                ("revision", _) => loaded.revision = Revision(unsigned(&row, "mod_revision")),
+                ("revision", _) => loaded.head = Commit::of(&row),
                 ("key", _) => {
                     loaded.rows.keys.insert(bytes(&row, "key"), (item(&row), session));
                 }

@@ -4,18 +4,31 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use parking_lot::Mutex;
 use quorate_core::entropy;
-use quorate_dist_state::{Command, Op, Reply};
+use quorate_dist_state::{Command, Op, Reply, Revision};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 
 use super::apply_commands::{Batch, Committed};
 use super::rows::{Wanted, from_base};
-use crate::connection::{Connection, Database, Fault, Kind};
+use crate::connection::{Connection, Database, Fault, Kind, Lane};
 
 #[derive(Debug, Clone)]
-pub(super) struct Writer(mpsc::Sender<Request>);
+pub(super) struct Writer {
+    requests: mpsc::Sender<Request>,
+    progress: Arc<Mutex<Progress>>,
+}
+
+/// Tells a caller at its deadline why it had to wait.
+#[derive(Debug, Default)]
+struct Progress {
+    /// When the database last completed an attempt to commit.
+    at: Option<Instant>,
+    /// The last error that it has reported since then.
+    fault: Option<Fault>,
+}
 
 struct Request {
     command: Command,
@@ -40,18 +53,27 @@ enum Phase {
 
 impl Writer {
     pub(super) fn start(database: &Database) -> Self {
-        let (sender, requests) = mpsc::channel(QUEUE_MAX);
-        database.runtime.spawn(run(database.connection(), requests));
-        Self(sender)
+        let (requests, queue) = mpsc::channel(QUEUE_MAX);
+        let progress = Arc::default();
+        let committer = Committer {
+            lane: Connection::to(database).lane(1),
+            id: entropy().cast_signed(),
+            contended: VecDeque::new(),
+            progress: Arc::clone(&progress),
+        };
+        database.runtime().spawn(committer.run(queue));
+        Self { requests, progress }
     }
 
-    /// Commits `command`. Returns `None` if it had no effect because other commands kept it waiting until `deadline`.
+    /// Commits `command`. Returns `None` if it had no effect because other commands kept it waiting until `deadline`,
+    /// although the database was working.
     pub(super) async fn write(
         &self,
         command: Command,
         session_version: Option<i64>,
         deadline: Instant,
     ) -> Result<Option<Reply>, Fault> {
+        let began = Instant::now();
         let phase = Arc::new(Mutex::new(Phase::Queued));
         let (reply, response) = oneshot::channel();
         let request = Request {
@@ -64,18 +86,21 @@ impl Writer {
         };
         let written = async {
             // If this fails, it drops `reply`.
-            let _ = self.0.send(request).await;
+            let _ = self.requests.send(request).await;
             response.await
         };
         if let Ok(Ok(result)) = timeout_at(deadline, written).await {
             return result.map(Some);
         }
         let phase = std::mem::replace(&mut *phase.lock(), Phase::Abandoned);
+        let progress = self.progress.lock();
+        let has_progressed = progress.at > Some(began + began.elapsed() / 2);
+        let late = |kind| Fault::late(kind).after(progress.fault.as_ref());
         match phase {
-            Phase::Committing => Err(Fault::late(Kind::Unknown)),
-            _ if self.0.is_closed() => Err(Fault::stopped()),
-            Phase::Loading => Err(Fault::late(Kind::Unavailable)),
-            Phase::Queued | Phase::Abandoned => Ok(None),
+            Phase::Committing => Err(late(Kind::Unknown)),
+            _ if self.requests.is_closed() => Err(Fault::stopped()),
+            Phase::Queued if has_progressed => Ok(None),
+            Phase::Queued | Phase::Loading | Phase::Abandoned => Err(late(Kind::Unavailable)),
         }
     }
 }
@@ -93,22 +118,118 @@ impl Request {
     }
 }
 
-async fn run(connection: Connection, mut requests: mpsc::Receiver<Request>) {
-    // Commands on contended keys get batches of their own, so that they cannot starve the others.
-    let mut fresh = VecDeque::new();
-    let mut contended = VecDeque::new();
-    let id = entropy().cast_signed();
-    loop {
-        if fresh.is_empty() && contended.is_empty() {
-            let Some(request) = requests.recv().await else { return };
-            fresh.push_back(request);
+struct Committer {
+    lane: Lane,
+    /// Identifies this process when it waits for its turn on a key.
+    id: i64,
+    /// Commands on contended keys get batches of their own, so that they cannot starve the others.
+    contended: VecDeque<Request>,
+    progress: Arc<Mutex<Progress>>,
+}
+
+impl Committer {
+    async fn run(mut self, mut requests: mpsc::Receiver<Request>) {
+        let mut fresh = VecDeque::new();
+        loop {
+            if fresh.is_empty() && self.contended.is_empty() {
+                let Some(request) = requests.recv().await else { return };
+                fresh.push_back(request);
+            }
+            let room = QUEUE_MAX.saturating_sub(fresh.len() + self.contended.len());
+            fresh.extend(std::iter::from_fn(|| requests.try_recv().ok()).take(room));
+            self.commit(take_batch(&mut fresh)).await;
+            let batch = take_batch(&mut self.contended);
+            self.commit(batch).await;
         }
-        let room = QUEUE_MAX.saturating_sub(fresh.len() + contended.len());
-        fresh.extend(std::iter::from_fn(|| requests.try_recv().ok()).take(room));
-        let batch = take_batch(&mut fresh);
-        commit(&connection, id, batch, &mut contended).await;
-        let batch = take_batch(&mut contended);
-        commit(&connection, id, batch, &mut contended).await;
+    }
+
+    /// Commits `batch`, except for the requests that conflict, which move to `contended`.
+    async fn commit(&mut self, mut batch: Vec<Request>) {
+        // Each attempt makes the batch smaller.
+        loop {
+            batch.retain(|request| {
+                request.enter(if request.conflicted.is_some() {
+                    Phase::Queued
+                } else {
+                    Phase::Loading
+                })
+            });
+            if batch.is_empty() {
+                return;
+            }
+            let (committed, replies) = match self.attempt(&mut batch).await {
+                Ok(result) => result,
+                Err(fault) => return self.fail(batch, fault),
+            };
+            *self.progress.lock() = Progress { at: Some(Instant::now()), fault: None };
+            match committed {
+                Committed::After(base) => return succeed(batch, replies, base),
+                Committed::Conflict(stale) => batch = self.set_aside(batch, &stale),
+            }
+        }
+    }
+
+    /// Loads, applies and commits the `requests` that are still open, and returns their replies.
+    async fn attempt(&self, requests: &mut Vec<Request>) -> Result<(Committed, Vec<Reply>), Fault> {
+        let mut wanted = Wanted::default();
+        for request in &*requests {
+            wanted.add(&request.command);
+        }
+        let loaded = wanted.load(&self.lane).await?;
+        let mut batch = Batch::new(wanted, loaded);
+        requests.retain(|request| request.enter(Phase::Committing));
+        let mut replies = Vec::with_capacity(requests.len());
+        for Request { command, session_version, .. } in &*requests {
+            replies.push(match (&command.op, session_version) {
+                (Op::CloseSession { session }, Some(version))
+                    if !batch.is_unused(*session, *version) =>
+                {
+                    Reply::Closed { closed: false }
+                }
+                _ => batch.apply(command),
+            });
+        }
+        let waited =
+            requests.iter().filter_map(|request| Some(request.conflicted?.elapsed())).max();
+        let waited = waited.filter(|waited| *waited >= RESERVE_AFTER).unwrap_or_default();
+        Ok((batch.commit(&self.lane, self.id, waited).await?, replies))
+    }
+
+    fn fail(&self, requests: Vec<Request>, fault: Fault) {
+        for request in requests {
+            if fault.kind != Kind::Unknown {
+                request.enter(Phase::Queued);
+            }
+            // An error means that the caller has given up.
+            let _ = request.reply.send(Err(fault.clone()));
+        }
+        if fault.code.is_some() {
+            let mut progress = self.progress.lock();
+            if progress.fault.is_none() {
+                tracing::warn!(error = %fault, "cannot write to PostgreSQL");
+            }
+            progress.fault = Some(fault);
+        }
+    }
+
+    /// Moves the requests that have caused a conflict to `contended`, and returns the others.
+    fn set_aside(&mut self, mut requests: Vec<Request>, stale: &[Bytes]) -> Vec<Request> {
+        requests.retain(|request| request.enter(Phase::Queued));
+        for request in &mut requests {
+            request.conflicted.get_or_insert_with(Instant::now);
+        }
+        let (hot, cold): (Vec<_>, Vec<_>) = requests.into_iter().partition(|request| {
+            let mut wanted = Wanted::default();
+            wanted.add(&request.command);
+            stale.iter().any(|key| wanted.keys.contains_key(key))
+        });
+        if hot.is_empty() {
+            // No command names the cause, so all of them try again later.
+            self.contended.extend(cold);
+            return Vec::new();
+        }
+        self.contended.extend(hot);
+        cold
     }
 }
 
@@ -125,96 +246,17 @@ fn take_batch(queue: &mut VecDeque<Request>) -> Vec<Request> {
     queue.drain(..count).collect()
 }
 
-/// Commits `batch`, except for the requests that conflict, which move to `contended`.
-async fn commit(
-    connection: &Connection,
-    id: i64,
-    mut batch: Vec<Request>,
-    contended: &mut VecDeque<Request>,
-) {
-    // Each attempt makes the batch smaller.
-    while !batch.is_empty() {
-        batch = attempt(connection, id, batch, contended).await;
-    }
-}
-
-/// Tries to commit `requests`. After a conflict, it moves those that caused it to `contended` and returns the others.
-async fn attempt(
-    connection: &Connection,
-    id: i64,
-    mut requests: Vec<Request>,
-    contended: &mut VecDeque<Request>,
-) -> Vec<Request> {
-    let fail = |requests: Vec<Request>, fault: Fault| {
-        for request in requests {
-            if fault.kind != Kind::Unknown {
-                request.enter(Phase::Queued);
-            }
-            let _ = request.reply.send(Err(fault.clone()));
-        }
-        Vec::new()
-    };
-    requests.retain(|request| {
-        request.enter(if request.conflicted.is_some() { Phase::Queued } else { Phase::Loading })
-    });
-    if requests.is_empty() {
-        return requests;
-    }
-    let mut wanted = Wanted::default();
-    for request in &requests {
-        wanted.add(&request.command);
-    }
-    let mut batch = match wanted.load(connection).await {
-        Ok(loaded) => Batch::new(wanted, loaded),
-        Err(fault) => return fail(requests, fault),
-    };
-    requests.retain(|request| request.enter(Phase::Committing));
-    let mut replies = Vec::with_capacity(requests.len());
-    for Request { command, session_version, .. } in &requests {
-        replies.push(match (&command.op, session_version) {
-            (Op::CloseSession { session }, Some(version))
-                if !batch.is_unused(*session, *version) =>
-            {
-                Reply::Closed { closed: false }
-            }
-            _ => batch.apply(command),
-        });
-    }
-    let waited = requests.iter().filter_map(|request| Some(request.conflicted?.elapsed())).max();
-    let waited = waited.filter(|waited| *waited >= RESERVE_AFTER).unwrap_or_default();
-    match batch.commit(connection, id, waited).await {
-        Err(fault) => fail(requests, fault),
-        Ok(Committed::After(base)) => {
-            for (request, mut reply) in requests.into_iter().zip(replies) {
-                reply.renumber(&from_base(base));
-                let _ = request.reply.send(Ok(reply));
-            }
-            Vec::new()
-        }
-        Ok(Committed::Conflict(stale)) => {
-            requests.retain(|request| request.enter(Phase::Queued));
-            for request in &mut requests {
-                request.conflicted.get_or_insert_with(Instant::now);
-            }
-            let (hot, cold): (Vec<_>, Vec<_>) = requests.into_iter().partition(|request| {
-                let mut wanted = Wanted::default();
-                wanted.add(&request.command);
-                stale.iter().any(|key| wanted.keys.contains_key(key))
-            });
-            if hot.is_empty() {
-                // No command names the cause, so all of them try again later.
-                contended.extend(cold);
-                return Vec::new();
-            }
-            contended.extend(hot);
-            cold
-        }
+fn succeed(requests: Vec<Request>, replies: Vec<Reply>, base: Revision) {
+    for (request, mut reply) in requests.into_iter().zip(replies) {
+        reply.renumber(&from_base(base));
+        // An error means that the caller has given up.
+        let _ = request.reply.send(Ok(reply));
     }
 }
 
 const QUEUE_MAX: usize = 4_096;
 const RESERVE_AFTER: Duration = Duration::from_millis(20);
 
-/// `quorate_sweep` relies on this limit.
+/// `quorate_retains` and `quorate_trim` rely on this limit.
 const BATCH_MAX: usize = 256;
 const BATCH_BYTES_MAX: usize = 4 << 20;

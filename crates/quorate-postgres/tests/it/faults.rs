@@ -21,12 +21,12 @@ async fn an_unanswered_commit_is_unknown_and_an_update_still_counts_once() {
     let direct = database.state().await;
     let proxy = Proxy::start(database.0.port).await;
     let state = connect(&proxy.address).await.unwrap().within(PATIENCE);
-    proxy.to_lose.store(1, Ordering::SeqCst);
+    proxy.traffic().commits_to_lose = 1;
     let lost = state.set("a", "").await;
     assert!(matches!(lost, Err(NotDone::Unknown(_))), "{lost:?}");
     assert!(direct.get("a").await.unwrap().is_some());
     for count in 1..=5 {
-        proxy.to_lose.store(2, Ordering::SeqCst);
+        proxy.traffic().commits_to_lose = 2;
         assert_eq!(
             state.collection::<u32>("").update_or_default("n", |n| *n += 1).await.unwrap(),
             count
@@ -62,18 +62,15 @@ async fn b4_a_write_that_misses_its_deadline_is_failed_only_if_it_has_no_effect(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_commit_that_missed_its_synchronous_standby_is_unknown() {
+async fn a_client_that_stalls_in_a_commit_blocks_nobody() {
     let Some(database) = Database::start() else { return };
-    database.state().await;
-    database.run("ALTER ROLE postgres SET statement_timeout = '1s'").await;
-    database.run("ALTER SYSTEM SET synchronous_standby_names = 'absent'").await;
-    database.run("SELECT pg_reload_conf()").await;
-    let state = database.state().await;
-    until("an unknown outcome", async || {
-        matches!(state.set("a", "").await, Err(NotDone::Unknown(_)))
-    })
-    .await;
-    assert!(matches!(state.set("a", "").await, Err(NotDone::Unknown(_))));
+    let other = database.state().await;
+    let proxy = Proxy::start(database.0.port).await;
+    let stalled = connect(&proxy.address).await.unwrap();
+    proxy.traffic().commits_to_stall = 1;
+    tokio::spawn(async move { stalled.within(PATIENCE).set("stalled", "").await });
+    until("the commit", async || other.get("stalled").await.unwrap().is_some()).await;
+    other.set("other", "").await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -81,6 +78,7 @@ async fn a_distant_process_gets_its_turn_on_a_hot_key() {
     let Some(database) = Database::start() else { return };
     let mut near = JoinSet::new();
     let proxy = Proxy::start(database.0.port).await;
+    proxy.traffic().delay = Duration::from_millis(10);
     for _ in 0..2 {
         let state = database.state().await;
         near.spawn(async move { while state.set("hot", "").await.is_ok() {} });

@@ -155,32 +155,6 @@ async fn a_lost_connection_is_replaced_once() {
     assert_eq!(locks.holder("x").await, Ok(None));
 }
 
-/// Its holder would lose the lock, and each further attempt would take one more connection.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_silent_connection_is_replaced_and_does_not_stay() {
-    let Some(database) = Database::start() else { return };
-    let mut client = database.connect().await;
-    let locks = locks(&database).await;
-    let table = client.transaction().await.expect("the server runs");
-    table.execute("LOCK TABLE quorate_locks", &[]).await.expect("the table exists");
-    for _ in 0..5 {
-        let call = tokio::time::timeout(Duration::from_millis(300), locks.holder("x"));
-        assert!(!matches!(call.await, Ok(Ok(_))), "the table is locked");
-    }
-    let count = "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'quorate'";
-    // Within one transaction PostgreSQL always shows the first list of its connections.
-    let other = database.connect().await;
-    let connections =
-        async || other.query_one(count, &[]).await.expect("an answer").get::<_, i64>(0);
-    let end = tokio::time::Instant::now() + PATIENCE;
-    while connections().await > 1 {
-        assert!(tokio::time::Instant::now() < end, "old connections stay");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-    table.rollback().await.expect("the server runs");
-    assert_eq!(locks.holder("x").await, Ok(None));
-}
-
 #[test]
 fn the_second_server_is_used_if_the_first_one_is_silent() {
     without_stalls(async {
@@ -282,4 +256,15 @@ async fn a_holder_that_came_and_went_is_a_change() {
         let now = locks.changed("x", seen, PATIENCE).await.unwrap();
         assert_ne!(std::mem::replace(&mut seen, now), now);
     }
+}
+
+/// As the guide does after a move from a cluster, whose tokens may count microseconds.
+#[tokio::test(flavor = "multi_thread")]
+async fn tokens_continue_above_the_value_that_an_operator_has_set() {
+    const LAST: u64 = 4_000_000_000_000_000;
+    let Some(database) = Database::start() else { return };
+    database.connect().await;
+    let locks = locks(&database).await;
+    database.run(&format!("SELECT setval('quorate_tokens', {LAST})")).await;
+    assert_eq!(locks.try_lock("x", "a", PATIENCE).await, Ok(Some(FencingToken(LAST + 1))));
 }

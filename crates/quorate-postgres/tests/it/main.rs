@@ -1,12 +1,19 @@
 //! `quorate-postgres` with a real PostgreSQL. Skipped where it is not installed.
 
+mod cleanup;
+mod connections;
+mod cost;
+mod credentials;
 mod database;
+mod failover;
 mod faults;
 mod fence;
+mod guards;
 mod locks;
 mod migration;
 mod proxy;
 mod released;
+mod schemas;
 mod state;
 mod tls;
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_core::{ConsistencyLevel, NodeId};
 use quorate_dist_state::running::check_link;
-use quorate_dist_state::{Op, Rejection, Revision};
+use quorate_dist_state::{Op, Rejection, Revision, Seen};
 use quorate_failover::Failover;
 use quorate_lock::Jobs;
 use quorate_postgres::{Failure, LockError, NotDone, PostgresLocks, State, Watched, connect};
@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::database::{Database, lasting_primary, until};
+use crate::database::{Database, block, lasting_primary, next_change, until};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn b4_the_link_passes_the_suite_directly_through_pgbouncer_and_with_a_serializable_default() {
@@ -95,49 +95,36 @@ async fn large_values_are_listed_and_watched_in_pages() {
     ));
 }
 
+/// Each transaction has seven keys, so the shared pages of 1,000 changes end in the middle of one.
 #[tokio::test(flavor = "multi_thread")]
-async fn old_changes_and_free_locks_are_deleted_and_a_late_watch_gets_a_gap() {
+async fn watches_at_different_positions_share_scans_and_get_exactly_their_changes() {
+    const KEYS: [&str; 7] = ["a", "a/1", "a/2", "ab", "b", "b/1", "c"];
+    const LAST: u64 = 500;
     let Some(database) = Database::start() else { return };
     let state = database.state().await;
-    for key in ["a", "b", "c"] {
-        state.set(key, "").await.unwrap();
+    let write = async |count| {
+        for _ in 0..count {
+            let all = KEYS.into_iter().fold(state.transaction(), |all, key| all.set(key, ""));
+            assert!(all.commit().await.unwrap().succeeded);
+        }
+    };
+    write(LAST - 100).await;
+    let mut watches = JoinSet::new();
+    for prefix in ["", "a", "a/", "b/1"] {
+        for (revision, part) in [(0, 0), (142, 6), (143, 2), (300, 0), (399, 3)] {
+            let mut changes = state.changes(prefix, Seen { revision: Revision(revision), part });
+            let all = (revision + 1..=LAST).flat_map(|revision| KEYS.map(|key| (revision, key)));
+            let expected = all.skip(part as usize).filter(move |(_, key)| key.starts_with(prefix));
+            watches.spawn(async move {
+                for (revision, key) in expected {
+                    let change = next_change(&mut changes).await;
+                    assert_eq!((change.revision.0, change.key), (revision, key.into()), "{prefix}");
+                }
+            });
+        }
     }
-    state.lock("free", PATIENCE).await.unwrap().release().await.unwrap();
-    let _held = state.lock("held", Duration::from_secs(3_600)).await.unwrap();
-    database.run("UPDATE quorate_commits SET at = at - interval '6 min' WHERE revision <= 2; UPDATE quorate_locks SET beat_at = beat_at - interval '6 min'").await;
-    until("a sweep", async || database.count("quorate_changes").await == 1).await;
-    assert_eq!(database.count("quorate_locks").await, 1);
-    assert!(
-        matches!(state.changes("", Revision(2)).next().await, Some(Ok(Watched::Changed(it))) if it.key == "c")
-    );
-    assert_eq!(
-        state.changes("", Revision(1)).next().await.unwrap().unwrap(),
-        Watched::Gap { from: Revision(1), to: Revision(3) }
-    );
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_watch_that_is_ahead_of_the_database_gets_a_gap() {
-    let Some(database) = Database::start() else { return };
-    let state = database.state().await;
-    state.set("a", "").await.unwrap();
-    let item = timeout(PATIENCE, state.changes("", Revision(9)).next()).await.unwrap();
-    assert_eq!(item.unwrap().unwrap(), Watched::Gap { from: Revision(9), to: Revision(1) });
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_mirror_follows_a_restore_after_which_the_revisions_were_used_again() {
-    let Some(database) = Database::start() else { return };
-    let prices = database.state().await.collection::<u32>("price/");
-    let mirror = prices.mirror();
-    mirror.list().await.unwrap();
-    prices.set("tea", &999).await.unwrap();
-    until("the change", async || mirror.get("tea").await.unwrap() == Some(999)).await;
-    // The restored database has the old price, and has used the same revision for another key.
-    let restore = "UPDATE quorate_keys SET value = '1'; UPDATE quorate_changes SET key = 'other';
-        UPDATE quorate_commits SET at = at + interval '1 s'";
-    database.run(restore).await;
-    until("the old price", async || mirror.get("tea").await.unwrap() == Some(1)).await;
+    write(100).await;
+    watches.join_all().await;
 }
 
 /// The accounts span two pages of a listing, and a poll's page ends in the middle of a transfer.
@@ -213,12 +200,7 @@ async fn a_takeover_is_ordered_with_a_fenced_write() {
     let state = database.state().await;
     let lock = state.lock("x", Duration::from_secs(3_600)).await.unwrap();
     let blocker = database.connect().await;
-    blocker
-        .batch_execute(
-            "BEGIN; SELECT pg_advisory_xact_lock('quorate_commits'::regclass::oid::int, -2)",
-        )
-        .await
-        .unwrap();
+    block(&blocker, "quorate_commits").await;
     let fenced = lock.state().within(PATIENCE);
     let write = tokio::spawn(async move { fenced.set("key", "late").await });
     let waiting = async |count| {
@@ -331,12 +313,7 @@ async fn a_key_that_races_with_the_end_of_its_session_does_not_stay() {
         .within(PATIENCE);
     let session = one.session(PATIENCE).await.unwrap();
     let blocker = database.connect().await;
-    blocker
-        .batch_execute(
-            "BEGIN; SELECT pg_advisory_xact_lock('quorate_commits'::regclass::oid::int, -2)",
-        )
-        .await
-        .unwrap();
+    block(&blocker, "quorate_commits").await;
     let op = Op::Keep { session: session.id(), key: "key".into(), value: "".into() };
     let unblock = async {
         until("both wait", async || {

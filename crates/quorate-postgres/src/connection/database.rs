@@ -1,0 +1,164 @@
+//! [`Database`]: opens connections. Like libpq, it reads passwords and certificates again for each one.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_core::{BoxFuture, Unanswered};
+use quorate_dist_state::running::BoxError;
+use tokio::runtime::Handle;
+use tokio::sync::OnceCell;
+use tokio::time::timeout;
+use tokio_postgres::config::SslMode;
+use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
+use tokio_postgres::{Config, Socket};
+
+use super::fault::{Fault, Kind};
+use super::session::Session;
+use super::{connection_string, schema};
+
+#[derive(Clone)]
+pub(crate) struct Database {
+    runtime: Handle,
+    connect: Arc<dyn Fn() -> BoxFuture<'static, Result<Session, Fault>> + Send + Sync>,
+    /// The schema with the tables, once the first connection has created or migrated them.
+    schema: Arc<OnceCell<String>>,
+}
+
+impl Database {
+    pub(crate) fn new<T>(config: Config, tls: T) -> Self
+    where
+        T: MakeTlsConnect<Socket> + Clone + Send + Sync + 'static,
+        T::Stream: Send,
+        T::TlsConnect: Send,
+        <T::TlsConnect as TlsConnect<Socket>>::Future: Send,
+    {
+        Self::connecting_with(move || Session::open(config.clone(), tls.clone()))
+    }
+
+    /// The database of a connection string of libpq or sqlx.
+    pub(crate) fn from_url(url: &str) -> Result<Self, Unanswered> {
+        settings(url)?;
+        let url: Arc<str> = url.into();
+        Ok(Self::connecting_with(move || open_url(Arc::clone(&url), None)))
+    }
+
+    /// Like [`from_url`](Self::from_url), but calls `password` for each connection.
+    pub(crate) fn with_password<F>(
+        url: &str,
+        password: impl Fn() -> F + Send + Sync + 'static,
+    ) -> Self
+    where
+        F: Future<Output = Result<String, BoxError>> + Send + 'static,
+    {
+        let url: Arc<str> = url.into();
+        let password = Arc::new(password);
+        Self::connecting_with(move || {
+            let url = Arc::clone(&url);
+            let password = Arc::clone(&password);
+            async move { open_url(url, Some(fetch_password(password).await?)).await }
+        })
+    }
+
+    fn connecting_with<F>(connect: impl Fn() -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = Result<Session, Fault>> + Send + 'static,
+    {
+        Self {
+            runtime: Handle::current(),
+            connect: Arc::new(move || Box::pin(connect())),
+            schema: Arc::default(),
+        }
+    }
+
+    pub(crate) const fn runtime(&self) -> &Handle {
+        &self.runtime
+    }
+
+    /// Opens a connection, and returns it with the schema of the tables. A fault has no effect on the state.
+    pub(super) async fn open(&self) -> Result<(Session, &str), Fault> {
+        let opening = async {
+            let session = (self.connect)().await?;
+            let schema = self.schema.get_or_try_init(|| schema::prepare(&session)).await?;
+            Ok((session, schema.as_str()))
+        };
+        opening.await.map_err(|fault: Fault| {
+            // Settings that have worked before may work again, for example once a rotated password has arrived.
+            let is_final = fault.kind == Kind::Refused && !self.schema.initialized();
+            Fault { kind: if is_final { Kind::Refused } else { Kind::Unavailable }, ..fault }
+        })
+    }
+}
+
+impl fmt::Debug for Database {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Database").finish_non_exhaustive()
+    }
+}
+
+/// The user's function runs in a task of its own, so that a panic fails only this attempt.
+async fn fetch_password<F>(
+    password: Arc<impl Fn() -> F + Send + Sync + 'static>,
+) -> Result<String, Fault>
+where
+    F: Future<Output = Result<String, BoxError>> + Send + 'static,
+{
+    let fetching = tokio::spawn(async move { timeout(PASSWORD_WITHIN, password()).await });
+    let why = match fetching.await {
+        Ok(Ok(Ok(password))) => return Ok(password),
+        Ok(Ok(Err(error))) => error.to_string(),
+        Ok(Err(_)) => format!("no result within {PASSWORD_WITHIN:?}"),
+        Err(panic) => panic.to_string(),
+    };
+    Err(Fault::new(Kind::Unavailable, format!("cannot get the password for PostgreSQL: {why}")))
+}
+
+async fn open_url(url: Arc<str>, password: Option<String>) -> Result<Session, Fault> {
+    let reading = tokio::task::spawn_blocking(move || settings(&url));
+    let (mut config, tls) = reading.await.map_err(|_| Fault::stopped())??;
+    if let Some(password) = password {
+        config.password(password);
+    }
+    let fault = match Session::open(config.clone(), tls.clone()).await {
+        Ok(session) => return Ok(session),
+        Err(fault) => fault,
+    };
+    // Like libpq, try again without TLS if that is allowed and may help.
+    let may_help = ["TLS handshake", "pg_hba.conf"].iter().any(|cause| fault.text.contains(cause));
+    if may_help && config.get_ssl_mode() == SslMode::Prefer {
+        config.ssl_mode(SslMode::Disable);
+        if let Ok(session) = Session::open(config, tls).await {
+            tracing::warn!(error = %fault, "connected to PostgreSQL without TLS, as `sslmode=prefer` allows");
+            return Ok(session);
+        }
+    }
+    Err(fault)
+}
+
+/// Parses `url`, and reads the environment and the files that it refers to.
+#[cfg(feature = "tls")]
+fn settings(url: &str) -> Result<(Config, tokio_postgres_rustls::MakeRustlsConnect), Fault> {
+    let (config, tls) = connection_string::parse(url, variable).map_err(refused)?;
+    Ok((config, super::tls::connector(&tls).map_err(refused)?))
+}
+
+#[cfg(not(feature = "tls"))]
+fn settings(url: &str) -> Result<(Config, tokio_postgres::NoTls), Fault> {
+    let (config, tls) = connection_string::parse(url, variable).map_err(refused)?;
+    let has_files = tls.root.is_some() || tls.cert.is_some() || tls.key.is_some();
+    if tls.mode > super::sslmode::SslMode::Prefer || has_files {
+        let why = "this connection string needs TLS: enable the feature `tls` of quorate-postgres";
+        return Err(refused(why.to_owned()));
+    }
+    Ok((config, tokio_postgres::NoTls))
+}
+
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok()
+}
+
+fn refused(why: String) -> Fault {
+    Fault::new(Kind::Refused, why)
+}
+
+const PASSWORD_WITHIN: Duration = Duration::from_secs(10);

@@ -1,0 +1,145 @@
+-- Reads. The functions are STABLE, so all statements of one call see the same snapshot.
+
+-- A database that goes back in time uses its revisions again, so commits are told apart by their time in microseconds.
+CREATE OR REPLACE FUNCTION quorate_stamp(at timestamptz) RETURNS bigint LANGUAGE sql STABLE AS $$
+    SELECT (date_part('epoch', at) * 1000000)::bigint
+$$;
+
+-- The newest commit, unless the tables are empty. With stale statistics, `max` would read the whole table.
+CREATE OR REPLACE FUNCTION quorate_head() RETURNS TABLE (revision bigint, stamp bigint) LANGUAGE sql STABLE AS $$
+    SELECT revision, quorate_stamp(at) FROM quorate_commits ORDER BY revision DESC LIMIT 1
+$$;
+
+-- Whether all changes after `seen` are retained. A commit has at most 256 revisions, so one lies in this range if they
+-- are. Beside a long snapshot, a search for the oldest commit would instead visit every deleted one.
+CREATE OR REPLACE FUNCTION quorate_retains(seen bigint) RETURNS boolean LANGUAGE sql STABLE AS $$
+    SELECT EXISTS (SELECT FROM quorate_commits WHERE revision BETWEEN seen - 256 AND seen)
+$$;
+
+-- The newest commit and the named rows. Also the keys of `owning_sessions`, without their values.
+CREATE OR REPLACE FUNCTION quorate_load(
+    keys bytea[], needs_value boolean[], sessions bigint[], owning_sessions bigint[], lock_names text[], lock_tokens bigint[]
+) RETURNS TABLE (
+    kind text, key bytea, value bytea, create_revision bigint, mod_revision bigint, version bigint, session bigint
+) LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN QUERY
+    SELECT 'revision', NULL::bytea, NULL::bytea, NULL::bigint, revision, stamp, NULL::bigint FROM quorate_head()
+    UNION ALL
+    SELECT 'key', k.key, CASE WHEN n.is_needed THEN k.value END, k.create_revision, k.mod_revision, k.version, k.session
+    FROM unnest(keys, needs_value) AS n (key, is_needed),
+        LATERAL (SELECT * FROM quorate_keys k WHERE k.key = n.key LIMIT 1) AS k;
+    IF cardinality(sessions) + cardinality(lock_names) > 0 THEN
+        RETURN QUERY
+        SELECT 'key', k.key, NULL::bytea, k.create_revision, k.mod_revision, k.version, k.session
+        FROM quorate_keys k WHERE k.session = ANY (owning_sessions) AND k.key <> ALL (keys)
+        UNION ALL
+        SELECT 'session', NULL, s.data, NULL, s.base, s.version, s.id FROM quorate_sessions s WHERE s.id = ANY (sessions)
+        UNION ALL
+        SELECT 'lock', NULL, NULL, NULL, NULL, n.place, NULL
+        FROM unnest(lock_names, lock_tokens) WITH ORDINALITY AS n (name, token, place)
+        WHERE (SELECT l.owner FROM quorate_locks l WHERE l.name = n.name AND l.token = n.token) IS NOT NULL;
+    END IF;
+    PERFORM quorate_end_read('quorate_keys');
+END $$;
+
+-- The newest commit and the first keys of a range, in the columns of quorate_load.
+CREATE OR REPLACE FUNCTION quorate_range(first_key bytea, last_key bytea, keys_max bigint, bytes_max bigint)
+RETURNS TABLE (
+    kind text, key bytea, value bytea, create_revision bigint, mod_revision bigint, version bigint, session bigint
+) LANGUAGE plpgsql STABLE AS $$
+#variable_conflict use_column
+BEGIN
+    RETURN QUERY
+    SELECT 'revision', NULL::bytea, NULL::bytea, NULL::bigint, revision, stamp, NULL::bigint FROM quorate_head()
+    UNION ALL
+    SELECT 'key', key, value, create_revision, mod_revision, version, session FROM (
+        SELECT *, sum(length(key) + length(value)) OVER (ORDER BY key ROWS UNBOUNDED PRECEDING)
+            - length(key) - length(value) AS bytes_before
+        FROM quorate_keys WHERE key BETWEEN first_key AND last_key ORDER BY key LIMIT keys_max
+    ) AS page WHERE bytes_before <= bytes_max;
+    PERFORM quorate_end_read('quorate_keys');
+END $$;
+
+-- One scan for the watches of a process. It returns the newest commit, each of the given commits that the database no
+-- longer has, and the first changes after a position, unless some of them are no longer retained.
+--
+-- `lengths` has each length of the `prefixes` once.
+CREATE OR REPLACE FUNCTION quorate_scan(
+    seen bigint, seen_parts bigint, last_revision bigint, prefixes bytea[], lengths int[],
+    commit_revisions bigint[], commit_stamps bigint[], changes_max bigint, bytes_max bigint
+) RETURNS TABLE (kind text, revision bigint, stamp bigint, part int, key bytea, value bytea) LANGUAGE plpgsql STABLE AS $$
+#variable_conflict use_column
+BEGIN
+    RETURN QUERY
+    SELECT 'head', revision, stamp, NULL::int, NULL::bytea, NULL::bytea FROM quorate_head()
+    UNION ALL
+    SELECT 'lost', n.revision, n.stamp, NULL, NULL, NULL FROM unnest(commit_revisions, commit_stamps) AS n (revision, stamp)
+    WHERE n.stamp IS DISTINCT FROM (SELECT quorate_stamp(at) FROM quorate_commits c WHERE c.revision = n.revision);
+    IF NOT quorate_retains(seen) THEN
+        RETURN QUERY SELECT 'trimmed', NULL::bigint, NULL::bigint, NULL::int, NULL::bytea, NULL::bytea;
+    ELSE
+        RETURN QUERY
+        SELECT 'change', revision, NULL::bigint, part, key, value FROM (
+            SELECT *, sum(coalesce(length(value), 0)) OVER (ORDER BY revision, part ROWS UNBOUNDED PRECEDING)
+                - coalesce(length(value), 0) AS bytes_before
+            FROM quorate_changes
+            WHERE revision > seen AND revision <= last_revision AND (revision > seen + 1 OR part >= seen_parts)
+                -- In this form, the server looks the prefixes up in a hash table.
+                AND (SELECT bool_or(substr(key, 1, n) IN (SELECT unnest(prefixes))) FROM unnest(lengths) AS n)
+            ORDER BY revision, part LIMIT changes_max
+        ) AS page WHERE bytes_before < bytes_max ORDER BY revision, part;
+    END IF;
+    PERFORM quorate_end_read('quorate_commits');
+END $$;
+
+-- The first held locks whose names lie in a range, and after `after_name` if that is given.
+CREATE OR REPLACE FUNCTION quorate_held(low text, high text, after_name text, locks_max bigint)
+RETURNS TABLE (name text, owner text, ttl_ms bigint, token bigint, beat bigint) LANGUAGE plpgsql STABLE AS $$
+#variable_conflict use_column
+BEGIN
+    RETURN QUERY
+    SELECT name, owner, ttl_ms, token, beat FROM quorate_locks
+    WHERE name COLLATE "C" >= greatest(low COLLATE "C", after_name) AND name COLLATE "C" < high
+        AND name IS DISTINCT FROM after_name AND owner IS NOT NULL
+    ORDER BY name COLLATE "C" LIMIT locks_max;
+    PERFORM quorate_end_read('quorate_locks');
+END $$;
+
+CREATE OR REPLACE FUNCTION quorate_record(record_name text) RETURNS TABLE (value bytea, version bigint)
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN QUERY SELECT r.value, r.version FROM quorate_records r WHERE name = record_name;
+    PERFORM quorate_end_read('quorate_records');
+END $$;
+
+-- The sessions that have been idle for almost half of their TTL. Short TTLs come first, so that abandoned sessions of
+-- retried writes cannot delay the end of a registration.
+CREATE OR REPLACE FUNCTION quorate_idle_sessions(only_with_keys boolean)
+RETURNS TABLE (id bigint, version bigint, ttl_ms bigint, overdue float8) LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN QUERY
+    SELECT s.id, s.version, s.ttl_ms, quorate_overdue(used_at, s.ttl_ms) FROM (
+        SELECT * FROM quorate_sessions WHERE NOT only_with_keys
+        UNION ALL
+        SELECT * FROM quorate_sessions s
+        WHERE only_with_keys AND s.id = ANY (ARRAY(SELECT session FROM quorate_keys WHERE session IS NOT NULL))
+    ) AS s
+    WHERE used_at < now() - s.ttl_ms * interval '0.45 ms' ORDER BY s.ttl_ms, used_at LIMIT 4096;
+    PERFORM quorate_end_read('quorate_sessions');
+END $$;
+
+-- The settings of quorate_begin, for reads. The lock timeout frees the server process of a client that has given up.
+-- It is below the default `deadlock_timeout`, so a read yields to a restore instead of aborting it.
+DO $$
+DECLARE
+    name text;
+BEGIN
+    FOREACH name IN ARRAY '{load, range, scan, held, record, idle_sessions}'::text[] LOOP
+        EXECUTE format(
+            'ALTER FUNCTION quorate_%s SET search_path FROM CURRENT SET plan_cache_mode = force_generic_plan SET jit = off '
+            'SET enable_seqscan = off SET enable_bitmapscan = off SET lock_timeout = 800', name
+        );
+    END LOOP;
+END $$;
+

@@ -1,0 +1,123 @@
+//! Watches. One task reads the changes for all of them, and puts each into the inboxes of the watches that it concerns.
+
+mod inboxes;
+mod scan;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use quorate_dist_state::running::{ChangeSource, Error};
+use quorate_dist_state::{NotDone, Revision, Seen, Watched};
+use tokio::runtime::Handle;
+use tokio::sync::{Notify, mpsc};
+use tokio::time::{Instant, sleep_until};
+
+use self::inboxes::{Inbox, InboxId, Inboxes, Next};
+use super::Postgres;
+use crate::connection::{Connection, Lane};
+
+/// The watches of a process.
+pub(super) struct Watches {
+    inboxes: Arc<Mutex<Inboxes>>,
+    /// Tells the task that a scan may be due earlier than it thought.
+    alarm: mpsc::Sender<()>,
+}
+
+pub(super) struct Watch {
+    link: Postgres,
+    id: InboxId,
+    filled: Arc<Notify>,
+    seen: Seen,
+}
+
+impl Watches {
+    pub(super) fn start(runtime: &Handle, connection: &Connection) -> Self {
+        let inboxes = Arc::default();
+        let (alarm, alarms) = mpsc::channel(1);
+        runtime.spawn(run(connection.lane(1), Arc::clone(&inboxes), alarms));
+        Self { inboxes, alarm }
+    }
+
+    fn wake(&self) {
+        // A full channel means that the task will wake up anyway.
+        let _ = self.alarm.try_send(());
+    }
+}
+
+impl Watch {
+    pub(super) fn new(link: Postgres, prefix: Bytes, seen: Seen) -> Self {
+        let filled = Arc::new(Notify::new());
+        let last_read = *link.0.last_read.lock();
+        let inbox = Inbox::new(prefix, seen, last_read, Arc::clone(&filled));
+        let id = link.0.watches.inboxes.lock().add(inbox);
+        Self { link, id, filled, seen }
+    }
+
+    /// The next change, or `Ok(None)` if there is none up to `until`.
+    async fn next(&mut self, until: Option<Revision>) -> Option<Result<Option<Watched>, Error>> {
+        let watches = &self.link.0.watches;
+        loop {
+            let (next, wants_scan) = watches.inboxes.lock().take(self.id, until, Instant::now())?;
+            if wants_scan {
+                watches.wake();
+            }
+            match next {
+                Next::Item(watched, seen) => {
+                    self.seen = seen;
+                    return Some(Ok(watched));
+                }
+                Next::Failed(fault) => return Some(Err(NotDone::from(fault).into())),
+                Next::Empty => tokio::select! {
+                    biased;
+                    () = self.filled.notified() => {}
+                    // The task has ended with its runtime.
+                    () = watches.alarm.closed() => return None,
+                },
+            }
+        }
+    }
+}
+
+impl ChangeSource for Watch {
+    async fn next_change(&mut self) -> Option<Result<Watched, Error>> {
+        self.next(None).await?.transpose()
+    }
+
+    async fn next_change_until(
+        &mut self,
+        revision: Revision,
+    ) -> Option<Result<Option<Watched>, Error>> {
+        self.next(Some(revision)).await
+    }
+
+    fn position(&self) -> Seen {
+        self.seen
+    }
+}
+
+impl Drop for Watch {
+    fn drop(&mut self) {
+        self.link.0.watches.inboxes.lock().remove(self.id);
+    }
+}
+
+async fn run(lane: Lane, inboxes: Arc<Mutex<Inboxes>>, mut alarms: mpsc::Receiver<()>) {
+    loop {
+        let due = inboxes.lock().next_due();
+        let now = Instant::now();
+        if due.is_none_or(|due| due > now) {
+            tokio::select! {
+                biased;
+                alarm = alarms.recv() => if alarm.is_none() { return },
+                () = sleep_until(due.unwrap_or(now)), if due.is_some() => {}
+            }
+            continue;
+        }
+        let Some((scan, ids)) = inboxes.lock().plan() else { continue };
+        match scan.run(&lane).await {
+            Ok(scanned) => inboxes.lock().deliver(&ids, &scanned, Instant::now()),
+            Err(fault) => inboxes.lock().fail(&ids, &fault, Instant::now()),
+        }
+    }
+}

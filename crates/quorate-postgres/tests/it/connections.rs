@@ -1,0 +1,182 @@
+//! One caller can't harm the others, and a dead connection is replaced in time.
+
+use std::time::Duration;
+
+use quorate_core::LockService as _;
+use quorate_postgres::{Failure, NotDone, PostgresLocks, connect};
+use quorate_tests::PATIENCE;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+use crate::clocks::without_stalls;
+use crate::database::{Database, block, until};
+use crate::proxy::Proxy;
+
+const HOUR: Duration = Duration::from_secs(3_600);
+
+#[test]
+fn callers_that_give_up_neither_replace_the_connection_nor_fill_it() {
+    without_stalls(async {
+        let Some(database) = Database::start() else { return };
+        database.state().await.set("a", "1").await.unwrap();
+        let proxy = Proxy::start(database.0.port).await;
+        let state = connect(&proxy.address).await.unwrap();
+        until("the sweeper connects", async || proxy.calls("quorate_idle_sessions") > 0).await;
+        proxy.traffic().delay = Duration::from_millis(400);
+
+        let impatient = state.clone().within(Duration::from_millis(300));
+        for _ in 0..3 {
+            assert!(impatient.get("a").await.is_err());
+        }
+        for _ in 0..200 {
+            assert!(timeout(Duration::from_millis(2), state.list("")).await.is_err());
+        }
+        assert_eq!(state.within(PATIENCE).get("a").await.unwrap().unwrap().value, "1");
+        assert_eq!(proxy.traffic().connections, 2, "one for reads, and one for the sweeper");
+        let sent = proxy.calls("quorate_range");
+        assert!(sent < 20, "{sent} abandoned listings were sent");
+    });
+}
+
+#[test]
+fn connections_that_died_while_idle_cost_no_failed_call() {
+    without_stalls(async {
+        let Some(database) = Database::start() else { return };
+        database.connect().await;
+        let proxy = Proxy::start(database.0.port).await;
+        let state = connect(&proxy.address).await.unwrap();
+        let locks = PostgresLocks::from_url(&proxy.address).unwrap();
+        let calls = async |round: u64| {
+            let (written, read, lock, swapped) = tokio::join!(
+                state.set("written", ""),
+                state.get("absent"),
+                locks.try_lock("x", "owner", HOUR),
+                locks.compare_and_swap("record", round, Vec::new()),
+            );
+            written.unwrap();
+            assert_eq!(read, Ok(None));
+            assert_eq!(swapped, Ok(true));
+            assert!(matches!(lock, Ok(Some(_))), "{lock:?}");
+        };
+        calls(0).await;
+        // The idle time is part of the scenario.
+        sleep(Duration::from_secs(2)).await;
+        proxy.forget_connections();
+        calls(1).await;
+        sleep(Duration::from_secs(2)).await;
+        database.disconnect().await;
+        calls(2).await;
+    });
+}
+
+#[test]
+fn a_holder_replaces_a_dead_connection_before_its_lock_expires() {
+    without_stalls(async {
+        const TTL: Duration = Duration::from_secs(4);
+        let Some(database) = Database::start() else { return };
+        database.connect().await;
+        let proxy = Proxy::start(database.0.port).await;
+        let locks = PostgresLocks::from_url(&proxy.address).unwrap();
+        let token = locks.try_lock("x", "owner", TTL).await.unwrap().unwrap();
+        assert_eq!(locks.extend("x", token).await, Ok(true));
+        proxy.forget_connections();
+        assert_eq!(quorate_lock::repeat(TTL, || locks.extend("x", token)).await, Ok(true));
+    });
+}
+
+/// Makes each acquisition wait, without a timeout, for the transaction that has called [`block`].
+const STALL_NEW_LOCKS: &str = "
+    CREATE FUNCTION stall() RETURNS trigger LANGUAGE plpgsql SET lock_timeout = 0 AS
+        $$ BEGIN PERFORM pg_advisory_xact_lock('quorate_turns'::regclass::oid::int, -2); RETURN NULL; END $$;
+    CREATE TRIGGER stall BEFORE INSERT ON quorate_locks EXECUTE FUNCTION stall()";
+
+#[test]
+fn a_burst_of_locks_delays_neither_a_heartbeat_nor_a_record() {
+    without_stalls(async {
+        let Some(database) = Database::start() else { return };
+        let blocker = database.connect().await;
+        let locks = PostgresLocks::from_url(&database.address("postgres")).unwrap();
+        let token = locks.try_lock("held", "owner", HOUR).await.unwrap().unwrap();
+        blocker.batch_execute(STALL_NEW_LOCKS).await.unwrap();
+        block(&blocker, "quorate_turns").await;
+        let mut burst = JoinSet::new();
+        for order in 0..500 {
+            let locks = locks.clone();
+            burst.spawn(async move { locks.try_lock(&order.to_string(), "owner", HOUR).await });
+        }
+        until("the burst", async || database.count("pg_locks WHERE NOT granted").await > 0).await;
+        assert_eq!(locks.extend("held", token).await, Ok(true));
+        assert_eq!(locks.compare_and_swap("record", 0, Vec::new()).await, Ok(true));
+    });
+}
+
+/// Otherwise each new attempt would take one more of the server's connections.
+#[test]
+fn a_blocked_call_fails_with_the_cause_and_frees_its_server_process() {
+    without_stalls(async {
+        let Some(database) = Database::start() else { return };
+        let blocker = database.connect().await;
+        let locks = PostgresLocks::from_url(&database.address("postgres")).unwrap();
+        locks.get("record").await.unwrap();
+        blocker.batch_execute("BEGIN; LOCK TABLE quorate_records").await.unwrap();
+        let read = locks.get("record").await.unwrap_err();
+        let write = locks.compare_and_swap("record", 0, Vec::new()).await.unwrap_err();
+        for error in [read, write] {
+            assert!(error.to_string().contains("Another transaction has locked"), "{error}");
+        }
+        assert_eq!(database.count("pg_stat_activity WHERE application_name = 'quorate'").await, 1);
+    });
+}
+
+#[test]
+fn writes_to_a_silent_database_name_it_as_the_cause() {
+    without_stalls(async {
+        let Some(database) = Database::start() else { return };
+        database.connect().await;
+        let proxy = Proxy::start(database.0.port).await;
+        let state = connect(&proxy.address).await.unwrap().within(Duration::from_millis(500));
+        proxy.traffic().forgotten = u32::MAX;
+        // The second write waits behind the first.
+        for key in ["a", "b"] {
+            let failed = state.set(key, "").await;
+            let Err(NotDone::Failed(Failure::Store(text))) = failed else { panic!("{failed:?}") };
+            assert!(text.contains("PostgreSQL did not respond"), "{text}");
+        }
+    });
+}
+
+#[test]
+fn a_slow_database_is_given_time_instead_of_new_connections() {
+    without_stalls(async {
+        let Some(database) = Database::start() else { return };
+        database.connect().await;
+        let proxy = Proxy::start(database.0.port).await;
+        let locks = PostgresLocks::from_url(&proxy.address).unwrap();
+        locks.get("record").await.unwrap();
+        for delay_ms in [1_050, 2_500] {
+            proxy.traffic().delay = Duration::from_millis(delay_ms);
+            assert_eq!(timeout(PATIENCE, locks.get("record")).await, Ok(Ok(None)));
+        }
+        assert_eq!(proxy.traffic().connections, 1);
+
+        // After an idle time, a dead connection is noticed as quickly as ever.
+        proxy.traffic().delay = Duration::ZERO;
+        sleep(Duration::from_secs(2)).await;
+        proxy.forget_connections();
+        assert_eq!(timeout(Duration::from_secs(4), locks.get("record")).await, Ok(Ok(None)));
+    });
+}
+
+#[test]
+fn a_large_write_may_take_long_on_a_slow_network() {
+    without_stalls(async {
+        let Some(database) = Database::start() else { return };
+        database.connect().await;
+        let proxy = Proxy::start(database.0.port).await;
+        let state = connect(&proxy.address).await.unwrap().within(PATIENCE);
+        state.set("connected", "").await.unwrap();
+        // The proxy forwards 64 KiB at a time, so this takes 6 s.
+        proxy.traffic().delay = Duration::from_millis(380);
+        state.set("large", vec![0; 1 << 20]).await.unwrap();
+    });
+}
