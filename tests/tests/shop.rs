@@ -22,7 +22,12 @@ fn main() {
     if ["SHOP_TOKEN", "SHOP_WITHOUT_NODE"].iter().any(|name| std::env::var_os(name).is_some()) {
         return example::main().expect("the shop stops in order");
     }
+    if let Some(older) = std::env::var_os("QUORATE_OLDER_SHOP") {
+        let older = Path::new(&older);
+        return without_node::two_releases_share_a_database_during_a_rollout_and_a_rollback(older);
+    }
     without_node::the_shop_oversells_nothing_while_processes_and_the_database_fail();
+    without_node::the_shop_stays_linearizable_through_ten_failovers_to_a_synchronous_standby();
     without_node::the_shop_oversells_nothing_while_processes_and_the_remote_leader_fail();
     let mut shop = Shop::start();
     sixty_buyers_get_fifty_items_while_the_leader_is_killed(&mut shop);

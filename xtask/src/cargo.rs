@@ -154,9 +154,15 @@ pub(crate) fn cargo_command() -> Command {
 /// A call of cargo that builds `quorated` and `quoratectl` with the features and the profile of a release, in
 /// `folder`. It leaves out only the optimisation, which would take three quarters of the time.
 pub(crate) fn build_programs_unoptimised(folder: &Path) -> Command {
+    build_unoptimised(folder, &["--package=quorate-node"])
+}
+
+/// As [`build_programs_unoptimised`], for the `targets` of any package.
+pub(crate) fn build_unoptimised(folder: &Path, targets: &[&str]) -> Command {
     let mut cargo = cargo_command();
     cargo
-        .args(["build", "--quiet", "--release", "--package=quorate-node"])
+        .args(["build", "--quiet", "--release"])
+        .args(targets)
         .env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "0")
         .env("CARGO_PROFILE_RELEASE_LTO", "off")
         .env("CARGO_PROFILE_RELEASE_DEBUG", "false")

@@ -16,7 +16,7 @@ Usage: cargo xtask extended [--only PART]
 
   external   PostgreSQL, etcd, Kubernetes and other servers, DNS SRV, the browser and Python
   shipped    End-to-end tests against a `quorated` without the simulator's features
-  upgrade    An upgrade under load from the previous release
+  upgrade    An upgrade under load from the previous release, of a cluster and of a service on PostgreSQL
   rest       The other random seeds, the slowest tests, and the examples in the documentation";
 
 /// Builds what a part needs, and returns its checks; `None` if a build fails.
@@ -92,7 +92,10 @@ fn shipped() -> Option<Vec<Run>> {
 }
 
 fn upgrade() -> Option<Vec<Run>> {
-    Some(PREVIOUS.upgrade_test(&end_to_end()?).into_iter().collect())
+    let tests = external_tests()?;
+    let upgrade = PREVIOUS.upgrade_test(&find(&tests, "tests/it"));
+    let rollout = PREVIOUS.rollout_test(&find(&tests, "tests/shop"));
+    Some(upgrade.into_iter().chain(rollout).collect())
 }
 
 fn rest() -> Option<Vec<Run>> {

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use crate::cargo::{build_programs_unoptimised, root, succeeds, target};
+use crate::cargo::{build_unoptimised, root, succeeds, target};
 use crate::suite::{Run, skip};
 
 /// A commit whose programs, data and messages must keep working.
@@ -33,13 +33,19 @@ impl Release {
     /// that test.
     pub(crate) fn upgrade_test(self, end_to_end: &Run) -> Option<Run> {
         let name = format!("an upgrade from {}", self.commit);
-        if !self.is_in_history() {
-            skip(&name, "the history lacks this commit: run `git fetch --unshallow`");
-            return None;
-        }
+        let quorated = self.build(&name, &["--package=quorate-node"], "quorated")?;
         let test = end_to_end.clone().named(&name).filtered(&[UPGRADE_TEST]);
-        let test = test.with("QUORATE_OLDER", &self.build_quorated().to_string_lossy());
+        let test = test.with("QUORATE_OLDER", &quorated.to_string_lossy());
         Some(test.with("QUORATE_OLDER_FORMAT", self.format))
+    }
+
+    /// Builds this release's shop on PostgreSQL, and returns the test of a rollout from it. `shop` is the program with
+    /// that test.
+    pub(crate) fn rollout_test(self, shop: &Run) -> Option<Run> {
+        let name = format!("a rollout on PostgreSQL from {}", self.commit);
+        let targets = ["--package=quorate-examples", "--example=shop_postgres"];
+        let older = self.build(&name, &targets, "examples/shop_postgres")?;
+        Some(shop.clone().named(&name).with("QUORATE_OLDER_SHOP", &older.to_string_lossy()))
     }
 
     fn is_in_history(self) -> bool {
@@ -48,18 +54,22 @@ impl Release {
         git.status().is_ok_and(|status| status.success())
     }
 
-    /// Returns the path of the program. If a step fails, the program is missing and its test fails.
-    fn build_quorated(self) -> PathBuf {
+    /// Builds `program` for `test`, and returns its path. If a step fails, the program is missing and the test fails.
+    fn build(self, test: &str, targets: &[&str], program: &str) -> Option<PathBuf> {
+        if !self.is_in_history() {
+            skip(test, "the history lacks this commit: run `git fetch --unshallow`");
+            return None;
+        }
         let folder = target().join("older");
-        let quorated = folder.join(format!("quorated-{}", self.commit));
-        if quorated.is_file() {
-            return quorated;
+        let built = folder.join("release").join(program);
+        let kept = folder.join(format!("{}-{}", built.file_name()?.display(), self.commit));
+        let mut build = build_unoptimised(&folder, targets);
+        if !kept.is_file()
+            && self.check_out().is_some_and(|source| succeeds(build.current_dir(source)))
+        {
+            let _ = fs::rename(built, &kept);
         }
-        let mut build = build_programs_unoptimised(&folder);
-        if self.check_out().is_some_and(|source| succeeds(build.current_dir(source))) {
-            let _ = fs::rename(folder.join("release/quorated"), &quorated);
-        }
-        quorated
+        Some(kept)
     }
 
     /// Checks the release out below `target`, and returns the directory.
