@@ -18,6 +18,7 @@ use tokio_postgres::{Client, NoTls};
 ///
 /// One server with fsync. 4 processes with 64 callers each use random keys with 1 KiB values. quorate goes through
 /// PgBouncer, and a watch must see every change. The upserts are prepared, and use 64 direct connections.
+/// The columns "watched" repeat a call while each process has 1,000 idle watches.
 /// Each size needs about three times its space in the temporary directory.
 #[derive(Debug, Args)]
 #[command(verbatim_doc_comment)]
@@ -33,6 +34,8 @@ pub(crate) struct Bench {
     call: Option<Call>,
     #[arg(long, hide = true)]
     url: Option<String>,
+    #[arg(long, hide = true, default_value_t = 0)]
+    watches: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -43,10 +46,20 @@ enum Call {
     Get,
 }
 
+/// Each column's title, its call, and the idle watches of each process.
+const COLUMNS: [(&str, Call, u64); 6] = [
+    ("plain upserts/s", Call::Upsert, 0),
+    ("set/s", Call::Set, 0),
+    ("update/s", Call::Update, 0),
+    ("watched", Call::Update, 1_000),
+    ("get/s", Call::Get, 0),
+    ("watched", Call::Get, 1_000),
+];
+
 impl Bench {
     pub(crate) async fn run(self) -> anyhow::Result<()> {
         if let Some((call, url)) = self.call.zip(self.url) {
-            let calls = work(call, &url, keys(self.sizes[0])).await?;
+            let calls = work(call, &url, keys(self.sizes[0]), self.watches).await?;
             say(&format!("{calls} {}", memory_mib(std::process::id())));
             return Ok(());
         }
@@ -63,31 +76,27 @@ impl Bench {
         let client = connect(&direct).await?;
         let state = quorate_postgres::connect(&pooled).await?;
         client.batch_execute("CREATE TABLE plain (key bytea PRIMARY KEY, value bytea NOT NULL) WITH (fillfactor = 80)").await?;
-        let mut report =
-            table(&["GiB", "plain upserts/s", "set/s", "update/s", "get/s", "MiB per process"]);
+        let titles = COLUMNS.map(|(title, ..)| title);
+        let mut report = table(&[&["GiB"], &titles[..], &["MiB per process"]].concat());
         for &size in &self.sizes {
             say(&format!("filling {size} GiB"));
             fill(&client, filled, keys(size)).await?;
             filled = keys(size);
-            let calls = Call::value_variants();
-            let mut results = Vec::new();
+            let mut rates = COLUMNS.map(|_| Vec::new());
+            let mut memory = 0.0_f64;
             for round in 1..=self.rounds {
                 say(&format!("round {round} of {}", self.rounds));
-                for &call in calls {
+                for ((_, call, watches), rates) in COLUMNS.into_iter().zip(&mut rates) {
                     let url = if call == Call::Upsert { &direct } else { &pooled };
-                    results.push((call, measure(call, url, size, &state).await?));
+                    let (rate, used) = measure(call, watches, url, size, &state).await?;
+                    rates.push(rate);
+                    memory = memory.max(used);
                 }
             }
-            let rate = |call: &Call| {
-                thousands(median(results.iter().filter(|it| it.0 == *call).map(|it| it.1.0)))
-            };
-            let memory = results.iter().map(|it| it.1.1).fold(0.0, f64::max);
-            report.add_row(
-                [size.to_string()]
-                    .into_iter()
-                    .chain(calls.iter().map(rate))
-                    .chain([format!("{memory:.0}")]),
-            );
+            let mut row = vec![size.to_string()];
+            row.extend(rates.map(|rates| thousands(median(rates.into_iter()))));
+            row.push(format!("{memory:.0}"));
+            report.add_row(row);
         }
         say(&report.to_string());
         Ok(())
@@ -120,7 +129,13 @@ fn json() -> String {
 }
 
 /// The calls per second of all processes, and the memory of the largest one.
-async fn measure(call: Call, url: &str, size: f64, state: &State) -> anyhow::Result<(f64, f64)> {
+async fn measure(
+    call: Call,
+    watches: u64,
+    url: &str,
+    size: f64,
+    state: &State,
+) -> anyhow::Result<(f64, f64)> {
     let mut changes = state.watch("").await?;
     let name = format!("{call:?}").to_lowercase();
     let mut processes = JoinSet::new();
@@ -128,6 +143,7 @@ async fn measure(call: Call, url: &str, size: f64, state: &State) -> anyhow::Res
         let mut command = Command::new(std::env::current_exe()?);
         command
             .args(["postgres", "--call", &name, "--url", url, "--sizes", &size.to_string()])
+            .args(["--watches", &watches.to_string()])
             .stderr(Stdio::inherit());
         processes.spawn_blocking(move || command.output());
     }
@@ -154,7 +170,7 @@ async fn measure(call: Call, url: &str, size: f64, state: &State) -> anyhow::Res
 }
 
 /// The calls that one process makes.
-async fn work(call: Call, url: &str, keys: u64) -> anyhow::Result<u64> {
+async fn work(call: Call, url: &str, keys: u64, watches: u64) -> anyhow::Result<u64> {
     let mut plain = Vec::new();
     let state = quorate_postgres::connect(url).await?.within(PATIENCE);
     let plain_connections = if call == Call::Upsert { CALLERS / 4 } else { 0 };
@@ -164,6 +180,12 @@ async fn work(call: Call, url: &str, keys: u64) -> anyhow::Result<u64> {
             .prepare("INSERT INTO plain VALUES ($1, $2) ON CONFLICT (key) DO UPDATE SET value = $2")
             .await?;
         plain.push(Arc::new((client, upsert)));
+    }
+    let newest = state.list("none").await?.revision;
+    for _ in 0..watches {
+        // The prefix lies among the keys, but matches none.
+        let mut changes = state.changes(format!("{:010}/", entropy() % keys), newest);
+        tokio::spawn(async move { while changes.next().await.is_some() {} });
     }
     let end = now() + LENGTH;
     let callers = (0..CALLERS).map(|caller| {
