@@ -1,7 +1,7 @@
 //! `cargo xtask outside`: checks the crates as their users get them, as packages, documentation and
 //! example programs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
 use std::path::Path;
@@ -92,8 +92,8 @@ fn hosted_documentation(libraries: &[&str]) -> bool {
     succeeds(cargo.env("CARGO_TARGET_DIR", target().join("hosted")))
 }
 
-/// Whether the programs in the README, in the tutorial, on the page of each library and in `examples/` compile with
-/// the dependencies that they state. They are copied to a separate workspace in `target/outside`.
+/// Whether the programs in the README, the tutorial, the PostgreSQL guide, each library's page and `examples/` compile
+/// with the dependencies that they state. They are copied to a separate workspace in `target/outside`.
 pub(crate) fn programs() -> bool {
     let directory = target().join("outside");
     if let Err(error) = copy_programs(&directory) {
@@ -114,6 +114,7 @@ fn copy_programs(directory: &Path) -> io::Result<()> {
     let mut names = vec!["readme".to_owned()];
     copy(directory, "readme", &readme, &program(&readme, "readme")?)?;
     names.extend(copy_tutorial(directory)?);
+    names.push(copy_postgres_guide(directory)?);
     for entry in fs::read_dir(root().join("crates"))? {
         let path = entry?.path();
         let library = path.file_name().unwrap_or_default().to_string_lossy();
@@ -180,6 +181,25 @@ fn copy_tutorial(directory: &Path) -> io::Result<Vec<String>> {
         names.push(name);
     }
     Ok(names)
+}
+
+/// Creates a package with a module for each example of the guide, and returns its name. As doctests, they would add two
+/// other database clients to the project's dependencies.
+fn copy_postgres_guide(directory: &Path) -> io::Result<String> {
+    let name = "postgres-guide";
+    let text = fs::read_to_string(root().join("docs/guides/postgres.md"))?;
+    let mut program = "#![allow(dead_code)]\nfn main() {}\n".to_owned();
+    let mut dependencies = BTreeSet::new();
+    for (index, (kind, block)) in blocks(&text).enumerate() {
+        match kind {
+            "rust" => program.push_str(&format!("mod example_{index} {{\n{block}\n}}\n")),
+            "toml" => dependencies.extend(block.lines().filter(|line| line.contains(" = "))),
+            _ => {}
+        }
+    }
+    let dependencies = Vec::from_iter(dependencies).join("\n");
+    copy(directory, name, &format!("\n```toml\n[dependencies]\n{dependencies}\n```"), &program)?;
+    Ok(name.to_owned())
 }
 
 /// Creates a package from `program` with the dependencies in `text`.
