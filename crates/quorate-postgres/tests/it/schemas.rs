@@ -40,14 +40,15 @@ async fn a_connection_that_would_use_another_schema_is_refused() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_role_selects_its_schema_once_the_pooler_has_reconnected() {
-    let Some(database) = Database::start() else { return };
-    let Some(pooler) = pgbouncer(database.0.port) else { return };
+    let Some(mut database) = Database::start() else { return };
+    let Some(pooler) = pgbouncer_with(database.0.port, "server_login_retry = 1") else { return };
     database.connect().await;
     let url = format!("host=127.0.0.1 port={} user=postgres", pooler.port);
     let running = connect(&url).await.unwrap().within(PATIENCE);
     running.set("owner", "public").await.unwrap();
     database.run("CREATE SCHEMA shop; ALTER ROLE postgres SET search_path = shop").await;
-    database.disconnect().await;
+    // This also ends the connections that the pooler has opened but not used yet.
+    database.restart();
     until("a new connection", async || connect(&url).await.is_ok()).await;
     let state = connect(&url).await.unwrap().within(PATIENCE);
     state.set("owner", "shop").await.unwrap();
