@@ -21,11 +21,13 @@ pub struct ClientBuilder {
     cluster_name: String,
     token: ClientToken,
     tls_ca: Option<PathBuf>,
+    wait: Duration,
 }
 
 impl ClientBuilder {
     pub(crate) fn new() -> Self {
-        Self { cluster_name: "quorate".to_owned(), token: ClientToken::default(), tls_ca: None }
+        let cluster_name = "quorate".to_owned();
+        Self { cluster_name, token: ClientToken::default(), tls_ca: None, wait: WAIT }
     }
 
     /// The name of the cluster, as in the option `cluster.name` of its nodes. Default `quorate`.
@@ -46,6 +48,13 @@ impl ClientBuilder {
     /// is read for each connection.
     pub fn tls_ca(mut self, file: impl Into<PathBuf>) -> Self {
         self.tls_ca = Some(file.into());
+        self
+    }
+
+    /// For the Python package, whose one timeout also limits the first connection.
+    #[doc(hidden)]
+    pub const fn connect_within(mut self, wait: Duration) -> Self {
+        self.wait = wait;
         self
     }
 
@@ -75,7 +84,7 @@ impl ClientBuilder {
         let pools = Arc::new(Pools::default());
         let reconnector =
             Reconnector::new(addresses, hello, self.tls_ca, pools.lifecycle().clone());
-        reconnector.connection(Instant::now() + WAIT).await?;
+        reconnector.connection(Instant::now() + self.wait).await?;
         Ok(Client::over_pooled(Remote::new(reconnector, pools)))
     }
 }

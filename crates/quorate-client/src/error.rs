@@ -101,9 +101,7 @@ pub enum DialError {
     #[error(transparent)]
     Refused(ClientRefusal),
     /// The node uses TLS, and this client does not.
-    #[error(
-        "the cluster port uses TLS: pass its CA certificate as `tls_ca`, in the URL or to `ClientBuilder::tls_ca`"
-    )]
+    #[error("the cluster port uses TLS: set the client's `tls_ca` to its CA certificate")]
     NeedsTls,
     /// The certificate of the node or its CA file was refused, or the node has no TLS.
     #[error("the TLS connection failed: {0}")]

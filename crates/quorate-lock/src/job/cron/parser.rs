@@ -63,7 +63,7 @@ impl<'a> Fields<'a> {
             let mut steps = parts.filter_map(|part| part.split_once('/')?.1.parse::<u32>().ok());
             if let Some(step) = steps.find(|step| *step > size) {
                 return Err(format!(
-                    "a step of {step} does not fit into the {name} field; use `Job::every` for such a period"
+                    "a step of {step} does not fit into the {name} field; use `every` instead of `cron` for such a period"
                 ));
             }
         }
