@@ -169,10 +169,15 @@ impl Record {
         self.resumed_at = self.epoch();
     }
 
+    /// Whether the role has moved so often that it doesn't return home by itself.
+    pub(crate) fn is_failback_suspended(&self, wall_ms: u64) -> bool {
+        self.automatic_moves(wall_ms) >= MOVES_MAX
+    }
+
     /// How often agents moved the role within the last hour, or since an operator resumed failover.
     ///
     /// A wrong wall clock can only bring the role home earlier or later.
-    pub(crate) fn automatic_moves(&self, wall_ms: u64) -> usize {
+    fn automatic_moves(&self, wall_ms: u64) -> usize {
         let counts = |change: &&Change| {
             let is_move = change.from.as_ref().is_some_and(|from| *from != change.to);
             let is_recent = change.at_ms.abs_diff(wall_ms) < HOUR_MS;
@@ -241,6 +246,9 @@ impl Record {
 
 /// The longest pause after a failure, the minute after which the work counts as stable, and a margin.
 const ROW_ENDS_AFTER_MS: u64 = 120_000;
+
+/// This many automatic moves within an hour suspend failback.
+const MOVES_MAX: usize = 3;
 
 const HOUR_MS: u64 = 3_600_000;
 

@@ -197,11 +197,16 @@ fn with_primary_text(view: &View, primary: &NodeId) -> String {
     match &view.record.home {
         Some(home) if home != primary => {
             let reason = moves.next_back().map_or("the role has moved", |change| &change.reason);
-            format!("{primary} is primary in place of {home}: {reason}")
+            let is_suspended = view.record.is_failback_suspended(view.wall_ms);
+            let hint = if is_suspended { SUSPENDED } else { "" };
+            format!("{primary} is primary in place of {home}: {reason}{hint}")
         }
         _ => format!("{primary} is primary"),
     }
 }
+
+const SUSPENDED: &str = "; failback is suspended, because the role has moved three times within an hour: resume \
+                         failover to allow it";
 
 const PARTITIONED: &str = "this node may be partitioned: the lock service is not responding, so the primary is \
                            unknown; check the network and whether a majority of the cluster is running";
@@ -219,5 +224,17 @@ mod tests {
         }
         let text = with_primary_text(&view, &n2);
         assert_eq!(text, "n2 is primary in place of n1: the primary gave up its lock or failed");
+    }
+
+    #[test]
+    fn the_status_says_why_the_role_does_not_return_home() {
+        let [n1, n2] = ["n1", "n2"].map(|id| NodeId::new(id).unwrap());
+        let mut view = View::default();
+        for (node, epoch) in [(&n1, 1), (&n2, 2), (&n1, 3), (&n2, 4)] {
+            view.record.begin(node, FencingToken(epoch), 0, 0);
+        }
+        assert!(with_primary_text(&view, &n2).contains("failback is suspended"));
+        view.record.resume();
+        assert!(!with_primary_text(&view, &n2).contains("suspended"));
     }
 }

@@ -7,9 +7,6 @@ use crate::agent::Agent;
 use crate::record::{ChangeKind, LaterFields, Order};
 use crate::view::View;
 
-/// After this many automatic changes within an hour the role does not return home by itself.
-const MOVES_MAX: usize = 3;
-
 impl Agent {
     /// The order that this agent issues automatically (rules R3 and R4).
     pub(super) fn own_order(&self, now: Instant, view: &View) -> Option<Order> {
@@ -30,8 +27,7 @@ impl Agent {
             if now < self.away_since? + policy.recovery_wait_time {
                 return None;
             }
-            let moves = record.automatic_moves(view.wall_ms);
-            if moves >= MOVES_MAX && !mutant!("failback-without-limit") {
+            if record.is_failback_suspended(view.wall_ms) && !mutant!("failback-without-limit") {
                 return None;
             }
             (self.me().clone(), ChangeKind::Failback, "the home was ready again")
