@@ -202,6 +202,13 @@ impl<S: LockService + Clone + 'static> Failover<S> {
         }
     }
 
+    /// Whether there is no agent: it has ended, or failover is off.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_ended(&self) -> bool {
+        self.commands.as_ref().map_or(true, mpsc::Sender::is_closed)
+    }
+
     /// Waits until the agent has ended and released its locks.
     async fn released(&self) {
         if let Ok(commands) = &self.commands {

@@ -18,6 +18,7 @@ mod merged;
 mod node;
 mod outside_failover;
 mod promises;
+mod reconfigure;
 mod runner;
 mod service_work;
 #[cfg(feature = "axum")]

@@ -33,11 +33,11 @@ struct LimitsBody {
 
 /// `GET /v1/config`
 pub(crate) async fn config(State(app): State<App>) -> Response {
-    let options =
-        app.node.config().options().map(|ConfigOption { name, about, value, origin, .. }| {
-            let origin = origin.map_or_else(|| "default".to_owned(), |origin| origin.to_string());
-            (name, OptionBody { value, origin, about })
-        });
+    let config = app.node.current_config();
+    let options = config.options().map(|ConfigOption { name, about, value, origin, .. }| {
+        let origin = origin.map_or_else(|| "default".to_owned(), |origin| origin.to_string());
+        (name, OptionBody { value, origin, about })
+    });
     let limits = quorate_dist_state::Limits::default();
     let limits = LimitsBody {
         key_bytes: limits.key_bytes_max,

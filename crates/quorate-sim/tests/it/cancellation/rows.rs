@@ -350,6 +350,13 @@ fn failover<L: TestLink>() -> Vec<Row<L>> {
             pair.a.stop().await;
             pair.ends_with("b", 2).await;
         },
+        "Failover::stop_for_restart" => {
+            let pair = t.pair().await;
+            t.attempt(pair.a.stop_for_restart()).await;
+            pair.a.stop_for_restart().await;
+            // No agent follows, so the reservation must end.
+            pair.ends_with("b", 2).await;
+        },
         "Failover::set_healthy" => {
             let pair = t.pair().await;
             t.attempt(pair.a.set_healthy(false)).await;

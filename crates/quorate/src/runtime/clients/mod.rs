@@ -150,7 +150,7 @@ async fn ask(
     wait: Duration,
 ) -> Result<Refused, ClientGone> {
     let failed = |failure| Ok(Some((number, failure)));
-    let Some(request) = call.into_request(inner.config.replication.consistency) else {
+    let Some(request) = call.into_request(inner.current_config.consistency()) else {
         return Err(client.count_violation("client_forbidden"));
     };
     let needs_leader = match &request {

@@ -11,7 +11,7 @@ impl Cluster {
     /// Advice about the number of members; empty if the number is fine. The node logs the same advice.
     #[must_use]
     pub fn size_advice(&self) -> Vec<String> {
-        size_advice(&self.node.inner.config, &self.node.inner.published.status().configuration)
+        size_advice(&self.node.current_config(), &self.node.status().configuration)
     }
 }
 

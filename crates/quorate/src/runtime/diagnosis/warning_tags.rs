@@ -93,7 +93,7 @@ impl SelfChecks {
     fn disk_hangs(&mut self, inner: &Inner) -> bool {
         #[cfg(feature = "multi-master")]
         self.merged_wait
-            .observe(inner.merged.as_ref().and_then(|data| data.merged().waits_for_disk()));
+            .observe(inner.merged.get().and_then(|data| data.merged().waits_for_disk()));
         self.log_wait.observe(inner.symptoms.disk().waits_after());
         self.log_wait.checks >= CHECKS_MAX || self.merged_wait.checks >= CHECKS_MAX
     }

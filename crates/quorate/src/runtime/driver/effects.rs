@@ -313,9 +313,9 @@ impl Perform<NodeMachine> for Performer {
             self.note_silent_seeds(machine);
         }
         self.note_foreign_seeds(machine, &status);
-        self.size_log.check(now, &self.inner.config, &status.configuration);
+        self.size_log.check(now, &self.inner.current_config.get(), &status.configuration);
         #[cfg(feature = "multi-master")]
-        if let Some(data) = &self.inner.merged {
+        if let Some(data) = self.inner.merged.get() {
             data.members(&status.node, &status.configuration);
         }
         self.warn_if_priority_differs(&status);

@@ -78,7 +78,7 @@ pub(super) async fn run(
     let has_snapshot =
         reason == StopReason::Asked && take_last_snapshot(&mut machine, performer).await;
     #[cfg(feature = "multi-master")]
-    if let Some(data) = &inner.merged {
+    if let Some(data) = inner.merged.get() {
         data.merged().clone().stop().await;
     }
     if let Some((known_peers, writer)) = performer.known_peers.take() {

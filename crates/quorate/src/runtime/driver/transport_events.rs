@@ -51,10 +51,7 @@ impl Listener {
     /// Returns the input for the node, unless the event is handled here.
     fn handle(&mut self, event: TransportEvent) -> Option<WithPermit<NodeInput>> {
         #[cfg(feature = "multi-master")]
-        let event = match &self.inner.merged {
-            Some(data) => data.hear(event)?,
-            None => event,
-        };
+        let event = self.inner.merged.hear(event)?;
         let input = match event {
             TransportEvent::Message { from, disk, bytes, room } => {
                 let message = self.peer_message(&from, &bytes)?;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_config::ConfigError;
+use quorate_config::{Config, ConfigError};
 use quorate_core::{BootClock, Clock as _, LockService, Unanswered};
 use quorate_failover::{FailoverOptions, FailoverRole, HANDOVER};
 use quorate_lock::{STORE_ID_PREFIX, store_id};
@@ -20,7 +20,7 @@ impl<S> Node<S> {
     /// Failover. Without `failover.enabled` each of its calls fails.
     #[must_use]
     pub fn failover(&self) -> Failover {
-        self.failover.clone()
+        self.failover.read().clone()
     }
 
     /// For the Python package, which enables failover before it knows whether the program uses it. The health summary
@@ -34,9 +34,9 @@ impl<S> Node<S> {
 /// Starts failover on this node, if it is enabled. The role is kept in `store`, or else in the cluster.
 pub(crate) async fn start(
     inner: &Arc<Inner>,
+    config: &Config,
     store: Option<Arc<dyn LockService>>,
 ) -> Result<Failover, ConfigError> {
-    let config = &inner.config;
     if !config.failover.enabled {
         return Ok(Failover::off("failover is off: set failover.enabled"));
     }
@@ -109,13 +109,13 @@ async fn is_same_store(bound: &[u8], store: Option<&dyn LockService>) -> bool {
 
 const STORE_MAX: Duration = Duration::from_secs(5);
 
-/// Reports whether this node has caught up and is healthy, until the node stops.
+/// Reports whether this node has caught up and is healthy, until failover ends.
 ///
 /// A node becomes unhealthy if it has lacked committed entries for a whole lease.
 async fn report_health(inner: Arc<Inner>, failover: Failover, is_outside: bool) {
     let mut is_healthy = false;
     let lease = failover.lease();
-    loop {
+    while !failover.has_ended() {
         let now = BootClock.now();
         let mut has_data = inner.published.lags_for(now) < lease;
         if is_outside && inner.published.status().leader.is_none() {
@@ -194,8 +194,8 @@ const CHECKS: u32 = 32;
 
 /// Gives up the role of the primary. Its program finishes first.
 pub(crate) async fn give_up(node: &Node) {
-    let Node { inner, failover, .. } = node;
-    if !inner.config.failover.enabled {
+    let failover = node.failover();
+    if !node.current_config().failover.enabled {
         return;
     }
     // A program that does not stop must not keep the node from stopping.

@@ -27,10 +27,10 @@ impl<S> Node<S> {
 
 /// Starts the checks of the configuration, if there are any.
 pub(crate) fn start_configured(node: &Node) {
-    let inner = &node.inner;
+    let config = node.current_config();
     // The configuration was valid when it was built.
-    let checks = inner.config.health_checks().unwrap_or_default();
-    if checks.is_empty() || inner.config.health.enabled == Some(false) {
+    let checks = config.health_checks().unwrap_or_default();
+    if checks.is_empty() || config.health.enabled == Some(false) {
         return;
     }
     let health = node.health();

@@ -5,6 +5,7 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::RwLock;
 use quorate_config::Config;
 use quorate_core::{Clock as _, Instant, NodeId};
 use quorate_dist_state::{Answer, Failure, Request};
@@ -29,7 +30,7 @@ use crate::runtime::link::{Local, Runner, State, StateMachineHandle};
 pub struct Node<S = ()> {
     pub(crate) inner: Arc<Inner>,
     /// Off unless `failover.enabled` is set.
-    pub(crate) failover: Failover,
+    pub(crate) failover: Arc<RwLock<Failover>>,
     of: PhantomData<fn() -> S>,
 }
 
@@ -46,7 +47,7 @@ impl<S> fmt::Debug for Node<S> {
 }
 
 impl<S> Node<S> {
-    pub(crate) const fn new(inner: Arc<Inner>, failover: Failover) -> Self {
+    pub(crate) const fn new(inner: Arc<Inner>, failover: Arc<RwLock<Failover>>) -> Self {
         Self { inner, failover, of: PhantomData }
     }
 
@@ -77,6 +78,13 @@ impl<S> Node<S> {
     #[must_use]
     pub fn config(&self) -> &Config {
         &self.inner.config
+    }
+
+    /// Its configuration, with the changes of [`reconfigure`](Node::reconfigure).
+    #[must_use]
+    #[doc(hidden)]
+    pub fn current_config(&self) -> Arc<Config> {
+        self.inner.current_config.get()
     }
 
     /// The status after the last turn of the node's loop. Cheap: a reference count.
@@ -137,7 +145,7 @@ impl<S> Node<S> {
     #[cfg(feature = "multi-master")]
     #[must_use]
     pub fn merged(&self) -> Option<quorate_multi_master::Merged> {
-        self.inner.merged.as_ref().map(|data| data.merged().clone())
+        self.inner.merged.get().map(|data| data.merged().clone())
     }
 
     /// The gossip encryption keys; `None` without encryption.

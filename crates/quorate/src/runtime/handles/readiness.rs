@@ -121,7 +121,7 @@ impl Inner {
     /// `None` if this node has no multi-master data.
     #[cfg(feature = "multi-master")]
     fn takes_merged_writes(&self) -> Option<bool> {
-        self.merged.as_ref().map(|data| data.merged().is_ready())
+        self.merged.get().map(|data| data.merged().is_ready())
     }
 
     #[cfg(not(feature = "multi-master"))]

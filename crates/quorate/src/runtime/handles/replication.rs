@@ -68,9 +68,10 @@ impl Replication {
             let lag_seconds = replica.applied.lag.age.as_secs_f64();
             (replica.id.clone(), NodeLag { lag_seconds, replica })
         });
+        let config = self.inner.current_config.get();
         Ok(ReplicationStatus {
-            mode: self.inner.config.replication.mode,
-            consistency: self.inner.config.replication.consistency,
+            mode: config.replication.mode,
+            consistency: config.replication.consistency,
             master_node,
             nodes: nodes.collect(),
         })

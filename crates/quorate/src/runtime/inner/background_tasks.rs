@@ -27,6 +27,12 @@ impl Tasks {
         Self { me, symptoms, stop_sender }
     }
 
+    /// Lets a part that has failed stop the node.
+    #[cfg(feature = "multi-master")]
+    pub(crate) fn stop_sender(&self) -> mpsc::Sender<StopReason> {
+        self.stop_sender.clone()
+    }
+
     /// Spawns `task` on the current runtime. If it panics, the health summary says that the node has stopped its
     /// `activity`.
     ///

@@ -3,6 +3,7 @@
 
 mod background_tasks;
 mod calls;
+mod current_config;
 mod discovery;
 mod health_reports;
 mod keyring;
@@ -30,11 +31,12 @@ use crate::runtime::upgrades::{DryRuns, ThisNode};
 pub(crate) use self::background_tasks::Tasks;
 pub(crate) use self::calls::{Caller, Calls, Number, Ready, Responses, StateMachineCalls};
 pub use self::calls::{OperationKindStats, OperationStats};
+pub(crate) use self::current_config::CurrentConfig;
 pub(crate) use self::discovery::{CreationIntent, Discovery};
 pub(crate) use self::health_reports::NodeHealth;
 pub use self::keyring::{KeyStatus, Keyring, KeyringError};
 #[cfg(feature = "multi-master")]
-pub(crate) use self::multi_master::MergedData;
+pub(crate) use self::multi_master::{MergedData, MergedSlot};
 pub(crate) use self::network::Network;
 pub use self::published_status::Leadership;
 pub(crate) use self::published_status::Published;
@@ -46,7 +48,10 @@ pub(crate) use self::waits::{Reading, Waits, change_size};
 
 /// The parts of a running node.
 pub(crate) struct Inner {
+    /// The configuration at the start.
     pub(crate) config: Config,
+    /// Differs from `config` after `Node::reconfigure`. Read the options that it changes here.
+    pub(crate) current_config: CurrentConfig,
     pub(crate) me: NodeId,
     pub(crate) calls: Calls,
     /// `None` without a state machine.
@@ -60,7 +65,7 @@ pub(crate) struct Inner {
     pub(crate) stop: Stop,
     pub(crate) tasks: Tasks,
     #[cfg(feature = "multi-master")]
-    pub(crate) merged: Option<MergedData>,
+    pub(crate) merged: MergedSlot,
 }
 
 impl fmt::Debug for Inner {

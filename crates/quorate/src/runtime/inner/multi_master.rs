@@ -8,6 +8,7 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock, Weak};
 
 use bytes::{BufMut as _, Bytes, BytesMut};
+use parking_lot::Mutex;
 use quorate_core::{Configuration, Lane, MemberKind, NodeId};
 use quorate_multi_master::{End, Link, Merged, MultiMaster};
 use quorate_tokio::TransportEvent;
@@ -19,6 +20,71 @@ use crate::runtime::error::StopReason;
 /// The first byte of messages between masters. No encoded `PeerMessage` begins with it, because
 /// the encoding numbers the variants from 0.
 const MARK: u8 = 0xff;
+
+/// Where a node keeps its multi-master data, which may be opened and closed while the node runs.
+pub(crate) struct MergedSlot(Mutex<Slot>);
+
+struct Slot {
+    data: Option<Arc<MergedData>>,
+    /// Tracked even without data, because the transport reports each connection only once.
+    connected: BTreeSet<NodeId>,
+}
+
+impl MergedSlot {
+    pub(crate) fn new(data: Option<MergedData>) -> Self {
+        Self(Mutex::new(Slot { data: data.map(Arc::new), connected: BTreeSet::new() }))
+    }
+
+    pub(crate) fn get(&self) -> Option<Arc<MergedData>> {
+        self.0.lock().data.clone()
+    }
+
+    pub(crate) fn insert(&self, data: MergedData) {
+        let mut slot = self.0.lock();
+        data.set_connected(&slot.connected);
+        slot.data = Some(Arc::new(data));
+    }
+
+    /// Stops the data, and waits until its directory is unlocked.
+    pub(crate) async fn close(&self) {
+        let data = self.0.lock().data.take();
+        if let Some(data) = data {
+            data.merged.clone().stop().await;
+        }
+    }
+
+    /// Takes the messages of other masters, and notes the connections. Returns all other events.
+    pub(crate) fn hear(&self, event: TransportEvent) -> Option<TransportEvent> {
+        match event {
+            TransportEvent::Message { from, disk, bytes, room } if bytes.first() == Some(&MARK) => {
+                let Some(data) = self.get() else {
+                    // The other masters keep trying until this node has opened its data.
+                    return Some(TransportEvent::Message { from, disk, bytes, room });
+                };
+                data.link.offer(from, &bytes[1..], room);
+                return None;
+            }
+            TransportEvent::Connected { ref peer, .. } => {
+                self.change_connected(|connected| connected.insert(peer.clone()));
+            }
+            TransportEvent::Lost { ref peer, .. } => {
+                self.change_connected(|connected| connected.remove(peer));
+            }
+            _ => {}
+        }
+        Some(event)
+    }
+
+    /// `change` returns whether it has changed anything.
+    fn change_connected(&self, change: impl FnOnce(&mut BTreeSet<NodeId>) -> bool) {
+        let mut slot = self.0.lock();
+        if change(&mut slot.connected)
+            && let Some(data) = &slot.data
+        {
+            data.set_connected(&slot.connected);
+        }
+    }
+}
 
 /// The multi-master data of a node.
 pub(crate) struct MergedData {
@@ -91,22 +157,12 @@ impl MergedData {
         });
     }
 
-    /// Takes the messages of other masters, and notes the connections. Returns all other events.
-    pub(crate) fn hear(&self, event: TransportEvent) -> Option<TransportEvent> {
-        match event {
-            TransportEvent::Message { from, bytes, room, .. } if bytes.first() == Some(&MARK) => {
-                self.link.offer(from, &bytes[1..], room);
-                return None;
-            }
-            TransportEvent::Connected { ref peer, .. } => {
-                self.peers.send_if_modified(|peers| peers.connected.insert(peer.clone()));
-            }
-            TransportEvent::Lost { ref peer, .. } => {
-                self.peers.send_if_modified(|peers| peers.connected.remove(peer));
-            }
-            _ => {}
-        }
-        Some(event)
+    fn set_connected(&self, connected: &BTreeSet<NodeId>) {
+        self.peers.send_if_modified(|peers| {
+            let is_new = peers.connected != *connected;
+            peers.connected.clone_from(connected);
+            is_new
+        });
     }
 
     /// Updates the masters. A node that is not a member yet, or that was replaced and will return, keeps its

@@ -50,11 +50,10 @@ impl Link for Embedded {
         level: Option<ConsistencyLevel>,
         wait: Duration,
     ) -> Result<Ran, WriteError> {
-        let config = &self.inner.config;
-        if !config.state.enabled {
+        if !self.inner.config.state.enabled {
             return Err(WriteError::Disabled);
         }
-        let level = level.unwrap_or(config.replication.consistency);
+        let level = level.unwrap_or_else(|| self.inner.current_config.consistency());
         let answer = self.inner.calls.request(Request::Write { command, level }, wait).await;
         self.inner.calls.note_revision(&answer);
         Ok(answer.ran()?)

@@ -8,6 +8,7 @@ mod gossip_tags;
 mod identity;
 mod lease_timing_change;
 mod preflight;
+mod reconfigure;
 mod replay;
 mod wiring;
 
@@ -78,7 +79,7 @@ async fn start_failover(
     store: Option<Part<dyn LockService>>,
 ) -> Result<Failover, ConfigError> {
     let store = store.map(|Part(store)| store.into());
-    let started = failover::start(inner, store).await;
+    let started = failover::start(inner, &inner.config, store).await;
     close_on_error(inner.network.transport(), started).await
 }
 

@@ -132,7 +132,7 @@ struct NewMachine {
 
 /// `None` unless this node is one of several masters.
 #[cfg(feature = "multi-master")]
-async fn open_multi_master_data(
+pub(super) async fn open_multi_master_data(
     config: &Config,
     me: &quorate_core::NodeId,
 ) -> Result<Option<MergedData>, StartError> {

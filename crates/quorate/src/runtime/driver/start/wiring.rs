@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use parking_lot::RwLock;
 use quorate_config::Config;
 use quorate_core::{Durability, Instant, MasterSource, PeerSource};
 use quorate_machine::{Effect, NodeInput, NodeMachine};
@@ -32,7 +33,8 @@ use crate::runtime::error::StopReason;
 use crate::runtime::handles::ephemeral::survey;
 use crate::runtime::handles::{Failover, Node, shutdown};
 use crate::runtime::inner::{
-    Calls, Discovery, Inner, Network, NodeHealth, Published, Stop, Symptoms, Tasks, Waits,
+    Calls, CurrentConfig, Discovery, Inner, Network, NodeHealth, Published, Stop, Symptoms, Tasks,
+    Waits,
 };
 
 /// How many inputs the loop queues before their senders must wait.
@@ -82,6 +84,7 @@ impl WiredNode {
         let tasks =
             Tasks::new(identity.node.clone(), replayed.symptoms.clone(), stop_sender.clone());
         let inner = Arc::new(Inner {
+            current_config: CurrentConfig::new(config.clone()),
             config,
             me: identity.node,
             calls,
@@ -100,7 +103,7 @@ impl WiredNode {
             stop,
             tasks,
             #[cfg(feature = "multi-master")]
-            merged: replayed.merged,
+            merged: crate::runtime::inner::MergedSlot::new(replayed.merged),
         });
         survey::respond(&inner);
         Ok(Self {
@@ -132,11 +135,11 @@ impl WiredNode {
         disk_lease: Option<DiskLease>,
     ) -> Node {
         let inner = self.inner;
-        let node = Node::new(inner.clone(), failover);
+        let node = Node::new(inner.clone(), Arc::new(RwLock::new(failover)));
         #[cfg(feature = "health")]
         crate::runtime::handles::health_checks::start_configured(&node);
         #[cfg(feature = "multi-master")]
-        if let Some(data) = &inner.merged {
+        if let Some(data) = inner.merged.get() {
             data.attach(&inner.network);
             data.stop_node_on_failure(self.stop_sender.clone());
         }
