@@ -36,7 +36,8 @@ pub(crate) fn prepared(options: ClusterOptions) -> Cluster {
 #[track_caller]
 pub(crate) fn exit_of(cluster: &mut Cluster, node: usize) -> ExitStatus {
     let daemon = cluster.daemon(node).expect("the node was started");
-    daemon.wait_exit(PATIENCE).expect("the process exits")
+    let status = daemon.wait_exit(PATIENCE);
+    status.unwrap_or_else(|| panic!("the process has not exited:\n{}", cluster.logs()))
 }
 
 /// Sends SIGTERM to a node.
