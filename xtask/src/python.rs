@@ -19,6 +19,9 @@ Usage: cargo xtask python [--built | --wheel]
 
 const PACKAGE: &str = "crates/quorate-python";
 
+/// What the examples in the manual need. `.ci/run` installs them, too.
+const EXAMPLE_PACKAGES: &[&str] = &["fastapi", "gunicorn", "pytest", "pytest-asyncio", "uvicorn"];
+
 pub(crate) fn run(options: &[String]) -> ExitCode {
     let words: Vec<&str> = options.iter().map(String::as_str).collect();
     if !matches!(words[..], [] | ["--built" | "--wheel"]) {
@@ -102,7 +105,8 @@ fn wheel(interpreter: &str) -> Option<PathBuf> {
     };
     let package = root().join(PACKAGE);
     let good = succeeds(Command::new(interpreter).args(["-m", "venv"]).arg(&folder))
-        && module(&["pip", "install", "--quiet", "mypy", "gunicorn", "pysyncobj"])
+        && module(&["pip", "install", "--quiet", "mypy", "pysyncobj"])
+        && module(&[&["pip", "install", "--quiet"], EXAMPLE_PACKAGES].concat())
         // pip builds it with maturin.
         && module(&["pip", "wheel", "--wheel-dir=wheels", &package.to_string_lossy()])
         && module(&["pip", "install", "--no-index", "--find-links=wheels", "quorate"])

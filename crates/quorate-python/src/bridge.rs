@@ -1,9 +1,6 @@
-//! The bridge to an event loop: a [`Call`] runs in Rust, and reports to a [`Queue`].
+//! The bridge to Python: a [`Call`] runs in Rust, and reports to its [`Caller`].
 
-use std::io::{Read as _, Write as _};
-use std::os::fd::AsRawFd as _;
-use std::os::unix::net::UnixStream;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, mpsc};
 use std::time::Duration;
 
 use pyo3::prelude::*;
@@ -12,85 +9,35 @@ use tokio::sync::watch;
 use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 
+use crate::blocking::Running;
 use crate::fork_safety::{Owned, Process, lock};
+use crate::queue::{Mailbox, Queue};
 use crate::value::{CallResult, Raise, Value};
 
-/// The ID of a call, and `ok`, an event or a class of errors, with its value.
-type Message = (u64, &'static str, Value);
-
-/// Messages for one event loop. Each call has only a few here at a time, so its callers bound the queue.
-#[pyclass(frozen)]
-pub(crate) struct Queue(Owned<Arc<Mailbox>>);
-
-pub(crate) struct Mailbox {
-    messages: Mutex<Vec<Message>>,
-    bell: UnixStream,
-    heard: UnixStream,
-    turns: watch::Sender<()>,
-}
-
-#[pymethods]
-impl Queue {
-    #[new]
-    fn new() -> PyResult<Self> {
-        let (bell, heard) = UnixStream::pair()?;
-        bell.set_nonblocking(true)?;
-        heard.set_nonblocking(true)?;
-        let mailbox = Arc::new(Mailbox {
-            messages: Mutex::default(),
-            bell,
-            heard,
-            turns: watch::Sender::default(),
-        });
-        Process::current().log.wake_for_lines(&mailbox);
-        Ok(Self(Owned::new(mailbox)))
-    }
-
-    /// A socket that is readable when the loop should call `drain`.
-    fn fileno(&self) -> Result<i32, Raise> {
-        Ok(self.0.get()?.heard.as_raw_fd())
-    }
-
-    fn drain(&self) -> Result<Vec<Message>, Raise> {
-        let mailbox = self.0.get()?;
-        // First, so that a later message leaves the socket readable.
-        let _ = (&mailbox.heard).read(&mut [0; 4096]);
-        mailbox.turns.send_replace(());
-        Ok(std::mem::take(&mut *lock(&mailbox.messages)))
-    }
-}
-
-impl Mailbox {
-    pub(crate) fn wake(&self) {
-        // A full socket is readable already.
-        let _ = (&self.bell).write(&[1]);
-    }
-}
-
-/// Sends the events and the result of a running call to Python.
+/// Where the events and the result of a running call go.
 #[derive(Clone)]
-pub(crate) struct Caller {
-    mailbox: Arc<Mailbox>,
-    id: u64,
+pub(crate) enum Caller {
+    /// An event loop, which tells its calls apart by their IDs.
+    Loop { mailbox: Arc<Mailbox>, id: u64 },
+    /// A thread that waits for this call alone.
+    Thread(mpsc::Sender<(&'static str, Value)>),
 }
 
 impl Caller {
+    /// `kind` is `ok`, an event, or a class of errors.
     pub(crate) fn send(&self, kind: &'static str, value: Value) {
-        let mut messages = lock(&self.mailbox.messages);
-        messages.push((self.id, kind, value));
-        let is_first = messages.len() == 1;
-        drop(messages);
-        if is_first {
-            self.mailbox.wake();
+        match self {
+            Self::Loop { mailbox, id } => mailbox.push((*id, kind, value)),
+            // An error means that the thread no longer waits.
+            Self::Thread(sender) => drop(sender.send((kind, value))),
         }
     }
 
-    /// Returns when the event loop has turned.
+    /// Returns when the caller is able to handle an event.
     pub(crate) async fn turned(&self) {
-        let mut turns = self.mailbox.turns.subscribe();
-        self.mailbox.wake();
-        // The sender is in `self`, so this never fails.
-        let _ = turns.changed().await;
+        if let Self::Loop { mailbox, .. } = self {
+            mailbox.turned().await;
+        }
     }
 
     /// Returns when the event loop has been blocked for `limit`.
@@ -137,21 +84,29 @@ impl Call {
             wind_down,
         }))
     }
-}
 
-#[pymethods]
-impl Call {
-    fn start(&self, queue: &Queue, id: u64) -> Result<(), Raise> {
+    pub(crate) fn spawn(&self, caller: Caller) -> Result<AbortHandle, Raise> {
         let call = self.0.get()?;
         let runtime = &Process::current().runtime;
         let begin = lock(&call.begin).take().expect("a call starts only once");
-        let caller = Caller { mailbox: queue.0.get()?.clone(), id };
         let _inside = runtime.enter();
         let future = begin(caller.clone());
         let reply = Reply(Some(caller));
         let task = runtime.spawn(async move { reply.send(future.await) });
-        call.task.get_or_init(|| task.abort_handle());
-        Ok(())
+        Ok(call.task.get_or_init(|| task.abort_handle()).clone())
+    }
+}
+
+#[pymethods]
+impl Call {
+    /// Starts the call for an event loop.
+    fn start(&self, queue: &Queue, id: u64) -> Result<(), Raise> {
+        self.spawn(Caller::Loop { mailbox: queue.mailbox()?, id }).map(drop)
+    }
+
+    /// Runs the call, and blocks until it has ended. An exception from a signal handler cancels it.
+    fn wait(&self, py: Python<'_>) -> PyResult<Value> {
+        Running::start(self)?.result(py)
     }
 
     /// Drops the future, which releases whatever it holds.

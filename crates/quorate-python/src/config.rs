@@ -11,7 +11,7 @@ use crate::value::{Raise, Value};
 type Pairs = Vec<(String, String)>;
 
 #[pyclass(frozen)]
-pub(crate) struct Config(quorate::Config);
+pub(crate) struct Config(pub(crate) quorate::Config);
 
 #[pymethods]
 impl Config {
@@ -32,7 +32,12 @@ impl Config {
         } else {
             builder.build()
         };
-        config.map(Self).map_err(|error| invalid(&error))
+        let config = config.map_err(|error| invalid(&error))?;
+        if !config.store.uses.is_empty() {
+            let text = "store.uses has no effect in Python: remove it, or run quorated and connect to that";
+            return Err(Raise("ConfigError", text.to_owned()));
+        }
+        Ok(Self(config))
     }
 
     /// The name of each option, and its value as in a file.
@@ -40,16 +45,33 @@ impl Config {
         self.0.options().map(|option| (option.name, option.value)).collect()
     }
 
-    fn start(&self, has_api: bool, timeout: f64) -> Call {
+    /// Starts the node, and its API if that has an address or a port.
+    fn start(&self, timeout: f64) -> Call {
+        let api_options = self.0.api_options();
+        let has_api = api_options.iter().any(|name| ["api.address", "api.port"].contains(name));
         let builder = quorate::Node::builder(self.0.clone());
         Call::new(async move {
             let node = if has_api {
                 quorate_api::start(builder).await.map_err(|error| Raise::failed(&error))?
             } else {
-                builder.start().await.map_err(|error| Raise::failed(&error))?
+                let node = builder.start().await.map_err(|error| Raise::failed(&error))?;
+                warn_of_unserved_api(&node, &api_options);
+                node
             };
             Ok(Value::Node(Node::new(node, timeout)))
         })
+    }
+}
+
+/// Replaces the node's own warnings, whose advice is for Rust programs.
+fn warn_of_unserved_api(node: &quorate::Node, api_options: &[&str]) {
+    node.set_api_served();
+    let _ = node.drain_grace();
+    if !api_options.is_empty() {
+        let options = api_options.join(", ");
+        tracing::warn!(
+            "the API is off, so {options} has no effect: set api.port (QUORATE__API__PORT)"
+        );
     }
 }
 

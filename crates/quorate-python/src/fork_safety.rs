@@ -5,14 +5,16 @@ use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use pyo3::prelude::*;
 use tokio::runtime::{Builder, Runtime};
 
+use crate::connection::Connections;
 use crate::log::{self, Log};
 use crate::value::Raise;
 
-/// The runtime and the log of a process.
+/// The runtime, the log and the connections of a process.
 pub(crate) struct Process {
     id: u32,
     pub(crate) runtime: Runtime,
     pub(crate) log: Log,
+    pub(crate) connections: Connections,
     /// Set only in a forked child. A list needs no mutex, which another thread could hold at the fork.
     child: OnceLock<Box<Self>>,
 }
@@ -25,11 +27,21 @@ impl Process {
         let mut slot = &FIRST;
         loop {
             let process = slot.get_or_init(|| Box::new(Self::start()));
-            if process.id == std::process::id() && process.child.get().is_none() {
+            if process.is_current() {
                 return process;
             }
             slot = &process.child;
         }
+    }
+
+    /// This process, if it has used quorate.
+    pub(crate) fn started() -> Option<&'static Self> {
+        let mut generations = std::iter::successors(FIRST.get(), |process| process.child.get());
+        generations.find(|process| process.is_current()).map(Box::as_ref)
+    }
+
+    fn is_current(&self) -> bool {
+        self.id == std::process::id() && self.child.get().is_none()
     }
 
     fn start() -> Self {
@@ -38,7 +50,13 @@ impl Process {
         let mut builder = Builder::new_multi_thread();
         let runtime = builder.worker_threads(1).thread_name("quorate").enable_all().build();
         let runtime = runtime.expect("the system has room for a thread and its files");
-        Self { id: std::process::id(), runtime, log: Log::default(), child: OnceLock::new() }
+        Self {
+            id: std::process::id(),
+            runtime,
+            log: Log::default(),
+            connections: Connections::default(),
+            child: OnceLock::new(),
+        }
     }
 }
 

@@ -1,33 +1,55 @@
 //! `quorate._native`, the private half of the Python package. `docs/PYTHON.md` describes the public half.
 //!
-//! No Rust thread ever enters the interpreter. Python starts a `Call`, and Rust puts its events and its result into a
-//! `Queue`, whose socket the event loop watches. A held GIL therefore never stops the node, and the interpreter can exit
-//! at any time.
+//! No Rust thread ever enters the interpreter. Python starts a `Call`, and Rust sends its events and its result to the
+//! `Queue` of an event loop, or to a thread that is waiting for them. A held GIL therefore never stops the node, and the
+//! interpreter can exit at any time.
 #![cfg(unix)]
 
+mod blocking;
 mod bridge;
 mod config;
+mod connection;
 mod fork_safety;
+mod job;
 mod loan;
 mod log;
+mod merged;
 mod node;
+mod offer;
+mod queue;
 mod state;
 mod value;
+mod watch;
+mod watchdog;
 
 #[pyo3::pymodule(gil_used = false)]
 mod _native {
     #[pymodule_export]
-    use super::bridge::{Call, Queue};
+    use super::blocking::{Inbox, LockBlock};
+    #[pymodule_export]
+    use super::bridge::Call;
     #[pymodule_export]
     use super::config::{Config, check_environment, variables};
     #[pymodule_export]
+    use super::connection::{finish_all_jobs, stop_all};
+    #[pymodule_export]
     use super::fork_safety::descriptors;
+    #[pymodule_export]
+    use super::job::check_schedule;
     #[pymodule_export]
     use super::loan::Loan;
     #[pymodule_export]
     use super::log::log_lines;
     #[pymodule_export]
+    use super::merged::Merged;
+    #[pymodule_export]
     use super::node::Node;
     #[pymodule_export]
-    use super::state::{State, Watch, check_schedule, connect};
+    use super::queue::Queue;
+    #[pymodule_export]
+    use super::state::{State, connect};
+    #[pymodule_export]
+    use super::watch::Watch;
+    #[pymodule_export]
+    use super::watchdog::Watchdog;
 }

@@ -7,19 +7,20 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use pyo3::prelude::*;
+use quorate_health::{Finding, HealthStatus};
 use quorate_lock::Lock;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot, watch};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use crate::bridge::{Call, Caller};
 use crate::fork_safety::{Owned, lock};
-use crate::state::State;
-use crate::value::{CallResult, Raise, Value};
+use crate::state::{State, seconds};
+use crate::value::{Raise, Value};
 
 /// Work that Python has been asked to do.
 #[pyclass(frozen)]
 pub(crate) struct Loan {
-    open: Owned<Mutex<Option<OpenLoan>>>,
+    terms: Owned<Terms>,
     #[pyo3(get)]
     token: u64,
     /// Only for a run on a cron schedule: its due time in seconds since 1970, and the prefix of its keys.
@@ -28,16 +29,40 @@ pub(crate) struct Loan {
     fenced: Option<State>,
 }
 
+struct Terms {
+    /// `None` once Python has returned the loan.
+    open: Mutex<Option<OpenLoan>>,
+    /// Whether the work should finish.
+    is_ending: watch::Sender<bool>,
+    /// Closed when the call that has made the loan has ended.
+    lender: watch::Receiver<()>,
+}
+
 struct OpenLoan {
     is_held: Box<dyn Fn() -> bool + Send>,
-    done: oneshot::Sender<Option<String>>,
+    done: oneshot::Sender<Option<Problem>>,
     _turn: OwnedSemaphorePermit,
+}
+
+/// What went wrong. Only checks have a status other than unhealthy.
+struct Problem {
+    status: HealthStatus,
+    text: String,
 }
 
 #[pymethods]
 impl Loan {
-    fn is_held(&self) -> Result<bool, Raise> {
-        Ok(lock(self.open.get()?).as_ref().is_some_and(|open| (open.is_held)()))
+    pub(crate) fn is_held(&self) -> Result<bool, Raise> {
+        Ok(lock(&self.terms.get()?.open).as_ref().is_some_and(|open| (open.is_held)()))
+    }
+
+    fn is_ending(&self) -> Result<bool, Raise> {
+        let is_ending = *self.terms.get()?.is_ending.borrow();
+        Ok(is_ending || !self.is_held()?)
+    }
+
+    fn is_returned(&self) -> Result<bool, Raise> {
+        Ok(lock(&self.terms.get()?.open).is_none())
     }
 
     /// The state, fenced by the lock.
@@ -45,12 +70,54 @@ impl Loan {
         self.fenced.as_ref().expect("only checks have no lock").duplicate()
     }
 
+    /// Returns `true` when the work should finish, or `false` after `wait`.
+    fn ends(&self, wait: Option<f64>) -> Result<Call, Raise> {
+        let mut is_ending = self.terms.get()?.is_ending.subscribe();
+        let wait = wait.map_or(Duration::MAX, seconds);
+        Ok(Call::new(async move {
+            Ok(Value::Bool(timeout(wait, is_ending.wait_for(|is_ending| *is_ending)).await.is_ok()))
+        }))
+    }
+
+    /// Tells the threads that still work under the lock to finish.
+    fn end(&self) -> Result<(), Raise> {
+        self.terms.get()?.is_ending.send_replace(true);
+        Ok(())
+    }
+
     /// Reports that the work has ended, with its error if it has one.
-    fn finish(&self, error: Option<String>) -> Result<(), Raise> {
+    pub(crate) fn finish(&self, error: Option<String>) -> Result<(), Raise> {
+        self.give_back(error.map(|text| Problem { status: HealthStatus::Unhealthy, text }))
+    }
+
+    /// Like `finish`, for a check.
+    fn report(&self, status: &str, text: String) -> Result<(), Raise> {
+        let status = match status {
+            "healthy" => return self.give_back(None),
+            "degraded" => HealthStatus::Degraded,
+            "unknown" => HealthStatus::Unknown,
+            _ => HealthStatus::Unhealthy,
+        };
+        self.give_back(Some(Problem { status, text }))
+    }
+
+    /// Returns when the lock of `State::lock` has been released or lost.
+    fn released(&self) -> Result<Call, Raise> {
+        let mut lender = self.terms.get()?.lender.clone();
+        Ok(Call::new(async move {
+            // Nothing is ever sent.
+            let _ = lender.changed().await;
+            Ok(Value::NONE)
+        }))
+    }
+}
+
+impl Loan {
+    fn give_back(&self, problem: Option<Problem>) -> Result<(), Raise> {
         // This frees the turn first. An error means that nobody waits for the work any more.
-        let done = lock(self.open.get()?).take().map(|open| open.done);
+        let done = lock(&self.terms.get()?.open).take().map(|open| open.done);
         if let Some(done) = done {
-            let _ = done.send(error);
+            let _ = done.send(problem);
         }
         Ok(())
     }
@@ -64,46 +131,26 @@ pub(crate) struct Borrower {
     /// A lock was lost before its function had ended.
     orphaned: Arc<Notify>,
     wind_down: watch::Receiver<bool>,
+    lifetime: watch::Sender<()>,
 }
 
 impl Borrower {
     pub(crate) fn new(caller: Caller) -> Self {
-        let turn = Arc::new(Semaphore::new(1));
-        let orphaned = Arc::default();
-        Self { caller, turn, orphaned, wind_down: watch::channel(false).1 }
+        Self::until(caller, watch::channel(false).1)
     }
 
-    /// Runs `offer` whenever the function could be called: the event loop turns, and no orphaned call is running.
-    pub(crate) fn offer<F: Future<Output = CallResult> + Send>(
-        what: String,
-        max_stall: Option<Duration>,
-        offer: impl Fn(Self) -> F + Send + 'static,
-    ) -> Call {
-        let (sender, wind_down) = watch::channel(false);
-        Call::with_events(Some(sender), move |caller| async move {
-            let borrower = Self { wind_down, ..Self::new(caller) };
-            loop {
-                let offered = offer(borrower.clone());
-                tokio::select! {
-                    biased;
-                    () = borrower.caller.stalled(max_stall) => drop(give_up(&what)),
-                    outcome = offered => return outcome,
-                    () = borrower.stuck() => tracing::warn!("{what} was lost, and waits for its function to return"),
-                }
-                tokio::select! {
-                    biased;
-                    () = borrower.winds_down() => return Ok(Value::NONE),
-                    _ = async { tokio::join!(borrower.caller.turned(), borrower.turn()) } => {}
-                }
-            }
-        })
+    /// The function is asked to finish when `wind_down` becomes true.
+    pub(crate) fn until(caller: Caller, wind_down: watch::Receiver<bool>) -> Self {
+        let turn = Arc::new(Semaphore::new(1));
+        let orphaned = Arc::default();
+        Self { caller, turn, orphaned, wind_down, lifetime: watch::Sender::default() }
     }
 
     /// Returns when the function is still running a second after it has lost its lock.
-    async fn stuck(&self) {
+    pub(crate) async fn stuck(&self) {
         loop {
             self.orphaned.notified().await;
-            if tokio::time::timeout(Duration::from_secs(1), self.turn()).await.is_err() {
+            if timeout(Duration::from_secs(1), self.turn()).await.is_err() {
                 return;
             }
         }
@@ -125,10 +172,13 @@ impl Borrower {
     }
 
     /// Sends `event`, and waits for the function's result.
-    pub(crate) async fn ask(self, event: &'static str) -> Result<(), String> {
-        let (open, done) = self.open(Box::new(|| false)).await;
-        self.caller.send(event, Value::Loan(Loan { open, token: 0, run: None, fenced: None }));
-        result(done).await
+    pub(crate) async fn ask(self, event: &'static str) -> Finding {
+        let (terms, done) = self.open(Box::new(|| false), watch::Sender::default()).await;
+        self.caller.send(event, Value::Loan(Loan { terms, token: 0, run: None, fenced: None }));
+        match problem(done).await {
+            Some(Problem { status, text }) => Finding::new(status, text),
+            None => Finding::healthy(),
+        }
     }
 
     /// Sends `begin`, perhaps `ending`, and finally `lost`, which follows even if this future is dropped.
@@ -141,10 +191,11 @@ impl Borrower {
         let guard = Arc::new(guard);
         let weak = Arc::downgrade(&guard);
         let is_held = move || weak.upgrade().is_some_and(|guard| guard.until() > Instant::now());
-        let (open, done) = self.open(Box::new(is_held)).await;
-        let fenced = Some(guard.state().within(timeout).into());
-        self.caller.send("begin", Value::Loan(Loan { open, token: guard.token().0, run, fenced }));
-        let _lost = Lost(&self);
+        let is_ending = watch::Sender::new(false);
+        let (terms, done) = self.open(Box::new(is_held), is_ending.clone()).await;
+        let fenced = Some(State::fenced(guard.state().within(timeout)));
+        self.caller.send("begin", Value::Loan(Loan { terms, token: guard.token().0, run, fenced }));
+        let _lost = Lost { borrower: &self, is_ending: &is_ending };
         // Declared last, so that the loan is void before Python hears of it.
         let guard = guard;
         let ending = async {
@@ -153,12 +204,14 @@ impl Borrower {
                 () = guard.ends() => {}
                 () = self.winds_down() => {}
             }
+            // The event comes first, so that an event loop still sees who is waiting in `ends`.
             self.caller.send("ending", Value::NONE);
+            is_ending.send_replace(true);
             pending().await
         };
         tokio::select! {
             biased;
-            result = result(done) => result,
+            problem = problem(done) => problem.map_or(Ok(()), |problem| Err(problem.text)),
             never = ending => never,
         }
     }
@@ -166,19 +219,19 @@ impl Borrower {
     async fn open(
         &self,
         is_held: Box<dyn Fn() -> bool + Send>,
-    ) -> (Owned<Mutex<Option<OpenLoan>>>, oneshot::Receiver<Option<String>>) {
+        is_ending: watch::Sender<bool>,
+    ) -> (Owned<Terms>, oneshot::Receiver<Option<Problem>>) {
         let (done, result) = oneshot::channel();
-        let open = OpenLoan { is_held, done, _turn: self.turn().await };
-        (Owned::new(Mutex::new(Some(open))), result)
+        let open = Mutex::new(Some(OpenLoan { is_held, done, _turn: self.turn().await }));
+        (Owned::new(Terms { open, is_ending, lender: self.lifetime.subscribe() }), result)
     }
 }
 
-async fn result(done: oneshot::Receiver<Option<String>>) -> Result<(), String> {
-    match done.await {
-        Ok(None) => Ok(()),
-        Ok(Some(error)) => Err(error),
-        Err(_) => Err("its event loop is gone".to_owned()),
-    }
+async fn problem(done: oneshot::Receiver<Option<Problem>>) -> Option<Problem> {
+    done.await.unwrap_or_else(|_| {
+        let text = "its event loop is gone".to_owned();
+        Some(Problem { status: HealthStatus::Unhealthy, text })
+    })
 }
 
 /// Logs a stall, and returns the message.
@@ -192,13 +245,18 @@ pub(crate) fn give_up(what: &str) -> String {
 }
 
 /// Sends `lost` when it is dropped.
-struct Lost<'a>(&'a Borrower);
+struct Lost<'a> {
+    borrower: &'a Borrower,
+    is_ending: &'a watch::Sender<bool>,
+}
 
 impl Drop for Lost<'_> {
     fn drop(&mut self) {
-        self.0.caller.send("lost", Value::NONE);
-        if self.0.turn.available_permits() == 0 {
-            self.0.orphaned.notify_waiters();
+        let Borrower { caller, turn, orphaned, .. } = self.borrower;
+        caller.send("lost", Value::NONE);
+        self.is_ending.send_replace(true);
+        if turn.available_permits() == 0 {
+            orphaned.notify_waiters();
         }
     }
 }

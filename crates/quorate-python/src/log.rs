@@ -1,4 +1,4 @@
-//! Collects log lines until an event loop passes them to Python's `logging`.
+//! Collects log lines until Python passes them to `logging`.
 
 use std::fmt::{Debug, Write as _};
 use std::sync::{Arc, Mutex, Weak};
@@ -8,8 +8,8 @@ use tracing::field::Field;
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
 
-use crate::bridge::Mailbox;
 use crate::fork_safety::{Process, lock};
+use crate::queue::Mailbox;
 
 /// Further lines are dropped, and counted.
 const LINES_MAX: usize = 1_024;
@@ -49,7 +49,8 @@ impl Log {
 /// Takes the waiting lines, and the number of those that were dropped.
 #[pyfunction]
 pub(crate) fn log_lines() -> (Vec<Line>, u64) {
-    std::mem::take(&mut *lock(&Process::current().log.lines))
+    let Some(process) = Process::started() else { return (Vec::new(), 0) };
+    std::mem::take(&mut *lock(&process.log.lines))
 }
 
 pub(crate) fn install() {

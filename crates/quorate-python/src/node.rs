@@ -1,16 +1,22 @@
-//! What only a node offers: its status, health checks and failover.
+//! What only a node offers: its status, health checks, failover and multi-master data.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use pyo3::prelude::*;
-use quorate::{Check, ConsistencyLevel, FailoverError, NodeId, Origin};
+use quorate::{Check, FailoverError, NodeId, NotReady, Origin};
+use quorate_dist_state::running::Link as _;
 use quorate_health::{ComponentType, Recovery};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use crate::bridge::Call;
+use crate::config::Config;
+use crate::connection::Connection;
 use crate::fork_safety::Owned;
 use crate::loan::Borrower;
+use crate::merged::Merged;
+use crate::offer::Offer;
 use crate::state::{State, seconds};
 use crate::value::{CallResult, Raise, Value};
 
@@ -18,6 +24,7 @@ use crate::value::{CallResult, Raise, Value};
 #[pyclass(frozen)]
 pub(crate) struct Node {
     node: Owned<quorate::Node>,
+    connection: Owned<Arc<Connection>>,
     timeout: Duration,
 }
 
@@ -27,7 +34,18 @@ impl Node {
         if failover.is_some_and(|option| option.origin == Some(Origin::Builder)) {
             node.set_primary_optional();
         }
-        Self { node: Owned::new(node), timeout: seconds(timeout) }
+        let timeout = seconds(timeout);
+        let connection = Connection::open(node.state().within(timeout), Some(node.clone()));
+        // The exit waits for a node that is still stopping after Python has dropped it.
+        tokio::spawn({
+            let node = node.clone();
+            let connection = connection.clone();
+            async move {
+                node.stopped().await;
+                drop(connection);
+            }
+        });
+        Self { node: Owned::new(node), connection: Owned::new(connection), timeout }
     }
 }
 
@@ -42,11 +60,27 @@ impl Drop for Node {
 #[pymethods]
 impl Node {
     fn state(&self) -> Result<State, Raise> {
-        let node = self.node.get()?;
-        let state = node.state().within(self.timeout);
-        // A retried write needs a quorum.
-        let is_eventual = node.config().replication.consistency == ConsistencyLevel::Eventual;
-        Ok(State::of_node(node.clone(), if is_eventual { state } else { state.with_retries() }))
+        Ok(State::open(self.connection.get()?.clone()))
+    }
+
+    /// See `quorate::Node::reconfigure`. Python never cancels this call.
+    fn reconfigure(&self, config: &Config) -> Result<Call, Raise> {
+        let node = self.node.get()?.clone();
+        let config = config.0.clone();
+        Ok(Call::new(async move {
+            node.reconfigure(config).await.map_err(|error| Raise::failed(&error))?;
+            Ok(Value::NONE)
+        }))
+    }
+
+    /// The multi-master data, with writes at `level`.
+    fn merged(&self, level: &str) -> Result<Merged, Raise> {
+        let level = serde_json::from_value(level.into()).map_err(|error| Raise::failed(&error))?;
+        let Some(data) = self.node.get()?.merged() else {
+            let text = "this node has no multi-master data: set the replication mode to multi_master on all nodes";
+            return Err(Raise("Failed", text.to_owned()));
+        };
+        Ok(Merged::new(data.at_level(level).within(self.timeout)))
     }
 
     fn ready(&self, wait: f64) -> Result<Call, Raise> {
@@ -55,7 +89,11 @@ impl Node {
         Ok(Call::new(async move {
             let end = Instant::now() + wait;
             while let Err(why) = node.readiness() {
-                if Instant::now() >= end {
+                if matches!(why, NotReady::Stopping) {
+                    // This names the cause if the node has failed.
+                    node.state().link().stopped().await?;
+                }
+                if Instant::now() >= end || matches!(why, NotReady::Stopping) {
                     return Err(Raise(
                         "Failed",
                         format!("the node is not ready after {wait:?}: {why}"),
@@ -65,6 +103,10 @@ impl Node {
             }
             Ok(Value::NONE)
         }))
+    }
+
+    fn is_stopping(&self) -> Result<bool, Raise> {
+        Ok(matches!(self.node.get()?.readiness(), Err(NotReady::Stopping)))
     }
 
     fn info(&self) -> CallResult {
@@ -114,32 +156,34 @@ impl Node {
         }))
     }
 
-    fn as_primary(&self, max_stall: Option<f64>) -> Result<Call, Raise> {
+    fn as_primary(&self, finish_within: f64, max_stall: Option<f64>) -> Result<Call, Raise> {
         let failover = self.node.get()?.failover();
         let wait = self.timeout;
-        Ok(Borrower::offer(
-            "the primary role".to_owned(),
-            max_stall.map(seconds),
-            move |borrower| {
-                let lender = borrower.clone();
-                let run = failover.try_run(move |role| {
-                    let lent = lender.clone().lend(role, None, wait);
-                    async { Ok(lent.await?) }
-                });
-                async move {
-                    let finished = async {
-                        borrower.winds_down().await;
-                        borrower.turn().await
-                    };
-                    tokio::select! {
-                        biased;
-                        _ = finished => {}
-                        ended = run => ended?,
-                    }
-                    Ok(Value::NONE)
+        let offer = Offer {
+            connection: self.connection.get()?.clone(),
+            what: "the primary".to_owned(),
+            max_stall: max_stall.map(seconds),
+            finish_within: seconds(finish_within),
+        };
+        Ok(offer.call(move |borrower| {
+            let lender = borrower.clone();
+            let run = failover.try_run(move |role| {
+                let lent = lender.clone().lend(role, None, wait);
+                async { Ok(lent.await?) }
+            });
+            async move {
+                let finished = async {
+                    borrower.winds_down().await;
+                    borrower.turn().await
+                };
+                tokio::select! {
+                    biased;
+                    _ = finished => {}
+                    ended = run => ended?,
                 }
-            },
-        ))
+                Ok(Value::NONE)
+            }
+        }))
     }
 
     fn failover_status(&self) -> Result<Call, Raise> {
@@ -157,15 +201,26 @@ impl Node {
                 "failover" => failover.fail_over(to).await,
                 _ => failover.attempt_failback().await,
             };
-            match moved {
-                Ok(change) => Value::json(&change),
-                // The role may have moved to another node.
-                Err(error @ (FailoverError::Unknown { .. } | FailoverError::NotMoved { .. })) => {
-                    Err(Raise("Unknown", error.to_string()))
-                }
-                Err(error) => Err(Raise::failed(&error)),
-            }
+            Value::json(&moved.map_err(|error| not_moved(&error))?)
         }))
+    }
+
+    fn resume_failover(&self) -> Result<Call, Raise> {
+        let failover = self.node.get()?.failover();
+        Ok(Call::new(async move {
+            failover.resume().await.map_err(|error| not_moved(&error))?;
+            Ok(Value::NONE)
+        }))
+    }
+}
+
+fn not_moved(error: &FailoverError) -> Raise {
+    match error {
+        // The role may have moved to another node.
+        FailoverError::Unknown { .. } | FailoverError::NotMoved { .. } => {
+            Raise("Unknown", error.to_string())
+        }
+        _ => Raise::failed(error),
     }
 }
 

@@ -9,7 +9,8 @@ use quorate::ErrorKind;
 
 use crate::loan::Loan;
 use crate::node::Node;
-use crate::state::{State, Watch};
+use crate::state::State;
+use crate::watch::Watch;
 
 /// What a call returns to Python: a value, or an exception to raise.
 pub(crate) type CallResult = Result<Value, Raise>;

@@ -10,6 +10,7 @@ import sys
 import tempfile
 import textwrap
 import unittest
+import urllib.request
 
 import quorate
 
@@ -58,6 +59,15 @@ async def soon(awaitable):
         return await awaitable
 
 
+async def fetch(url):
+    def read():
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        with opener.open(url, timeout=DEADLINE) as response:
+            return response.read().decode()
+
+    return await asyncio.to_thread(read)
+
+
 class Program:
     def __init__(self, process):
         self.process = process
@@ -66,6 +76,11 @@ class Program:
         line = await soon(self.process.stdout.readline())
         assert line, f"the program has exited:\n{(await self.process.stderr.read()).decode()}"
         return line.decode().strip()
+
+    async def logs(self, text):
+        """Waits for a line with `text` on standard error."""
+        while text.encode() not in (line := await soon(self.process.stderr.readline())):
+            assert line, f"the program has exited without logging {text!r}"
 
     def go(self):
         self.process.stdin.write(b"\n")

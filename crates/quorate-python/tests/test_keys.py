@@ -3,11 +3,11 @@
 import asyncio
 import json
 import math
+import sys
 import threading
-import urllib.request
 
 import quorate
-from support import DEADLINE, Case, address, soon, until
+from support import DEADLINE, Case, address, fetch, soon, until
 
 
 class Keys(Case):
@@ -92,9 +92,50 @@ class Status(Case):
         async with asyncio.timeout(DEADLINE):
             while (await node.failover.status()).state != "FAILED":
                 await asyncio.sleep(0.05)
-        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        with opener.open(f"http://{api}/v1/cluster") as response:
-            self.assertTrue(json.load(response)["is_healthy"])
+        self.assertTrue(json.loads(await fetch(f"http://{api}/v1/cluster"))["is_healthy"])
+
+    async def test_options_of_an_api_that_is_off_cause_a_warning(self):
+        with self.assertLogs("quorate", "WARNING") as logs:
+            await self.node(options={"api.drain_grace": 1})
+            await until(lambda: any("set api.port" in line for line in logs.output))
+
+    async def test_a_check_may_return_a_status_or_exit(self):
+        node = await self.node()
+        checks = {
+            "zero": (lambda: 0, "unhealthy"),
+            "word": (lambda: "UNHEALTHY", "unhealthy"),
+            "degraded": (lambda: "degraded", "degraded"),
+            "no rows": (list, "healthy"),
+            "one": (lambda: 1, "healthy"),
+            "exit 0": (sys.exit, "healthy"),
+            "exit 2": (lambda: sys.exit(2), "unhealthy"),
+        }
+        for name, (check, _) in checks.items():
+            node.add_check(name, check, every=0.02)
+        wanted = {name: status for name, (_, status) in checks.items()}
+        await until(lambda: {k: v.status for k, v in node.health().components.items()} == wanted)
+
+    async def test_multi_master_data_needs_its_mode(self):
+        with self.assertRaisesRegex(quorate.Failed, "multi_master"):
+            await (await self.node()).merged.add("n")
+        node = await self.node("n2", options={"replication.mode": "multi_master"})
+        await node.ready()
+        merged = node.merged.at_level("strong")
+        await merged.set("k", "v")
+        await merged.add("k", -2)
+        for element in "ba":
+            await merged.insert("k", element)
+        self.assertEqual(await merged.get("k"), b"v")
+        self.assertEqual(await merged.count("k"), -2)
+        self.assertEqual(await merged.elements("k"), [b"a", b"b"])
+        await merged.delete("k")
+        await merged.remove("k", "a")
+        self.assertIsNone(await merged.get("k"))
+        self.assertEqual([await merged.contains("k", it) for it in "ab"], [False, True])
+        self.assertIsNone(await node.get("k"))
+        self.assertRaisesRegex(ValueError, "eventual, quorum", merged.at_level, "all")
+        with self.assertRaisesRegex(quorate.Failed, "nothing was written"):
+            await merged.set("", "v")
 
     async def test_checks_fail_by_false_or_an_exception_and_a_stuck_one_is_not_repeated(self):
         node, calls, go = await self.node(), [], threading.Event()
@@ -130,6 +171,7 @@ class BadInput(Case):
             ({"config": {"CLUSTER_SEED_NODE": "a"}}, "did you mean 'CLUSTER_SEED_NODES'"),
             ({"config": {"cluster_port": 1}}, "did you mean 'CLUSTER_PORT'"),
             ({"options": {"cluster.nmae": "a"}}, "did you mean `cluster.name`"),
+            ({"options": {"store.url": "etcd://127.0.0.1:1", "store.uses": "peers"}}, "in Python"),
             ({}, "^data_dir is not set"),
             ({"config": {}}, "^CLUSTER_DATA_DIR is not set"),
             ({"config": {"CLUSTER_ADDRESS": "0.0.0.0"}}, "CLUSTER_INSECURE"),

@@ -1,5 +1,6 @@
 """The manager-style API. Its node belongs to the process, so each test runs programs."""
 
+import asyncio
 import textwrap
 
 from support import Case, address
@@ -55,7 +56,7 @@ class Managers(Case):
         nodes[0].go()
         await self.succeeds(nodes[0])
 
-    async def test_a_changed_setting_restarts_the_node_and_keeps_its_data_and_checks(self):
+    async def test_changed_settings_keep_the_data_and_the_checks(self):
         body = """
             await state.enable("node-default")
             assert os.path.isdir("quorate-data/" + os.environ["CLUSTER_PORT"])
@@ -85,24 +86,147 @@ class Managers(Case):
             await refused(cluster.enable(seed_nodes=[other]), "formed a cluster alone")
             await refused(cluster.enable("0.0.0.0"), "CLUSTER_INSECURE")
             token = await state.acquire_lock("l")
-            await refused(failover.enable(), "release its locks")
+            await refused(cluster.enable(port=int(other.partition(":")[2])), "release its locks")
             await replication.enable("master_slave", "quorum")
             assert await state.release_lock("l", token)"""
         await self.succeeds(await self.start(body, CLUSTER_NODE_ID="n1"))
 
-    async def test_a_lock_lasts_as_long_as_its_task_and_one_more_ttl(self):
+    async def test_a_lock_outlasts_its_task_and_its_event_loop(self):
+        source = """
+            from quorate.managers import *
+            state, health = DistributedStateManager.get_instance(), HealthMonitor.get_instance()
+            async def first():
+                await asyncio.gather(state.enable(), health.enable())
+                health.add_check("db", lambda: checks.append(1), every=0.05)
+                return await asyncio.wait_for(state.acquire_lock("l", 3), 40)
+            async def second():
+                await asyncio.gather(state.enable(), health.enable())
+                checks.clear()
+                assert await state.acquire_lock("l", 3, 7) is None
+                assert checks
+                assert not await state.release_lock("l", token + 1)
+                assert await state.release_lock("l", token)
+                assert not await state.release_lock("l", token)
+                assert await state.acquire_lock("l", 3600, 0) > token
+                await shutdown()
+            async def third():
+                await asyncio.gather(state.enable(), health.enable())
+                assert await state.acquire_lock("l", 3, 0)
+            checks = []
+            token = asyncio.run(first())
+            asyncio.run(second())
+            asyncio.run(third())"""
+        port = address().partition(":")[2]
+        await self.succeeds(await self.program(source, {"CLUSTER_PORT": port}))
+
+    async def test_a_blocked_event_loop_costs_no_lock(self):
         body = """
             await state.enable()
-            [token] = await asyncio.gather(state.acquire_lock("l", 5))
-            assert await state.acquire_lock("l", 5, 6) is None
-            assert await state.release_lock("l", token) and not await state.release_lock("l", token)
-            async def forgetful():
-                return await state.acquire_lock("l", 5)
-            token = await asyncio.create_task(forgetful())
-            assert await state.acquire_lock("l", 5, 0) is None
-            assert await state.acquire_lock("l", 5, 30) > token
-            assert not await state.release_lock("l", token)"""
+            token = await state.acquire_lock("l", 300)
+            time.sleep(32)  # A node gives up after 30 s by default.
+            assert await state.release_lock("l", token)"""
+        program = await self.start(body)
+        _, errors = await asyncio.wait_for(program.process.communicate(), 120)
+        self.assertEqual(program.process.returncode, 0, errors)
+
+    async def test_no_order_of_enable_calls_restarts_the_node_or_warns(self):
+        body = """
+            import logging
+            logging.basicConfig(level=logging.INFO)
+            calls = [
+                lambda: cluster.enable("127.0.0.1", int(os.environ["CLUSTER_PORT"])),
+                lambda: failover.enable(FailoverRole.PRIMARY, FailoverPolicy(True, 4, 2, 30)),
+                lambda: replication.enable(ReplicationMode.MULTI_MASTER, ConsistencyLevel.STRONG),
+                lambda: state.enable("n1"),
+                health.enable,
+            ]
+            for first in range(len(calls)):
+                await calls[first]()
+                token = await state.acquire_lock("l")
+                for call in calls[first:] + calls[:first]:
+                    await call()
+                await until(lambda: asyncio.sleep(0, failover.is_primary))
+                await replication.merged.add("rounds")
+                assert await state.release_lock("l", token)
+                await shutdown()
+            await replication.enable("multi_master")
+            assert await replication.merged.count("rounds") == 5"""
+        program = await self.start(body, CLUSTER_NODE_ID="n1", HEALTH_MONITOR_ENABLED="true")
+        code, _, errors = await program.exit()
+        self.assertEqual(code, 0, errors)
+        self.assertEqual(errors.count("the node keeps its data in"), 6)
+        self.assertEqual(errors.count("multi_master applies to"), 6)
+        self.assertNotRegex(errors, "no effect|health.checks|restarting")
+
+    async def test_a_cancelled_enable_still_takes_effect_in_whole(self):
+        body = """
+            await failover.enable()
+            for threshold in range(4, 9):
+                call = asyncio.create_task(failover.enable(policy=FailoverPolicy(True, threshold)))
+                await asyncio.wait([call], timeout=(threshold - 4) / 500)
+                call.cancel()
+                await state.enable()
+                await until(lambda: asyncio.sleep(0, failover.is_primary))"""
         await self.succeeds(await self.start(body))
+
+    async def test_the_role_outlasts_its_event_loop(self):
+        source = """
+            from quorate.managers import *
+            failover = FailoverManager.get_instance()
+            asyncio.new_event_loop().run_until_complete(failover.enable(FailoverRole.PRIMARY))
+            assert failover.is_primary
+            asyncio.run(failover.enable(policy=FailoverPolicy(failure_threshold=30)))
+            assert failover.is_primary"""
+        environment = {
+            "CLUSTER_PORT": address().partition(":")[2],
+            "FAILOVER_FAILURE_THRESHOLD": "20",
+        }
+        await self.succeeds(await self.program(source, environment))
+
+    async def test_a_forgotten_lock_is_logged(self):
+        body = """
+            await state.enable()
+            async def forgetful():
+                await state.acquire_lock("l", 2)
+            await asyncio.create_task(forgetful())
+            await asyncio.Event().wait()"""
+        program = await self.start(body)
+        await program.logs("'l' has outlived its task")
+
+    async def test_concurrent_and_cancelled_calls_leave_one_running_node(self):
+        body = """
+            await asyncio.gather(cluster.enable(), refused(state.enable("n7"), "CLUSTER_NODE_ID"))
+            await state.set_state("k", 1)
+            await refused(cluster.enable(port=int(other.partition(":")[2])), "leave the data")
+            stopping = asyncio.create_task(shutdown())
+            await asyncio.wait([stopping], timeout=0.001)
+            stopping.cancel()
+            await state.enable()
+            assert await state.get_state("k") == 1"""
+        await self.succeeds(await self.start(body))
+
+    async def test_enable_raises_once_the_node_has_failed(self):
+        body = """
+            import contextlib, resource
+            await state.enable()
+            resource.setrlimit(resource.RLIMIT_FSIZE, (0, 0))
+            with contextlib.suppress(quorate.Error):
+                await state.set_state("k", 1)
+            await health.enable()"""
+        _, _, errors = await (await self.start(body)).exit()
+        self.assertRegex(errors, "quorate.Failed: the node has stopped: .*journal")
+
+    async def test_a_new_port_restarts_the_node_with_its_checks(self):
+        body = """
+            await state.enable("n7")
+            health.add_check("db", lambda: True, every=0.05)
+            await state.set_state("k", 1)
+            await cluster.enable(port=int(other.partition(":")[2]))
+            leader = await cluster.get_leader_node()
+            assert (leader.node_id, await state.get_state("k")) == ("n7", 1)
+            async with quorate.connect(other):
+                assert "db" in (await health.get_overall_health())["components"]"""
+        await self.succeeds(await self.start(body, CLUSTER_DATA_DIR="data"))
 
     async def test_the_environment_is_read_into_typed_values(self):
         body = """

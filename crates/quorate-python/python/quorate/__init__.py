@@ -14,6 +14,7 @@ from ._errors import ConfigError, Error, Failed, Forked, LockHeld, LockLost, Unk
 from ._jobs import Job
 from ._keys import JsonKeys, Keys
 from ._locks import Lock, Run
+from ._merged import Merged
 from ._node import Failover, Node
 from ._status import Component, FailoverStatus, Health, Info, Leader, Move, Replication
 from ._watch import Change, Gap, Watch
@@ -38,6 +39,7 @@ __all__ = [
     "Lock",
     "LockHeld",
     "LockLost",
+    "Merged",
     "Move",
     "Node",
     "Replication",

@@ -11,7 +11,7 @@ import logging
 import sys
 
 from . import Error, Node, _settings
-from ._bridge import logger
+from ._log import logger
 
 
 async def _run(api: str | None) -> None:

@@ -7,15 +7,28 @@ from typing import TypeAlias
 Data: TypeAlias = str | bytes | bytearray | memoryview
 
 _SECONDS_MAX = 1e9
+_USE_JSON = "; use .json for dicts, lists and numbers, or model_dump_json() of a pydantic model"
 
 
-def data(name: str, value: object) -> bytes:
+def data(name: str, value: object, hint: str = _USE_JSON) -> bytes:
     if isinstance(value, str):
         return value.encode()
     if isinstance(value, (bytes, bytearray, memoryview)):
         return bytes(value)
-    hint = "" if name in ("key", "prefix") else "; use .json for other objects"
+    hint = "" if name in ("key", "prefix") else hint
     raise TypeError(f"{name} must be str or bytes, not {type(value).__name__}{hint}")
+
+
+def optional_data(name: str, value: object) -> bytes | None:
+    return None if value is None else data(name, value)
+
+
+def integer(name: str, value: object, least: int = -(2**63), most: int = 2**63 - 1) -> int:
+    if isinstance(value, bool) or not isinstance(value, int):
+        raise TypeError(f"{name} must be int, not {type(value).__name__}")
+    if not least <= value <= most:
+        raise ValueError(f"{name} must be between {least} and {most}, not {value}")
+    return value
 
 
 def text(name: str, value: object) -> str:

@@ -1,15 +1,13 @@
 """Runs native calls for asyncio. Rust fills a queue, and each event loop drains its own."""
 
 import asyncio
+import contextvars
 import itertools
-import logging
 import os
 from collections.abc import Callable
 from typing import Any, TypeAlias
 
-from . import _errors, _native
-
-logger = logging.getLogger("quorate")
+from . import _errors, _log, _native
 
 Handler: TypeAlias = Callable[[str, Any], None]
 Outcome: TypeAlias = tuple[str, Any]
@@ -23,7 +21,8 @@ class _Dispatcher:
         self.queue = _native.Queue()
         self.handlers: dict[int, Handler | asyncio.Future[Outcome]] = {}
         self.batch: list[tuple[_native.Call, asyncio.Future[Outcome]]] = []
-        loop.add_reader(self.queue.fileno(), self._drain)
+        # The handlers must not inherit the context variables of whoever made the first call.
+        contextvars.Context().run(loop.add_reader, self.queue.fileno(), self._drain)
 
     def start(self, call: _native.Call, handler: Handler | asyncio.Future[Outcome]) -> None:
         number = next(_numbers)
@@ -41,12 +40,13 @@ class _Dispatcher:
 
     def _drain(self) -> None:
         for number, kind, value in self.queue.drain():
-            handler = self.handlers[number] if kind in EVENTS else self.handlers.pop(number)
+            # A job that was left behind still sends events after its result.
+            handler = self.handlers.get(number) if kind in EVENTS else self.handlers.pop(number)
             if callable(handler):
                 handler(kind, value)
-            elif not handler.done():
+            elif handler and not handler.done():
                 handler.set_result((kind, value))
-        forward_log()
+        _log.forward()
 
 
 _dispatchers: dict[asyncio.AbstractEventLoop, _Dispatcher] = {}
@@ -89,14 +89,6 @@ def unwrap(outcome: Outcome) -> Any:
     if kind != "ok":
         raise getattr(_errors, kind)(value)
     return value
-
-
-def forward_log() -> None:
-    lines, dropped = _native.log_lines()
-    for level, text in lines:
-        logger.log(level, "%s", text)
-    if dropped:
-        logger.warning("dropped %d log lines, because no event loop was reading them", dropped)
 
 
 def _dispatcher_of(loop: asyncio.AbstractEventLoop) -> _Dispatcher:

@@ -3,14 +3,14 @@
 import os
 from collections.abc import Callable, Generator, Iterable
 from contextlib import AbstractAsyncContextManager
-from types import SimpleNamespace
 from typing import Any, Self
 
-from . import _arguments, _bridge, _exit, _jobs, _native
+from . import _arguments, _bridge, _jobs, _native, _runs
 from ._arguments import Data, seconds
 from ._errors import ConfigError, Failed
+from ._held import lock_arguments
 from ._keys import Keys
-from ._locks import Lock, LockRequest, Run
+from ._locks import Lock, LockRequest
 from ._watch import Watch
 
 
@@ -32,7 +32,6 @@ class Client(Keys):
         if self._native is None:
             self._native = await self._open()
             self._process = os.getpid()
-            _exit.running.add(self._native)
         return self
 
     async def __aexit__(self, *_: object) -> None:
@@ -43,11 +42,14 @@ class Client(Keys):
         state = self._native
         if state is None or self._process != os.getpid():
             return
+        stopped = _bridge.begin(state.stop())
+        # The stop waits for the runs, so one of them must not wait for it.
+        if any(_runs.is_calling(offer.run) for offer in self._offers.values()):
+            return
         try:
-            outcome = await _bridge.begin(state.stop())
+            outcome = await stopped
         finally:
             self._native = None
-        _exit.running.discard(state)
         _bridge.unwrap(outcome)
 
     def watch(self, prefix: Data = "") -> Watch:
@@ -67,50 +69,40 @@ class Client(Keys):
     def job(
         self,
         name: str,
-        work: Callable[[Run], object],
+        work: _jobs.Work,
         *,
         every: float | None = None,
         cron: str | None = None,
         zone: str = "UTC",
         takeover: float = 10,
         finish_within: float = 10,
+        timeout: float | None = None,
+        attempts: int | None = None,
     ) -> _jobs.Job:
         """A job that runs in one process at a time: periodically, by `cron`, or continuously.
 
-        `work` is called with a `Run`, in a thread unless it is async. If it raises, the run is
-        retried. Another process continues `takeover` after a crash. At a shutdown, a run has
+        An async `work` is called with a `Run`, and a plain one in a thread with a `sync.Run`. If it
+        raises or takes longer than `timeout`, the run is retried, until `attempts` have failed.
+        Another process continues `takeover` after a crash. At a shutdown, a run has
         `finish_within` to end.
         """
         _arguments.function("work", work, "run")
-        if every is not None and cron is not None:
-            raise ValueError("a job takes either every or cron, not both")
-        settings = SimpleNamespace(
-            name=_arguments.text("name", name),
-            every=None if every is None else seconds("every", every),
-            cron=None if cron is None else _arguments.text("cron", cron),
-            zone=_arguments.text("zone", zone),
-            takeover=seconds("takeover", takeover),
-            finish_within=seconds("finish_within", finish_within, may_be_zero=True),
+        settings = _runs.JobSettings(
+            name, every, cron, zone, takeover, finish_within, timeout, attempts
         )
-
-        if cron is not None:
-            _native.check_schedule(cron, zone)
 
         def offer() -> _native.Call:
             return self._state().job(settings, self._max_stall)
 
-        return _jobs.Job(
-            name, work, offer, self._offers, every is None and cron is None, finish_within
-        )
+        return _jobs.Job(settings, work, offer, self._offers)
 
     async def serve(self, *jobs: _jobs.Job) -> None:
         """Offers the jobs until SIGTERM or Ctrl-C, and then lets their current runs finish."""
         await _jobs.serve(self._state(), jobs)
 
     def _request(self, name: str, ttl: float, timeout: float) -> LockRequest:
-        times = seconds("ttl", ttl), seconds("timeout", timeout, may_be_zero=True)
-        call = self._state().lock(_arguments.text("name", name), *times, self._max_stall)
-        return LockRequest(name, call)
+        arguments = lock_arguments(name, ttl, timeout)
+        return LockRequest(name, self._state().lock(*arguments, self._max_stall))
 
     async def _open(self) -> _native.State:
         state: _native.State = await _bridge.run(self._opening())
@@ -134,12 +126,24 @@ def connect(
 ) -> Client:
     """A client for the nodes whose cluster ports are at `addresses`. It fails over between them.
 
-    `timeout` limits each read and write. For `max_stall`, see `Node`.
+    `timeout` limits connecting, and each read and write. For `max_stall`, see `Node`.
     """
+    return Client(opening(addresses, token, tls_ca, cluster_name, timeout), max_stall)
+
+
+def opening(
+    addresses: str | Iterable[str],
+    token: str | None,
+    tls_ca: str | os.PathLike[str] | None,
+    cluster_name: str,
+    timeout: float,
+) -> Callable[[], _native.Call]:
+    """Checks the arguments of `connect`, and returns a function that makes a call to connect."""
     nodes = _arguments.addresses("addresses", addresses)
     if not nodes:
         raise ConfigError("addresses is empty: name the host:port of at least one node")
-    name, wait = _arguments.text("cluster_name", cluster_name), seconds("timeout", timeout)
+    name = _arguments.text("cluster_name", cluster_name)
+    wait = seconds("timeout", timeout)
     secret = None if token is None else _arguments.text("token", token)
     file = None if tls_ca is None else os.fspath(tls_ca)
-    return Client(lambda: _native.connect(nodes, name, secret, file, wait), max_stall)
+    return lambda: _native.connect(nodes, name, secret, file, wait)

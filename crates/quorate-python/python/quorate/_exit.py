@@ -1,35 +1,44 @@
-"""Stops whatever is still running when the interpreter exits."""
+"""Stops whatever is still running when the interpreter exits.
+
+Python first shuts down its thread pools, then waits for the threads that aren't daemons, and
+finally calls the `atexit` handlers. A run may need a pool, so jobs finish before the first step.
+Nodes and clients stop in the last one, because other threads may use them until then.
+"""
 
 import atexit
-import os
-import select
-import time
+import contextlib
+import functools
+import importlib
+import threading
+from typing import Any
 
-from . import _bridge, _native
-
-_WAIT = 15.0
-
-#: The nodes and clients that have not been closed.
-running: set[_native.State] = set()
+from . import _log, _native
 
 
 @atexit.register
 def _stop_all() -> None:
-    states = list(running)
-    if not states:
-        return
-    # There may be no event loop any more, so this drains a queue by itself.
-    queue, poll = _native.Queue(), select.poll()
-    poll.register(queue, select.POLLIN)
-    for state in states:
-        state.stop().start(queue, 0)
-    pending, end = len(states), time.monotonic() + _WAIT
-    while pending and (left := end - time.monotonic()) > 0:
-        poll.poll(left * 1000)
-        pending -= len(queue.drain())
-        _bridge.forward_log()
-    if pending:
-        _bridge.logger.error("the node did not stop within %g s; exiting anyway", _WAIT)
+    _wait(_native.stop_all())
 
 
-os.register_at_fork(after_in_child=running.clear)
+@functools.cache
+def finish_jobs_before_pools() -> None:
+    # CPython has no public hook for this step. Without the private one, `_stop_all` ends the jobs.
+    with contextlib.suppress(AttributeError, ImportError, RuntimeError):
+        # Hooks run in reverse order, so those of the pools must be registered first.
+        threads: Any = importlib.import_module("concurrent.futures.thread")
+        processes: Any = importlib.import_module("concurrent.futures.process")
+        pools = (threads._threads_queues, processes._threads_wakeups)
+        threading._register_atexit(_finish_jobs, pools)  # type: ignore[attr-defined]
+
+
+def _finish_jobs(pools: tuple[Any, ...]) -> None:
+    others = set(threading.enumerate()) - {threading.main_thread()}
+    # A program may return from its main thread, and go on serving in another one.
+    if all(it.daemon or any(it in pool for pool in pools) for it in others):
+        _wait(_native.finish_all_jobs())
+
+
+def _wait(call: _native.Call | None) -> None:
+    if call:
+        call.wait()
+        _log.forward()

@@ -1,19 +1,22 @@
 """Jobs and the primary's function, which run in one process at a time."""
 
 import asyncio
-import contextlib
+import contextvars
 import inspect
 import os
-import signal
 import threading
-from collections.abc import Callable, Iterator, Sequence
-from typing import Any
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Any, TypeAlias
 
-from . import _bridge, _native, _threads
-from ._errors import Failed
+from . import _bridge, _native, _runs, _sync_locks
 from ._locks import Run
+from ._plain_run import PlainRun, Written
+from ._signals import stop_at_signal
 
-#: How long `serve` waits for a function that has lost its lock.
+#: An async function gets a `quorate.Run`, and a plain one a `quorate.sync.Run`.
+Work: TypeAlias = Callable[[Run], object] | Callable[[_sync_locks.Run], object]
+
+#: How long `serve` waits for an async function that has lost its lock.
 _CLEANUP = 2.0
 
 
@@ -22,16 +25,17 @@ class Job:
 
     def __init__(
         self,
-        name: str,
-        work: Callable[[Run], object],
+        settings: _runs.JobSettings,
+        work: Callable[[Any], object],
         call: Callable[[], _native.Call],
         offers: dict[str, "Offer"],
-        is_continuous: bool,
-        finish_within: float,
     ) -> None:
-        self.name = name
-        self._work, self._call, self._offers = work, call, offers
-        self._is_continuous, self._finish_within = is_continuous, finish_within
+        self.name = settings.name
+        self._settings = settings
+        self._zone = settings.find_zone()
+        self._work = work
+        self._call = call
+        self._offers = offers
 
     def __repr__(self) -> str:
         return f"<quorate.Job {self.name!r}>"
@@ -41,8 +45,9 @@ class Job:
         await Offer(self).ended()
 
     async def _run_until(self, stop: asyncio.Event) -> None:
-        offer, stopping = Offer(self), asyncio.create_task(stop.wait())
-        stopping.add_done_callback(lambda _: offer.call.wind_down())
+        offer = Offer(self)
+        stopping = asyncio.create_task(stop.wait())
+        stopping.add_done_callback(lambda _: offer.wind_down())
         try:
             await offer.ended()
         finally:
@@ -54,30 +59,46 @@ class Offer:
 
     def __init__(self, job: Job) -> None:
         if (earlier := job._offers.get(job.name)) and earlier._is_active():
-            raise Failed(f"{job.name!r} is already running in this process: serve it only once")
-        self._job, self.call, self._loop = job, job._call(), asyncio.get_running_loop()
+            raise _runs.already_running(job.name)
+        self.job = job
+        self.is_winding_down = False
+        self.context = contextvars.copy_context()
+        self._call = job._call()
+        self._loop = asyncio.get_running_loop()
         self._outcome: asyncio.Future[_bridge.Outcome] = self._loop.create_future()
         self._attempt: _Attempt | None = None
-        _bridge.start(self.call, self._handle)
+        _bridge.start(self._call, self._handle)
         job._offers[job.name] = self
+
+    @property
+    def run(self) -> Run | None:
+        return self._attempt.run if self._attempt else None
+
+    @property
+    def is_working(self) -> bool:
+        return self.run is not None and not self.run._loan.is_returned()
+
+    def wind_down(self) -> None:
+        """Rust then ends the call within a bounded time."""
+        self.is_winding_down = True
+        self._call.wind_down()
 
     async def ended(self) -> None:
         try:
             _bridge.unwrap(await asyncio.shield(self._outcome))
         except asyncio.CancelledError:
-            self.call.wind_down()
+            self.wind_down()
             await asyncio.shield(self._outcome)
             raise
-        if self._attempt:
+        if self._attempt and self._attempt.task and not self._attempt.run.is_held:
             await asyncio.wait([self._attempt.task], timeout=_CLEANUP)
 
     def _is_active(self) -> bool:
-        is_working = self._attempt is not None and self._attempt.run._users > 0
-        return is_working or not (self._outcome.done() or self._loop.is_closed())
+        return self.is_working or not (self._outcome.done() or self._loop.is_closed())
 
     def _handle(self, kind: str, value: Any) -> None:
         if kind == "begin":
-            self._attempt = _Attempt(self._job, Run(self._job.name, value))
+            self._attempt = _Attempt(self, value)
         elif kind not in _bridge.EVENTS:
             _bridge.settle(self._outcome, (kind, value))
         elif self._attempt:
@@ -85,48 +106,86 @@ class Offer:
 
 
 class _Attempt:
-    """One call of a job's function."""
+    """One call of a job's function: in a task if it is async, and otherwise in a thread."""
 
-    def __init__(self, job: Job, run: Run) -> None:
-        self._job, self.run = job, run
-        self._is_cancelled = self._is_in_thread = False
-        self.task = asyncio.create_task(self._work(), name=f"quorate {run.name}")
-        self.task.add_done_callback(lambda _: run._close(self._error()))
+    def __init__(self, offer: Offer, loan: _native.Loan) -> None:
+        job = offer.job
+        is_async = inspect.iscoroutinefunction(job._work)
+        self.run = (Run if is_async else PlainRun)(job.name, loan, job._zone)
+        self.task: asyncio.Task[BaseException | None] | None = None
+        self._offer = offer
+        self._loop = asyncio.get_running_loop()
+        self._is_cancelled = False
+        context = _runs.context_of(self.run, offer.context)
+        if is_async:
+            context.run(self._start_task, self._call)
+            return
+        name = f"quorate {job.name}"
+        # Unlike the threads of an executor, a daemon can't keep the interpreter from exiting.
+        thread = threading.Thread(target=context.run, name=name, args=[self._block], daemon=True)
+        try:
+            thread.start()
+        except RuntimeError as error:
+            self.run._close(ascii(error))
 
     def end(self, *, at_once: bool) -> None:
+        if self.run._loan.is_returned():
+            return
+        settings = self._offer.job._settings
         # A continuous function never returns by itself, unless it waits for `ends`.
-        if at_once or self._job._is_continuous and not self.run._waiters:
+        if at_once or settings.is_continuous and not self.run._waiters:
             self._cancel()
-        elif not self.task.done():
-            timer = self.task.get_loop().call_later(self._job._finish_within, self._cancel)
-            self.task.add_done_callback(lambda _: timer.cancel())
-        self.run._ending.set()
+        else:
+            self._loop.call_later(settings.finish_within, self._cancel)
 
     def _cancel(self) -> None:
-        # Only once, so that the function can clean up. A plain one decides its own outcome.
-        if not self._is_cancelled and not self._is_in_thread:
+        # Only once, so that the function can clean up. A thread decides its own outcome.
+        if self.task and not self._is_cancelled:
             self.task.cancel()
         self._is_cancelled = True
 
-    async def _work(self) -> None:
+    def _call(self) -> Any:
         self.run.check()
-        await _threads.invoke(self._job._work, self._in_thread, self.run)
+        return self._offer.job._work(self.run)
 
-    async def _in_thread(self, call: Callable[[], object]) -> object:
-        self._is_in_thread = True
-        result = await self.run.in_thread(call)
-        self._is_in_thread = False
-        if self._is_cancelled and inspect.isawaitable(result):
-            self.task.cancel()
-        return result
+    def _block(self) -> None:
+        """Returns the lock from this thread, so that the outcome outlasts the event loop."""
+        process = os.getpid()
+        failure = None
+        try:
+            result = self._call()
+            if inspect.isawaitable(result) and not isinstance(result, Written):
+                self._loop.call_soon_threadsafe(self._start_task, lambda: result)
+                return
+        except BaseException as error:  # noqa: BLE001 - it is the outcome of the run
+            failure = error
+        if os.getpid() == process:
+            _runs.conclude(self.run, failure, self.run._close)
 
-    def _error(self) -> str | None:
-        if self.task.cancelled():
-            return None if self._job._is_continuous else "the run was cancelled"
-        if (error := self.task.exception()) is None:
-            return None
-        _bridge.logger.error("%r failed, and will be tried again", self._job.name, exc_info=error)
-        return ascii(error)
+    def _start_task(self, begin: Callable[[], Awaitable[object]]) -> None:
+        self.task = task = asyncio.create_task(_error_of(begin), name=f"quorate {self.run.name}")
+        task.add_done_callback(self._ended)
+        if self._is_cancelled:
+            self._loop.call_soon(task.cancel)
+
+    def _ended(self, task: asyncio.Task[BaseException | None]) -> None:
+        error = asyncio.CancelledError() if task.cancelled() else task.exception() or task.result()
+        is_expected = self._is_cancelled or self._offer.is_winding_down
+        if not (isinstance(error, asyncio.CancelledError) and is_expected):
+            _runs.conclude(self.run, error, self.run._close)
+        elif self._offer.job._settings.is_continuous:
+            self.run._close(None)
+        else:
+            self.run._close("the run was cancelled")
+
+
+async def _error_of(begin: Callable[[], Awaitable[object]]) -> BaseException | None:
+    """A task that raises `SystemExit` would end the event loop, so this returns the exception."""
+    try:
+        await begin()
+    except (Exception, SystemExit, asyncio.CancelledError) as error:  # noqa: BLE001
+        return error
+    return None
 
 
 async def serve(state: _native.State, jobs: Sequence[Job]) -> None:
@@ -135,56 +194,20 @@ async def serve(state: _native.State, jobs: Sequence[Job]) -> None:
             if asyncio.iscoroutine(job):
                 job.close()
             raise TypeError("serve takes jobs: wrap the function in job(..) or as_primary(..)")
+    loop = asyncio.get_running_loop()
     stop = asyncio.Event()
-    stopped = asyncio.create_task(_bridge.run(state.stopped()))
-    offers = [asyncio.create_task(job._run_until(stop)) for job in jobs]
-    for task in (stopped, *offers):
-        task.add_done_callback(lambda _: stop.set())
-    try:
-        with _stop_signals(stop):
+    finish_within = max((job._settings.finish_within for job in jobs), default=0)
+    with stop_at_signal(lambda: loop.call_soon_threadsafe(stop.set), finish_within):
+        stopped = asyncio.create_task(_bridge.run(state.stopped()))
+        offers = [asyncio.create_task(job._run_until(stop)) for job in jobs]
+        for task in (stopped, *offers):
+            task.add_done_callback(lambda _: stop.set())
+        try:
             await stop.wait()
-    finally:
-        stop.set()
-        stopped.cancel()
-        outcomes = await asyncio.gather(*offers, stopped, return_exceptions=True)
+        finally:
+            stop.set()
+            stopped.cancel()
+            outcomes = await asyncio.gather(*offers, stopped, return_exceptions=True)
     for outcome in outcomes:
         if isinstance(outcome, Exception):
             raise outcome
-
-
-_SIGNALS = (signal.SIGTERM, signal.SIGINT)
-_listeners: list[asyncio.Event] = []
-_replaced: dict[int, Any] = {}
-
-
-@contextlib.contextmanager
-def _stop_signals(stop: asyncio.Event) -> Iterator[None]:
-    """Sets `stop` at the first SIGTERM or Ctrl-C. A second one has its usual effect."""
-    if threading.current_thread() is not threading.main_thread():
-        yield
-        return
-    loop, process = asyncio.get_running_loop(), os.getpid()
-
-    def handle(number: int, _: object) -> None:
-        _restore_handlers()
-        if os.getpid() != process:  # A forked child has inherited this handler.
-            return signal.raise_signal(number)
-        for listener in _listeners:
-            loop.call_soon_threadsafe(listener.set)
-
-    _listeners.append(stop)
-    for number in _SIGNALS:
-        if number not in _replaced:
-            _replaced[number] = signal.signal(number, handle)
-    try:
-        yield
-    finally:
-        _listeners.remove(stop)
-        if not _listeners:
-            _restore_handlers()
-
-
-def _restore_handlers() -> None:
-    while _replaced:
-        number, handler = _replaced.popitem()
-        signal.signal(number, signal.SIG_DFL if handler is None else handler)

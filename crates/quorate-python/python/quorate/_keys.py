@@ -1,11 +1,10 @@
 """The replicated keys, with values as bytes or as JSON."""
 
-import json
 from collections.abc import Callable
 from typing import Any
 
-from . import _bridge, _native
-from ._arguments import Data, data
+from . import _bridge, _json, _native
+from ._arguments import Data, data, optional_data
 
 
 class Keys:
@@ -20,7 +19,7 @@ class Keys:
 
     @property
     def json(self) -> "JsonKeys":
-        """The same calls for objects that JSON can hold."""
+        """The same calls for dicts, lists, text, numbers and None."""
         return JsonKeys(self)
 
     async def get(self, key: Data) -> bytes | None:
@@ -47,8 +46,8 @@ class Keys:
 
     async def compare_and_swap(self, key: Data, expected: Data | None, new: Data | None) -> bool:
         """Sets the key if it has the `expected` value. None stands for an absent key."""
-        old = None if expected is None else data("expected", expected)
-        swapped, _ = await self._swap(key, old, None if new is None else data("new", new))
+        old = optional_data("expected", expected)
+        swapped, _ = await self._swap(key, old, optional_data("new", new))
         return swapped
 
     async def _swap(
@@ -66,43 +65,23 @@ class JsonKeys:
         self._keys = keys
 
     async def get(self, key: Data) -> Any:
-        return _decode(await self._keys.get(key))
+        return _json.decode(await self._keys.get(key))
 
     async def get_dirty(self, key: Data) -> Any:
-        return _decode(await self._keys.get_dirty(key))
+        return _json.decode(await self._keys.get_dirty(key))
 
     async def set(self, key: Data, value: object) -> None:
-        await self._keys.set(key, _encode(value))
+        await self._keys.set(key, _json.encode(value))
 
     async def delete(self, key: Data) -> bool:
         return await self._keys.delete(key)
 
     async def list(self, prefix: Data = "") -> dict[str, Any]:
-        items = await self._keys.list(prefix)
-        return {key.decode(): _decode(value) for key, value in items.items()}
+        return _json.decode_all(await self._keys.list(prefix))
 
     async def compare_and_swap(self, key: Data, expected: object, new: object) -> bool:
-        old, value = _encode(expected), None if new is None else _encode(new)
-        swapped, current = await self._keys._swap(key, None if expected is None else old, value)
-        # Another program may have written the same object with other spacing or order.
-        if not swapped and current is not None and _encode(_decode(current)) == old:
+        value = _json.encode_optional(new)
+        swapped, current = await self._keys._swap(key, _json.encode_optional(expected), value)
+        if not swapped and _json.is_same(current, expected):
             swapped, _ = await self._keys._swap(key, current, value)
         return swapped
-
-
-def _encode(value: object) -> bytes:
-    return json.dumps(value, sort_keys=True, separators=(",", ":"), allow_nan=False).encode()
-
-
-def _decode(stored: bytes | None) -> Any:
-    if stored is None:
-        return None
-    text = stored.decode(errors="surrogateescape")
-    try:
-        return json.loads(text, parse_constant=_not_json)
-    except ValueError:
-        return text
-
-
-def _not_json(word: str) -> None:
-    raise ValueError(word)

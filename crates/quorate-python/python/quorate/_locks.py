@@ -1,35 +1,31 @@
 """Held locks, and the context manager that acquires them."""
 
 import asyncio
+import functools
 import inspect
 import os
 import threading
 from collections.abc import Callable
-from datetime import UTC, datetime
+from datetime import UTC, tzinfo
 from types import TracebackType
-from typing import Any, ParamSpec, TypeVar
+from typing import Any, ParamSpec, TypeVar, cast
 
 from . import _bridge, _native, _threads
 from ._arguments import function as check_function
-from ._arguments import text
 from ._errors import Failed, LockLost
+from ._held import HeldLock, HeldRun, loss_of, used_request
 from ._keys import Keys
+from ._runs import is_clean_exit
 
 P = ParamSpec("P")
 T = TypeVar("T")
 
 
-class Lock:
+class Lock(HeldLock):
     """A held lock. Rust extends it, also while Python is busy."""
 
-    def __init__(self, name: str, loan: _native.Loan) -> None:
-        self.name = name
-        #: The fencing token. Each later holder has a higher one.
-        self.token: int = loan.token
-        #: The keys, for writes that take effect only while this lock is held.
-        self.state = Keys(loan.state)
-        self._loan = loan
-        self._ending = asyncio.Event()
+    def __init__(self, name: str, loan: _native.Loan, zone: tzinfo = UTC) -> None:
+        super().__init__(name, loan, zone)
         self._waiters = 0
         # The body and its threads. The last of them returns the loan.
         self._users = 1
@@ -37,33 +33,21 @@ class Lock:
         self._error: str | None = None
         self._returned: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
-    def __repr__(self) -> str:
-        return f"<quorate.{type(self).__name__} {self.name!r} token={self.token}>"
+    @functools.cached_property
+    def state(self) -> Keys:
+        """The keys, for writes that take effect only while this lock is held."""
+        return Keys(self._loan.state)
 
-    @property
-    def is_held(self) -> bool:
-        """Whether the lock is held right now. It needs no event loop, and works in any thread."""
-        return self._loan.is_held()
+    async def ends(self, timeout: float | None = None) -> bool:
+        """Returns when the holder should finish: the process is stopping, or the role is moving.
 
-    @property
-    def is_ending(self) -> bool:
-        """Whether `ends` would return at once."""
-        return self._ending.is_set() or not self.is_held
-
-    def check(self) -> None:
-        """Raises `LockLost` unless the lock is held. Call it between the steps of blocking work."""
-        if not self.is_held:
-            if self._users:
-                raise LockLost(f"the lock {self.name!r} was lost, and somebody else may hold it")
-            raise LockLost(f"the lock {self.name!r} has been released: use it only in its block")
-
-    async def ends(self) -> None:
-        """Returns when the holder should finish: the process is stopping, or the role is moving."""
+        The result is False if `timeout` passes first.
+        """
         if self.is_ending:
-            return
+            return True
         self._waiters += 1
         try:
-            await self._ending.wait()
+            return bool(await _bridge.run(self._ends(timeout)))
         finally:
             self._waiters -= 1
 
@@ -76,12 +60,16 @@ class Lock:
         self.check()
         with self._counting:
             self._users += 1
-        return await _threads.in_thread(lambda: function(*args, **kwargs), self._leave)
+        call = functools.partial(function, *args, **kwargs)
+        return await _threads.in_thread(lambda: self._call_blocking(call), self._leave)
+
+    def _call_blocking(self, function: Callable[[], T]) -> T:
+        return function()
 
     def _close(self, error: str | None = None) -> None:
         """The body has ended."""
         self._error = error
-        self._ending.set()
+        self._loan.end()
         self._leave()
 
     def _leave(self) -> None:
@@ -93,22 +81,17 @@ class Lock:
         _threads.settle_from_any_thread(self._returned, None)
 
 
-class Run(Lock):
+class Run(Lock, HeldRun):
     """The lock of a job or of the primary, during one call of its function."""
 
-    @property
-    def due(self) -> datetime:
-        """When this run of a cron job was due. It stays the same when the run is retried."""
-        return datetime.fromtimestamp(self._scheduled()[0], UTC)
-
-    def key(self, step: str) -> str:
-        """An idempotency key for one step of this run of a cron job."""
-        return self._scheduled()[1] + text("step", step)
-
-    def _scheduled(self) -> tuple[float, str]:
-        if self._loan.run is None:
-            raise Failed("only the runs of a job with cron= have a due time and keys")
-        return self._loan.run
+    def _call_blocking(self, function: Callable[[], T]) -> T:
+        """In a task that the job has spawned, `SystemExit` would end the event loop."""
+        try:
+            return function()
+        except SystemExit as error:
+            if is_clean_exit(error):
+                return cast(T, None)
+            raise RuntimeError(f"the function has exited with {error.code!r}") from error
 
 
 class LockRequest:
@@ -136,13 +119,13 @@ class LockRequest:
         is_ours = self._has_cancelled and body and body.uncancel() <= self._cancels_before
         lost = await self.release()
         if isinstance(error, asyncio.CancelledError) and is_ours:
-            raise lost or self._loss() from error
+            raise lost or loss_of(self._name) from error
         if lost and isinstance(error, Exception | None) and not isinstance(error, LockLost):
             raise lost from error
 
     async def acquire(self) -> Lock:
         if self._process is not None:
-            raise Failed("this request for a lock has been used: call lock() for each block")
+            raise used_request()
         self._process, loop = os.getpid(), asyncio.get_running_loop()
         self._answered: asyncio.Future[None] = loop.create_future()
         self._ended: asyncio.Future[_bridge.Outcome] = loop.create_future()
@@ -153,15 +136,12 @@ class LockRequest:
                 kind, reason = await self._ended
                 # The block has not begun, so nothing was done under the lock.
                 _bridge.unwrap(("Failed" if kind == "LockLost" else kind, reason))
-                raise Failed(f"the lock {self._name!r} expired as it arrived: raise its ttl")
+                raise Failed(f'the lock "{self._name}" expired as it arrived: raise its ttl')
         except BaseException:
-            self.abandon()
+            # Gives back the lock, or the place in its queue.
+            self._call.cancel()
             raise
         return self._lock
-
-    def abandon(self) -> None:
-        """Gives back the lock, or the place in its queue. The body must not have begun."""
-        self._call.cancel()
 
     async def release(self) -> LockLost | None:
         """Returns the exception to raise if the lock was lost. Cancelling it changes nothing."""
@@ -172,16 +152,12 @@ class LockRequest:
         kind, reason = await asyncio.shield(self._ended)
         if was_held:
             return None
-        return LockLost(reason) if kind == "LockLost" and "max_stall" in reason else self._loss()
-
-    def _loss(self) -> LockLost:
-        return LockLost(f"the lock {self._name!r} was lost, and somebody else may hold it")
+        is_stall = kind == "LockLost" and "max_stall" in reason
+        return LockLost(reason) if is_stall else loss_of(self._name)
 
     def _handle(self, kind: str, value: Any) -> None:
         if kind == "begin":
             self._lock = Lock(self._name, value)
-        elif self._lock:
-            self._lock._ending.set()
         if kind == "lost" and self._body:
             self._has_cancelled = self._body.cancel()
         if kind not in _bridge.EVENTS:

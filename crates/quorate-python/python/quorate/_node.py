@@ -1,19 +1,21 @@
 """A node in this process."""
 
-import asyncio
 import json
 import os
 import tomllib
 from collections.abc import Callable, Iterable, Mapping
-from types import MappingProxyType, SimpleNamespace
+from types import MappingProxyType
 from typing import Any
 
-from . import _arguments, _bridge, _native, _settings, _threads
+from . import _arguments, _bridge, _native, _settings
 from ._arguments import seconds
+from ._checks import Check
 from ._client import Client
 from ._errors import ConfigError, Failed
-from ._jobs import Job
-from ._locks import Run
+from ._jobs import Job, Work
+from ._log import logger
+from ._merged import Merged
+from ._runs import JobSettings
 from ._status import Component, FailoverStatus, Health, Info, Leader, Move, Replication, build
 
 _PARAMETERS = {
@@ -76,9 +78,12 @@ class Node(Client):
         if self.options["node.data_dir"] is None and not self.options["arbiter.key"]:
             name = self._names["node.data_dir"]
             raise ConfigError(f"{name} is not set: give this node a directory of its own")
-        super().__init__(lambda: built.start(api is not None, wait), max_stall)
+        super().__init__(lambda: built.start(wait), max_stall)
+        self._config = built
         #: Inspects and moves the primary role.
         self.failover = Failover(self._open_node)
+        #: The multi-master data. It needs the replication mode "multi_master" on all nodes.
+        self.merged = Merged(self._open_node)
 
     async def ready(self, timeout: float = 30) -> None:
         """Waits until the node knows a leader, has caught up, and its critical checks pass."""
@@ -103,18 +108,19 @@ class Node(Client):
         lags = {name: node["lag_seconds"] for name, node in fields["nodes"].items()}
         return build(Replication, fields, lag_seconds=lags)
 
-    def as_primary(self, work: Callable[[Run], object]) -> Job:
+    def as_primary(self, work: Work) -> Job:
         """A job that calls `work` whenever this node becomes the primary.
 
         When the role is to move, `run.ends()` returns. If `work` is not waiting for that, it is
         cancelled.
         """
         _arguments.function("work", work, "run")
+        settings = JobSettings("the primary")
 
         def offer() -> _native.Call:
-            return self._open_node().as_primary(self._max_stall)
+            return self._open_node().as_primary(settings.finish_within, self._max_stall)
 
-        return Job("the primary", work, offer, self._offers, True, 10)
+        return Job(settings, work, offer, self._offers)
 
     def add_check(
         self,
@@ -127,35 +133,27 @@ class Node(Client):
         every: float = 10,
         timeout: float = 2,
     ) -> None:
-        """Adds a health check. False or an exception is a failure, and three make it unhealthy.
+        """Adds a health check, which may return a status such as "degraded".
 
+        False, 0 or an exception is a failure, and three in a row make the component unhealthy.
         Then `recover` is called, and a `critical` check makes the node give up the primary role.
         Both functions may be async; plain ones run in a thread.
         """
-        _arguments.function("check", check)
-        if recover is not None:
-            _arguments.function("recover", recover)
-        settings = SimpleNamespace(
-            name=_arguments.text("name", name),
-            kind=_arguments.text("type", type),
-            critical=bool(critical),
-            every=seconds("every", every),
-            timeout=seconds("timeout", timeout),
-            recovers=recover is not None,
-        )
-        tasks: set[asyncio.Task[None]] = set()
+        settings: dict[str, Any] = {"type": type, "every": every, "timeout": timeout}
+        self._start_check(Check(name, check, critical=critical, recover=recover, **settings))
 
-        def handle(kind: str, loan: _native.Loan) -> None:
-            if kind == "check":
-                task = asyncio.create_task(_answer(loan, check, timeout))
-            elif kind == "recover" and recover:
-                task = asyncio.create_task(_answer(loan, recover, 60, f"the recovery of {name!r}"))
-            else:
-                return
-            tasks.add(task)
-            task.add_done_callback(tasks.discard)
+    def _start_check(self, check: Check) -> None:
+        node = self._open_node()
+        if self.options["health.enabled"] is False:
+            name = self._names.get("health.enabled", "health.enabled")
+            logger.warning("the check %r doesn't run, because %s is false", check.name, name)
+        else:
+            check.start(node, may_recover=self.options["health.recovery"] is not False)
 
-        _bridge.start(self._open_node().add_check(settings), handle)
+    async def _adopt_options(self, other: "Node") -> None:
+        """Applies the settings of a node that has not started. Only some of them may differ."""
+        _bridge.unwrap(await _bridge.begin(self._open_node().reconfigure(other._config)))
+        self.options = other.options
 
     async def _open(self) -> _native.State:
         try:
@@ -169,32 +167,6 @@ class Node(Client):
     def _open_node(self) -> _native.Node:
         self._open_state()
         return self._node
-
-
-async def _answer(
-    loan: _native.Loan, function: Callable[[], object], timeout: float, logged: str = ""
-) -> None:
-    """Runs a check or a recovery. Rust asks again only after the answer."""
-    # A thread can't be cancelled, so wait for it; Rust notices the timeout by itself.
-    limit = asyncio.timeout(timeout)
-
-    async def threaded(call: Callable[[], object]) -> object:
-        limit.reschedule(None)
-        result = await _threads.in_thread(call)
-        limit.reschedule(asyncio.get_running_loop().time() + timeout)
-        return result
-
-    problem: str | None = "it was cancelled"
-    try:
-        async with limit:
-            result = await _threads.invoke(function, threaded)
-        problem = "it returned False" if result is False else None
-    except Exception as error:  # noqa: BLE001 - any exception is a failed check
-        problem = ascii(error)
-        if logged:
-            _bridge.logger.exception("%s failed", logged)
-    finally:
-        loan.finish(problem)
 
 
 class Failover:
@@ -219,6 +191,10 @@ class Failover:
     async def attempt_failback(self) -> Move:
         """Moves the role home. If it is there already, this returns the last move."""
         return await self._move("failback", None)
+
+    async def resume(self) -> None:
+        """Ends a pause, and allows failback again after three moves within an hour."""
+        await _bridge.run(self._node().resume_failover())
 
     async def _move(self, kind: str, to: str | None) -> Move:
         fields = json.loads(await _bridge.run(self._node().move_role(kind, to)))

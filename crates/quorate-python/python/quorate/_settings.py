@@ -7,7 +7,7 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from . import _native
+from . import _native, _presets
 from ._errors import ConfigError
 
 #: The prefix of variables that spell out an option: QUORATE__SECTION__NAME.
@@ -31,7 +31,8 @@ def variables(config: Mapping[str, object]) -> list[tuple[str, str]]:
         if key not in known and not key.startswith(_LONG):
             [nearest] = difflib.get_close_matches(key.upper(), known, n=1, cutoff=0)
             raise ConfigError(f"unknown setting {key!r}: did you mean {nearest!r}?")
-    return found
+    needed = _presets.without_implied(config)
+    return [(key, text) for key, text in found if key in needed]
 
 
 def renamed(message: str, names: Mapping[str, str]) -> str:

@@ -3,12 +3,12 @@
 import asyncio
 import contextlib
 import contextvars
-import inspect
 import threading
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from typing import Any, TypeVar
 
 from . import _bridge
+from ._log import logger
 
 T = TypeVar("T")
 
@@ -24,12 +24,12 @@ async def in_thread(function: Callable[[], T], ended: Callable[[], None] = lambd
             outcome: tuple[Any, BaseException | None] = (context.run(function), None)
         except BaseException as error:  # noqa: BLE001 - it is raised in the caller
             outcome = (None, error)
-        if outcome[1] and future.cancelled():
-            _bridge.logger.error(
-                "a thread failed after its caller was cancelled", exc_info=outcome[1]
-            )
-        ended()
-        settle_from_any_thread(future, outcome)
+        try:
+            if outcome[1] and future.cancelled():
+                logger.error("a thread failed after its caller was cancelled", exc_info=outcome[1])
+        finally:
+            ended()
+            settle_from_any_thread(future, outcome)
 
     try:
         # Unlike the threads of an executor, a daemon can't keep the interpreter from exiting.
@@ -42,16 +42,6 @@ async def in_thread(function: Callable[[], T], ended: Callable[[], None] = lambd
     if error:
         raise error
     return result
-
-
-async def invoke(
-    function: Callable[..., object], threaded: Callable[..., Awaitable[object]], *arguments: object
-) -> object:
-    """Calls an async function on the loop, and a plain one through `threaded`."""
-    if inspect.iscoroutinefunction(function):
-        return await function(*arguments)
-    result = await threaded(lambda: function(*arguments))
-    return await result if inspect.isawaitable(result) else result
 
 
 def settle_from_any_thread(future: asyncio.Future[Any], value: object) -> None:

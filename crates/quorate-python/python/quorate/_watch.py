@@ -2,7 +2,7 @@
 
 import asyncio
 from dataclasses import dataclass
-from typing import Self
+from typing import Any, Self
 
 from . import _bridge, _native
 from ._errors import Failed
@@ -36,7 +36,7 @@ class Watch:
     async def __aenter__(self) -> Self:
         opening, self._opening = self._opening, None
         if opening is None:
-            raise Failed("this watch has been used: call watch() again")
+            raise used_watch()
         self._watch = await _bridge.run(opening)
         return self
 
@@ -63,9 +63,14 @@ class Watch:
             if reading is self._reading:
                 break
         self._reading = None
-        match _bridge.unwrap(outcome):
-            case [key, value, revision]:
-                return Change(key, value, revision)
-            case [after, until]:
-                return Gap(after, until)
+        if fields := _bridge.unwrap(outcome):
+            return item_of(fields)
         raise StopAsyncIteration
+
+
+def item_of(fields: list[Any]) -> Change | Gap:
+    return Change(*fields) if len(fields) == 3 else Gap(*fields)
+
+
+def used_watch() -> Failed:
+    return Failed("this watch has been used: call watch() again")

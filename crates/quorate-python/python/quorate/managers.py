@@ -1,14 +1,17 @@
 """A manager-style API: five singletons that share one node, configured from the environment."""
 
 import asyncio
-import contextlib
 import dataclasses
 from collections.abc import Callable, Coroutine, Mapping
 from enum import StrEnum
 from typing import Any, Self
 
-from . import ConfigError, Failed, Leader, LockHeld, LockLost, Node, Run, _settings
-from ._bridge import logger, settle
+# Programs also get these names with `from quorate.managers import *`.
+from . import ConfigError, Failed, Leader, LockHeld, LockLost, Merged, Node, Run  # noqa: F401
+from ._checks import Check
+from ._log import logger
+from ._managed_node import PATIENCE, ManagedNode
+from ._presets import PRESETS
 
 NodeState = StrEnum("NodeState", "JOINING ACTIVE LEADER DEGRADED LEAVING UNREACHABLE")
 FailoverRole = StrEnum("FailoverRole", "PRIMARY SECONDARY STANDBY")
@@ -19,9 +22,10 @@ ReplicationMode = StrEnum("ReplicationMode", "MASTER_SLAVE MULTI_MASTER")
 ConsistencyLevel = StrEnum("ConsistencyLevel", "STRONG EVENTUAL QUORUM")
 HealthStatus = StrEnum("HealthStatus", "HEALTHY DEGRADED UNHEALTHY UNKNOWN")
 ComponentType = StrEnum("ComponentType", "NODE DATABASE CACHE QUEUE STORAGE API SERVICE")
-PHASE5_PRESETS = {it: {"HA_PRESET": it} for it in ("simple_failover", "full_ha", "distributed")}
+PHASE5_PRESETS = PRESETS
 
-_WAIT = 10.0
+_shared = ManagedNode()
+_managers: dict[type, Any] = {}
 
 
 @dataclasses.dataclass(frozen=True)
@@ -36,97 +40,23 @@ class FailoverPolicy:
 
 def load_user_config() -> dict[str, Any]:
     """The settings from `configure`, or else from the environment, with safe defaults."""
-    given = _settings.from_environment() if _shared.configured is None else _shared.configured
-    defaults = {"FAILOVER_MODE": "automatic", "REPLICATION_CONSISTENCY": "quorum"}
-    return {"CLUSTER_ADDRESS": "127.0.0.1", **defaults, **given}
+    return _shared.user_config()
 
 
 def configure(config: Mapping[str, Any]) -> None:
     """Replaces the environment's settings, from the next `enable` on."""
-    _settings.variables(config)
-    _shared.configured, _shared.enabled = dict(config), {}
+    _shared.configure(config)
 
 
 async def shutdown() -> None:
     """Releases all locks and stops the node, which otherwise runs until the process exits."""
-    await _shared.stop()
-    _shared.enabled = {}
-
-
-class _Shared:
-    """The one node, and whatever must outlast its restarts."""
-
-    def __init__(self) -> None:
-        self.configured: dict[str, Any] | None = None
-        self.enabled: dict[str, Any] = {}
-        self.running: Node | None = None
-        self.checks: dict[str, Callable[[Node], None]] = {}
-        self.holders: dict[asyncio.Task[bool], asyncio.Event] = {}
-        self.locks: dict[tuple[str, int], asyncio.Task[bool]] = {}
-        self.managers: dict[type, Any] = {}
-        self.role: asyncio.Task[None] | None = None
-        self.primary: Run | None = None
-        self.changing = asyncio.Lock()
-
-    @property
-    def node(self) -> Node:
-        if self.running is None:
-            raise Failed("no manager is enabled: await enable() first")
-        return self.running
-
-    async def enable(self, **settings: object) -> None:
-        """Starts the node, or restarts it if a setting changes. Then waits for a leader."""
-        async with self.changing:
-            enabled = self.enabled | {key: it for key, it in settings.items() if it is not None}
-            config = _settings.with_data_dir(load_user_config() | enabled)
-            new, old = Node(config=config, failover=False), self.running
-            if old is None or new.options != old.options:
-                if old:
-                    self._check_restart(old, new)
-                await self.stop()
-                self.running = await new
-                logger.info("the node keeps its data in %s", new.options["node.data_dir"])
-                for add in self.checks.values():
-                    add(new)
-            self.enabled = enabled
-            if self.node.options["failover.enabled"] and (not self.role or self.role.done()):
-                self.role = asyncio.create_task(self.node.as_primary(self._hold).run())
-            try:
-                await self.node.ready(_WAIT)
-            except Failed as why:
-                logger.warning("%s. Are a majority of CLUSTER_SEED_NODES running?", why)
-
-    def _check_restart(self, old: Node, new: Node) -> None:
-        if self.holders:
-            raise ConfigError("these settings restart the node: release its locks first")
-        if not old.options["cluster.seeds"] and new.options["cluster.seeds"]:
-            raise ConfigError(
-                "this node has formed a cluster alone, and can't join another: set "
-                "CLUSTER_SEED_NODES before the first enable(), and use an empty data directory"
-            )
-
-    async def stop(self) -> None:
-        for release in self.holders.values():
-            release.set()
-        await asyncio.gather(*self.holders, return_exceptions=True)
-        if self.running:
-            await self.running.close()
-        if self.role and not self.role.done():
-            await asyncio.gather(self.role, return_exceptions=True)
-        self.running = self.role = None
-
-    async def _hold(self, primary: Run) -> None:
-        self.primary = primary
-        await primary.ends()
-
-
-_shared = _Shared()
+    await _shared.shutdown()
 
 
 class _Manager:
     @classmethod
     def get_instance(cls) -> Self:
-        manager: Self = _shared.managers.setdefault(cls, cls())
+        manager: Self = _managers.setdefault(cls, cls())
         return manager
 
 
@@ -158,19 +88,26 @@ class FailoverManager(_Manager):
         mode = {True: "automatic", False: "manual"}.get(rules.pop("auto_failover_enabled"))
         settings = {f"FAILOVER_{name.upper()}": value for name, value in rules.items()}
         loop = asyncio.get_running_loop()
-        end = loop.time() + _WAIT
+        end = loop.time() + PATIENCE
         await _shared.enable(
             FAILOVER_ENABLED=True, FAILOVER_ROLE=role, FAILOVER_MODE=mode, **settings
         )
-        while not (status := await _shared.node.failover.status()).primary_node:
+        own = _shared.node.info().node_id
+        while True:
+            status = await _shared.node.failover.status()
+            if status.primary_node and (status.primary_node != own or self.is_primary):
+                break
             if loop.time() > end:
                 return logger.warning("there is no primary yet: %s", status.reason)
             await asyncio.sleep(0.05)
+        if _shared.node.options["failover.role"] == "primary" and status.home_node != own:
+            text = "the role already has its home at %s: call switch_over(%r) to change that"
+            logger.warning(text, status.home_node, own)
 
     @property
     def is_primary(self) -> bool:
         """Whether this process is the primary right now."""
-        return _shared.primary is not None and not _shared.primary.is_ending
+        return _shared.is_primary
 
     async def get_failover_status(self) -> dict[str, Any]:
         status = await _shared.node.failover.status()
@@ -178,7 +115,10 @@ class FailoverManager(_Manager):
         return dataclasses.asdict(status) | {"state": state, "secondary_nodes": secondaries}
 
     async def attempt_failback(self) -> bool:
-        """Moves the role home, or away if it is at home. Returns False if no node can take it."""
+        """Moves the role home, or away if it is at home. Returns False if no node can take it.
+
+        To move the role to a certain node wherever it is now, use `switch_over`.
+        """
         failover = _shared.node.failover
         status = await failover.status()
         is_home = status.primary_node is not None and status.primary_node == status.home_node
@@ -189,10 +129,27 @@ class FailoverManager(_Manager):
             return False
         return True
 
+    async def fail_over(self, to: str | None = None) -> dict[str, Any]:
+        """Gives the role to `to` or to the best ready node. In manual mode, only this does."""
+        return dataclasses.asdict(await _shared.node.failover.fail_over(to))
+
+    async def switch_over(self, to: str | None = None) -> dict[str, Any]:
+        """Like `fail_over`, but that node becomes the home, so the role stays there."""
+        return dataclasses.asdict(await _shared.node.failover.switch_over(to))
+
+    async def resume(self) -> None:
+        """Allows failback again, which is suspended after three moves within an hour."""
+        await _shared.node.failover.resume()
+
 
 class ReplicationManager(_Manager):
     async def enable(self, mode: str | None = None, consistency: str | None = None) -> None:
         await _shared.enable(REPLICATION_MODE=mode, REPLICATION_CONSISTENCY=consistency)
+
+    @property
+    def merged(self) -> Merged:
+        """The registers, counters and sets of the mode MULTI_MASTER, which every node writes."""
+        return Merged(lambda: _shared.data_node._open_node())
 
     async def get_replication_status(self) -> dict[str, Any]:
         status = dataclasses.asdict(await _shared.node.replication())
@@ -202,79 +159,54 @@ class ReplicationManager(_Manager):
 
 class DistributedStateManager(_Manager):
     async def enable(self, node_id: str = "node-default") -> None:
-        await _shared.enable()
-        if node_id not in ("node-default", own := _shared.node.info().node_id):
+        is_named = node_id != "node-default"
+        await _shared.enable(node_id if is_named else None)
+        own = _shared.node.info().node_id
+        if is_named and node_id != own:
             raise ConfigError(f"this node is {own!r}, not {node_id!r}: set CLUSTER_NODE_ID instead")
+        if not _shared.node.options["state.enabled"]:
+            raise ConfigError("DISTRIBUTED_STATE_ENABLED is false: remove it, or set it to true")
 
     async def set_state(self, key: str, value: object) -> bool:
-        await _shared.node.json.set(key, value)
+        await _shared.data_node.json.set(key, value)
         return True
 
     async def get_state(self, key: str) -> Any:
         is_eventual = _shared.node.options["replication.consistency"] == "eventual"
-        keys = _shared.node.json
+        keys = _shared.data_node.json
         return await (keys.get_dirty(key) if is_eventual else keys.get(key))
 
     async def delete_state(self, key: str) -> bool:
-        return await _shared.node.delete(key)
+        return await _shared.data_node.delete(key)
 
     async def compare_and_swap(self, key: str, expected: object, new_value: object) -> bool:
-        return await _shared.node.json.compare_and_swap(key, expected, new_value)
+        return await _shared.data_node.json.compare_and_swap(key, expected, new_value)
 
     def acquire_lock(
         self, resource_key: str, ttl_seconds: float = 30, timeout_seconds: float = 10
     ) -> Coroutine[Any, Any, int | None]:
-        """Returns a fencing token, or None. Without a release it outlives its task by one TTL."""
+        """Returns a fencing token, or None if the lock stayed busy.
+
+        The lock is extended until `release_lock`. If this process dies, it is free after its TTL.
+        """
         # Not async, because `wait_for` and `gather` would run it in a task that ends at once.
         return self._acquire(resource_key, ttl_seconds, timeout_seconds, asyncio.current_task())
 
-    async def _acquire(self, name: str, ttl: float, timeout: float, caller: Any) -> int | None:
-        request = _shared.node.lock(name, ttl=ttl, timeout=timeout)
-        loop, release = asyncio.get_running_loop(), asyncio.Event()
-        token: asyncio.Future[Any] = loop.create_future()
-
-        def expire(_: object) -> None:
-            loop.call_later(ttl, release.set)
-
-        async def hold() -> bool:
-            with contextlib.suppress(LockHeld, LockLost), contextlib.ExitStack() as later:
-                async with request as lock:
-                    _shared.locks[name, lock.token] = holder
-                    later.callback(_shared.locks.pop, (name, lock.token))
-                    caller.add_done_callback(expire)
-                    later.callback(caller.remove_done_callback, expire)
-                    settle(token, None if release.is_set() else lock.token)
-                    await release.wait()
-                return True
-            return False
-
-        holder = asyncio.create_task(hold())
-        _shared.holders[holder] = release
-        holder.add_done_callback(_shared.holders.pop)
-        try:
-            await asyncio.wait([token, holder], return_when=asyncio.FIRST_COMPLETED)
-        except asyncio.CancelledError:
-            holder.cancel()
-            raise
-        return token.result() if token.done() else holder.result() or None
+    async def _acquire(self, name: str, ttl: float, timeout: float, task: Any) -> int | None:
+        return await _shared.locks.acquire(_shared.data_node, name, ttl, timeout, task)
 
     async def release_lock(self, resource_key: str, lock_id: int) -> bool:
         """Returns False if the lock was lost in the meantime."""
-        holder = _shared.locks.get((resource_key, lock_id))
-        if holder is None:
-            return False
-        _shared.holders[holder].set()
-        return await asyncio.shield(holder)
+        return await _shared.locks.release(resource_key, lock_id)
 
 
 class HealthMonitor(_Manager):
     async def enable(self) -> None:
-        await _shared.enable()
+        await _shared.enable(HEALTH_MONITOR_ENABLED=True)
 
     def add_check(self, name: str, check: Callable[[], object], **settings: Any) -> None:
         """See `quorate.Node.add_check`. The check stays when the node restarts."""
-        _shared.node.add_check(name, check, **settings)
-        _shared.checks[name] = lambda node: node.add_check(name, check, **settings)
+        _shared.add_check(Check(name, check, **settings))
 
     async def get_overall_health(self) -> dict[str, Any]:
         health, info = _shared.node.health(), _shared.node.info()

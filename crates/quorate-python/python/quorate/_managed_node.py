@@ -1,0 +1,248 @@
+"""The one node that the managers share."""
+
+import asyncio
+from collections.abc import Mapping
+from typing import Any
+
+from . import _presets, _settings
+from ._checks import Check
+from ._errors import ConfigError, Failed
+from ._log import logger
+from ._managed_locks import ManagedLocks
+from ._managed_role import ManagedRole
+from ._node import Node
+
+#: How long `enable` waits for a leader, or for a primary.
+PATIENCE = 10.0
+
+#: If only the settings enable failover, `FailoverManager.enable` has this long to name the role.
+_ROLE_DELAY = 1.0
+
+_DEFAULTS = {
+    "CLUSTER_ADDRESS": "127.0.0.1",
+    "FAILOVER_MODE": "automatic",
+    "REPLICATION_CONSISTENCY": "quorum",
+}
+
+
+class ManagedNode:
+    """Starts the node at the first `enable`, and applies the settings of later ones to it."""
+
+    def __init__(self) -> None:
+        #: The settings of `configure`, which replace the environment.
+        self._configured: dict[str, Any] | None = None
+        #: The settings of the `enable` calls so far.
+        self._enabled: dict[str, Any] = {}
+        self._running: Node | None = None
+        self._checks: dict[str, Check] = {}
+        self._role: ManagedRole | None = None
+        self._has_served_data = False
+        self._loop: asyncio.AbstractEventLoop | None = None
+        self._changing = asyncio.Lock()
+        self._warned: set[str] = set()
+        self.locks = ManagedLocks()
+
+    @property
+    def node(self) -> Node:
+        if self._running is None:
+            raise Failed("no manager is enabled: await enable() first")
+        return self._running
+
+    @property
+    def data_node(self) -> Node:
+        """The node, for a call that depends on its data directory."""
+        node = self.node
+        self._has_served_data = True
+        return node
+
+    @property
+    def is_primary(self) -> bool:
+        return self._role is not None and self._role.is_primary
+
+    def user_config(self) -> dict[str, Any]:
+        given = _settings.from_environment() if self._configured is None else self._configured
+        return _DEFAULTS | _presets.implied_by(given) | given
+
+    def configure(self, config: Mapping[str, Any]) -> None:
+        _settings.variables(config)
+        self._configured = dict(config)
+        self._enabled = {}
+
+    def add_check(self, check: Check) -> None:
+        self.node._start_check(check)
+        self._checks[check.name] = check
+
+    async def enable(self, default_id: str | None = None, **settings: object) -> None:
+        """Applies the settings that aren't None, and waits for a leader.
+
+        `default_id` names the node if this call starts it, and no setting does.
+        """
+        given = {key: value for key, value in settings.items() if value is not None}
+        # A change that was cancelled halfway could leave failover stopped.
+        await asyncio.shield(self._enable(given, default_id))
+
+    async def shutdown(self) -> None:
+        await asyncio.shield(self._shut_down())
+
+    async def _shut_down(self) -> None:
+        self._enter_loop()
+        async with self._changing:
+            await self._stop()
+            self._enabled = {}
+            self._warned.clear()
+
+    async def _enable(self, settings: dict[str, Any], default_id: str | None) -> None:
+        self._enter_loop()
+        async with self._changing:
+            config = self.user_config()
+            if default_id and self._running is None and "CLUSTER_NODE_ID" not in config:
+                settings["CLUSTER_NODE_ID"] = default_id
+            await self._apply(_build(config | self._enabled | settings))
+            self._enabled |= settings
+            if "FAILOVER_ENABLED" in self._enabled or "FAILOVER_ROLE" in config:
+                self._offer_role(delay=0)
+        await self._wait_until_ready()
+        async with self._changing:
+            if self._running:
+                self._offer_role(_ROLE_DELAY)
+                self._warn_of_surprises()
+
+    async def _apply(self, wanted: Node) -> None:
+        if self._running is None:
+            await self._start(wanted)
+        elif fixed := _changes_that_need_a_restart(self._running.options, wanted.options):
+            self._check_restart(wanted, fixed)
+            logger.warning("restarting the node, because %s has changed", fixed)
+            await self._stop()
+            await self._start(wanted)
+        elif wanted.options != self._running.options:
+            await self._reconfigure(wanted)
+
+    async def _wait_until_ready(self) -> None:
+        node = self.node
+        try:
+            await node.ready(PATIENCE)
+        except Failed as why:
+            async with self._changing:
+                if node is not self._running:
+                    return  # Another call has restarted it or shut it down.
+                if node._open_node().is_stopping():
+                    raise
+            advice = "" if node.info().leader else ". Are a majority of CLUSTER_SEED_NODES running?"
+            logger.warning("%s%s", why, advice)
+
+    def _offer_role(self, delay: float) -> None:
+        if self._role is None and self.node.options["failover.enabled"]:
+            self._role = ManagedRole(self.node._open_node(), delay, lambda: self._loop)
+
+    def _enter_loop(self) -> None:
+        """Each test of a test suite may have an event loop of its own."""
+        loop = asyncio.get_running_loop()
+        if self._loop is None or self._loop is not loop and not self._loop.is_running():
+            self._loop = loop
+            self._changing = asyncio.Lock()
+            if self._running:
+                self._start_checks()
+
+    async def _start(self, node: Node) -> None:
+        self._running = await node
+        logger.info("the node keeps its data in %s", node.options["node.data_dir"])
+        self._start_checks()
+
+    async def _reconfigure(self, wanted: Node) -> None:
+        before = self.node.options
+        await self.node._adopt_options(wanted)
+        after = self.node.options
+        if any(name.startswith("failover.") for name in _changed(before, after)):
+            self._role = None
+        if before["health.enabled"] is False and after["health.enabled"] is not False:
+            self._start_checks()
+
+    def _start_checks(self) -> None:
+        for check in self._checks.values():
+            self.node._start_check(check)
+
+    def _check_restart(self, wanted: Node, changes: str) -> None:
+        if self.locks.is_any_held:
+            raise ConfigError(f"a new {changes} restarts the node: release its locks first")
+        if not self.node.options["cluster.seeds"] and wanted.options["cluster.seeds"]:
+            raise ConfigError(
+                "this node has formed a cluster alone, and can't join another: set "
+                "CLUSTER_SEED_NODES before the first enable(), and use an empty data directory"
+            )
+        directory = self.node.options["node.data_dir"]
+        if self._has_served_data and wanted.options["node.data_dir"] != directory:
+            raise ConfigError(
+                f"these settings would leave the data in {directory} behind: set them before the "
+                "first enable(), or set CLUSTER_DATA_DIR"
+            )
+
+    async def _stop(self) -> None:
+        await self.locks.release_all()
+        node = self._running
+        try:
+            if node:
+                await node.close()
+        finally:
+            self._running = None
+            self._role = None
+            self._has_served_data = False
+
+    def _warn_of_surprises(self) -> None:
+        options = self.node.options
+        nodes = len(self.node.info().nodes)
+        is_pair = nodes == 2 or nodes == 1 and options["ha.preset"] == "simple_failover"
+        if is_pair and options["failover.enabled"]:
+            self._warn_once(
+                "one of two nodes is no majority, so it may not take over after a crash: add a "
+                "third node, or a witness (QUORATE__CLUSTER__WITNESS=true python -m quorate)"
+            )
+        if options["replication.mode"] == "multi_master":
+            self._warn_once(
+                "multi_master applies to the registers, counters and sets of "
+                "ReplicationManager.merged. The keys of DistributedStateManager stay where they "
+                "are: they need a majority, and are linearizable unless consistency is eventual. "
+                "The consistency level applies only to them; use merged.at_level for the others. "
+                "A node with no multi-master data yet writes it once a second node has the mode"
+            )
+        if self.user_config().get("REPLICATION_ENABLED") is False and options["cluster.seeds"]:
+            self._warn_once(
+                "REPLICATION_ENABLED=false has no effect, because the nodes of a cluster always "
+                "replicate: remove CLUSTER_SEED_NODES to run alone"
+            )
+
+    def _warn_once(self, text: str) -> None:
+        if text not in self._warned:
+            self._warned.add(text)
+            logger.warning("%s", text)
+
+
+def _build(config: dict[str, Any]) -> Node:
+    """A node that has not started. It doesn't warn of settings that a later call will use."""
+    config = _settings.with_data_dir(config)
+    options = Node(config=config, failover=False).options
+    if not options["failover.enabled"]:
+        unused = [
+            key for key in config if key.startswith("FAILOVER_") and key != "FAILOVER_ENABLED"
+        ]
+        config = {key: value for key, value in config.items() if key not in unused}
+    if options["health.enabled"]:
+        config.pop("HEALTH_MONITOR_ENABLED", None)
+    # Nothing cancels the code under a manager's lock or role, so a stall must not end them.
+    return Node(config=config, failover=False, max_stall=None)
+
+
+def _changed(before: Mapping[str, Any], after: Mapping[str, Any]) -> list[str]:
+    return [name for name in after if before[name] != after[name]]
+
+
+def _changes_that_need_a_restart(before: Mapping[str, Any], after: Mapping[str, Any]) -> str:
+    def is_applied_live(name: str) -> bool:
+        if name == "health.enabled":
+            return after[name] is not False
+        return name.startswith("failover.") or name in (
+            "replication.mode",
+            "replication.consistency",
+        )
+
+    return ", ".join(name for name in _changed(before, after) if not is_applied_live(name))

@@ -1,0 +1,61 @@
+"""The argument of a plain job function in the asyncio API."""
+
+from collections.abc import Coroutine, Generator
+from typing import Any, NoReturn
+
+from . import _locks, _sync_keys, _sync_locks
+from ._blocking import is_in_event_loop
+from ._keys import Keys
+
+
+class PlainRun(_locks.Run, _sync_locks.Run):
+    """A blocking run, which is async when it is used in an event loop.
+
+    A plain function may only wrap an async one, as `lambda run: send(run, mailer)` or a decorator
+    does. Nothing reveals that before the function has been called with its run.
+    """
+
+    @property
+    def state(self) -> Any:
+        return _EitherKeys(_sync_keys.Keys(self._loan.state), Keys(self._loan.state))
+
+    def ends(self, timeout: float | None = None) -> Any:
+        if is_in_event_loop():
+            return _locks.Run.ends(self, timeout)
+        return _sync_locks.Run.ends(self, timeout)
+
+
+class _EitherKeys:
+    def __init__(self, blocking: Any, awaited: Any) -> None:
+        self._blocking = blocking
+        self._awaited = awaited
+
+    def __getattr__(self, name: str) -> Any:
+        if name == "json":
+            return _EitherKeys(self._blocking.json, self._awaited.json)
+        return getattr(self._awaited if is_in_event_loop() else self._blocking, name)
+
+    def set(self, key: object, value: object) -> Any:
+        if is_in_event_loop():
+            return self._awaited.set(key, value)
+        self._blocking.set(key, value)
+        return Written()
+
+
+class Written(Coroutine[Any, Any, None]):
+    """The result of a blocking `set`: a coroutine that has nothing left to do.
+
+    Programs for release 5b78d025 pass that result to `asyncio.run_coroutine_threadsafe`.
+    """
+
+    def send(self, value: object) -> NoReturn:
+        raise StopIteration
+
+    def throw(self, error: Any, *_: object) -> NoReturn:
+        raise error
+
+    def close(self) -> None:
+        pass
+
+    def __await__(self) -> Generator[Any, None, None]:
+        yield from ()

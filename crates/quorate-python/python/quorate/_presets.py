@@ -1,0 +1,58 @@
+"""Presets for the managers, which spell out what HA_PRESET implies."""
+
+from collections.abc import Mapping
+from typing import Any
+
+
+class _Preset(dict[str, Any]):
+    """Any other setting overrides a preset, on whichever side of `|` it stands."""
+
+    def __ror__(self, other: Any) -> Any:
+        if not isinstance(other, dict):
+            return NotImplemented
+        return {**self, **other, "HA_PRESET": self["HA_PRESET"]}
+
+
+def _preset(name: str, min_nodes: int) -> dict[str, Any]:
+    return _Preset(
+        HA_PRESET=name,
+        HA_STRATEGY="active_passive",
+        HA_MIN_NODES=min_nodes,
+        CLUSTER_ENABLED=True,
+        FAILOVER_ENABLED=True,
+        FAILOVER_MODE="automatic",
+        FAILOVER_FAILURE_THRESHOLD=3,
+        FAILOVER_RECOVERY_WAIT_TIME=60,
+        REPLICATION_ENABLED=True,
+        REPLICATION_MODE="master_slave",
+        REPLICATION_CONSISTENCY="quorum",
+        DISTRIBUTED_STATE_ENABLED=True,
+        HEALTH_MONITOR_ENABLED=True,
+        HEALTH_RECOVERY_ENABLED=True,
+    )
+
+
+PRESETS = {
+    "simple_failover": _preset("simple_failover", min_nodes=2),
+    "full_ha": _preset("full_ha", min_nodes=3),
+    "distributed": _preset("distributed", min_nodes=3),
+}
+
+
+def implied_by(config: Mapping[str, Any]) -> dict[str, Any]:
+    """What the preset that `config` names means beside its other settings."""
+    implied = dict(_named_by(config))
+    implied.pop("HA_STRATEGY", None)
+    if implied and config.get("HA_STRATEGY") == "active_active":
+        implied.update(FAILOVER_ENABLED=False, REPLICATION_MODE="multi_master")
+    return implied
+
+
+def without_implied(config: Mapping[str, Any]) -> dict[str, Any]:
+    """The node expands HA_PRESET itself, and lets it yield to settings that would conflict."""
+    implied = _named_by(config).items()
+    return {key: it for key, it in config.items() if key == "HA_PRESET" or (key, it) not in implied}
+
+
+def _named_by(config: Mapping[str, Any]) -> dict[str, Any]:
+    return PRESETS.get(str(config.get("HA_PRESET")), {})

@@ -1,0 +1,106 @@
+"""The rules for jobs that both APIs share: their settings, and how a run ends."""
+
+import contextvars
+import logging
+import zoneinfo
+from collections.abc import Callable
+from dataclasses import dataclass
+from datetime import UTC, tzinfo
+
+from . import _arguments, _exit, _native
+from ._arguments import seconds
+from ._errors import Failed
+from ._held import HeldRun
+from ._log import logger
+
+#: The run in which the calling code executes.
+_current: contextvars.ContextVar[HeldRun] = contextvars.ContextVar("quorate run")
+
+
+@dataclass(frozen=True)
+class JobSettings:
+    """The arguments of `job`. The native module reads the fields by name."""
+
+    name: str
+    every: float | None = None
+    cron: str | None = None
+    zone: str = "UTC"
+    takeover: float = 10
+    finish_within: float = 10
+    timeout: float | None = None
+    attempts: int | None = None
+
+    def __post_init__(self) -> None:
+        _arguments.text("name", self.name)
+        _arguments.text("zone", self.zone)
+        seconds("takeover", self.takeover)
+        seconds("finish_within", self.finish_within, may_be_zero=True)
+        if self.every is not None and self.cron is not None:
+            raise ValueError("a job takes either every or cron, not both")
+        if self.every is not None:
+            seconds("every", self.every)
+        if self.cron is not None:
+            _native.check_schedule(_arguments.text("cron", self.cron), self.zone)
+        if self.timeout is not None:
+            seconds("timeout", self.timeout)
+        if self.attempts is not None:
+            _arguments.integer("attempts", self.attempts, 1, 2**32 - 1)
+        _exit.finish_jobs_before_pools()
+
+    @property
+    def is_continuous(self) -> bool:
+        return self.every is None and self.cron is None
+
+    def find_zone(self) -> tzinfo:
+        """The schedule has its own zone rules, so only `Run.due` depends on Python's."""
+        if self.cron is None or self.zone.upper() == "UTC":
+            return UTC
+        try:
+            return zoneinfo.ZoneInfo(self.zone)
+        except (zoneinfo.ZoneInfoNotFoundError, ValueError):
+            logger.warning(
+                "run.due of %r is in UTC, because Python doesn't know the time zone %r: check its "
+                "capitals, or install tzdata",
+                self.name,
+                self.zone,
+            )
+            return UTC
+
+
+def context_of(run: HeldRun, starter: contextvars.Context) -> contextvars.Context:
+    """Each run gets its own copy of the context variables of the code that has started the job."""
+    context = starter.copy()
+    context.run(_current.set, run)
+    return context
+
+
+def is_calling(run: HeldRun | None) -> bool:
+    """Whether the caller is part of `run`, and so must not wait for its end."""
+    return run is not None and _current.get(None) is run and not run._loan.is_returned()
+
+
+def conclude(
+    run: HeldRun, error: BaseException | None, finish: Callable[[str | None], None]
+) -> None:
+    """Reports how the function has ended. `finish` is called even if the log raises."""
+    if error is None or is_clean_exit(error):
+        return finish(None)
+    problem = type(error).__name__
+    try:
+        problem = ascii(error)
+        if run.is_ending:
+            level, outcome = logging.WARNING, "was interrupted"
+        else:
+            level, outcome = logging.ERROR, "failed"
+        logger.log(level, "a run of %r %s", run.name, outcome, exc_info=error)
+    finally:
+        finish(problem)
+
+
+def is_clean_exit(error: BaseException) -> bool:
+    """Command-line libraries such as click end with `sys.exit(0)` when they succeed."""
+    return isinstance(error, SystemExit) and error.code in (None, 0)
+
+
+def already_running(name: str) -> Failed:
+    return Failed(f"{name!r} is already running in this process: serve it only once")

@@ -1,0 +1,122 @@
+"""The keys and watches of the blocking client."""
+
+import functools
+from collections.abc import Callable
+from typing import Any, Self
+
+from . import _json, _native
+from ._arguments import Data, data, optional_data
+from ._blocking import refuse_event_loop, wait
+from ._errors import Failed
+from ._watch import Change, Gap, item_of, used_watch
+
+#: How often a waiting watch lets Python handle signals, and notices that it was closed.
+_POLL = 0.05
+
+
+class Keys:
+    """See `quorate.Keys`. The outcome of a write that is interrupted by a signal is unknown."""
+
+    def __init__(self, state: Callable[[], _native.State]) -> None:
+        self._state = state
+
+    @functools.cached_property
+    def json(self) -> "JsonKeys":
+        # Not `self`, because a reference cycle would delay the closing of a dropped client.
+        return JsonKeys(Keys(self._state))
+
+    def get(self, key: Data) -> bytes | None:
+        return self._get(data("key", key), is_dirty=False)
+
+    def get_dirty(self, key: Data) -> bytes | None:
+        return self._get(data("key", key), is_dirty=True)
+
+    def set(self, key: Data, value: Data) -> None:
+        arguments = data("key", key), data("value", value)
+        wait(self._state().set(*arguments))
+
+    def delete(self, key: Data) -> bool:
+        key = data("key", key)
+        return bool(wait(self._state().delete(key)))
+
+    def list(self, prefix: Data = "") -> dict[bytes, bytes]:
+        prefix = data("prefix", prefix)
+        return dict(wait(self._state().list(prefix)))
+
+    def compare_and_swap(self, key: Data, expected: Data | None, new: Data | None) -> bool:
+        swapped, _ = self._swap(key, optional_data("expected", expected), optional_data("new", new))
+        return swapped
+
+    def _get(self, key: bytes, is_dirty: bool) -> bytes | None:
+        value: bytes | None = wait(self._state().get(key, is_dirty))
+        return value
+
+    def _swap(
+        self, key: Data, expected: bytes | None, new: bytes | None
+    ) -> tuple[bool, bytes | None]:
+        key = data("key", key)
+        swapped, current = wait(self._state().compare_and_swap(key, expected, new))
+        return swapped, current
+
+
+class JsonKeys:
+    """See `quorate.JsonKeys`."""
+
+    def __init__(self, keys: Keys) -> None:
+        self._keys = keys
+
+    def get(self, key: Data) -> Any:
+        return _json.decode(self._keys.get(key))
+
+    def get_dirty(self, key: Data) -> Any:
+        return _json.decode(self._keys.get_dirty(key))
+
+    def set(self, key: Data, value: object) -> None:
+        self._keys.set(key, _json.encode(value))
+
+    def delete(self, key: Data) -> bool:
+        return self._keys.delete(key)
+
+    def list(self, prefix: Data = "") -> dict[str, Any]:
+        return _json.decode_all(self._keys.list(prefix))
+
+    def compare_and_swap(self, key: Data, expected: object, new: object) -> bool:
+        value = _json.encode_optional(new)
+        swapped, current = self._keys._swap(key, _json.encode_optional(expected), value)
+        if not swapped and _json.is_same(current, expected):
+            swapped, _ = self._keys._swap(key, current, value)
+        return swapped
+
+
+class Watch:
+    """Yields every change since `with`, in order. An interrupted wait loses nothing."""
+
+    def __init__(self, opening: Callable[[], _native.Call]) -> None:
+        self._opening: Callable[[], _native.Call] | None = opening
+        self._watch: _native.Watch | None = None
+
+    def __enter__(self) -> Self:
+        opening = self._opening
+        if opening is None:
+            raise used_watch()
+        self._opening = None
+        self._watch = wait(opening())
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._watch = None
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> Change | Gap:
+        refuse_event_loop()
+        if self._watch is None:
+            raise Failed("this watch is not open: read it inside `with cluster.watch(..)`")
+        while watch := self._watch:
+            watch.wait(_POLL)
+            if (fields := watch.take()) is None:
+                break
+            if fields:
+                return item_of(fields)
+        raise StopIteration

@@ -1,0 +1,61 @@
+"""The locks of the blocking client."""
+
+import functools
+from collections.abc import Callable
+from typing import ParamSpec, TypeVar
+
+from . import _native
+from ._blocking import refuse_event_loop, wait
+from ._held import HeldLock, HeldRun, used_request
+from ._sync_keys import Keys
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+
+class Lock(HeldLock):
+    """See `quorate.Lock`. Blocking code can't be cancelled, so call `check` between its steps."""
+
+    @functools.cached_property
+    def state(self) -> Keys:
+        """The keys, for writes that take effect only while this lock is held."""
+        return Keys(self._loan.state)
+
+    def ends(self, timeout: float | None = None) -> bool:
+        """Waits until the holder should finish. Returns False if `timeout` passes first."""
+        return self.is_ending or bool(wait(self._ends(timeout)))
+
+
+class Run(Lock, HeldRun):
+    """See `quorate.Run`."""
+
+
+class LockRequest(_native.LockBlock):
+    """Holds a lock during a `with` block, or during each call of a function that it decorates.
+
+    `__exit__` is native, because a signal handler could raise at the start of a Python method.
+    """
+
+    def __init__(self, name: str, call: Callable[[], _native.Call]) -> None:
+        self._name = name
+        self._call = call
+        self._is_used = False
+
+    def __enter__(self) -> Lock:
+        if self._is_used:
+            raise used_request()
+        self._is_used = True
+        refuse_event_loop()
+        try:
+            return Lock(self._name, self._acquire(self._call(), self._name))
+        except BaseException:
+            self._abandon()  # Keep this first: Python checks for signals after each call.
+            raise
+
+    def __call__(self, function: Callable[P, T]) -> Callable[P, T]:
+        @functools.wraps(function)
+        def locked(*args: P.args, **kwargs: P.kwargs) -> T:
+            with LockRequest(self._name, self._call):
+                return function(*args, **kwargs)
+
+        return locked

@@ -1,0 +1,77 @@
+//! Jobs whose work is a Python function.
+
+use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
+
+use pyo3::prelude::*;
+
+use crate::bridge::Call;
+use crate::connection::Connection;
+use crate::loan::Borrower;
+use crate::offer::Offer;
+use crate::state::seconds;
+use crate::value::{CallResult, Raise, Value};
+
+#[derive(Clone, FromPyObject)]
+pub(crate) struct JobSettings {
+    name: String,
+    every: Option<f64>,
+    cron: Option<String>,
+    zone: String,
+    takeover: f64,
+    finish_within: f64,
+    timeout: Option<f64>,
+    attempts: Option<u32>,
+}
+
+#[pyfunction]
+pub(crate) fn check_schedule(cron: &str, zone: &str) -> Result<(), Raise> {
+    quorate_lock::check_schedule(cron, zone).map_err(|why| Raise("ConfigError", why))
+}
+
+pub(crate) fn offer(
+    connection: Arc<Connection>,
+    settings: JobSettings,
+    max_stall: Option<Duration>,
+) -> Call {
+    let state = connection.state();
+    let what = format!("the job {:?}", settings.name);
+    let finish_within = seconds(settings.finish_within);
+    let offer = Offer { connection, what, max_stall, finish_within };
+    offer.call(move |borrower| compete(state.clone(), settings.clone(), borrower))
+}
+
+async fn compete(state: quorate::State, settings: JobSettings, borrower: Borrower) -> CallResult {
+    let JobSettings { name, every, cron, zone, takeover, timeout, attempts, .. } = settings;
+    let mut job = state.job(name).takeover(seconds(takeover)).finish_within(NEVER);
+    if let Some(every) = every {
+        job = job.every(seconds(every));
+    }
+    if let Some(timeout) = timeout {
+        job = job.timeout(seconds(timeout));
+    }
+    if let Some(attempts) = attempts {
+        job = job.attempts(attempts);
+    }
+    let job = job.until(borrower.winds_down());
+    let wait = state.timeout();
+    if let Some(cron) = cron {
+        let work = |run: quorate_lock::Run<_>| {
+            let due = run.due().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64();
+            let key = run.key("");
+            let lent = borrower.clone().lend(run, Some((due, key)), wait);
+            async { Ok(lent.await?) }
+        };
+        job.cron(&cron, &zone).try_run(work).await?;
+    } else {
+        let work = |lock| {
+            let lent = borrower.clone().lend(lock, None, wait);
+            async { Ok(lent.await?) }
+        };
+        job.try_run(work).await?;
+    }
+    Ok(Value::NONE)
+}
+
+/// Python enforces `finish_within`, because dropping a Rust future would release the lock of a working thread.
+const NEVER: Duration = Duration::from_secs(1 << 30);

@@ -1,0 +1,398 @@
+"""The contract of jobs, which is the same for async functions, plain ones and the blocking client."""
+
+import asyncio
+import inspect
+import signal
+
+import quorate
+from support import Case, address, soon, until
+
+# Each defines `serve(**settings)`, which offers `work` until SIGTERM. `cluster` and `job` are global.
+BLOCKING = """
+def serve(**settings):
+    global cluster, job
+    cluster = quorate.sync.connect(bind, timeout=40)
+    job = cluster.job(name, work, **settings)
+    cluster.serve(job)
+"""
+ASYNCIO = """
+def serve(**settings):
+    async def run():
+        global cluster, job
+        async with quorate.connect(bind, timeout=40) as cluster:
+            job = cluster.job(name, work, **settings)
+            await cluster.serve(job)
+    asyncio.run(run())
+"""
+KINDS = ("blocking", "plain", "async")
+
+
+class JobCase(Case):
+    async def asyncSetUp(self):
+        await super().asyncSetUp()
+        self.server = await self.node(failover=False)
+
+    async def worker(self, kind, source):
+        """`source` is async. Without `await` and `async`, it is the same program for threads."""
+        source = inspect.cleandoc(source)
+        if kind != "async":
+            source = source.replace("await asyncio.", "time.").replace("await ", "")
+            source = source.replace("async def", "def")
+        head = BLOCKING if kind == "blocking" else ASYNCIO
+        return await self.program(head + source, bind=self.server.info().address, name=kind)
+
+    async def each_kind(self, check, kinds=KINDS):
+        async with asyncio.TaskGroup() as checks:
+            for kind in kinds:
+                checks.create_task(check(kind))
+
+    async def assert_is_not_repeated(self, name):
+        """The next holder would resume an unfinished run before it starts the one that is due."""
+        dues = asyncio.Queue()
+
+        async def work(run):
+            dues.put_nowait(run.due)
+
+        task = asyncio.create_task(self.server.job(name, work, cron="* * * * * *").run())
+        due = await soon(dues.get())
+        task.cancel()
+        await asyncio.wait([task])
+        self.assertGreater(due.timestamp(), await self.server.json.get(name))
+
+
+class Outcomes(JobCase):
+    async def test_p4_sys_exit_ends_the_run_with_its_code_and_not_the_worker(self):
+        source = """
+            codes = [3, 0]
+            async def work(run):
+                print(run.key(""))
+                if codes:
+                    sys.exit(codes.pop(0))
+            serve(cron="* * * * * *")"""
+
+        async def check(kind):
+            worker = await self.worker(kind, source)
+            failed, retried, later = [await worker.line() for _ in range(3)]
+            self.assertEqual(failed, retried)
+            self.assertNotEqual(retried, later)
+            code, _, errors = await worker.exit(signal.SIGTERM)
+            self.assertEqual((code, errors.count("SystemExit: ")), (0, 1), errors)
+
+        await self.each_kind(check)
+
+    async def test_p4_a_run_is_given_up_after_its_attempts(self):
+        source = """
+            keys = []
+            async def work(run):
+                keys.append(run.key(""))
+                if keys[-1] == keys[0]:
+                    raise ValueError
+                print(keys.count(keys[0]))
+            serve(cron="* * * * * *", attempts=2)"""
+
+        async def check(kind):
+            self.assertEqual(await (await self.worker(kind, source)).line(), "2")
+
+        await self.each_kind(check)
+
+    async def test_p4_a_timeout_fails_the_run_and_fences_its_function(self):
+        source = """
+            runs = []
+            async def work(run):
+                runs.append(run)
+                if len(runs) > 1:
+                    return print("retried")
+                try:
+                    await asyncio.sleep(4)
+                finally:
+                    while await cluster.get(name) is None:
+                        await asyncio.sleep(0.01)
+                    try:
+                        await run.state.set(name, "late")
+                    except quorate.LockLost:
+                        print("fenced", len(runs))
+            serve(every=3600, timeout=1, takeover=600)"""
+
+        async def check(kind):
+            async def retry(run):
+                await run.state.set(kind, "retried elsewhere")
+                raise OSError("back to the worker")
+
+            worker = await self.worker(kind, source)
+            await worker.logs("timed out after 1s")
+            other = asyncio.create_task(self.server.job(kind, retry, every=3600).run())
+            self.assertEqual(await worker.line(), "fenced 1")
+            other.cancel()
+            self.assertEqual(await worker.line(), "retried")
+
+        await self.each_kind(check)
+
+    async def test_p4_an_error_after_ends_is_an_interruption_that_is_not_counted(self):
+        source = """
+            async def work(run):
+                print(run.key(""))
+                await run.ends()
+                raise InterruptedError
+            serve(cron="* * * * * *", attempts=1)"""
+
+        async def check(kind):
+            keys = []
+            for _ in range(2):
+                worker = await self.worker(kind, source)
+                keys.append(await worker.line())
+                self.assertIn("was interrupted", (await worker.exit(signal.SIGTERM))[2])
+            self.assertEqual(*keys)
+
+        await self.each_kind(check)
+
+    async def test_p4_sys_exit_in_a_thread_of_a_subtask_ends_only_that_thread(self):
+        source = """
+            async def work(run):
+                exits = [run.in_thread(sys.exit, code) for code in (0, 2)]
+                print(await asyncio.gather(*exits, return_exceptions=True))
+            serve(every=600)"""
+        worker = await self.worker("async", source)
+        self.assertRegex(await worker.line(), r"\[None, RuntimeError.*exited with 2")
+        await self.succeeds(worker, signal.SIGTERM)
+
+    async def test_p4_a_stray_cancellation_is_a_failure(self):
+        async def work(run):
+            raise asyncio.CancelledError
+
+        with self.assertLogs("quorate", "WARNING") as logs:
+            task = asyncio.create_task(self.server.job("j", work).run())
+            await until(lambda: any("will be retried" in line for line in logs.output))
+        task.cancel()
+        self.assertRegex("".join(logs.output), "(?s)'j' failed.*CancelledError")
+
+
+class Arguments(JobCase):
+    async def test_a_run_has_its_zone_fenced_keys_and_the_context_of_its_starter(self):
+        source = """
+            import contextvars
+            tenant = contextvars.ContextVar("tenant", default="none")
+            def first_request():
+                tenant.set("first request")
+                quorate.sync.connect(bind, timeout=40).get("k")
+            async def work(run):
+                await run.state.json.set(name, [run.due.utcoffset().seconds, tenant.get()])
+                tenant.set("an earlier run")
+                print(await run.state.json.get(name))
+            contextvars.Context().run(first_request)
+            tenant.set("starter")
+            serve(cron="* * * * * *", zone="Asia/Kolkata")"""
+
+        async def check(kind):
+            worker = await self.worker(kind, source)
+            self.assertEqual([await worker.line() for _ in "12"], ["[19800, 'starter']"] * 2)
+
+        await self.each_kind(check)
+
+    async def test_a_plain_function_may_wrap_an_async_one(self):
+        async def write(run, keys):
+            self.assertIsInstance(run, quorate.Run)
+            self.assertFalse(await run.ends(0))
+            await keys.json.set(run.name, await run.in_thread(int, "7"))
+            written.add(run.name)
+            await run.ends()
+
+        def hands_over(run):
+            asyncio.run_coroutine_threadsafe(run.state.json.set(run.name, 6), loop).result()
+            asyncio.run(run.state.set(run.name, "7"))
+            written.add(run.name)
+
+        written = set()
+        loop = asyncio.get_running_loop()
+        jobs = [
+            self.server.job("hands over", hands_over),
+            self.server.job("returns", lambda run: write(run, run.state)),
+            self.server.job("own loop", lambda run: asyncio.run(write(run, run.state))),
+        ]
+        task = asyncio.create_task(self.server.serve(*jobs))
+        await until(lambda: len(written) == 3)
+        task.cancel()
+        await soon(asyncio.wait([task]))
+        self.assertEqual(await self.server.json.list(), dict.fromkeys(written, 7))
+
+
+class Shutdown(JobCase):
+    async def test_p7_the_exit_finishes_a_run_that_uses_pools_once(self):
+        source = """
+            def work(run):
+                run.state.json.set(name, run.due.timestamp())
+                began.set()
+                run.ends()
+                time.sleep(0.5)
+                from concurrent import futures
+                for kind in (futures.ThreadPoolExecutor, futures.ProcessPoolExecutor):
+                    with kind(1) as pool:
+                        print(pool.submit(abs, -1).result())
+            began = threading.Event()
+            if name == "blocking":
+                quorate.sync.connect(bind, timeout=40).job(name, work, cron="* * * * * *").start()
+            else:
+                cluster = quorate.connect(bind, timeout=40)
+                loop = asyncio.new_event_loop()
+                loop.run_until_complete(cluster)
+                loop.create_task(cluster.job(name, work, cron="* * * * * *").run())
+                threading.Thread(target=loop.run_forever, daemon=True).start()
+            began.wait()"""
+
+        async def check(kind):
+            self.assertEqual(await self.succeeds(await self.worker(kind, source)), "1\n1\n")
+            await self.assert_is_not_repeated(kind)
+
+        await self.each_kind(check, ["blocking", "plain"])
+
+    async def test_p7_the_end_of_the_event_loop_leaves_the_outcome_to_the_thread(self):
+        source = """
+            def work(run):
+                run.state.json.set("j", run.due.timestamp())
+                began.set()
+                run.ends()
+                time.sleep(0.5)
+            began = threading.Event()
+            async def main():
+                cluster = await quorate.connect(bind, timeout=40)
+                asyncio.create_task(cluster.job("j", work, cron="* * * * * *").run())
+                await asyncio.to_thread(began.wait)"""
+        await self.succeeds(await self.program(source, bind=self.server.info().address))
+        await self.assert_is_not_repeated("j")
+
+    async def test_p7_jobs_continue_while_another_thread_keeps_the_process_alive(self):
+        source = """
+            def rest():
+                threading.main_thread().join()
+                for _ in range(2):
+                    ran.clear()
+                    ran.wait()
+                print("still running")
+            ran = threading.Event()
+            quorate.sync.connect(bind, timeout=40).job(name, lambda run: ran.set(), every=0.1).start()
+            threading.Thread(target=rest).start()"""
+        worker = await self.worker("blocking", source)
+        self.assertEqual(await self.succeeds(worker), "still running\n")
+
+    async def test_p7_a_run_that_closes_its_client_does_not_wait_for_itself(self):
+        source = """
+            async def work(run):
+                await run.state.json.set(name, run.due.timestamp())
+                if name == "blocking":
+                    job.stop()
+                await cluster.close()
+            serve(cron="* * * * * *", finish_within=600)"""
+
+        async def check(kind):
+            await self.succeeds(await self.worker(kind, source))
+            await self.assert_is_not_repeated(kind)
+
+        await self.each_kind(check, ["blocking", "async"])
+
+    async def test_p7_serve_leaves_a_function_behind_that_hangs(self):
+        source = """
+            def work(run):
+                print("working")
+                time.sleep(600)
+            serve(every=1, finish_within=0)
+            print("served")"""
+
+        async def check(kind):
+            worker = await self.worker(kind, source)
+            await worker.line()
+            code, output, errors = await worker.exit(signal.SIGTERM)
+            self.assertEqual((code, output), (0, "served\n"))
+            self.assertIn("leaving it behind", errors)
+
+        await self.each_kind(check, ["blocking", "plain"])
+
+    async def test_p7_sigterm_ends_a_process_that_a_run_would_keep_alive(self):
+        source = """
+            import concurrent.futures, contextlib, re, sqlite3
+            name = "{way}"
+            async def work(run):
+                print("working")
+                if name == "blocks the loop":
+                    time.sleep(600)
+                if name == "holds the GIL":
+                    re.match("(a+)+b", "a" * 99)
+                if name == "waits in C":
+                    databases = [sqlite3.connect("db", timeout=600) for _ in "12"]
+                    [database.execute("begin exclusive") for database in databases]
+                if name == "hangs in a pool":
+                    concurrent.futures.ThreadPoolExecutor().submit(time.sleep, 600).result()
+                while name == "ignores cancellation":
+                    with contextlib.suppress(asyncio.CancelledError):
+                        await asyncio.sleep(600)
+            serve(every=1, finish_within=0)"""
+
+        async def check(way):
+            kind = "blocking" if way in in_threads else "async"
+            worker = await self.worker(kind, source.format(way=way))
+            await worker.line()
+            code, _, errors = await worker.exit(signal.SIGTERM)
+            self.assertEqual(code, 128 + signal.SIGTERM, errors)
+            self.assertIn("exiting now", errors)
+
+        in_threads = ["hangs in a pool", "holds the GIL"]
+        on_the_loop = ["blocks the loop", "waits in C", "ignores cancellation"]
+        await self.each_kind(check, in_threads + on_the_loop)
+
+    async def test_p7_the_exit_ends_although_a_run_hangs_in_a_pool(self):
+        source = """
+            from concurrent.futures import ThreadPoolExecutor
+            def work(run):
+                ThreadPoolExecutor().submit(lambda: began.set() or time.sleep(600)).result()
+            began = threading.Event()
+            quorate.sync.connect(bind, timeout=40).job(name, work, finish_within=0).start()
+            began.wait()"""
+        code, _, errors = await (await self.worker("blocking", source)).exit()
+        self.assertEqual((code, "exiting now" in errors), (1, True), errors)
+
+    async def test_p7_a_program_may_go_on_after_a_signal_and_is_ended_by_the_next(self):
+        source = """
+            async def work(run):
+                print("working")
+                await run.ends()
+            serve(finish_within=0)
+            async def work(run):
+                await asyncio.sleep(11)  # The first signal would have ended a stuck process by now.
+                print("still working")
+                time.sleep(600)
+            serve(finish_within=0)"""
+        worker = await self.worker("async", source)
+        await worker.line()
+        worker.process.send_signal(signal.SIGINT)
+        self.assertEqual(await worker.line(), "still working")
+        self.assertEqual((await worker.exit(signal.SIGTERM))[0], 128 + signal.SIGTERM)
+
+    async def test_p4_a_job_starts_again_after_close_but_never_beside_its_last_run(self):
+        source = """
+            def work(run):
+                runs.append(run)
+                go.wait()
+            def wait_for(count):
+                while len(runs) < count:
+                    time.sleep(0.01)
+            runs, go = [], threading.Event()
+            cluster = quorate.sync.connect(bind, timeout=40)
+            job = cluster.job(name, work, every=0.1, timeout=0.5, finish_within=0).start().start()
+            wait_for(1)
+            runs[0].ends()
+            cluster.close()
+            job.start()
+            time.sleep(4)  # Long enough for a retry.
+            print(len(runs))
+            go.set()
+            wait_for(2)"""
+        self.assertEqual(await self.succeeds(await self.worker("blocking", source)), "1\n")
+
+    async def test_a_job_may_start_before_its_node(self):
+        source = """
+            ran = threading.Event()
+            quorate.sync.connect(bind, timeout=0.5).job("j", lambda run: ran.set()).start()
+            ran.wait()"""
+        bind = address()
+        worker = await self.program(source, bind=bind)
+        self.assertIn(b"can't connect", await soon(worker.process.stderr.readline()))
+        await self.node("n2", bind=bind)
+        await self.succeeds(worker)

@@ -1,0 +1,83 @@
+"""The programs of the manual and of `examples/python`."""
+
+import asyncio
+import importlib.util
+import re
+import signal
+from pathlib import Path
+
+from support import Case, address, fetch
+
+ROOT = Path(__file__).parents[3]
+EXAMPLES = ROOT / "examples/python"
+BLOCKS = re.findall(r"```python\n(.*?)```", (ROOT / "docs/PYTHON.md").read_text(), re.DOTALL)
+
+
+def block_with(word):
+    [block] = [it for it in BLOCKS if word in it]
+    return block
+
+
+class Manual(Case):
+    def need(self, *modules):
+        for module in modules:
+            if not importlib.util.find_spec(module):
+                self.skip_loudly(f"{module} is not installed")
+
+    async def assert_visits_count(self, web, visits):
+        pages = await asyncio.gather(*(fetch(f"http://{web}/") for _ in range(visits)))
+        self.assertEqual(sorted(map(int, pages)), list(range(1, visits + 1)))
+
+    async def test_gunicorn_counts_under_a_lock_and_runs_a_job_once_per_due_time(self):
+        self.need("gunicorn")
+        node, web = await self.node(), address()
+        options = ["--preload", "--workers=3", f"--bind={web}", f"--pythonpath={EXAMPLES}"]
+        server = await self.python(
+            *["-m", "gunicorn", *options, f"--config={EXAMPLES}/web.py", "web:app"],
+            CLUSTER_SEED_NODES=node.info().address,
+            HOME=self.directory,
+        )
+        dues = [await server.line() for _ in range(3)]
+        await self.assert_visits_count(web, 300)
+        dues += (await self.succeeds(server, signal.SIGTERM)).splitlines()
+        self.assertEqual(len(dues), len(set(dues)), dues)
+
+    async def test_the_programs_of_the_manual_run(self):
+        blocks = [it for it in BLOCKS if it not in (block_with("FastAPI"), block_with("pytest"))]
+        self.assertGreaterEqual(len(blocks), 4)
+        for source in [*blocks, (EXAMPLES / "service.py").read_text()]:
+            with self.subTest(source):
+                await self.asyncSetUp()
+                bind = (await self.node()).info().address if "connect(" in source else address()
+                source = source.replace("127.0.0.1:7946", bind)
+                program = await self.python("-c", source, CLUSTER_PORT=bind.partition(":")[2])
+                await program.line()
+                await self.succeeds(program, signal.SIGTERM if ".serve(" in source else None)
+
+    async def test_the_fastapi_app_counts_and_shuts_down_with_one_worker_or_several(self):
+        self.need("fastapi", "uvicorn")
+        embedded = block_with("FastAPI").replace("127.0.0.1:7946", address())
+        client = f"node = quorate.connect({(await self.node()).info().address!r})"
+        connected = re.sub("node = quorate.Node.*", client, embedded)
+        for workers, source in [(1, embedded), (2, connected)]:
+            Path(self.directory, "shop.py").write_text(source)
+            web = address()
+            options = [f"--workers={workers}", f"--port={web.partition(':')[2]}", "--no-access-log"]
+            server = await self.python("-m", "uvicorn", *options, "shop:app")
+            self.assertEqual(await server.line(), "visits so far: None")
+            # The port is open before the workers start, but a single process opens it last.
+            for _ in range(workers):
+                await server.logs("startup complete" if workers > 1 else "Uvicorn running")
+            await self.assert_visits_count(web, 30)
+            _, output, errors = await server.exit(signal.SIGTERM)
+            self.assertEqual(output, "")
+            self.assertEqual(errors.count("Application shutdown complete"), workers, errors)
+            self.assertNotIn("Traceback", errors)
+
+    async def test_the_pytest_example_passes(self):
+        self.need("pytest", "pytest_asyncio")
+        Path(self.directory, "test_shop.py").write_text(block_with("pytest"))
+        program = await self.python("-m", "pytest", f"--basetemp={self.directory}/tmp")
+        code, output, _ = await program.exit()
+        self.assertEqual(code, 0, output)
+        self.assertIn("2 passed", output)
