@@ -269,6 +269,7 @@ class Shutdown(JobCase):
                 print("still running")
             ran = threading.Event()
             quorate.sync.connect(bind, timeout=40).job(name, lambda run: ran.set(), every=0.1).start()
+            ran.wait()
             threading.Thread(target=rest).start()"""
         worker = await self.worker("blocking", source)
         self.assertEqual(await self.succeeds(worker), "still running\n")

@@ -198,11 +198,13 @@ class Managers(Case):
             await asyncio.gather(cluster.enable(), refused(state.enable("n7"), "CLUSTER_NODE_ID"))
             await state.set_state("k", 1)
             await refused(cluster.enable(port=int(other.partition(":")[2])), "leave the data")
-            stopping = asyncio.create_task(shutdown())
-            await asyncio.wait([stopping], timeout=0.001)
-            stopping.cancel()
-            await state.enable()
-            assert await state.get_state("k") == 1"""
+            for turns in range(1, 10):
+                stopping = asyncio.create_task(shutdown())
+                for _ in range(turns):
+                    await asyncio.sleep(0)
+                stopping.cancel()
+                await state.enable()
+                assert await state.get_state("k") == 1"""
         await self.succeeds(await self.start(body))
 
     async def test_enable_raises_once_the_node_has_failed(self):
