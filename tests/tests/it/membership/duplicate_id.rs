@@ -58,8 +58,11 @@ fn a_copied_data_directory_starts_only_after_its_original_has_stopped() {
         cluster.until(|| is_there(&others, &id, &here, first));
     }
 
-    // After the original has stopped, the copy may take its place.
+    // After the original has stopped, the copy may take its place. The original is no longer among its seeds: an
+    // announce to it would race with the peers' refusal below, and could stop the copy instead.
     cluster.kill(node);
+    let seeds = [1, 2].map(|step| cluster.cluster_address((node + step) % 3)).join(",");
+    let flags = ["--seeds".to_owned(), seeds];
     duplicate.start_node_with(node, &flags).expect("the process starts");
     let copied = duplicate.client(node);
     let second = wait_until(PATIENCE, || boot(&copied)).expect("the process starts");
@@ -67,13 +70,16 @@ fn a_copied_data_directory_starts_only_after_its_original_has_stopped() {
     let there = duplicate.cluster_address(node).to_owned();
     // The copy lacks entries that it had acknowledged, which its peers remember. So the node
     // restarts and joins as after the loss of its disk.
+    let has_restarted = || duplicate.log(node).contains("restarting, to join").then_some(());
+    assert!(wait_until(PATIENCE, has_restarted).is_some(), "{}", duplicate.log(node));
     let seen = wait_until(PATIENCE, || is_there(&others, &id, &there, boot(&copied)?));
     assert!(seen.is_some(), "{}\n{}", cluster.logs(), duplicate.log(node));
     duplicate.until(|| copied.put("k", "w").ok());
 
     // Now the original is the duplicate.
     cluster.start_node(node).expect("the process starts");
-    let status = exit_of(&mut cluster, node);
-    assert_eq!(status.code(), Some(67), "{}", cluster.log(node));
+    let status = cluster.daemon(node).expect("the process runs").wait_exit(PATIENCE);
+    let code = status.and_then(|status| status.code());
+    assert_eq!(code, Some(67), "{}\n--- the copy ---\n{}", cluster.logs(), duplicate.log(node));
     duplicate.until(|| copied.probe("/readyz").then_some(()));
 }
