@@ -207,8 +207,10 @@ class Interrupts(Case):
     async def test_p3_no_signal_at_a_random_moment_strands_a_lock(self):
         source = """
             import random, signal
-            def expire(*_):
-                raise Limit
+            def expire(_, frame):
+                # A signal may arrive after its timer was cancelled, outside of the `try` below.
+                if frame.f_back:
+                    raise Limit
             signal.signal(signal.SIGALRM, expire)
             began = time.monotonic()
             for _ in range(50):
