@@ -76,6 +76,11 @@ class Switches(ManagedCase):
             ),
             ({"HA_STRATEGY": "active_active"}, "failover.enable()", "HA_STRATEGY"),
             (
+                PHASE5_PRESETS["full_ha"] | {"HA_STRATEGY": "active_active"},
+                "replication.enable('master_slave')",
+                "HA_STRATEGY",
+            ),
+            (
                 {"HA_STRATEGY": "active_passive"},
                 "replication.enable('multi_master')",
                 "HA_STRATEGY",

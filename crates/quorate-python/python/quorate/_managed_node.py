@@ -18,6 +18,14 @@ PATIENCE = 10.0
 #: If only the settings enable failover, `FailoverManager.enable` has this long to name the role.
 _ROLE_DELAY = 1.0
 
+_FAILOVER_SETTINGS = (
+    "FAILOVER_ROLE",
+    "FAILOVER_MODE",
+    "FAILOVER_FAILURE_THRESHOLD",
+    "FAILOVER_HEALTH_CHECK_INTERVAL",
+    "FAILOVER_RECOVERY_WAIT_TIME",
+)
+
 _DEFAULTS = {
     "CLUSTER_ADDRESS": "127.0.0.1",
     "FAILOVER_MODE": "automatic",
@@ -97,7 +105,7 @@ class ManagedNode:
             config = self.user_config()
             if default_id and self._running is None and "CLUSTER_NODE_ID" not in config:
                 settings["CLUSTER_NODE_ID"] = default_id
-            await self._apply(_build(config | self._enabled | settings))
+            await self._apply(_build(config, self._enabled | settings))
             self._enabled |= settings
             if "FAILOVER_ENABLED" in self._enabled or "FAILOVER_ROLE" in config:
                 self._offer_role(delay=0)
@@ -199,11 +207,9 @@ class ManagedNode:
             )
         if options["replication.mode"] == "multi_master":
             self._warn_once(
-                "multi_master applies to the registers, counters and sets of "
-                "ReplicationManager.merged. The keys of DistributedStateManager stay where they "
-                "are: they need a majority, and are linearizable unless consistency is eventual. "
-                "The consistency level applies only to them; use merged.at_level for the others. "
-                "A node with no multi-master data yet writes it once a second node has the mode"
+                "multi_master applies to ReplicationManager.merged, whose writes are eventual "
+                "unless you use at_level. The keys of DistributedStateManager stay where they are: "
+                "they need a majority, and are linearizable unless their consistency is eventual"
             )
         if self.user_config().get("REPLICATION_ENABLED") is False and options["cluster.seeds"]:
             self._warn_once(
@@ -217,19 +223,19 @@ class ManagedNode:
             logger.warning("%s", text)
 
 
-def _build(config: dict[str, Any]) -> Node:
+def _build(given: dict[str, Any], enabled: dict[str, Any]) -> Node:
     """A node that has not started. It doesn't warn of settings that a later call will use."""
-    config = _settings.with_data_dir(config)
-    options = Node(config=config, failover=False).options
+    config = _settings.with_data_dir(_presets.without_implied(given) | enabled)
+    # As an option, so that an argument of `enable` never counts as implied by the preset.
+    preset = {"ha.preset": config.pop("HA_PRESET", None)}
+    options = Node(config=config, options=preset, failover=False).options
     if not options["failover.enabled"]:
-        unused = [
-            key for key in config if key.startswith("FAILOVER_") and key != "FAILOVER_ENABLED"
-        ]
-        config = {key: value for key, value in config.items() if key not in unused}
+        for key in _FAILOVER_SETTINGS:
+            config.pop(key, None)
     if options["health.enabled"]:
         config.pop("HEALTH_MONITOR_ENABLED", None)
     # Nothing cancels the code under a manager's lock or role, so a stall must not end them.
-    return Node(config=config, failover=False, max_stall=None)
+    return Node(config=config, options=preset, failover=False, max_stall=None)
 
 
 def _changed(before: Mapping[str, Any], after: Mapping[str, Any]) -> list[str]:
@@ -240,9 +246,6 @@ def _changes_that_need_a_restart(before: Mapping[str, Any], after: Mapping[str, 
     def is_applied_live(name: str) -> bool:
         if name == "health.enabled":
             return after[name] is not False
-        return name.startswith("failover.") or name in (
-            "replication.mode",
-            "replication.consistency",
-        )
+        return name.startswith(("failover.", "replication.mode", "replication.consistency"))
 
     return ", ".join(name for name in _changed(before, after) if not is_applied_live(name))
