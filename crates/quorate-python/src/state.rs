@@ -167,8 +167,8 @@ impl State {
             let held = async {
                 let lock = state.within(seconds(wait)).lock(name, seconds(ttl)).await?;
                 let lend = async |lock| {
-                    // A block has no error to report.
-                    let _ = borrower.lend(lock, None, timeout).await;
+                    // A clone, because `Loan::released` returns when the last one is dropped. A block has no error.
+                    let _ = borrower.clone().lend(lock, None, timeout).await;
                     returned.notify_one();
                 };
                 lock.run(lend).await.ok_or(LockError::Lost)

@@ -132,8 +132,15 @@ class Data(ManagedCase):
 
         killed = time.monotonic()
         await n3.kill()
-        self.assertGreater(await n1("state.acquire_lock('b', timeout_seconds=25)"), second)
+        third = await n1("state.acquire_lock('b', timeout_seconds=25)")
+        self.assertGreater(third, second)
         self.assertGreater(time.monotonic() - killed, 2)
+
+        # A release returns only when others can have the lock, so it waits for a majority.
+        await n2.kill()
+        began = time.monotonic()
+        await n1(f"state.release_lock('b', {third})")
+        self.assertGreater(time.monotonic() - began, 1)
 
     async def test_a_cluster_forms_only_with_its_minimum_of_nodes(self):
         n1, n2, _ = await self.members(HA_MIN_NODES=2)
