@@ -1,5 +1,7 @@
 //! Lease renewal and retries on tokio. Drives a [`Lease`] before it is used, while it is held, and when it is released.
 
+use std::future::poll_fn;
+use std::task::Poll;
 use std::time::Duration;
 
 use quorate_core::{BootClock, Clock as _, Instant, Lease, Unanswered};
@@ -127,12 +129,17 @@ where
 /// Returns when the boot clock has reached the moment `until` in the newest value of `leased`. This is cancel safe.
 pub async fn reached<T>(mut leased: watch::Receiver<T>, until: impl Fn(&T) -> Instant) {
     loop {
-        let left = until(&leased.borrow_and_update()).since(BootClock.now());
+        let end = until(&leased.borrow_and_update());
+        let left = end.since(BootClock.now());
         if left.is_zero() {
             return;
         }
+        // After a pause, a response may wake the holder's task before its timer has fired.
+        let has_passed =
+            poll_fn(|_| if BootClock.now() >= end { Poll::Ready(()) } else { Poll::Pending });
         tokio::select! {
             biased;
+            () = has_passed => {}
             // Tokio's timers stop in suspend, so read the clock often.
             () = sleep(left.min(SLEEP_MAX)) => {}
             Ok(()) = leased.changed() => {}

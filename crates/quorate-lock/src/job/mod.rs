@@ -154,7 +154,7 @@ impl<S: LockService + Clone + 'static> Job<S> {
     ///
     /// - `Ok` means that the run is finished.
     /// - An error, a panic or a [timeout](Self::timeout) is recorded as a failure, and releases the lock. The retry has a
-    ///   new token, and goes to another node if there is one. The pauses double from 1 s to 5 minutes.
+    ///   new token, and the other nodes get a head start for it. The pauses double from 1 s to 5 minutes.
     /// - When [`Lock::ends`] returns, finish soon. An error then means that the run was interrupted: it is not counted,
     ///   and the next holder resumes it.
     /// - If the lock is lost, or the [time to finish](Self::finish_within) is over, the future is dropped. Tasks and

@@ -182,6 +182,11 @@ pub enum Outcome {
 }
 
 impl Record {
+    /// Whether the newest run in the history did not succeed.
+    pub(super) fn last_run_was_unsuccessful(&self) -> bool {
+        self.history.first().is_some_and(|past| past.outcome != Outcome::Succeeded)
+    }
+
     /// Reads a record, and fills in what an older holder has left out.
     pub(super) fn parse(text: &[u8]) -> serde_json::Result<Self> {
         let mut record: Self = serde_json::from_slice(text)?;

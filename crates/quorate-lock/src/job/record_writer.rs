@@ -146,22 +146,29 @@ impl<S: LockService> RecordWriter<S> {
         if on_refusal == OnRefusal::Fail {
             check_storable(&text)?;
         }
-        // This key comes first, so that an older release never repeats a run that the record shows as finished.
-        if let Some(last_run_key) = known.last_run_key
-            && last_run_key.done != record.done
-        {
-            let key = reserved_names::job_last_run(&self.store.job);
-            let done = record.done.to_string().into_bytes();
-            let version = self
-                .replace(&key, last_run_key.version, &done, OnConflict::Fail, OnRefusal::Retry)
-                .await?;
-            known.last_run_key = Some(LastRunKey { done: record.done, version });
+        // After a success this key comes first, so that an older release never repeats a run that the record shows as
+        // finished. Otherwise it comes last, because a successor takes a key that is ahead of the record for a success.
+        let done = record.done;
+        if !record.last_run_was_unsuccessful() {
+            self.write_last_run_key(&mut known, done).await?;
         }
         let key = reserved_names::job_record(&self.store.job);
         let on_conflict = OnConflict::OverwriteOwnRecord { holder: record.holder };
         known.version = self.replace(&key, known.version, &text, on_conflict, on_refusal).await?;
         known.record = record;
+        self.write_last_run_key(&mut known, done).await?;
         Ok(result)
+    }
+
+    /// Does nothing if the job has no such key, or the key is current.
+    async fn write_last_run_key(&self, known: &mut Known, done: u64) -> Result<(), RecordError> {
+        let Some(last) = known.last_run_key.filter(|last| last.done != done) else { return Ok(()) };
+        let key = reserved_names::job_last_run(&self.store.job);
+        let text = done.to_string().into_bytes();
+        let version =
+            self.replace(&key, last.version, &text, OnConflict::Fail, OnRefusal::Retry).await?;
+        known.last_run_key = Some(LastRunKey { done, version });
+        Ok(())
     }
 
     /// Replaces `version` of `key` with `text`, and retries until the outcome is known. Returns the new version.

@@ -153,10 +153,15 @@ impl Rules {
                 let schedule = Some(format!("{PERIODIC}{period:?}"));
                 let was_periodic =
                     record.schedule.as_ref().is_none_or(|it| it.starts_with(PERIODIC));
+                let mut last_run_began = last_run_began;
+                if was_periodic && record.last_run_was_unsuccessful() && record.done > 0 {
+                    // The holder may have crashed before it could bring the separate key up to date.
+                    last_run_began = last_run_began.max(Some(record.done));
+                }
                 let is_unchanged =
                     record.schedule == schedule && last_run_began == Some(record.done);
                 if was_periodic && last_run_began.is_some_and(|began| began != record.done) {
-                    // The holder crashed between its two writes, or an older release has run the job.
+                    // The holder crashed between the two writes of a success, or an older release has run the job.
                     self.end_run(&mut record, Outcome::Succeeded, now);
                 }
                 // If a clock that was ahead has dated the last run, the period counts from the first takeover since.

@@ -3,6 +3,7 @@
 #[cfg(feature = "cron")]
 mod commands;
 mod conformance;
+mod crashes;
 mod failures;
 mod jobs;
 mod locks;
