@@ -90,6 +90,11 @@ pub use deprecated::*;
 pub use fault_injection::buggify::{buggify, should_diverge};
 #[cfg(feature = "rare")]
 pub use fault_injection::buggify::{buggify_counts, enable_buggify, inject_divergence};
+#[doc(hidden)]
+pub use fault_injection::limit::limit;
+#[cfg(feature = "rare")]
+#[doc(hidden)]
+pub use fault_injection::limit::shrink_limits;
 #[cfg(feature = "mutants")]
 pub use fault_injection::mutants::{choose_mutant, chosen_mutant, mutant_active, mutant_reached};
 pub use id::{BootEpoch, ClusterId, DiskId, Epoch, InvalidNodeId, LogId, LogIndex, NodeId, Term};
@@ -123,6 +128,18 @@ pub use trim_setting::bare;
 /// until a test turns them on, but a production build should not contain them.
 pub const HAS_FAULT_SWITCHES: bool =
     cfg!(any(feature = "mutants", feature = "rare", feature = "simulated"));
+
+/// Whether this thread is running a simulated process.
+#[doc(hidden)]
+#[inline]
+#[must_use]
+#[cfg_attr(not(feature = "simulated"), expect(clippy::missing_const_for_fn))]
+pub fn is_simulated() -> bool {
+    #[cfg(feature = "simulated")]
+    return system::simulated::of_machine(|_| ()).is_some();
+    #[cfg(not(feature = "simulated"))]
+    false
+}
 
 /// Evaluates to `true` only if the `mutants` feature is enabled and the named seeded bug is selected.
 ///

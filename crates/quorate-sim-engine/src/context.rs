@@ -1,11 +1,12 @@
 //! [`Context`]: the requests, timers and counters that a [`World`](crate::World) can use during a
 //! run.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use quorate_core::Rng;
 
 use crate::fault_kind::{FaultCounts, FaultKind, FaultSet};
+use crate::order::Order;
 use crate::seat::{Seat, SeatSet};
 use crate::trace::event::TraceKind;
 
@@ -21,6 +22,7 @@ pub struct Context<R> {
     pub(crate) disturbed_until: u64,
     pub(crate) asks: Vec<ClientMessage<R>>,
     pub(crate) timers: Vec<(u64, u64)>,
+    pub(crate) orders: VecDeque<Order>,
     pub(crate) tally: Tally,
     /// Trace records of the world, if a trace is recorded.
     pub(crate) notes: Option<Vec<TraceKind>>,
@@ -113,6 +115,7 @@ impl<R> Context<R> {
             disturbed_until: 0,
             asks: Vec::new(),
             timers: Vec::new(),
+            orders: VecDeque::new(),
             tally: Tally::default(),
             notes: None,
         }
@@ -168,6 +171,12 @@ impl<R> Context<R> {
     /// Calls [`crate::World::timer`] with `token` after `nanos` nanoseconds.
     pub fn after(&mut self, nanos: u64, token: u64) {
         self.timers.push((self.time.saturating_add(nanos), token));
+    }
+
+    /// Has the engine carry out `order` after the current event.
+    #[doc(hidden)]
+    pub fn order(&mut self, order: Order) {
+        self.orders.push_back(order);
     }
 
     /// Counts the start of an operation; `operation` is its kind, as an index into

@@ -1,18 +1,15 @@
 //! [`hunt()`]: runs plans until one fails, and minimises that plan.
 
-use std::fmt;
-
 use crate::context::Tally;
-use crate::fault_kind::FaultKind;
 use crate::minimise::{Minimised, Minimiser};
 use crate::plan::Plan;
 use crate::report::Report;
 use crate::sim::Sim;
 use crate::timeline::Timeline;
-use crate::trace::event::{OperationOutcome, TraceEvent, TraceKind};
+use crate::trace::event::TraceEvent;
 use crate::world::World;
 
-/// The result of [`hunt()`]. Its `Display` text is a summary.
+/// The result of [`hunt()`]. Its `Display` text is a report, which begins with the verdict.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Hunt<O> {
     /// How many plans were run.
@@ -46,8 +43,8 @@ impl<O> Found<O> {
     }
 }
 
-/// Runs each plan in a new world until one violates an invariant. Minimises that plan and records
-/// the trace of its run.
+/// Runs each plan in a new world until one violates an invariant. Minimises that plan, records
+/// the trace of its run, and writes that to `target/sim`.
 ///
 /// # Panics
 ///
@@ -124,7 +121,10 @@ where
             let small = Minimiser::new(run).runs_max(RUNS_MAX).minimise(&whole);
             let small = small.expect("a failing plan must fail again: the world depends on something other than its plan");
             let trace = Sim::new(world(&small.plan), &small.plan).with_trace().run_caught().0.trace;
-            hunt.found = Some(Found { whole, small, trace });
+            let found = Found { whole, small, trace };
+            // Without the files, the report only doesn't name them.
+            let _ = found.save(None);
+            hunt.found = Some(found);
             break;
         }
     }
@@ -148,68 +148,5 @@ impl<O> Hunt<O> {
         self.events += report.events;
         self.nanos += u128::from(report.nanos);
         self.tally.add(&report.tally);
-    }
-}
-
-/// How many trace records the summary shows.
-const TAIL: usize = 20;
-
-/// How many earlier operations with an unknown outcome it shows, because those often cause a failure.
-const UNKNOWN_MAX: usize = 5;
-
-impl<O> fmt::Display for Hunt<O> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let hours = self.nanos as f64 / 3.6e12;
-        writeln!(f, "{} runs, {hours:.1} simulated hours, {} events", self.runs, self.events)?;
-        let struck = FaultKind::supported().filter(|kind| self.tally.faults.of(*kind) > 0);
-        let struck = struck
-            .map(|kind| format!("{} ({}) {}", kind.name(), kind.id(), self.tally.faults.of(kind)));
-        write!(f, "faults: {}", struck.collect::<Vec<_>>().join(", "))?;
-        if !self.tally.coverage.is_empty() {
-            let covered = self.tally.coverage.iter().map(|(what, count)| format!("{what} {count}"));
-            write!(f, "\ncoverage: {}", covered.collect::<Vec<_>>().join(", "))?;
-        }
-        match &self.found {
-            Some(found) => write!(f, "\n{found}"),
-            None => write!(f, "\nno invariant was violated"),
-        }
-    }
-}
-
-impl<O> fmt::Display for Found<O> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { whole, small, trace } = self;
-        writeln!(f, "seed {} violated an invariant: {}", whole.seed, small.violation)?;
-        let part = &small.plan;
-        write!(
-            f,
-            "minimised: nodes {} -> {}, faults {} -> {}, operations {} -> {}; faults and last records:",
-            whole.nodes,
-            part.nodes,
-            whole.faults.len(),
-            part.faults.len(),
-            whole.operations.len(),
-            part.operations.len()
-        )?;
-        let (earlier, last) = trace.split_at(trace.len().saturating_sub(TAIL));
-        let is_unknown = |event: &TraceEvent| {
-            matches!(event.what, TraceKind::Ended { outcome: OperationOutcome::Unknown, .. })
-        };
-        let mut unknown_left = earlier.iter().filter(|event| is_unknown(event)).count();
-        for event in earlier {
-            let is_shown = if is_unknown(event) {
-                unknown_left -= 1;
-                unknown_left < UNKNOWN_MAX
-            } else {
-                matches!(event.what, TraceKind::FaultBegan { .. } | TraceKind::LeftOut { .. })
-            };
-            if is_shown {
-                write!(f, "\n{event}")?;
-            }
-        }
-        for event in last {
-            write!(f, "\n{event}")?;
-        }
-        Ok(())
     }
 }

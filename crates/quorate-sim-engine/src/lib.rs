@@ -41,11 +41,13 @@ mod deprecated;
 mod effects;
 mod event_queue;
 pub mod exhaust;
+mod failure_report;
 mod fault_kind;
 mod hunt;
 pub mod machine;
 mod minimise;
 mod network;
+mod order;
 mod plan;
 mod report;
 mod seat;
@@ -83,6 +85,8 @@ pub use world::{Answer, Boot, BootRefused, Halt, Input, Program, Request, Violat
 #[doc(hidden)]
 pub mod internal {
     pub use crate::clock::LocalClock;
+    pub use crate::order::Order;
+    pub use crate::plan::STOP_LASTING;
     pub use crate::trace::hash::digest;
     pub use crate::trace::recorder::shorten;
     pub use crate::world::random_majority;

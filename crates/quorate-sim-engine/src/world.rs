@@ -7,7 +7,7 @@ use quorate_storage::SimDisk;
 
 use crate::context::Context;
 use crate::effects::Effects;
-use crate::plan::Fault;
+use crate::plan::{Fault, STOP_LASTING};
 use crate::seat::{Seat, SeatSet};
 use crate::trace::event::{Carrier, Label, Observation, TraceEvent};
 
@@ -79,7 +79,7 @@ pub enum Input<'a, R> {
         /// out.
         refused: bool,
     },
-    /// The process is asked to shut down. It is stopped 200 ms later.
+    /// The process is asked to shut down. It is stopped 200 ms later, unless its world allows more time.
     Stop,
     /// All records synced so far are durable.
     Persisted,
@@ -165,6 +165,18 @@ pub trait World {
         boot: Boot,
         out: &mut Effects<Answer<Self>>,
     ) -> Result<Self::Program, BootRefused>;
+
+    /// Whether `seat` begins without a process, until the world orders a start.
+    #[doc(hidden)]
+    fn is_vacant(&self, _seat: Seat) -> bool {
+        false
+    }
+
+    /// How many nanoseconds a process gets to shut down.
+    #[doc(hidden)]
+    fn stop_within(&self) -> u64 {
+        STOP_LASTING
+    }
 
     /// A client begins the operation with number `index` of the plan.
     fn operation(&mut self, _index: u32, _op: &Self::Operation, _cx: &mut Context<Request<Self>>) {}

@@ -6,6 +6,7 @@ use tracing::field::Empty;
 
 use super::State;
 use super::link::Link;
+use super::writes::record_value;
 use crate::caller::into_key::IntoKey;
 use crate::protocol::answer::{Found, NotDone};
 use crate::protocol::failure::Failure;
@@ -99,11 +100,15 @@ impl<L: Link> State<L> {
             key = key(),
             attempts = 1,
             outcome = Empty,
-            revision = Empty
+            revision = Empty,
+            value = Empty
         );
         let found = self.link.read(query, level, wait).instrument(span.clone()).await;
         span.record("outcome", if found.is_ok() { "ok" } else { "failed" });
         span.record("revision", found.as_ref().ok().map(|(_, revision)| revision.0));
+        if let Ok((Found::Item(item), _)) = &found {
+            record_value(&span, item.as_ref().map(|item| &item.value));
+        }
         found
     }
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_core::is_simulated;
 use tracing::field::Empty;
 use tracing::{Instrument as _, Span};
 
@@ -97,14 +98,27 @@ pub(super) fn write_span(op: &Op) -> Span {
         Op::Lock(op) => op.name().map(tracing::field::debug),
         op => op.key_write().map(|write| tracing::field::debug(write.key)),
     };
-    tracing::debug_span!(
+    let span = tracing::debug_span!(
         "quorate.write",
         op = op_name(op),
         key = key(),
         attempts = 1,
         outcome = Empty,
-        revision = Empty
-    )
+        revision = Empty,
+        value = Empty,
+        swapped = Empty
+    );
+    if let Some(write) = op.key_write() {
+        record_value(&span, write.value);
+    }
+    span
+}
+
+/// Adds the value to the timeline of a simulation. Real logs never get it, because it may be a secret.
+pub(super) fn record_value(span: &Span, value: Option<&Bytes>) {
+    if is_simulated() {
+        span.record("value", value.map(|value| &value[..]));
+    }
 }
 
 pub(super) fn record_outcome(span: &Span, ran: &Result<Ran, impl WriteFailure>) {
@@ -116,6 +130,9 @@ pub(super) fn record_outcome(span: &Span, ran: &Result<Ran, impl WriteFailure>) 
     let revision = ran.as_ref().ok().and_then(|ran| ran.reply.revision());
     span.record("outcome", outcome);
     span.record("revision", revision.map(|revision| revision.0));
+    if let Ok(Ran { reply: Reply::Swapped { swapped, .. }, .. }) = ran {
+        span.record("swapped", swapped);
+    }
 }
 
 /// The name of an operation in a span.

@@ -163,7 +163,7 @@ pub enum Corruption {
 }
 
 /// The time for a clean shutdown: 200 ms.
-pub(crate) const STOP_LASTING: u64 = 200_000_000;
+pub const STOP_LASTING: u64 = 200_000_000;
 
 impl Fault {
     /// The kind of this fault.

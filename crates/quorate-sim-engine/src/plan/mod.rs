@@ -8,8 +8,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::seat::Seat;
-pub(crate) use fault::STOP_LASTING;
-pub use fault::{Corruption, Fault, MemberAct};
+pub use fault::{Corruption, Fault, MemberAct, STOP_LASTING};
 pub use latency::Latency;
 pub use target::{CrashPoint, Direction, DiskLoss, PartitionShape, Target};
 

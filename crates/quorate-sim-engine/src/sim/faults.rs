@@ -6,7 +6,7 @@ use super::Sim;
 use super::node::{Cut, Starved};
 use crate::event_queue::Event;
 use crate::fault_kind::{FaultKind, FaultSet};
-use crate::plan::{CrashPoint, Direction, DiskLoss, Fault, PartitionShape, STOP_LASTING, Target};
+use crate::plan::{CrashPoint, Direction, DiskLoss, Fault, PartitionShape, Target};
 use crate::seat::{Seat, SeatSet};
 use crate::trace::event::TraceKind;
 use crate::world::{Input, Program, World};
@@ -274,7 +274,8 @@ impl<W: World> Sim<'_, W> {
     /// Asks the process to shut down, and schedules its end for when the grace period is over.
     fn request_stop(&mut self, seat: Seat, down: u64) {
         let life = self.nodes[seat.index()].life;
-        self.queue.add(self.time + STOP_LASTING, Event::Stopped { seat, life, down });
+        let deadline = self.time.saturating_add(self.world.stop_within());
+        self.queue.add(deadline, Event::Stopped { seat, life, down });
         self.context.mark("a process was asked to stop");
         if !self.nodes[seat.index()].is_paused() {
             self.step(seat, |program, now, out| program.input(now, Input::Stop, out));
@@ -348,10 +349,10 @@ impl<W: World> Sim<'_, W> {
     }
 
     /// Applies all active faults to the network.
-    fn apply_network_faults(&mut self) {
+    pub(super) fn apply_network_faults(&mut self) {
         let plan = self.plan;
         let all = self.seats();
-        self.network.clear();
+        self.clear_network();
         for place in 0..self.active.len() {
             let Active { index, seat } = self.active[place];
             match &plan.faults[index as usize].fault {
@@ -382,6 +383,16 @@ impl<W: World> Sim<'_, W> {
             }
         }
         self.release_held();
+    }
+
+    /// Removes all network faults, except the partition that the world has ordered.
+    fn clear_network(&mut self) {
+        self.network.clear();
+        if !self.partitioned.is_empty() {
+            self.network.holds = true;
+            let others = self.seats().minus(self.partitioned);
+            self.cut_between(self.partitioned, others, Direction::Both);
+        }
     }
 
     fn cut_along(
@@ -447,7 +458,7 @@ impl<W: World> Sim<'_, W> {
         }
         self.clock_faults = FaultSet::NONE;
         self.mark_active();
-        self.network.clear();
+        self.clear_network();
         for seat in self.seats().iter() {
             let node = &mut self.nodes[seat.index()];
             node.disk.set_capacity(None);

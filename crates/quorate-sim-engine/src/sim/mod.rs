@@ -6,6 +6,7 @@ mod disk;
 mod faults;
 mod messages;
 mod node;
+mod orders;
 mod process;
 mod streams;
 mod tracing;
@@ -45,6 +46,8 @@ pub struct Sim<'a, W: World> {
     /// Messages held back until a partition ends.
     held: Vec<Message>,
     active: Vec<Active>,
+    /// The seats that the world has partitioned from the others.
+    partitioned: SeatSet,
     /// The kinds of clock faults that were injected. They last until the calm phase.
     clock_faults: FaultSet,
     /// Whether a fault of the plan may restore an older copy of a disk.
@@ -132,6 +135,7 @@ impl<'a, W: World> Sim<'a, W> {
             answers: Slots::new(),
             held: Vec::new(),
             active: Vec::new(),
+            partitioned: SeatSet::NONE,
             clock_faults: FaultSet::NONE,
             keeps_images: plan.faults.iter().any(|planned| planned.fault.restores_disk()),
             effects: Effects::new(),
@@ -185,6 +189,7 @@ impl<'a, W: World> Sim<'a, W> {
 
     fn schedule(&mut self) {
         for seat in (0..self.plan.nodes).map(Seat) {
+            self.nodes[seat.index()].is_gone = self.world.is_vacant(seat);
             self.queue.add(0, Event::Restart { seat, life: 0 });
         }
         let faults = self.plan.faults.iter().enumerate();
@@ -227,6 +232,10 @@ impl<'a, W: World> Sim<'a, W> {
             self.trace.mix(time);
             self.handle_event(event);
             self.carry_out_requests();
+            if !self.context.orders.is_empty() {
+                self.carry_out_orders();
+                self.carry_out_requests();
+            }
             if self.violation.is_some() {
                 break;
             }

@@ -17,6 +17,8 @@ pub(super) struct Node<P> {
     /// How many processes have started on this node.
     pub(super) life: u32,
     pub(super) disk: SimDisk,
+    /// The node's own disk, while `disk` is one that its process has mounted.
+    pub(super) own_disk: Option<SimDisk>,
     pub(super) stage: DiskStage,
     /// Whether records wait to be written.
     pub(super) disk_wanted: bool,
@@ -41,7 +43,7 @@ pub(super) struct Node<P> {
     pub(super) fails_reading: bool,
     /// A copy of the disk at the start of the current process, if a fault may restore one.
     pub(super) image: Option<DiskImage>,
-    /// Down for the rest of the run.
+    /// Down for the rest of the run, unless the world orders a start.
     pub(super) is_gone: bool,
 }
 
@@ -77,6 +79,7 @@ impl<P> Node<P> {
             program: None,
             life: 0,
             disk: SimDisk::new(),
+            own_disk: None,
             stage: DiskStage::Idle,
             disk_wanted: false,
             stalled_until: 0,

@@ -209,6 +209,9 @@ impl<W: World> Sim<'_, W> {
             DiskStage::Idle | DiskStage::Write => {}
         }
         let node = &mut self.nodes[seat.index()];
+        if let Some(own) = node.own_disk.take() {
+            node.disk = own;
+        }
         node.stage = DiskStage::Idle;
         node.disk_wanted = false;
         node.wake_at = u64::MAX;

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::plan::Plan;
 use crate::trace::event::{DiskWork, TraceEvent, TraceKind};
+use crate::trace::story::story;
 
 /// A run to be rendered: see [`Timeline::to_html`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,6 +40,13 @@ impl<'a> Timeline<'a> {
             replay: "",
             trace,
         }
+    }
+
+    /// Renders the run as text, with one line for each event.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn to_text(&self) -> String {
+        story(self.trace).into_iter().map(|line| line.text + "\n").collect()
     }
 
     /// Renders the run as one self-contained HTML file: a lane per node with its faults, messages,

@@ -104,6 +104,8 @@ pub enum TraceKind {
     LeftOut { seat: Seat, text: String },
     /// An invariant is violated. `seat` is the node that violated it, if there is one.
     Violated { invariant: String, message: String, seat: Option<Seat> },
+    /// The options that are on in this run.
+    Options { names: Vec<String> },
     /// Any other event, as text.
     Note { text: String },
 }
@@ -275,6 +277,8 @@ impl fmt::Display for TraceKind {
             Self::Violated { invariant, message, .. } => {
                 write!(f, "VIOLATED {invariant}: {message}")
             }
+            Self::Options { names } if names.is_empty() => f.write_str("All options are off."),
+            Self::Options { names } => write!(f, "Options: {}.", names.join(", ")),
             Self::LeftOut { text, .. } | Self::Note { text } => f.write_str(text),
         }
     }

@@ -5,3 +5,4 @@ pub(crate) mod event;
 pub(crate) mod fault_text;
 pub(crate) mod hash;
 pub(crate) mod recorder;
+pub(crate) mod story;

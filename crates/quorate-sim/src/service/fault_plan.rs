@@ -6,14 +6,23 @@ use quorate_sim_engine::{
     SeatSet, Swarm, Target,
 };
 
+use super::options::Options;
+
 /// The settings of a test that affect its plans.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Shape {
     pub(super) processes: u8,
     pub(super) clients: u8,
     /// How long the faults last, in nanoseconds; `None` for 5 to 30 s.
     pub(super) lasting: Option<u64>,
+    /// How long the run may go on after the faults; `None` for 30 s.
+    pub(super) settling: Option<u64>,
+    /// The time between SIGTERM and SIGKILL; `None` for 200 ms.
+    pub(super) stop_within: Option<u64>,
     pub(super) has_correct_clocks: bool,
+    /// Whether the outside world starts the processes, so that most seats are vacant.
+    pub(super) is_directed: bool,
+    pub(super) options: Options,
 }
 
 /// The bits of [`Plan::variant`]. Without any, faults aim at the process that called the outside world last.
@@ -23,12 +32,18 @@ pub(super) enum Variant {
     AimsAtHolder = 2,
     WrongClocks = 4,
     Bootstrap = 8,
+    /// All datagrams are lost from [`datagram_loss_begins`] until the faults end.
+    NoDatagrams = 16,
 }
 
 impl Variant {
     pub(super) const fn is_in(self, plan: &Plan<()>) -> bool {
         plan.variant & self as u64 != 0
     }
+}
+
+pub(super) fn datagram_loss_begins(plan: &Plan<()>) -> u64 {
+    Rng::stream(plan.seed, "datagram loss").below(plan.calm_at / 2 + 1)
 }
 
 impl Shape {
@@ -48,10 +63,14 @@ impl Shape {
             gap: (gap, gap.saturating_mul(10)),
             ..Swarm::default()
         };
-        let mut plan = Plan { rare: false, nodes: self.seats(), ..swarm.plan(seed) };
+        let mut plan = Plan { nodes: self.seats(), ..swarm.plan(seed) };
+        plan.calm_lasting = self.settling.unwrap_or(plan.calm_lasting);
         let mut rng = Rng::stream(seed, "calls");
         for planned in &mut plan.faults {
             self.adapt(planned, &mut rng);
+            if self.is_directed {
+                aim_at_a_running_process(&mut planned.fault);
+            }
             // A sync that has begun stays stalled even after the faults end, so the stall must end by then.
             if let Fault::Stall { lasting, .. } = &mut planned.fault {
                 *lasting = plan.calm_at.saturating_sub(planned.at).min(*lasting);
@@ -70,19 +89,25 @@ impl Shape {
             | (u64::from(clocks) * Variant::WrongClocks as u64)
             | (u64::from(rng.chance(150_000)) * Variant::Bootstrap as u64);
         if rng.chance(250_000) {
-            // A rolling deployment.
-            let mut at = rng.below(plan.calm_at);
-            for seat in (0..processes).map(Seat) {
-                let down = rng.below(SECOND);
-                plan.faults.push(PlannedFault {
-                    at,
-                    fault: Fault::Restart { target: Target::Seat(seat), down },
-                });
-                at += down + rng.between(SECOND / 2, 3 * SECOND);
-            }
+            self.add_rolling_restart(&mut plan, &mut rng);
         }
+        if rng.chance(100_000) {
+            plan.variant |= Variant::NoDatagrams as u64;
+        }
+        plan.rare = rng.chance(300_000);
+        plan.variant |= self.options.draw(seed);
         plan.faults.sort_by_key(|planned| planned.at);
         plan
+    }
+
+    fn add_rolling_restart(self, plan: &mut Plan<()>, rng: &mut Rng) {
+        let mut at = rng.below(plan.calm_at);
+        for seat in (0..self.processes).map(Seat) {
+            let down = rng.below(SECOND);
+            let fault = Fault::Restart { target: Target::Seat(seat), down };
+            plan.faults.push(PlannedFault { at, fault });
+            at += down + rng.between(SECOND / 2, 3 * SECOND);
+        }
     }
 
     fn adapt(self, PlannedFault { at, fault }: &mut PlannedFault, rng: &mut Rng) {
@@ -124,6 +149,26 @@ impl Shape {
             }
             _ => {}
         }
+    }
+}
+
+/// A fault that names a seat would mostly hit a vacant one.
+const fn aim_at_a_running_process(fault: &mut Fault) {
+    if let Fault::Crash { target, .. }
+    | Fault::Cut { target, .. }
+    | Fault::Restart { target, .. }
+    | Fault::Pause { target, .. }
+    | Fault::Reset { target, .. }
+    | Fault::Drift { target, .. }
+    | Fault::Suspend { target, .. }
+    | Fault::Stall { target, .. }
+    | Fault::Partition {
+        shape: PartitionShape::One { target } | PartitionShape::Bridge { target, .. },
+        ..
+    } = fault
+        && matches!(target, Target::Seat(_))
+    {
+        *target = Target::Follower;
     }
 }
 

@@ -1,9 +1,11 @@
 //! [`Machine`]: the clock, the network and the disk of a simulated process.
 
+use std::cell::Cell;
 use std::net::{IpAddr, Ipv4Addr};
+use std::rc::Rc;
 
 use quorate_core::{Instant, Lane, Rng, SimulatedMachine};
-use quorate_sim_engine::{Boot, Copies, Effects, Input, Seat};
+use quorate_sim_engine::{Boot, Copies, Effects, Input, Seat, SeatSet};
 use quorate_tokio::{Heard, Sent, SimulatedHost};
 
 use super::wall_clock::WallClock;
@@ -14,6 +16,19 @@ pub(super) struct Machine {
     clock: SimulatedMachine,
     pub(super) wall: WallClock,
     pub(super) host: SimulatedHost,
+    pub(super) surroundings: Rc<Surroundings>,
+    /// The vacant addresses that this machine knows to refuse connections.
+    refusing: SeatSet,
+}
+
+/// What the world shares with all machines of a run.
+#[derive(Debug, Default)]
+pub(super) struct Surroundings {
+    /// The process that is hit by the faults that target the leader.
+    pub(super) active: Cell<Option<Seat>>,
+    pub(super) loses_datagrams: Cell<bool>,
+    /// The vacant addresses that refuse connections.
+    pub(super) refusing: Cell<SeatSet>,
 }
 
 /// The address of a machine.
@@ -29,18 +44,27 @@ const fn seat(address: IpAddr) -> Option<Seat> {
 }
 
 impl Machine {
-    pub(super) fn new(boot: &Boot, wall: WallClock) -> Self {
+    pub(super) fn new(boot: &Boot, wall: WallClock, surroundings: Rc<Surroundings>) -> Self {
         let rng = Rng::stream(boot.seed, "machine");
         let clock = SimulatedMachine { now: boot.now, since_1970: wall.since_1970(boot.now), rng };
         Self {
             clock,
             wall,
             host: SimulatedHost::new(address(boot.seat)).with_disk(boot.disk.clone()),
+            surroundings,
+            refusing: SeatSet::NONE,
         }
     }
 
     /// Runs a part of the process at `now`.
     pub(super) fn run<T>(&mut self, now: Instant, process: impl FnOnce() -> T) -> T {
+        let refusing = self.surroundings.refusing.get();
+        if refusing != self.refusing {
+            for seat in refusing.minus(self.refusing).iter() {
+                self.host.hear(address(seat), Heard::Lost { refused: true });
+            }
+            self.refusing = refusing;
+        }
         self.clock.now = now;
         self.clock.since_1970 = self.wall.since_1970(now);
         self.clock.run(|| self.host.run(process))
@@ -52,7 +76,9 @@ impl Machine {
             Input::Message { from, bytes } => (from, Heard::Segment(bytes)),
             Input::Datagram { from, bytes } => (from, Heard::Datagram(bytes)),
             Input::PeerConnected(peer) => (peer, Heard::Reachable),
-            Input::PeerLost { peer, refused } => (peer, Heard::Lost { refused }),
+            Input::PeerLost { peer, refused } => {
+                (peer, Heard::Lost { refused: refused || self.refusing.contains(peer) })
+            }
             Input::Persisted => {
                 let host = self.host.clone();
                 return self.run(now, || host.report());
@@ -82,6 +108,7 @@ impl Machine {
                         out.send(to, Lane::Urgent, Copies::AtMostOnce, |buffer| *buffer = bytes);
                     }
                 }
+                Sent::Datagram { .. } if self.surroundings.loses_datagrams.get() => {}
                 Sent::Datagram { to, bytes } => {
                     if let Some(to) = seat(to) {
                         out.datagram(to, |buffer| *buffer = bytes);

@@ -7,7 +7,7 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 use std::{panic, thread};
 
-use quorate_core::{choose_mutant, chosen_mutant};
+use quorate_core::{choose_mutant, chosen_mutant, shrink_limits};
 use quorate_sim_engine::{
     Found, Goal, Hunt, Minimised, Minimiser, Plan, Report, Seat, Sim, TraceEvent, Violation,
 };
@@ -32,6 +32,42 @@ pub(super) fn search(
     plan: Arc<dyn Fn(u64) -> Plan<()> + Send + Sync>,
     checks_coverage: bool,
 ) -> Hunt<()> {
+    let plans = {
+        let plan = Arc::clone(&plan);
+        seeds.map(move |seed| plan(seed))
+    };
+    let hunt = supervise(test, move |runner| runner.hunt(plans, checks_coverage));
+    let hunt = hunt.unwrap_or_else(|progress| {
+        let found = unreduced(plan(progress.seed), endless_loop(progress), 0, Vec::new());
+        Hunt { runs: progress.runs, found: Some(found), ..Hunt::default() }
+    });
+    if let Some(found) = &hunt.found {
+        // Without the files, the report only doesn't name them.
+        let _ = found.save(found.small.plan.to_toml().ok().as_deref());
+    }
+    hunt
+}
+
+/// Runs `plan`, and reports a failure as it is.
+pub(super) fn run_once(test: Test, plan: Plan<()>, is_traced: bool) -> Report {
+    let seed = plan.seed;
+    let report = supervise(test, move |runner| {
+        runner.watch.run(seed);
+        let report = runner.run(&plan, if is_traced { Run::Traced } else { Run::Plain });
+        Report { trace: readable(report.trace), ..report }
+    });
+    report.unwrap_or_else(|progress| Report {
+        seed,
+        violation: Some(endless_loop(progress)),
+        ..Report::default()
+    })
+}
+
+/// Does `work` in a thread of its own. The error is its progress, if a step of a process doesn't end.
+fn supervise<T: Send + 'static>(
+    test: Test,
+    work: impl FnOnce(Runner<'_>) -> T + Send + 'static,
+) -> Result<T, Progress> {
     assert!(
         test.shape.processes > 0 && test.shape.seats() <= Seat::COUNT_MAX,
         "a simulation has 1 to 64 processes"
@@ -42,12 +78,10 @@ pub(super) fn search(
     let worker = {
         let watch = Arc::clone(&watch);
         let mutant = chosen_mutant();
-        let plan = Arc::clone(&plan);
-        let plans = seeds.map(move |seed| plan(seed));
         let work = move || {
             choose_mutant(mutant.as_deref());
             let _observing = tracing::subscriber::set_default(watch.log.clone());
-            drop(sender.send(Runner { test: &test, watch: &watch }.hunt(plans, checks_coverage)));
+            drop(sender.send(work(Runner { test: &test, watch: &watch })));
         };
         thread::Builder::new().name("simulation".to_owned()).spawn(work)
     };
@@ -57,7 +91,7 @@ pub(super) fn search(
     let mut reducing = 0_u32;
     loop {
         match result.recv_timeout(POLL_INTERVAL) {
-            Ok(hunt) => return hunt,
+            Ok(result) => return Ok(result),
             Err(RecvTimeoutError::Disconnected) => {
                 let ended = worker.join().expect_err("a thread without a result has panicked");
                 panic::resume_unwind(ended);
@@ -79,7 +113,7 @@ pub(super) fn search(
                 }
                 if stuck_polls == STUCK_POLLS_MAX {
                     // The thread cannot be stopped. It ends with the test program.
-                    return stuck(progress, plan(progress.seed));
+                    return Err(progress);
                 }
             }
         }
@@ -126,7 +160,8 @@ impl Runner<'_> {
         let has = |what: &str| hunt.tally.coverage.contains_key(what);
         // A start may fail only after a long timeout.
         let calm_at = if has(EXITS) { 60 * SECOND } else { 10 * SECOND };
-        let calm = Plan { faults: Vec::new(), variant: 0, calm_at, ..plan };
+        let variant = self.test.shape.options.draw(plan.seed);
+        let calm = Plan { faults: Vec::new(), variant, rare: false, calm_at, ..plan };
         let report = self.run(&calm, Run::Rehearsal);
         let idle = if self.test.allows_idle {
             None
@@ -146,6 +181,7 @@ impl Runner<'_> {
 
     fn run(&self, plan: &Plan<()>, kind: Run) -> Report {
         self.watch.log.begin_run(kind != Run::Plain);
+        shrink_limits(self.test.shape.options.on_in(plan));
         let world = ServiceWorld::new(self.test, self.watch, plan, kind == Run::Rehearsal);
         let mut sim = Sim::new(world, plan);
         if kind != Run::Plain {
@@ -190,23 +226,33 @@ impl Runner<'_> {
                 Report::default()
             }
         };
-        // The minimiser knows only the list of faults.
-        let mut simple = whole.clone();
-        for variant in [Variant::WrongClocks, Variant::Bootstrap] {
-            let without = Plan { variant: simple.variant & !(variant as u64), ..simple.clone() };
-            let broken = |plan| run(plan).violation.map(|it| it.invariant);
-            if self.test.minimise_runs > 0
-                && variant.is_in(whole)
-                && broken(&without) == broken(whole)
-            {
-                simple = without;
-            }
-        }
+        let simple = self.simplify(whole, run);
         let small =
             Minimiser::new(run).runs_max(self.test.minimise_runs).goal(GOAL).minimise(&simple)?;
         let last = self.traced(&small.plan);
         let fails = last.violation.is_some_and(|it| it.invariant == small.violation.invariant);
         fails.then_some((small, last.trace))
+    }
+
+    /// Turns off the options and variants that a failure doesn't need. The minimiser knows only the list of faults.
+    fn simplify(&self, whole: &Plan<()>, run: impl Fn(&Plan<()>) -> Report) -> Plan<()> {
+        let mut simple = whole.clone();
+        if self.test.minimise_runs == 0 {
+            return simple;
+        }
+        let broken = |plan: &Plan<()>| run(plan).violation.map(|it| it.invariant);
+        let wanted = broken(whole);
+        let options = self.test.shape.options;
+        let option_bits = options.on_in(whole).into_iter().map(|name| options.bit(name));
+        let variants = [Variant::WrongClocks, Variant::Bootstrap, Variant::NoDatagrams];
+        let variant_bits = variants.into_iter().filter(|it| it.is_in(whole)).map(|it| it as u64);
+        for bit in option_bits.chain(variant_bits) {
+            let without = Plan { variant: simple.variant & !bit, ..simple.clone() };
+            if broken(&without) == wanted {
+                simple = without;
+            }
+        }
+        simple
     }
 }
 
@@ -226,15 +272,12 @@ fn is_same(one: &Report, other: &Report) -> bool {
 }
 
 /// Describes a step that does not end.
-fn stuck(progress: Progress, plan: Plan<()>) -> Hunt<()> {
-    let Progress { runs, seat, .. } = progress;
-    let violation = progress.threads().unwrap_or_else(|| {
-        let name = seat.map_or_else(|| "a process".to_owned(), |seat| seat.to_string());
+fn endless_loop(progress: Progress) -> Violation {
+    progress.threads().unwrap_or_else(|| {
+        let name = progress.seat.map_or_else(|| "a process".to_owned(), |seat| seat.to_string());
         let text = format!("{name} runs without ever waiting: look for a loop without `.await`");
         Violation::new("endless loop", text)
-    });
-    let found = unreduced(plan, violation, 0, Vec::new());
-    Hunt { runs, found: Some(found), ..Hunt::default() }
+    })
 }
 
 /// Reports a violation with the original plan, without minimising it.

@@ -11,6 +11,7 @@ use quorate_sim_engine::Seat;
 use quorate_storage::SimDisk;
 use quorate_tokio::SimulatedHost;
 
+use super::fault_plan::{Shape, Variant};
 use super::host::address;
 use super::outside::{Calls, Outside};
 use super::subscriber::Log;
@@ -18,31 +19,34 @@ use super::world::BOOTSTRAPS;
 
 /// A simulated process, as its service sees it.
 pub struct Me<S> {
+    pub(super) setting: Setting,
+    pub(super) calls: Arc<Calls<S>>,
+}
+
+/// The machine of a process, and its place in the run.
+#[derive(Clone)]
+pub(super) struct Setting {
     pub(super) seat: Seat,
     pub(super) seed: u64,
-    /// The number of processes.
-    pub(super) nodes: u8,
-    /// The number of processes, including the clients.
-    pub(super) seats: u8,
-    /// Whether the nodes form their cluster by themselves.
-    pub(super) bootstraps: bool,
+    pub(super) shape: Shape,
+    /// The [`variant`](quorate_sim_engine::Plan::variant) of the plan.
+    pub(super) variant: u64,
     pub(super) host: SimulatedHost,
     pub(super) disk: SimDisk,
-    pub(super) calls: Arc<Calls<S>>,
 }
 
 impl<S> Me<S> {
     /// The number of this process, from 0. It stays the same after a restart.
     #[must_use]
     pub const fn index(&self) -> usize {
-        self.seat.index()
+        self.setting.seat.index()
     }
 
     /// A seed for the random numbers of this process. It changes with every restart, and is the same when a run is
     /// replayed.
     #[must_use]
     pub const fn seed(&self) -> u64 {
-        self.seed
+        self.setting.seed
     }
 
     /// Starts the node of this process with the configuration that `main` uses.
@@ -60,47 +64,81 @@ impl<S> Me<S> {
     #[expect(clippy::missing_panics_doc, reason = "the name of a seat is a node id")]
     pub fn builder(&self, mut config: Config) -> NodeBuilder {
         let id = |seat: Seat| NodeId::new(&seat.to_string()).expect("its name is a node id");
-        config.node.id = Some(id(self.seat));
-        config.node.data_dir = None;
+        let processes = self.setting.shape.processes;
+        self.place(&mut config, id(self.setting.seat));
         // A node that has lost its memory can rejoin only if the members name their disks, as a bootstrap does.
-        let bootstraps =
-            self.bootstraps || config.replication.durability == quorate::Durability::Memory;
+        let bootstraps = self.setting.variant & Variant::Bootstrap as u64 != 0
+            || config.replication.durability == quorate::Durability::Memory;
         if bootstraps {
             Log::count(BOOTSTRAPS);
         }
-        let cluster = &mut config.cluster;
-        cluster.address = address(self.seat);
-        cluster.insecure = true;
-        cluster.advertise = None;
-        cluster.tls_ca = None;
-        cluster.tls_cert = None;
-        cluster.tls_key = None;
-        cluster.port = PORT;
-        cluster.seeds = if self.nodes > 1 { self.seeds() } else { Vec::new() };
+        config.cluster.seeds = if processes > 1 { self.seeds() } else { Vec::new() };
         if bootstraps {
-            cluster.min_nodes = Some(self.nodes.into());
+            config.cluster.min_nodes = Some(processes.into());
         }
-        // Keep the files small, so that nodes take and transfer snapshots.
-        config.storage = StorageConfig { segment_bytes: 64 << 10, compact_bytes: 32 << 10 };
-        let members = Configuration::of_voters((0..self.nodes).map(|seat| id(Seat(seat))));
-        let builder = Node::builder(config).disk(self.disk.attach());
+        let members = Configuration::of_voters((0..processes).map(|seat| id(Seat(seat))));
+        let builder = Node::builder(config).disk(self.setting.disk.attach());
         if bootstraps {
             return builder;
         }
         builder.initial_members(ClusterId(1), members).initial_format(quorate_core::newest_format())
     }
 
+    /// A builder for a node with a name and a disk of your choice, as a pod has. With it, the processes are a pool of
+    /// addresses, on which the outside world can schedule rollouts.
+    ///
+    /// The node uses this machine's address, and a power failure of this process hits `disk`. Unlike with
+    /// [`builder`](Self::builder), `config` decides how the node finds or creates its cluster.
+    ///
+    /// # Panics
+    ///
+    /// Panics if `name` is not a valid [`NodeId`].
+    pub fn pod(&self, mut config: Config, name: &str, disk: &SimDisk) -> NodeBuilder {
+        let id = NodeId::new(name).unwrap_or_else(|error| panic!("the name of the pod: {error}"));
+        self.place(&mut config, id);
+        // The host is shared, so this changes the original.
+        let _ = self.setting.host.clone().with_disk(disk.clone());
+        self.calls.mount(disk.clone());
+        Node::builder(config).disk(disk.attach())
+    }
+
+    /// Replaces the settings that depend on a real machine.
+    fn place(&self, config: &mut Config, id: NodeId) {
+        config.node.id = Some(id);
+        config.node.data_dir = None;
+        let cluster = &mut config.cluster;
+        cluster.address = address(self.setting.seat);
+        cluster.port = PORT;
+        cluster.insecure = true;
+        cluster.advertise = None;
+        cluster.tls_ca = None;
+        cluster.tls_cert = None;
+        cluster.tls_key = None;
+        // Keep the files small, so that nodes take and transfer snapshots.
+        config.storage = StorageConfig { segment_bytes: 64 << 10, compact_bytes: 32 << 10 };
+    }
+
+    /// Whether the option `name` is on. That is the same for all processes of a run.
+    ///
+    /// # Panics
+    ///
+    /// Panics if [`Simulation::options`](super::Simulation::options) doesn't list `name`.
+    #[must_use]
+    pub fn option(&self, name: &str) -> bool {
+        self.setting.variant & self.setting.shape.options.bit(name) != 0
+    }
+
     /// The cluster ports of all nodes, for a `quorate_client::Client` in this process.
     #[must_use]
     pub fn seeds(&self) -> Vec<String> {
         let seed = |seat| SocketAddr::new(address(Seat(seat)), PORT).to_string();
-        (0..self.nodes).map(seed).collect()
+        (0..self.setting.shape.processes).map(seed).collect()
     }
 
     /// Returns when this process receives SIGTERM. Don't combine it with `run_until_signal`, because only one of them
     /// gets the signal.
     pub async fn terminated(&self) {
-        self.host.stop_signal().await;
+        self.setting.host.stop_signal().await;
     }
 
     /// Returns a handle to the outside world.
@@ -112,18 +150,13 @@ impl<S> Me<S> {
 
 impl<S> Clone for Me<S> {
     fn clone(&self) -> Self {
-        Self {
-            host: self.host.clone(),
-            disk: self.disk.clone(),
-            calls: Arc::clone(&self.calls),
-            ..*self
-        }
+        Self { setting: self.setting.clone(), calls: Arc::clone(&self.calls) }
     }
 }
 
 impl<S> fmt::Debug for Me<S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Me").field("seat", &self.seat).finish_non_exhaustive()
+        f.debug_struct("Me").field("seat", &self.setting.seat).finish_non_exhaustive()
     }
 }
 

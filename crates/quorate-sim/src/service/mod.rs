@@ -52,16 +52,21 @@
 //! The simulator doesn't cover TLS, threads (`spawn_blocking`, `tokio::fs`), files, or the protocols of databases.
 //! Model those as part of the outside world instead.
 
+mod director;
 mod fault_plan;
 mod host;
 mod hunt;
+#[doc(hidden)]
+pub mod internal;
 mod me;
+mod options;
 mod outcome;
 mod outside;
 mod panics;
 mod paused_runtime;
 mod process;
 mod sockets;
+mod starts;
 mod subscriber;
 mod timeline;
 mod wall_clock;
@@ -76,15 +81,19 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use quorate_sim_engine::{Boot, Hunt, Plan};
-use quorate_tokio::SimulatedHost;
+use quorate_sim_engine::{Hunt, Plan};
+pub use quorate_storage::SimDisk;
 
+use director::AsDirector;
 use fault_plan::Shape;
 pub use me::Me;
+use me::Setting;
+use options::Options;
 pub use outcome::Outcome;
 pub use outside::Outside;
 use outside::{Calls, Outbox};
 pub use sockets::{Listener, Stream};
+use world::SETTLING;
 
 /// Sets up the simulation of a service with 1 to 64 `processes`.
 ///
@@ -102,7 +111,8 @@ where
     R: Future<Output: Outcome> + Send + 'static,
 {
     let test = Test {
-        shape: Shape { processes, clients: 0, lasting: None, has_correct_clocks: false },
+        shape: Shape { processes, ..Shape::default() },
+        director: None,
         outside: Box::new(move || Box::new(outside())),
         service: start(run),
         client: None,
@@ -124,16 +134,9 @@ fn start<S: 'static, R>(run: impl Fn(Me<S>) -> R + Send + 'static) -> Start
 where
     R: Future<Output: Outcome> + Send + 'static,
 {
-    Box::new(move |boot, shape, bootstraps, host| {
-        let seat = boot.seat;
-        let seed = boot.seed;
-        let disk = boot.disk.clone();
-        let host = host.clone();
-        let nodes = shape.processes;
-        let seats = shape.seats();
+    Box::new(move |setting| {
         let calls = Arc::new(Calls::new());
-        let running =
-            run(Me { seat, seed, nodes, seats, bootstraps, host, disk, calls: Arc::clone(&calls) });
+        let running = run(Me { setting, calls: Arc::clone(&calls) });
         (Box::pin(async { running.await.failure() }), calls)
     })
 }
@@ -147,6 +150,7 @@ pub struct Simulation<S>(Test, PhantomData<fn(&mut S)>);
 struct Test {
     shape: Shape,
     outside: Box<dyn Fn() -> Box<dyn Observed> + Send>,
+    director: Option<AsDirector>,
     service: Start,
     client: Option<Start>,
     /// The wall-clock time at the start of a run, since the Unix epoch.
@@ -156,7 +160,7 @@ struct Test {
     allows_restarts: bool,
     after_faults: Vec<Act>,
     at_end: Vec<(String, Check)>,
-    always: Vec<Condition>,
+    always: Vec<(String, Check)>,
     finally: Vec<Condition>,
     minimise_runs: u64,
     /// Whether every process runs again after the last fault, instead of only a majority.
@@ -167,8 +171,8 @@ struct Test {
 trait Observed: Any + Debug {}
 impl<S: Any + Debug> Observed for S {}
 
-/// Starts the service of a process. The flag says whether its node bootstraps.
-type Start = Box<dyn Fn(&Boot, Shape, bool, &SimulatedHost) -> Started + Send>;
+/// Starts the service of a process.
+type Start = Box<dyn Fn(Setting) -> Started + Send>;
 type Started = (Running, Arc<dyn Outbox>);
 type Act = Box<dyn Fn(&mut dyn Any) + Send>;
 type Check = Box<dyn Fn(&dyn Any) -> Result<(), String> + Send>;
@@ -180,10 +184,34 @@ fn condition<S: 'static>(text: &str, holds: impl Fn(&S) -> bool + Send + 'static
     (text.to_owned(), Box::new(move |outside| outside.downcast_ref().is_some_and(&holds)))
 }
 
+fn erase<S: 'static>(
+    text: &str,
+    check: impl Fn(&S) -> Result<(), String> + Send + 'static,
+) -> (String, Check) {
+    (text.to_owned(), Box::new(move |outside| outside.downcast_ref().map_or(Ok(()), &check)))
+}
+
+/// Leaves room to add several durations.
+fn nanos(duration: Duration) -> u64 {
+    u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX).clamp(1, u64::MAX / 4)
+}
+
 impl<S: Debug + 'static> Simulation<S> {
     /// Adds a condition that must hold after every change to the outside world. `text` describes it in the report.
-    pub fn always(mut self, text: &str, holds: impl Fn(&S) -> bool + Send + 'static) -> Self {
-        self.0.always.push(condition(text, holds));
+    pub fn always(self, text: &str, holds: impl Fn(&S) -> bool + Send + 'static) -> Self {
+        self.check(
+            text,
+            move |outside| if holds(outside) { Ok(()) } else { Err(format!("{outside:?}")) },
+        )
+    }
+
+    /// Like [`always`](Self::always), but the report shows the error of `check` instead of the whole outside world.
+    pub fn check(
+        mut self,
+        text: &str,
+        check: impl Fn(&S) -> Result<(), String> + Send + 'static,
+    ) -> Self {
+        self.0.always.push(erase(text, check));
         self
     }
 
@@ -212,8 +240,7 @@ impl<S: Debug + 'static> Simulation<S> {
         text: &str,
         check: impl Fn(&S) -> Result<(), String> + Send + 'static,
     ) -> Self {
-        let check = move |outside: &dyn Any| outside.downcast_ref().map_or(Ok(()), &check);
-        self.0.at_end.push((text.to_owned(), Box::new(check)));
+        self.0.at_end.push(erase(text, check));
         self
     }
 
@@ -236,8 +263,34 @@ impl<S: Debug + 'static> Simulation<S> {
 
     /// Sets how long the faults of each run last, instead of 5 to 30 s. Their number stays about the same.
     pub fn lasting(mut self, duration: Duration) -> Self {
-        self.0.shape.lasting =
-            Some(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX).clamp(1, u64::MAX / 4));
+        self.0.shape.lasting = Some(nanos(duration));
+        self
+    }
+
+    /// Sets how long the [`finally`](Self::finally) conditions may take after the last fault, instead of 30 s. A run
+    /// ends as soon as they hold, but lasts at least 5 s longer than its faults.
+    pub fn settle_within(mut self, duration: Duration) -> Self {
+        self.0.shape.settling = Some(nanos(duration).max(SETTLING + 1));
+        self
+    }
+
+    /// Gives a process this long between SIGTERM and SIGKILL, instead of 200 ms, so that it can drain. A process that
+    /// exits sooner is restarted sooner.
+    pub fn stop_within(mut self, duration: Duration) -> Self {
+        self.0.shape.stop_within = Some(nanos(duration));
+        self
+    }
+
+    /// Declares switches for your service, which it reads with [`Me::option`]. Each seed turns on about half of them.
+    /// The minimiser turns off those that a failure doesn't need, and the report names the rest.
+    ///
+    /// A plan stores the options by their position, so add new ones at the end.
+    ///
+    /// # Panics
+    ///
+    /// Panics if there are more than 48.
+    pub fn options(mut self, names: &'static [&'static str]) -> Self {
+        self.0.shape.options = Options::new(names);
         self
     }
 
@@ -279,7 +332,7 @@ impl<S: Debug + 'static> Simulation<S> {
     }
 
     /// Runs the service once for each seed, until a condition is violated, and then minimises the failing run to the
-    /// faults that matter.
+    /// faults that matter. Its timeline and its plan are written to `target/sim`.
     ///
     /// The hunt also fails if any task panics, if a process fails at every start even without faults, or if the service
     /// never calls the outside world or quorate.

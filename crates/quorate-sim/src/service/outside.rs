@@ -7,6 +7,7 @@ use std::panic::Location;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use quorate_storage::SimDisk;
 use tokio::sync::oneshot;
 
 /// The outside world of all processes, such as a bank or a database. It never crashes.
@@ -50,7 +51,7 @@ impl<S: 'static> Outside<S> {
 impl<S> Outside<S> {
     /// Runs `act` on the outside world without any latency, as soon as all tasks of this process are waiting. No real
     /// program can do this. Use it for conditions about the processes themselves, such as "no two of them work at the
-    /// same time".
+    /// same time". Inside `act`, `tokio::time::Instant::now()` is on the same clock as in [`call`](Self::call).
     pub fn tell(&self, act: impl FnOnce(&mut S) + Send + 'static) {
         self.0.told.lock().unwrap_or_else(PoisonError::into_inner).push_back(Box::new(act));
     }
@@ -77,6 +78,8 @@ pub(super) struct Calls<S> {
     told: Mutex<VecDeque<Told<S>>>,
     /// How many tasks of the process wait for an answer.
     waiting: AtomicUsize,
+    /// The disk of a pod, until the simulator has taken note of it.
+    mounted: Mutex<Option<SimDisk>>,
 }
 
 impl<S> Calls<S> {
@@ -85,7 +88,12 @@ impl<S> Calls<S> {
             sent: Mutex::new(Vec::new()),
             told: Mutex::new(VecDeque::new()),
             waiting: AtomicUsize::new(0),
+            mounted: Mutex::new(None),
         }
+    }
+
+    pub(super) fn mount(&self, disk: SimDisk) {
+        *self.mounted.lock().unwrap_or_else(PoisonError::into_inner) = Some(disk);
     }
 
     fn send(&self, call: Call) -> Waiting<'_> {
@@ -100,8 +108,14 @@ pub(super) trait Outbox: fmt::Debug {
     /// Removes the calls sent since the last time.
     fn take(&self) -> Vec<Call>;
 
-    /// Delivers the next message of [`Outside::tell`] to `outside`. Returns whether there was one.
-    fn tell(&self, outside: &mut dyn Any) -> bool;
+    /// Delivers the next message of [`Outside::tell`] to `outside`, if there is one.
+    fn tell(&self, outside: &mut dyn Any);
+
+    /// Whether there is a message of [`Outside::tell`].
+    fn has_told(&self) -> bool;
+
+    /// The disk that the process has begun to use since the last time.
+    fn take_mounted(&self) -> Option<SimDisk>;
 
     /// Whether a task waits for a response.
     fn is_waiting(&self) -> bool;
@@ -112,11 +126,19 @@ impl<S: 'static> Outbox for Calls<S> {
         std::mem::take(&mut self.sent.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    fn tell(&self, outside: &mut dyn Any) -> bool {
+    fn tell(&self, outside: &mut dyn Any) {
         let told = self.told.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
-        let Some(act) = told else { return false };
-        act(typed(outside));
-        true
+        if let Some(act) = told {
+            act(typed(outside));
+        }
+    }
+
+    fn has_told(&self) -> bool {
+        !self.told.lock().unwrap_or_else(PoisonError::into_inner).is_empty()
+    }
+
+    fn take_mounted(&self) -> Option<SimDisk> {
+        self.mounted.lock().unwrap_or_else(PoisonError::into_inner).take()
     }
 
     fn is_waiting(&self) -> bool {

@@ -1,7 +1,5 @@
 //! [`Process`]: runs a service in its own runtime, as a [`Program`] of the engine.
 
-use std::cell::Cell;
-use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,7 +12,6 @@ use tokio::task::JoinHandle;
 use super::host::Machine;
 use super::outside::{Answer, Call, Outbox};
 use super::paused_runtime::PausedRuntime;
-use super::wall_clock::WallClock;
 use super::watchdog::Watch;
 use super::{Started, panics};
 
@@ -32,8 +29,6 @@ pub(super) struct Process {
     pub(super) calls: Arc<dyn Outbox>,
     deadline: Instant,
     end: Option<End>,
-    /// The process that is hit by the faults that target the leader.
-    active: Rc<Cell<Option<Seat>>>,
     watch: Arc<Watch>,
     /// The first panic in any task.
     pub(super) panic: Option<String>,
@@ -58,14 +53,12 @@ impl Process {
     pub(super) fn start(
         boot: &Boot,
         start: impl FnOnce(&SimulatedHost) -> Started,
-        wall: WallClock,
-        active: Rc<Cell<Option<Seat>>>,
+        mut machine: Machine,
         watch: Arc<Watch>,
         out: &mut Effects<Call>,
     ) -> std::io::Result<Self> {
         let threads = Arc::clone(&watch);
         let runtime = PausedRuntime::new(boot.now, move || threads.thread_started())?;
-        let mut machine = Machine::new(boot, wall);
         let (service, calls) = {
             let _context = runtime.runtime.enter();
             let host = machine.host.clone();
@@ -81,7 +74,6 @@ impl Process {
             calls,
             deadline: boot.now,
             end: None,
-            active,
             watch,
             panic: None,
         };
@@ -176,6 +168,6 @@ impl Program for Process {
     }
 
     fn leads(&self) -> bool {
-        self.active.get() == Some(self.seat)
+        self.machine.surroundings.active.get() == Some(self.seat)
     }
 }

@@ -23,7 +23,7 @@ impl<S> Me<S> {
     ///
     /// `AddrInUse` if the port is taken.
     pub fn listen(&self, port: u16) -> io::Result<Listener> {
-        self.host.listen(port).map(Listener)
+        self.setting.host.listen(port).map(Listener)
     }
 
     /// Connects to `port` of the process with the [index](Self::index) `peer`, like `TcpStream::connect`. It waits for as
@@ -36,9 +36,9 @@ impl<S> Me<S> {
         Log::count(CONNECTS);
         let seat = u8::try_from(peer)
             .ok()
-            .filter(|seat| *seat < self.seats)
+            .filter(|seat| *seat < self.setting.shape.seats())
             .ok_or(io::ErrorKind::HostUnreachable)?;
-        let stream = self.host.connect(SocketAddr::new(address(Seat(seat)), port)).await?;
+        let stream = self.setting.host.connect(SocketAddr::new(address(Seat(seat)), port)).await?;
         Log::count(CONNECTIONS);
         Ok(stream)
     }

@@ -92,6 +92,9 @@ struct Fields {
     needs_key: bool,
     op: String,
     key: String,
+    /// The value that was read or written.
+    value: Option<String>,
+    has_conflict: bool,
     outcome: Option<OperationOutcome>,
     numbers: Vec<(&'static str, u64)>,
 }
@@ -116,6 +119,16 @@ impl Visit for Fields {
         }
     }
 
+    fn record_bool(&mut self, field: &Field, value: bool) {
+        self.has_conflict |= field.name() == "swapped" && !value;
+    }
+
+    fn record_bytes(&mut self, field: &Field, value: &[u8]) {
+        if self.needs_key && field.name() == "value" {
+            self.value = Some(show_value(value));
+        }
+    }
+
     fn record_debug(&mut self, field: &Field, value: &dyn Debug) {
         if self.needs_key && matches!(field.name(), "key" | "name") {
             self.key = format!("{value:?}").trim_start_matches('b').to_owned();
@@ -123,9 +136,21 @@ impl Visit for Fields {
     }
 }
 
+/// The beginning of a value, on one line.
+fn show_value(value: &[u8]) -> String {
+    const SHOWN_MAX: usize = 120;
+    let shown = &value[..value.len().min(SHOWN_MAX)];
+    let text = String::from_utf8_lossy(shown).replace(char::is_control, "\u{fffd}");
+    match value.len() {
+        0 => "(empty)".to_owned(),
+        1..=SHOWN_MAX => text,
+        bytes => format!("{text}... ({bytes} bytes)"),
+    }
+}
+
 impl Fields {
     fn ended(self, is_traced: bool) -> Seen {
-        let Self { op, key, numbers, .. } = self;
+        let Self { op, key, value, numbers, .. } = self;
         let unfinished =
             if op == "read" { OperationOutcome::Failed } else { OperationOutcome::Unknown };
         let outcome = self.outcome.unwrap_or(unfinished);
@@ -140,7 +165,9 @@ impl Fields {
             let numbers: String =
                 numbers.iter().map(|(name, number)| format!(", {name} {number}")).collect();
             let cancelled = if self.outcome.is_none() { ", cancelled" } else { "" };
-            format!("{}{numbers}{cancelled}", format!("{op} {key}").trim_end())
+            let value = value.map(|value| format!(" = {value}")).unwrap_or_default();
+            let conflict = if self.has_conflict { ", not swapped" } else { "" };
+            format!("{}{value}{conflict}{numbers}{cancelled}", format!("{op} {key}").trim_end())
         });
         Seen::Call { outcome, holds_lock, label }
     }

@@ -1,6 +1,6 @@
 //! Turns the engine's trace into a timeline for the author of a service.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_sim_engine::{OperationOutcome, TraceEvent, TraceKind};
 
@@ -85,10 +85,16 @@ fn fold(trace: Vec<TraceEvent>) -> Vec<TraceEvent> {
         let before = same.and_then(|(earlier, _)| counts.insert(earlier, 0));
         counts.insert(operation, before.unwrap_or(0) + 1);
     }
+    let mut began = BTreeSet::new();
     let folded = |mut event: TraceEvent| {
-        match (operation(&event).and_then(|operation| counts.get(&operation)), &mut event.what) {
+        let number = operation(&event);
+        match (number.and_then(|number| counts.get(&number)), &mut event.what) {
             (Some(0), _) => return None,
-            (Some(count @ 2..), TraceKind::Ended { label, .. }) => {
+            (Some(count @ 2..), TraceKind::Began { label, .. }) => {
+                began.insert(number);
+                *label = format!("{label} ({count} times)");
+            }
+            (Some(count @ 2..), TraceKind::Ended { label, .. }) if !began.contains(&number) => {
                 *label = format!("{label} ({count} times)");
             }
             _ => {}

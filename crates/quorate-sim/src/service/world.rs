@@ -1,26 +1,33 @@
 //! [`ServiceWorld`]: the outside world, the calls on their way, and the conditions.
 
-use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use quorate_core::{Rng, panic_message};
-use quorate_sim_engine::internal::{LocalClock, digest, random_majority, shorten};
+use quorate_sim_engine::internal::{
+    LocalClock, Order, STOP_LASTING, digest, random_majority, shorten,
+};
 use quorate_sim_engine::{
     Boot, BootRefused, Carrier, Context, Effects, Fault, Label, Latency, OperationOutcome, Plan,
     Seat, SeatSet, TraceKind, Violation, World,
 };
+use quorate_tokio::SimulatedHost;
 
-use super::fault_plan::{SECOND, Variant};
+use super::director::{Cue, Stage};
+use super::fault_plan::{Variant, datagram_loss_begins};
+use super::host::{Machine, Surroundings};
+use super::me::Setting;
 use super::outside::{Answer, Call};
 use super::paused_runtime::PausedRuntime;
 use super::process::{End, Process};
+use super::starts::Starts;
 use super::subscriber::Seen;
 use super::wall_clock::WallClock;
 use super::watchdog::Watch;
-use super::{Observed, Test};
+use super::{Observed, Test, panics};
 
 /// The world of one run.
 pub(super) struct ServiceWorld<'a> {
@@ -41,14 +48,19 @@ pub(super) struct ServiceWorld<'a> {
     arrived: u64,
     /// The number of the last process on each seat.
     lives: BTreeMap<Seat, u32>,
-    /// The process at which faults aim, and whether it was chosen as the plan's variant asks.
-    active: Rc<Cell<Option<Seat>>>,
+    /// The processes that have received SIGTERM, and how long each will be down after its exit.
+    stopping: BTreeMap<Seat, u64>,
+    /// The options that are on.
+    options: Vec<&'static str>,
+    surroundings: Rc<Surroundings>,
+    /// Whether the process at which faults aim was chosen as the plan's variant asks.
     is_aimed: bool,
     /// The last error of each wall clock.
     clock_errors: BTreeMap<Seat, i64>,
     starts: BTreeMap<Seat, Starts>,
     now: u64,
     found: Option<Violation>,
+    has_begun: bool,
     is_settled: bool,
     /// Whether all processes have run for [`MEETING`] without a fault.
     have_met: bool,
@@ -69,18 +81,6 @@ enum Parcel {
     Answer(Answer),
 }
 
-/// How the starts of a process have ended.
-#[derive(Default)]
-struct Starts {
-    /// When the current one began.
-    since: Option<u64>,
-    is_booting: bool,
-    failures: u32,
-    longest_failed: u64,
-    error: String,
-    has_finished: bool,
-}
-
 /// A latency fault.
 struct Slow {
     from: SeatSet,
@@ -98,11 +98,16 @@ pub(super) const BOOTSTRAPS: &str = "starts with the real bootstrap";
 pub(super) const EXITS: &str = "exits with an error";
 
 /// How long a run lasts at least after its last fault, so that late effects are seen: 5 s.
-const SETTLING: u64 = 5_000_000_000;
+pub(super) const SETTLING: u64 = 5_000_000_000;
 /// How long the nodes of a new cluster need to learn that all run the same release: 1 s.
 const MEETING: u64 = 1_000_000_000;
 /// The token of the timer that fires at the end of [`SETTLING`].
 const SETTLED: u64 = u64::MAX;
+/// The token of the director's timer.
+const TICK: u64 = u64::MAX - 1;
+const TICK_EVERY: u64 = 10_000_000;
+/// The token of the timer at which the loss of datagrams begins.
+const DATAGRAM_LOSS: u64 = u64::MAX - 2;
 
 impl<'a> ServiceWorld<'a> {
     pub(super) fn new(
@@ -129,7 +134,10 @@ impl<'a> ServiceWorld<'a> {
             calls: 0,
             arrived: 0,
             lives: BTreeMap::new(),
-            active: Rc::default(),
+            stopping: BTreeMap::new(),
+            options: test.shape.options.on_in(plan),
+            surroundings: Rc::default(),
+            has_begun: false,
             found: None,
             is_settled: false,
             have_met: false,
@@ -172,7 +180,7 @@ impl<'a> ServiceWorld<'a> {
     fn aim(&mut self, variant: Variant, seat: Seat) {
         let is_wanted = variant.is_in(self.plan);
         if (is_wanted || !self.is_aimed) && self.is_service(seat) {
-            self.active.set(Some(seat));
+            self.surroundings.active.set(Some(seat));
             self.is_aimed = is_wanted;
         }
     }
@@ -189,7 +197,7 @@ impl<'a> ServiceWorld<'a> {
         }
         cx.cover(OUTSIDE_CALLS);
         if !self.is_aimed {
-            self.active.set(Some(seat));
+            self.surroundings.active.set(Some(seat));
         }
     }
 
@@ -235,46 +243,93 @@ impl<'a> ServiceWorld<'a> {
                 ),
             });
         }
-        let starts = self.starts.entry(seat).or_default();
-        if std::mem::take(&mut starts.is_booting) {
-            starts.since = Some(cx.time());
+        if let Some(disk) = process.calls.take_mounted() {
+            cx.order(Order::Mount(seat, disk));
         }
+        let starts = self.starts.entry(seat).or_default();
+        starts.step(cx.time());
         match process.end() {
-            Some(End::Done) if starts.since.is_some() => {
-                starts.has_finished = true;
-                starts.since = None;
+            Some(End::Done) if starts.finish() => {
                 cx.note(|| TraceKind::Note { text: format!("the service of {seat} returns") });
             }
-            Some(End::Failed(error)) => {
-                if let Some(since) = starts.since.take() {
-                    cx.cover(EXITS);
-                    starts.failures += 1;
-                    starts.longest_failed = starts.longest_failed.max(cx.time() - since);
-                    error.clone_into(&mut starts.error);
-                }
-            }
+            Some(End::Failed(error)) if starts.fail(cx.time(), error) => cx.cover(EXITS),
             _ => {}
+        }
+        if process.end() == Some(&End::Done)
+            && let Some(down) = self.stopping.remove(&seat)
+        {
+            cx.order(Order::Restart(seat, down));
         }
     }
 
-    /// A process that keeps failing, and whose last start has not outlasted the others.
+    /// Notes what the plan says about the whole run.
+    fn begin(&self, cx: &mut Context<Answer>) {
+        if !self.test.shape.options.is_empty() {
+            let names = self.options.iter().map(ToString::to_string);
+            cx.note(|| TraceKind::Options { names: names.collect() });
+        }
+        if self.test.director.is_some() {
+            cx.after(0, TICK);
+        }
+        if Variant::NoDatagrams.is_in(self.plan) {
+            cx.after(datagram_loss_begins(self.plan), DATAGRAM_LOSS);
+        }
+    }
+
+    fn lose_datagrams(&self, cx: &mut Context<Answer>) {
+        self.surroundings.loses_datagrams.set(true);
+        cx.cover("outages of UDP");
+        cx.note(|| TraceKind::Note { text: "all datagrams are lost until the faults end".into() });
+    }
+
+    /// Lets the director act.
+    fn tick(&mut self, cx: &mut Context<Answer>) {
+        let Some(director) = self.test.director else { return };
+        let was_struck = cx.quiet_for() <= TICK_EVERY && cx.quiet_for() < cx.time();
+        let is_quiet = !was_struck && !self.surroundings.loses_datagrams.get();
+        let stage = Stage {
+            seed: self.plan.seed,
+            options: &self.options,
+            now: Duration::from_nanos(cx.time()),
+            has_fault: !is_quiet && !cx.is_calm(),
+            is_calm: cx.is_calm(),
+            has_rare_branches: self.plan.rare,
+        };
+        let now = LocalClock::new().show(cx.time());
+        self.runtime.run(now, || director(&mut *self.outside).tick(&stage));
+        self.follow_cues(cx);
+        self.found = panics::take()
+            .map(|panic| {
+                Violation::new(Violation::PANIC, format!("{panic} (in the outside world)"))
+            })
+            .or_else(|| self.violated());
+        cx.after(TICK_EVERY, TICK);
+    }
+
+    fn follow_cues(&mut self, cx: &mut Context<Answer>) {
+        let Some(director) = self.test.director else { return };
+        for cue in director(&mut *self.outside).take_cues() {
+            match cue {
+                Cue::Order(order) => cx.order(order),
+                Cue::Refuse(seats) => self.surroundings.refusing.set(seats),
+                Cue::Note(text) => cx.note(|| TraceKind::Note { text }),
+            }
+        }
+    }
+
+    /// A process that keeps failing.
     fn never_started(&self) -> Option<Violation> {
-        let (seat, starts) = self.starts.iter().find(|(_, starts)| {
-            let is_young = starts
-                .since
-                .is_none_or(|since| self.now - since <= 2 * starts.longest_failed + SECOND);
-            starts.failures >= 2 && !starts.has_finished && is_young
-        })?;
-        Some(Violation::new(
-            STARTS,
-            format!("{seat} fails at every start, even without faults: {}", starts.error),
-        ))
+        self.starts.iter().find_map(|(seat, starts)| {
+            let error = starts.lasting_error(self.now)?;
+            let message = format!("{seat} fails at every start, even without faults: {error}");
+            Some(Violation::new(STARTS, message))
+        })
     }
 
     /// The first condition that is violated now.
     fn violated(&self) -> Option<Violation> {
-        let broken = self.test.always.iter().find(|(_, holds)| !holds(&*self.outside));
-        broken.map(|(text, _)| Violation::new(text, format!("{:?}", self.outside)))
+        let mut checks = self.test.always.iter();
+        checks.find_map(|(text, check)| Some(Violation::new(text, check(&*self.outside).err()?)))
     }
 
     /// The first `at_end` check that fails or panics.
@@ -303,24 +358,38 @@ impl World for ServiceWorld<'_> {
 
     fn boot(&mut self, boot: Boot, out: &mut Effects<Call>) -> Result<Process, BootRefused> {
         self.lives.insert(boot.seat, boot.life);
-        let active = Rc::clone(&self.active);
-        let watch = Arc::clone(self.watch);
-        self.starts.entry(boot.seat).or_default().is_booting = true;
+        self.starts.entry(boot.seat).or_default().boot();
         let Test { shape, service, client, started, .. } = self.test;
         let run = match client {
-            Some(client) if boot.seat.0 >= shape.processes => client,
+            Some(client) if !self.is_service(boot.seat) => client,
             _ => service,
         };
-        let start = |host: &_| run(&boot, *shape, Variant::Bootstrap.is_in(self.plan), host);
-        Process::start(
-            &boot,
-            start,
-            WallClock::new(*started, self.plan, boot.seat),
-            active,
-            watch,
-            out,
-        )
-        .map_err(|error| BootRefused::Never(error.to_string()))
+        let start = |host: &SimulatedHost| {
+            run(Setting {
+                seat: boot.seat,
+                seed: boot.seed,
+                shape: *shape,
+                variant: self.plan.variant,
+                host: host.clone(),
+                disk: boot.disk.clone(),
+            })
+        };
+        let wall = WallClock::new(*started, self.plan, boot.seat);
+        let machine = Machine::new(&boot, wall, Rc::clone(&self.surroundings));
+        Process::start(&boot, start, machine, Arc::clone(self.watch), out)
+            .map_err(|error| BootRefused::Never(error.to_string()))
+    }
+
+    fn is_vacant(&self, seat: Seat) -> bool {
+        self.test.director.is_some() && self.is_service(seat)
+    }
+
+    fn stop_within(&self) -> u64 {
+        self.test.shape.stop_within.unwrap_or(STOP_LASTING)
+    }
+
+    fn crashed(&mut self, seat: Seat, _: &mut Context<Answer>) {
+        self.stopping.remove(&seat);
     }
 
     /// A call has left its process.
@@ -333,7 +402,7 @@ impl World for ServiceWorld<'_> {
         cx.note(|| TraceKind::Began {
             operation,
             client: seat.to_string(),
-            label: format!("call at {}", call.place),
+            label: format!("outside call at {}", call.place),
         });
         self.send(Travelling { call: operation, seat, life, what: Parcel::Call(call) }, cx);
     }
@@ -346,6 +415,11 @@ impl World for ServiceWorld<'_> {
         // After a violation the outside world stays as it is.
         if self.found.is_some() {
             return;
+        }
+        match token {
+            TICK => return self.tick(cx),
+            DATAGRAM_LOSS if !cx.is_calm() => return self.lose_datagrams(cx),
+            _ => {}
         }
         let Some(Travelling { call, seat, life, what }) = self.travelling.remove(&token) else {
             return;
@@ -372,12 +446,16 @@ impl World for ServiceWorld<'_> {
         process: &mut Process,
         cx: &mut Context<Answer>,
     ) -> Result<(), Violation> {
+        if !std::mem::replace(&mut self.has_begun, true) {
+            self.begin(cx);
+        }
         self.now = cx.time();
         self.have_met |= cx.alive() == SeatSet::first(self.plan.nodes) && cx.quiet_for() >= MEETING;
         for (seat, seen) in self.watch.log.take() {
             self.observe(seat, seen, cx);
         }
         self.observe_process(seat, process, cx);
+        self.follow_cues(cx);
         if let Some(End::Panicked(message)) = process.end() {
             return Err(Violation::new(Violation::PANIC, message));
         }
@@ -389,7 +467,9 @@ impl World for ServiceWorld<'_> {
                 format!("{message} (in a task of {seat})"),
             ));
         }
-        while self.found.is_none() && process.calls.tell(&mut *self.outside) {
+        while self.found.is_none() && process.calls.has_told() {
+            let now = LocalClock::new().show(cx.time());
+            self.runtime.run(now, || process.calls.tell(&mut *self.outside));
             self.called_outside(seat, cx);
             self.found = self.violated();
         }
@@ -403,7 +483,13 @@ impl World for ServiceWorld<'_> {
         Label { is_routine: true, ..Label::new(text.clone(), text) }
     }
 
-    fn struck(&mut self, fault: &Fault, _: Option<Seat>, cx: &mut Context<Answer>) {
+    fn struck(&mut self, fault: &Fault, seat: Option<Seat>, cx: &mut Context<Answer>) {
+        if let Fault::Restart { down, .. } = fault
+            && let Some(seat) = seat.filter(|seat| cx.alive().contains(*seat))
+            && self.test.shape.stop_within.is_some()
+        {
+            self.stopping.insert(seat, *down);
+        }
         if let Fault::Delay { from, to, latency, .. } | Fault::SlowLink { from, to, latency } =
             *fault
         {
@@ -425,6 +511,7 @@ impl World for ServiceWorld<'_> {
 
     fn calm(&mut self, _: SeatSet, cx: &mut Context<Answer>) {
         self.slow.clear();
+        self.surroundings.loses_datagrams.set(false);
         for act in &self.test.after_faults {
             act(&mut *self.outside);
         }

@@ -76,8 +76,8 @@ pub(super) struct Peer {
     is_reachable: bool,
     /// The machine refuses connections, because its process has ended.
     refuses: bool,
-    /// Whether it may have connections that this machine has lost.
-    is_outdated: bool,
+    /// The connections that this machine has lost, and the other may still have.
+    lost: Vec<Connection>,
     /// Tasks that wait until the machine answers.
     waiting: Vec<Waker>,
 }
@@ -139,8 +139,9 @@ impl State {
         peer.is_reachable = true;
         peer.refuses = false;
         peer.wake_waiting();
-        if std::mem::take(&mut peer.is_outdated) {
-            self.segment_to(from, &Segment::Forget);
+        // Only these are reset. The peer may have opened new ones by the time that it hears of this.
+        for connection in std::mem::take(&mut peer.lost) {
+            self.part(connection, Part::Refused);
         }
     }
 
@@ -156,7 +157,7 @@ impl State {
     fn forget(&mut self, peer: IpAddr) {
         let of_peer = |connection: &Connection| connection.peer == peer;
         let lost: Vec<_> = self.connections.keys().copied().filter(of_peer).collect();
-        self.peers.entry(peer).or_default().is_outdated |= !lost.is_empty();
+        self.peers.entry(peer).or_default().lost.extend(&lost);
         for connection in lost {
             self.break_off(connection);
         }

@@ -163,7 +163,7 @@ fn the_timeline_shows_the_write_with_the_unknown_outcome_and_folds_polling() {
         .seeds(0..200)
         .to_string();
     assert!(
-        text.lines().any(|line| line.contains("ends Unknown") && line.contains(" set \"")),
+        text.lines().any(|line| line.contains("(unknown outcome)") && line.contains(" set \"")),
         "{text}"
     );
     assert!(text.contains(" times)"), "{text}");

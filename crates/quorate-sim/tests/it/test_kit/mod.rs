@@ -3,6 +3,8 @@
 pub(crate) mod false_passes;
 pub(crate) mod faults;
 pub(crate) mod link_suite;
+mod pods;
 #[cfg(feature = "cluster")]
 pub(crate) mod replicas;
+mod report;
 pub(crate) mod upgrade;

@@ -1,0 +1,53 @@
+//! [`Director`]: an outside world that starts and removes processes, as an orchestrator does.
+
+use std::any::Any;
+use std::time::Duration;
+
+use quorate_sim_engine::SeatSet;
+use quorate_sim_engine::internal::Order;
+
+/// An outside world that decides which processes run. Only the clients start by themselves.
+///
+/// Unlike a process it never crashes, and it has the true time. It may spawn tasks.
+pub trait Director {
+    /// Called every 10 ms.
+    fn tick(&mut self, stage: &Stage<'_>);
+
+    /// Called after each tick, and after each step of a process.
+    fn take_cues(&mut self) -> Vec<Cue>;
+}
+
+/// What a [`Director`] knows about its run.
+#[derive(Debug)]
+pub struct Stage<'a> {
+    /// The seed of the run.
+    pub seed: u64,
+    /// The options that are on.
+    pub options: &'a [&'static str],
+    /// The time since the run began.
+    pub now: Duration,
+    /// Whether a fault of the plan is in effect.
+    pub has_fault: bool,
+    /// Whether the faults of the plan are over.
+    pub is_calm: bool,
+    /// Whether the run takes rare branches, which may refuse requests.
+    pub has_rare_branches: bool,
+}
+
+/// What a [`Director`] wants.
+#[derive(Debug)]
+pub enum Cue {
+    /// An order for the engine.
+    Order(Order),
+    /// From now on, these addresses refuse connections while they have no process. The others stay silent.
+    Refuse(SeatSet),
+    /// A line for the timeline.
+    Note(String),
+}
+
+/// Finds the director in an outside world whose type is erased.
+pub(super) type AsDirector = fn(&mut dyn Any) -> &mut dyn Director;
+
+pub(super) fn as_director<S: Director + 'static>(outside: &mut dyn Any) -> &mut dyn Director {
+    outside.downcast_mut::<S>().expect("a simulation has one type of outside world")
+}
