@@ -24,7 +24,8 @@ Usage: cargo xtask campaign [PART]
   bugs         Finds each seeded bug by simulation, without debug assertions
   exhaust      Model checks small clusters within large bounds
   members      Simulates gossip in a cluster of 1,000 nodes
-  scenarios    Runs each named scenario with 20 seeds, and `deployment` with 10,000
+  scenarios    Runs each named scenario with 20 seeds
+  product      Simulates the whole product with 5,000 seeds, and finds each of its seeded bugs
   outside      Builds all crates from their packages, and their documentation as on docs.rs
   platforms    Checks the oldest supported Rust, macOS and Windows, and runs the demo under wine
   deny         Checks the licenses, sources and advisories of all dependencies with cargo-deny
@@ -50,8 +51,12 @@ const PARTS: &[Part] = &[
     ("scenarios", || {
         let all = Run::cargo("scenarios", &["test", "--test=it"], Build::CHECKED.packages());
         let all = all.filtered(&["scenarios::"]);
-        let deployment = ["sim", "--scenario=deployment", "--seeds=0..10000"];
-        vec![all.with("SEEDS", "20"), tools("deployments", &Build::CHECKED, &deployment)]
+        vec![all.with("SEEDS", "20")]
+    }),
+    ("product", || {
+        let product =
+            |name, option| tools(name, &Build::CHECKED, &["sim", "--scenario=product", option]);
+        vec![product("the product", "--seeds=0..5000"), product("its seeded bugs", "--mutants")]
     }),
     ("outside", || vec![Run::xtask("outside", &["outside"])]),
     ("platforms", crate::platforms::runs),

@@ -16,7 +16,12 @@ const CORE: &[&str] = &[
     "--exclude=quorate-python",
     "--exclude=simulator-examples",
     "--features=quorate-sim/axum",
+    SEEDED_TOKIO,
 ];
+
+/// Lets the simulator seed tokio's random choices, without which a simulated service may not replay. The alias `xtask`
+/// has the same option, because cargo would otherwise replace this program while it runs.
+const SEEDED_TOKIO: &str = "--config=build.rustflags=['--cfg=tokio_unstable']";
 
 /// The other packages, apart from the examples, and the features that need large dependencies.
 const EXTERNAL: &[&str] = &[
@@ -99,7 +104,9 @@ impl Build {
         let mut cargo = cargo_command();
         let packages = package.as_ref().map_or(self.packages, std::slice::from_ref);
         cargo.arg(command).args(packages).envs(self.environment.iter().copied());
-        cargo.args(package.map(|_| "--all-features"));
+        if package.is_some() {
+            cargo.args(["--all-features", SEEDED_TOKIO]);
+        }
         if let Some((folder, _)) = self.folder.split_once('/') {
             cargo.env("CARGO_TARGET_DIR", target().join(folder));
         }

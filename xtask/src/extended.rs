@@ -7,7 +7,7 @@ use crate::cargo::{Build, build_programs_unoptimised, succeeds, target};
 use crate::releases::{PREVIOUS, UPGRADE_TEST};
 use crate::split::{find, second_parts};
 use crate::suite::{Run, Suite, build_tests};
-use crate::test::simulation;
+use crate::test::{product_simulation, simulation};
 
 const HELP: &str = "\
 Runs the tests that `cargo xtask test` leaves out. A test that lacks its server is listed as skipped.
@@ -101,6 +101,7 @@ fn upgrade() -> Option<Vec<Run>> {
 fn rest() -> Option<Vec<Run>> {
     let build = Build::CHECKED;
     let mut checks = second_parts(&build_tests(build.cargo("build", None))?);
+    checks.push(product_simulation());
     checks.push(simulation("240..1000").named("simulation, second part"));
     checks.push(Run::cargo("examples in the documentation", DOC_TESTS, build.packages()));
     Some(checks)

@@ -19,7 +19,8 @@ The output of each check is in target/test-logs. The output of failed checks is 
 `cargo xtask lint` and `cargo xtask extended` run the other checks of CI.";
 
 /// These begin first, so that none of them runs alone at the end.
-const LONGEST: &[&str] = &["tests/it", "quorate-sim/it", "quorate-sim-cluster/it"];
+const LONGEST: &[&str] =
+    &["tests/it", "quorate-sim/it", "quorate-sim-cluster/it", "quorate-sim-deployment/it"];
 
 /// The seeds for `cargo xtask sim`. `cargo xtask extended` runs later ones, and in the tests of
 /// `quorate-sim-cluster` the earlier ones, whose coverage is checked.
@@ -72,6 +73,10 @@ pub(crate) fn rules() -> Run {
 
 pub(crate) fn simulation(seeds: &str) -> Run {
     tools("simulation", &["sim", "--seeds", seeds])
+}
+
+pub(crate) fn product_simulation() -> Run {
+    tools("simulation of the product", &["sim", "--scenario=product", "--seeds=0..50"])
 }
 
 fn tools(name: &str, arguments: &[&str]) -> Run {

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use quorate_core::{limit, mutant};
 use quorate_dist_state::{Answer, ClientCall, Found, WAITS_MAX, WaitCall};
 use tokio::sync::Semaphore;
 
@@ -20,11 +21,11 @@ pub(crate) struct PollSlots {
 }
 
 impl PollSlots {
-    pub(crate) const fn new() -> Self {
-        Self {
-            long: Semaphore::const_new(LONG_POLLS_MAX),
-            short: Semaphore::const_new(SHORT_POLLS_MAX),
-        }
+    pub(crate) fn new() -> Self {
+        let long = limit("small-waits", LONG_POLLS_MAX, 4);
+        let long = if mutant!("polls-take-all-waits") { Semaphore::MAX_PERMITS } else { long };
+        let short = limit("small-waits", SHORT_POLLS_MAX, 2);
+        Self { long: Semaphore::new(long), short: Semaphore::new(short) }
     }
 }
 

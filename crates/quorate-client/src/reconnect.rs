@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use quorate_core::{ClusterId, NodeId, Rng, entropy};
+use quorate_core::{ClusterId, NodeId, Rng, entropy, mutant};
 use quorate_dist_state::running::Lifecycle;
 use quorate_wire::{ClientHello, ClientRefusal};
 use tokio::runtime::Handle;
@@ -250,7 +250,9 @@ impl DialTask {
             let mut refused = refusals >= reconnector.addresses.len();
             reconnector.current.send_if_modified(|current| {
                 current.last = Unreachable { address, why };
-                if current.finds_replacement(reconnector.addresses.len()) {
+                if current.finds_replacement(reconnector.addresses.len())
+                    && !mutant!("client-outlives-cluster")
+                {
                     reconnector.fail(&current.last);
                     refused = true;
                 }

@@ -126,11 +126,11 @@ pub use caller::{Commands, lock_calls};
 #[doc(hidden)]
 pub use deprecated::*;
 pub use protocol::answer::{Answer, Found, LockInfo, NotDone, TicketState};
-#[doc(hidden)]
-pub use protocol::client_messages::WAITS_MAX;
 pub use protocol::client_messages::{
     ClientCall, ClientMessage, ClientRequest, NodeMessage, WaitCall,
 };
+#[doc(hidden)]
+pub use protocol::client_messages::{WAITS_MAX, waits_max};
 pub use protocol::command::{Command, Condition, Expected, KeyWrite, Op, SessionId, Tag};
 pub use protocol::failure::{Failure, OtherStateMachine, UnknownOutcome};
 pub use protocol::item::{Item, Listing, Page, Revision};

@@ -5,6 +5,8 @@ use std::pin::pin;
 use std::task::Poll;
 use std::time::Duration;
 
+use quorate_core::mutant;
+
 use crate::guard::Lock;
 
 /// The error of a run or a step. Any error converts into it, and so does a string.
@@ -33,6 +35,7 @@ pub async fn run_attempt<S>(
 ) -> Ending {
     match catch(work).await {
         Ok(Ok(())) => Ending::Succeeded,
+        Ok(Err(error)) if mutant!("interruption-is-failure") => Ending::Failed(error),
         Ok(Err(error)) if lock.is_ending() || is_stopping() => {
             tracing::info!(error, "the work was interrupted, and the next holder resumes it");
             Ending::Interrupted

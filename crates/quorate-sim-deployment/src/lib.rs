@@ -1,47 +1,84 @@
-//! Deterministic simulation of ephemeral quorate nodes under an orchestrator such as Kubernetes.
+//! Deterministic simulation of the whole product: a service that uses every feature of quorate, on real nodes and
+//! clients, with an orchestrator and an operator.
 //!
-//! Every pod has a new name, a new address and an empty disk, which the fixed machines of `quorate-sim-engine` cannot
-//! model. The pods run the production [`NodeMachine`](quorate_machine::NodeMachine), journal and recovery. A seed chooses
-//! the rollouts, scaling steps, kills, partitions and container restarts.
+//! This crate tests quorate itself. Run it with `cargo xtask sim --scenario product`; the module [`product`] describes
+//! it. A run replays exactly only in a build with `--cfg tokio_unstable`, which that command uses.
 //!
-//! This crate tests quorate itself. Run it with `cargo xtask sim --scenario deployment`.
+//! # Example
 //!
-//! # What is checked
+//! ```
+//! let run = quorate_sim_deployment::run(7);
+//! assert!(run.violation.is_none(), "{run}");
+//! ```
 //!
-//! The history of each cluster is linearizable, a term has one leader, and fencing tokens rise, also across recoveries.
-//! No cluster is created unless an operator asks for it, and no node is removed permanently. After each step that stays
-//! within the documented limits, writes succeed again, and the members and voters follow the pods.
+//! # Invariants
+//!
+//! - **I1** One writer: once a later attempt has begun, an earlier one neither runs nor writes through its lock.
+//! - **I2** Nothing acknowledged is lost or doubled, except in a disaster. All ready pods belong to one cluster.
+//! - **I3** A read shows a state that existed, and a mirror catches up or fails.
+//! - **I4** A command that returned `Ok` is obeyed.
+//! - **I5** The status is true, and an outage yields an error and a remedy.
+//! - **I6** A graceful stop costs nothing: no failed request, no counted failure and no timeout.
+//! - **I7** After the faults, everything works and comes to rest.
+//!
+//! # Out of scope
+//!
+//! Threads, TLS, the HTTP API, PostgreSQL and state machines of your own.
 
-mod clients;
-mod pod;
-mod steps;
-mod violation;
-mod world;
+pub mod product;
 
 use std::fmt;
 use std::time::Duration;
 
-use world::World;
-
-/// The seeded bugs that this simulation finds.
+/// The seeded bugs that this simulation finds within 500 seeds.
 pub const MUTANTS: &[&str] = &[
+    "address-taken-for-identity",
+    "client-outlives-cluster",
+    "drain-fails-lock-waits",
+    "drain-waits-for-watches",
+    "eviction-hides-change",
+    "failure-keeps-lock",
+    "guard-outlives-lock",
+    "inits-ignore-each-other",
+    "interruption-is-failure",
+    "job-not-recorded",
+    "job-outlives-lock",
+    "joiner-polls-late",
+    "joins-any-cluster",
     "learner-leaves-at-once",
     "leaves-during-joint",
+    "mirror-ignores-gap",
+    "new-pod-advises-init",
+    "new-schedule-keeps-run",
     "only-the-leaver-is-replaced",
+    "other-store-is-ready",
+    "pause-keeps-requests",
+    "polls-take-all-waits",
+    "pool-unbounded",
+    "program-outlives-role",
     "recovery-beside-a-leader",
     "recovery-beside-another-cluster",
+    "registry-ignores-min-nodes",
+    "retry-without-session",
     "seeds-create-ephemeral",
     "single-voter-grows-to-two",
+    "strangers-count-as-silent",
+    "summary-ignores-jobs",
     "suspects-block-recovery",
+    "takeover-spends-request",
     "third-seat-dropped",
     "tokens-start-over",
+    "update-drops-unknown-fields",
+    "watch-hides-outage",
+    "watch-without-gap",
+    "work-outlives-lock",
 ];
 
 /// The result of one seed. It displays as the timeline of the run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Run {
-    /// What went wrong.
+    /// What went wrong first.
     pub violation: Option<String>,
     /// The steps, pods, leaders and configurations, with their times.
     pub timeline: Vec<String>,
@@ -49,19 +86,14 @@ pub struct Run {
     pub pods: usize,
     /// How many calls succeeded.
     pub calls: u64,
-    /// The longest time between two acknowledged writes during rollouts and scaling without a fault.
+    /// The longest that a write was held up during rollouts and scaling without a fault.
     pub longest_pause: Duration,
 }
 
-/// Runs the deployment that `seed` describes.
+/// Runs the simulation that `seed` describes, up to its first violation.
 #[must_use]
 pub fn run(seed: u64) -> Run {
-    let mut world = World::new(seed);
-    let violation =
-        steps::play(&mut world, seed).and_then(|()| world.clients.check_history()).err();
-    let calls = world.clients.succeeded;
-    let longest_pause = world.longest_pause;
-    Run { violation, pods: world.pods.len(), timeline: world.timeline, calls, longest_pause }
+    product::search(&product::plan(seed, &[])).run
 }
 
 impl fmt::Display for Run {

@@ -1,27 +1,139 @@
 //! Runs some seeds, and shows that the simulation finds each seeded bug.
+#![allow(clippy::print_stdout, reason = "a failed test shows what it has found")]
+
+use std::collections::BTreeSet;
 
 use quorate_core::choose_mutant;
-use quorate_sim_deployment::{MUTANTS, run};
-use quorate_testnet::seeds;
+use quorate_sim_deployment::{MUTANTS, product, run};
 
+/// `cargo xtask extended` runs the first 50 seeds, which have every step.
 #[test]
-fn ephemeral_clusters_survive_their_orchestrator() {
-    // Seed 250 replaces 200 pods.
-    for seed in seeds(100).chain([250]) {
+fn the_product_survives_a_rollout_a_kill_and_a_disaster() {
+    for seed in [0, 8, 30] {
         let run = run(seed);
-        assert!(run.violation.is_none() && run.calls > 20, "seed {seed}:\n{run}");
+        assert!(run.violation.is_none() && run.calls > 20 && run.pods > 3, "seed {seed}:\n{run}");
     }
 }
 
+#[cfg(tokio_unstable)]
 #[test]
-fn a_seed_always_gives_the_same_run() {
-    assert_eq!(run(3), run(3));
+fn a_failing_plan_replays_identically_from_its_file() {
+    choose_mutant(Some("interruption-is-failure"));
+    let plan =
+        (0..).map(|seed| product::plan(seed, &["jobs"])).find(|plan| !plan.faults.is_empty());
+    let plan = plan.expect("some seed has faults");
+    let first = product::survey(&plan);
+    assert!(!first.violations.is_empty(), "{}", first.run);
+    let stored = quorate_sim::Plan::from_toml(&plan.to_toml().unwrap()).unwrap();
+    let mut second = product::trace(&stored);
+    second.report.trace.clear();
+    assert_eq!(first, second);
+}
+
+/// A seeded bug, the invariant that it breaks, a seed that has found it, and the options that it needs.
+///
+/// Any change of quorate changes the runs, so the search goes on with the seeds that begin with the same step.
+const BUGS: &[(&str, u8, u64, &[&str])] = &[
+    ("guard-outlives-lock", 1, 190, &["jobs"]),
+    ("job-outlives-lock", 6, 83, &["jobs"]),
+    ("program-outlives-role", 1, 13, &["primary"]),
+    ("tokens-start-over", 1, 64, &["locks"]),
+    ("work-outlives-lock", 1, 61, &["locks"]),
+    ("inits-ignore-each-other", 2, 10, &[]),
+    ("job-not-recorded", 2, 1, &["jobs"]),
+    ("joins-any-cluster", 2, 58, &[]),
+    ("learner-leaves-at-once", 2, 112, &["client"]),
+    ("leaves-during-joint", 6, 5, &["client"]),
+    ("new-pod-advises-init", 2, 2, &["registry"]),
+    ("new-schedule-keeps-run", 2, 87, &["jobs"]),
+    ("other-store-is-ready", 2, 25, &[]),
+    ("recovery-beside-a-leader", 2, 28, &[]),
+    ("recovery-beside-another-cluster", 5, 32, &[]),
+    ("registry-ignores-min-nodes", 2, 23, &[]),
+    ("retry-without-session", 2, 365, &["client"]),
+    ("seeds-create-ephemeral", 2, 24, &[]),
+    ("strangers-count-as-silent", 2, 24, &[]),
+    ("update-drops-unknown-fields", 2, 2, &[]),
+    ("mirror-ignores-gap", 3, 7, &["readers", "small-buffer"]),
+    ("watch-without-gap", 3, 4, &["readers", "small-buffer"]),
+    ("eviction-hides-change", 4, 4, &["jobs", "commands", "imports", "small-buffer"]),
+    ("pause-keeps-requests", 4, 8, &["jobs", "commands"]),
+    ("takeover-spends-request", 4, 23, &["jobs", "commands", "misbehaviour"]),
+    ("joiner-polls-late", 5, 2, &["registry"]),
+    ("summary-ignores-jobs", 5, 23, &["jobs", "misbehaviour"]),
+    ("suspects-block-recovery", 5, 31, &[]),
+    ("watch-hides-outage", 5, 31, &["readers"]),
+    ("drain-fails-lock-waits", 6, 0, &["locks"]),
+    ("drain-waits-for-watches", 6, 7, &["readers"]),
+    ("interruption-is-failure", 6, 3, &["jobs"]),
+    ("only-the-leaver-is-replaced", 6, 12, &[]),
+    ("polls-take-all-waits", 6, 17, &["jobs", "readers", "locks", "primary", "small-waits"]),
+    ("address-taken-for-identity", 7, 20, &[]),
+    ("client-outlives-cluster", 7, 29, &[]),
+    ("failure-keeps-lock", 7, 3, &["jobs", "broken-machine"]),
+    ("pool-unbounded", 7, 3, &["imports", "small-sessions"]),
+    ("single-voter-grows-to-two", 7, 81, &[]),
+    ("third-seat-dropped", 7, 13, &[]),
+];
+
+fn find_the_bugs_of(invariant: u8) {
+    let mut missed = Vec::new();
+    for (bug, _, first, with) in BUGS.iter().filter(|bug| bug.1 == invariant) {
+        choose_mutant(Some(bug));
+        let mut seeds = (*first..).step_by(product::step_count()).take(SEEDS_MAX);
+        let violation =
+            |seed| Some((seed, product::search(&product::plan(seed, with)).run.violation?));
+        // A bug may break another invariant first.
+        let is_expected = |(_, text): &(u64, String)| text.starts_with(&format!("I{invariant} "));
+        let found = seeds.find_map(|seed| {
+            violation(seed).inspect(|it| println!("{bug}: {it:?}")).filter(is_expected)
+        });
+        if found.is_none() {
+            missed.push(bug);
+        }
+    }
+    assert!(missed.is_empty(), "these seeded bugs were not found: {missed:?}");
+}
+
+const SEEDS_MAX: usize = 10;
+
+#[test]
+fn i1_a_second_writer_is_found() {
+    find_the_bugs_of(1);
 }
 
 #[test]
-fn each_seeded_bug_is_found() {
-    for mutant in MUTANTS {
-        choose_mutant(Some(mutant));
-        assert!((0..500).any(|seed| run(seed).violation.is_some()), "`{mutant}` was not found");
-    }
+fn i2_a_loss_or_a_second_cluster_is_found() {
+    find_the_bugs_of(2);
+}
+
+#[test]
+fn i3_a_false_read_is_found() {
+    find_the_bugs_of(3);
+}
+
+#[test]
+fn i4_an_ignored_command_is_found() {
+    find_the_bugs_of(4);
+}
+
+#[test]
+fn i5_a_false_status_is_found() {
+    find_the_bugs_of(5);
+}
+
+#[test]
+fn i6_a_costly_stop_is_found() {
+    find_the_bugs_of(6);
+}
+
+#[test]
+fn i7_a_service_that_never_rests_is_found() {
+    find_the_bugs_of(7);
+}
+
+#[test]
+fn each_seeded_bug_has_a_test() {
+    let tested: BTreeSet<&str> = BUGS.iter().map(|bug| bug.0).collect();
+    assert_eq!(tested, MUTANTS.iter().copied().collect());
 }

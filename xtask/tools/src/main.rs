@@ -22,7 +22,7 @@ struct Cli {
 #[derive(Debug, Subcommand)]
 enum Task {
     /// Tests the node in simulated clusters with faults.
-    Sim(sim::Sim),
+    Sim(Box<sim::Sim>),
     /// Checks whether a recorded history (NDJSON) is linearizable.
     Lin(lin::Lin),
     /// Checks the architecture rules.

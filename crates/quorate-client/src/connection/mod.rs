@@ -14,7 +14,7 @@ use std::time::Duration;
 use quorate_core::{ClusterId, NodeId};
 use quorate_dist_state::running::QueuePlace;
 use quorate_dist_state::{
-    Answer, ClientCall, ClientRequest, Failure, LockOp, NodeMessage, Op, WAITS_MAX,
+    Answer, ClientCall, ClientRequest, Failure, LockOp, NodeMessage, Op, waits_max,
 };
 use quorate_tls::Stream;
 use quorate_wire::{
@@ -279,9 +279,9 @@ impl Connection {
         };
         match result {
             CallResult::Answered(Answer::Failed(Failure::Overloaded))
-                if waits && self.open_waits() >= WAITS_MAX =>
+                if waits && self.open_waits() >= waits_max() =>
             {
-                let limit = WAITS_MAX as u64;
+                let limit = waits_max() as u64;
                 CallResult::Answered(Answer::Failed(Failure::TooManyWaits { limit }))
             }
             result => result,

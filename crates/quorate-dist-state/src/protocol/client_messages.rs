@@ -1,7 +1,7 @@
 //! The client protocol on the cluster port: messages between clients and nodes after the handshake.
 
 use bytes::Bytes;
-use quorate_core::{ConsistencyLevel, FencingToken, LogId};
+use quorate_core::{ConsistencyLevel, FencingToken, LogId, limit};
 use serde::{Deserialize, Serialize};
 
 use super::answer::Answer;
@@ -12,6 +12,12 @@ use super::request::{Query, ReadLevel, Request};
 
 /// How many watches and waits for locks one connection may have open.
 pub const WAITS_MAX: usize = 768;
+
+/// [`WAITS_MAX`], unless a simulation has shrunk it.
+#[must_use]
+pub fn waits_max() -> usize {
+    limit("small-waits", WAITS_MAX, 8)
+}
 
 /// A message from a client to a node, up to version 3 of the protocol. See [`ClientRequest`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

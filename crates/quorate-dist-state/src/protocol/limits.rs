@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use quorate_core::limit;
 use serde::{Deserialize, Serialize};
 
 use super::command::{Condition, Expected, KeyWrite, Op};
@@ -69,7 +70,7 @@ impl Default for Limits {
         Self {
             key_bytes_max: 4 << 10,
             value_bytes_max: 1 << 20,
-            sessions_max: 100_000,
+            sessions_max: limit("small-sessions", 100_000, 64),
             session_ttl_ms_min: 1_000,
             session_ttl_ms_max: 24 * 60 * 60 * 1_000,
             answer_bytes_max: 64 << 20,

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use quorate_core::{BootClock, Clock as _, Instant};
+use quorate_core::{BootClock, Clock as _, Instant, mutant};
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
@@ -75,7 +75,9 @@ impl Lifecycle {
         if timeout(max, self.0.work.closed()).await.is_err() {
             tracing::warn!("a job or the primary has not finished within the drain timeout");
         }
-        self.0.draining.begin();
+        if !mutant!("drain-waits-for-watches") {
+            self.0.draining.begin();
+        }
     }
 
     pub(super) fn is_draining(&self) -> bool {
@@ -148,6 +150,9 @@ impl Lifecycle {
 /// whereas a standby that has waited for hours gives up at once.
 pub(super) async fn long_lock_wait_ends(began: Instant, stopping: impl Future<Output = ()>) {
     stopping.await;
+    if mutant!("drain-fails-lock-waits") {
+        return;
+    }
     let end = began + STOPPING_LOCK_WAIT_MAX;
     sleep(end.since(BootClock.now())).await;
 }

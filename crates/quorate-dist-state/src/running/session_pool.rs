@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use quorate_core::{BootClock, Clock as _, Instant};
+use quorate_core::{BootClock, Clock as _, Instant, limit, mutant};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::protocol::command::{SessionId, Tag};
@@ -36,7 +36,9 @@ impl Default for SessionPool {
 
 impl SessionPool {
     pub(super) fn new(writes_max: u64) -> Self {
-        Self { idle: Mutex::default(), permits: Semaphore::new(SESSIONS_MAX), writes_max }
+        let sessions = limit("small-sessions", SESSIONS_MAX, 4);
+        let sessions = if mutant!("pool-unbounded") { Semaphore::MAX_PERMITS } else { sessions };
+        Self { idle: Mutex::default(), permits: Semaphore::new(sessions), writes_max }
     }
 
     /// Returns `None` if all sessions are lent.

@@ -3,6 +3,7 @@
 //! Release `5b78d025` knows `paused`, `run` and `cancel`, and drops the other fields when it writes. A request without
 //! them is fulfilled by the next attempt that isn't the first of a scheduled run, as in that release.
 
+use quorate_core::mutant;
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -23,10 +24,12 @@ pub(super) struct Commands {
 
 impl Commands {
     /// A request from before a pause must not start an attempt during it.
-    pub(super) const fn pause(&mut self) {
+    pub(super) fn pause(&mut self) {
         self.paused = true;
         self.pauses = self.pauses.wrapping_add(1);
-        self.withdraw_requests();
+        if !mutant!("pause-keeps-requests") {
+            self.withdraw_requests();
+        }
     }
 
     /// The number of the current pause; `None` if the job isn't paused.

@@ -152,10 +152,11 @@ enum AfterStep {
 impl AfterStep {
     /// Work that did not succeed may have left tasks behind, and only a new token fences those off. A failure may also be
     /// the fault of this node, so another one should try next.
-    const fn of_attempt(ending: &Ending) -> Self {
+    fn of_attempt(ending: &Ending) -> Self {
         match ending {
             Ending::Succeeded => Self::Keep,
             Ending::Cancelled | Ending::Interrupted => Self::Release,
+            Ending::Failed(_) if mutant!("failure-keeps-lock") => Self::Keep,
             Ending::Failed(_) => Self::Yield,
         }
     }
@@ -240,7 +241,9 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
             let changed = store.service.changed(&key, seen, WATCH_FOR);
             Box::pin(async move {
                 let result = changed.await;
-                self.commands_changed.notify_one();
+                if !(mutant!("eviction-hides-change") && result == Ok(seen)) {
+                    self.commands_changed.notify_one();
+                }
                 result
             })
         };

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_core::millis;
+use quorate_core::{millis, mutant};
 
 use super::commands::Commands;
 #[cfg(feature = "cron")]
@@ -134,7 +134,7 @@ impl Rules {
         }
         // A continuous job that has given up waits for an operator, whereas a scheduled one has moved on.
         record.gave_up = 0;
-        if was_continuous {
+        if was_continuous && !mutant!("new-schedule-keeps-run") {
             // Continuous work always leaves its run open. No due time stands behind it.
             record.run = None;
         }
@@ -279,7 +279,7 @@ impl Rules {
             return Some(request);
         };
         let is_for_this_run = match commands.retry {
-            _ if self.is_continuous() => true,
+            _ if self.is_continuous() || mutant!("takeover-spends-request") => true,
             // The previous holder opened this run for the request, and never began it.
             _ if run.request == Some(request) => true,
             Some(due) => due == run.due,

@@ -17,7 +17,6 @@ mod locks;
 mod merged;
 mod node;
 mod outside_failover;
-mod promises;
 mod reconfigure;
 mod runner;
 mod service_work;

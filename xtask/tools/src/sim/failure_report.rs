@@ -88,7 +88,7 @@ impl Sim {
     }
 
     /// The directory of the report files.
-    fn folder(&self) -> PathBuf {
+    pub(super) fn folder(&self) -> PathBuf {
         let given = self.report.as_ref();
         given.map_or_else(|| root().join("target").join("sim"), |folder| here().join(folder))
     }

@@ -2,11 +2,11 @@
 
 mod args;
 mod campaign;
-mod deployment;
 mod exhaust;
 mod failure_report;
 mod members;
 mod mutants;
+mod product;
 mod scenario;
 mod single_run;
 mod state;
@@ -58,6 +58,10 @@ pub(crate) struct Sim {
     #[arg(long, value_name = "NAME", value_parser = scenario::scenario, global = true,
         conflicts_with_all = ["short", "long", "birth"])]
     scenario: Option<Chosen>,
+    /// With --scenario product: turn these options on in every run, such as `reuse,stops`. An unknown
+    /// name lists all options.
+    #[arg(long, value_name = "OPTIONS", value_delimiter = ',', global = true)]
+    with: Vec<String>,
     /// List the scenarios.
     #[arg(long)]
     list: bool,
@@ -118,6 +122,7 @@ Try it:
   cargo xtask sim --mutant vote-twice        find a seeded bug
   cargo xtask sim replay target/sim/plan.toml --mutant vote-twice   replay its minimised plan
   cargo xtask sim --short --state total.toml --budget 10m           add up several campaigns
+  cargo xtask sim --scenario product         simulate a whole service with its operator
   cargo xtask sim exhaust --small            visit all states of small clusters
   cargo xtask sim --members 1000             simulate gossip with 1,000 nodes
   cargo xtask sim --members 5000 --only crashes --jobs 1   5,000 nodes need 10 GB of memory";
@@ -132,8 +137,12 @@ impl Sim {
         {
             return members::run(nodes, self.only.as_deref(), self.seeds.as_ref(), self.jobs);
         }
-        if matches!(self.scenario, Some(Chosen::Deployment)) {
-            return self.run_deployment();
+        if matches!(self.scenario, Some(Chosen::Product)) {
+            return self.run_product();
+        }
+        if !self.with.is_empty() {
+            say("--with needs `--scenario product`");
+            return ExitCode::from(USAGE);
         }
         if let Some(name) = &self.mutant
             && !MUTANTS.iter().any(|mutant| mutant.name == name)
@@ -156,21 +165,6 @@ impl Sim {
             return self.run_one(&SingleRun::Replay { what: file.display().to_string() });
         }
         if self.mutants { self.find_all_bugs() } else { self.run_campaign() }
-    }
-
-    fn run_deployment(&self) -> ExitCode {
-        if self.single_run.is_some()
-            || self.nodes.is_some()
-            || self.plan.is_some()
-            || self.mutants
-            || self.hashes
-        {
-            say(
-                "`--scenario deployment` takes only --seeds, --jobs and --mutant; a single seed prints its timeline",
-            );
-            return ExitCode::from(USAGE);
-        }
-        deployment::run(self.seeds.clone().unwrap_or(0..1_000), self.jobs, self.mutant.as_deref())
     }
 
     /// An error message for an option that has no effect on a single run.

@@ -6,7 +6,7 @@ use comfy_table::{Table, presets};
 use quorate_sim::Seat;
 use quorate_sim::cluster::{Profile, Scenario, scenarios};
 
-use super::{Sim, deployment};
+use super::{Sim, product};
 use crate::terminal::say;
 
 /// How many seeds must show the expected result of a scenario.
@@ -16,19 +16,19 @@ const SEEDS_CHECKED: u64 = 20;
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Chosen {
     Cluster(&'static Scenario),
-    Deployment,
+    Product,
 }
 
 /// The scenario with this name.
 pub(super) fn scenario(name: &str) -> Result<Chosen, String> {
-    if name == deployment::NAME {
-        return Ok(Chosen::Deployment);
+    if name == product::NAME || name == product::OLD_NAME {
+        return Ok(Chosen::Product);
     }
     let known = || {
         scenarios()
             .iter()
             .map(|known| known.name)
-            .chain([deployment::NAME])
+            .chain([product::NAME])
             .collect::<Vec<_>>()
             .join(", ")
     };
@@ -52,7 +52,7 @@ pub(super) fn list() -> ExitCode {
         let about = format!("{}\nshows that {}", scenario.story, scenario.shows);
         table.add_row([scenario.name, &about]);
     }
-    table.add_row([deployment::NAME, deployment::ABOUT]);
+    table.add_row([product::NAME, product::ABOUT]);
     say(&table.to_string());
     ExitCode::SUCCESS
 }

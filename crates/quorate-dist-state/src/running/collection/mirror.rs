@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-use quorate_core::Unanswered;
+use quorate_core::{Unanswered, buggify};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::watch;
+use tokio::task::yield_now;
 use tokio::time::timeout;
 
 use super::Collection;
@@ -67,6 +68,9 @@ where
             Ok(update) => cache.update(update),
             Err(error) => cache.fail(error),
         });
+        if buggify("a reader runs between two updates of a mirror") {
+            yield_now().await;
+        }
     }
     let cause = link.stopped().await.err().unwrap_or(Unanswered::Stopped);
     writer.why_ended = Some(cause.into());

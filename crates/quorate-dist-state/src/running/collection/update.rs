@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{BootClock, Clock as _, Instant, entropy};
+use quorate_core::{BootClock, Clock as _, Instant, entropy, mutant};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::{sleep, timeout};
@@ -133,6 +133,9 @@ fn encode_changed<T: Serialize + DeserializeOwned>(
         let after = str::from_utf8(&new).ok()?;
         with_unknown_fields::<T>(Versions { stored, before: &before?, after })
     };
+    if mutant!("update-drops-unknown-fields") {
+        return Ok(new);
+    }
     Ok(merged().map_or(new, Bytes::from))
 }
 

@@ -8,7 +8,7 @@ use quorate_core::{BootClock, Clock as _, FencingToken, millis};
 use quorate_dist_state::running::{LockQueue as _, QueuePlace, TakeLock, Turn, take_lock_for};
 use quorate_dist_state::{
     Answer, CLAIM, Failure, Found, LockError, LockOp, Revision, TicketState, UnknownOutcome,
-    WAITS_MAX, WaitCall, Watched,
+    WaitCall, Watched, waits_max,
 };
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
@@ -34,11 +34,11 @@ impl OpenWaits {
                 self.cancels.remove(&number);
             }
         }
-        let is_full = self.cancels.len() >= WAITS_MAX;
+        let limit = waits_max();
+        let is_full = self.cancels.len() >= limit;
         if is_full {
-            let text = format!(
-                "a client has reached the limit of {WAITS_MAX} watches and waits for locks"
-            );
+            let text =
+                format!("a client has reached the limit of {limit} watches and waits for locks");
             inner.symptoms.incident("client waits", &text, Duration::from_secs(60));
         }
         is_full

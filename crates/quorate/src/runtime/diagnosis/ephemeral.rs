@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_core::{BootClock, Clock as _, NodeId};
+use quorate_core::{BootClock, Clock as _, NodeId, mutant};
 use quorate_machine::internal::Survey;
 use quorate_machine::{NodeState, NodeStatus, Remedy, is_ephemeral};
 
@@ -27,7 +27,11 @@ pub(crate) async fn keep_surveying(inner: Arc<Inner>) {
 
 async fn update_survey(inner: &Arc<Inner>) {
     let leaderless_for = || inner.published.leaderless_for(BootClock.now());
-    let is_needed = inner.published.status().cluster.is_none() || leaderless_for() >= ELECTION_MAX;
+    let is_needed = match inner.published.status().cluster {
+        Some(_) => leaderless_for() >= ELECTION_MAX,
+        // A survey of nobody would find no data, and advise an `init` beside a running cluster.
+        None => !inner.discovery.awaits_source() || mutant!("new-pod-advises-init"),
+    };
     let result = if is_needed { Some(survey(inner).await) } else { None };
     let failure = result.as_ref().and_then(|result| result.as_ref().err().cloned());
     inner.symptoms.set_outside_problem("survey", failure);

@@ -1,6 +1,6 @@
 //! Turns the facts into a health summary: the worst problem first, and the steps for each.
 
-use quorate_core::NodeId;
+use quorate_core::{NodeId, mutant};
 
 use super::advice::ask;
 use super::situation::{Failover, Situation};
@@ -107,7 +107,7 @@ impl Situation {
             problems.push(Problem::warning(title, vec![next]));
         }
         problems.extend(self.failover.as_ref().and_then(Failover::failing_primary));
-        problems.extend(self.jobs());
+        problems.extend(self.jobs().filter(|_| !mutant!("summary-ignores-jobs")));
         problems
     }
 

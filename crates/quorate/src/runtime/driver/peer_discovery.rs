@@ -10,7 +10,7 @@ use quorate_machine::NodeInput;
 use quorate_machine::internal::{BOOTSTRAP_TAG, MAY_CREATE};
 use quorate_membership::{Input, Tags};
 use quorate_tokio::Joinable;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::runtime::handles::ephemeral::init::{
     become_creator, create, first_state, new_cluster_id,
@@ -60,15 +60,28 @@ struct Poller<'a> {
 
 impl<'a> Poller<'a> {
     async fn poll_forever(&mut self) {
+        let mut leadership = self.inner.published.leadership();
         loop {
+            leadership.mark_unchanged();
             let problem = self.poll().await.err();
             let problem = problem.map(|why| format!("peer discovery is failing: {why}"));
             let has_failed = problem.is_some();
+            if !has_failed {
+                self.inner.discovery.set_polled();
+            }
             if self.inner.symptoms.set_outside_problem("peers", problem.clone()) {
                 match problem {
                     Some(problem) => tracing::warn!("{problem}; retrying"),
                     None => tracing::info!("peer discovery works again"),
                 }
+            }
+            if self.inner.published.status().cluster.is_none() && !mutant!("joiner-polls-late") {
+                // A leader may reach this node over an older connection. Its gossip is dropped until the next poll has
+                // found its cluster in the source.
+                if let Ok(Err(_)) = timeout(Duration::from_secs(1), leadership.changed()).await {
+                    return;
+                }
+                continue;
             }
             for _ in 0..QUIET_SECONDS {
                 sleep(Duration::from_secs(1)).await;

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use quorate_core::{BootClock, Clock as _};
+use quorate_core::{BootClock, Clock as _, mutant};
 
 use super::node::Node;
 use crate::runtime::inner::{Inner, StoreCheck};
@@ -104,7 +104,7 @@ impl Inner {
             return Err(NotReady::NoLeader);
         }
         let store_check = self.symptoms.store_check();
-        if store_check == StoreCheck::Failed {
+        if store_check == StoreCheck::Failed && !mutant!("other-store-is-ready") {
             return Err(NotReady::FailoverStore);
         }
         // A rollout stops the next node as soon as this one is ready.

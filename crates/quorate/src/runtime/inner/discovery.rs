@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
 use quorate_core::{DiskId, PeerSource};
@@ -19,6 +19,8 @@ pub(crate) struct Discovery {
     resolver: Resolver,
     /// The addresses that the source has returned last.
     contacts: Mutex<Vec<SocketAddr>>,
+    /// Whether a poll of the source has succeeded, and decided whether this node creates a cluster.
+    has_polled: AtomicBool,
     /// The newest survey, while an ephemeral node has no leader.
     survey: Mutex<Option<Arc<Survey>>>,
     /// Why a new registry doesn't let this node create a cluster yet.
@@ -58,6 +60,7 @@ impl Discovery {
             disk,
             resolver,
             contacts: Mutex::default(),
+            has_polled: AtomicBool::new(false),
             survey: Mutex::default(),
             obstacle: Mutex::default(),
             creating: tokio::sync::Mutex::default(),
@@ -87,6 +90,15 @@ impl Discovery {
 
     pub(crate) fn set_contacts(&self, contacts: Vec<SocketAddr>) {
         *self.contacts.lock() = contacts;
+    }
+
+    pub(crate) fn set_polled(&self) {
+        self.has_polled.store(true, Ordering::SeqCst);
+    }
+
+    /// Whether this node has a source, and has yet to learn from it whom to ask.
+    pub(crate) fn awaits_source(&self) -> bool {
+        self.source.is_some() && !self.has_polled.load(Ordering::SeqCst)
     }
 
     pub(crate) fn survey(&self) -> Option<Arc<Survey>> {

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use parking_lot::RwLock;
-use quorate_core::mutant;
+use quorate_core::{limit, mutant};
 use quorate_dist_state::{KeyChange, Revision, Seen, Watched, is_reserved};
 use tokio::sync::Notify;
 
@@ -118,7 +118,8 @@ impl Recent {
 
     /// Forgets the oldest revisions beyond the limits.
     fn trim(&mut self) {
-        while self.changes.len() > CHANGES_MAX || self.bytes > BYTES_MAX {
+        let changes_max = limit("small-buffer", CHANGES_MAX, 8);
+        while self.changes.len() > changes_max || self.bytes > BYTES_MAX {
             let Some(revision) = self.changes.front().map(|change| change.revision) else { return };
             self.from = revision;
             if revision >= self.turnover {
@@ -190,7 +191,9 @@ impl Reading {
         let recent = self.recent.read();
         self.reader.unseen.store(0, Ordering::Relaxed);
         let last = recent.changes.iter().rfind(|change| change.key.starts_with(&self.prefix));
-        last.map_or(recent.turnover, |change| change.revision)
+        let turnover =
+            if mutant!("eviction-hides-change") { Revision::ZERO } else { recent.turnover };
+        last.map_or(turnover, |change| change.revision)
     }
 }
 

@@ -1,0 +1,71 @@
+//! The options of a run.
+
+/// The service runs in pods of its own, as a remote client. Otherwise it embeds the nodes.
+pub(super) const CLIENT: &str = "client";
+/// The nodes keep their names and disks, as in a `StatefulSet`. Otherwise they are ephemeral.
+pub(super) const FIXED: &str = "fixed";
+/// The nodes find each other through a registry instead of seeds.
+pub(super) const REGISTRY: &str = "registry";
+/// Half of the new pods get the address of a dead one.
+pub(super) const REUSE: &str = "reuse";
+
+pub(super) const JOBS: &str = "jobs";
+pub(super) const PRIMARY: &str = "primary";
+/// Requests take a contended lock.
+pub(super) const LOCKS: &str = "locks";
+/// Mirrors and watches.
+pub(super) const READERS: &str = "readers";
+pub(super) const REGISTRATION: &str = "registration";
+/// Only with fixed nodes that the service embeds.
+pub(super) const MULTI_MASTER: &str = "multi-master";
+/// Work fails, panics, leaves tasks behind, and ignores or drops its lock.
+pub(super) const MISBEHAVIOUR: &str = "misbehaviour";
+/// One job fails on one pod only.
+pub(super) const BROKEN_MACHINE: &str = "broken-machine";
+/// The operator pauses, resumes, runs and cancels jobs, and moves the primary.
+pub(super) const COMMANDS: &str = "commands";
+/// Bursts of unrelated writes.
+pub(super) const IMPORTS: &str = "imports";
+
+// The kinds of steps.
+pub(super) const STOPS: &str = "stops";
+pub(super) const KILLS: &str = "kills";
+pub(super) const PARTITIONS: &str = "partitions";
+pub(super) const ROLLOUTS: &str = "rollouts";
+pub(super) const SCALING: &str = "scaling";
+pub(super) const MISTAKES: &str = "mistakes";
+pub(super) const DISASTERS: &str = "disasters";
+
+// These shrink the limits of the same name: see `quorate_core::limit`.
+const SMALL_BUFFER: &str = "small-buffer";
+pub(super) const SMALL_SESSIONS: &str = "small-sessions";
+pub(super) const SMALL_WAITS: &str = "small-waits";
+
+/// The options of a run: its topology, workloads, kinds of steps, and shrunken limits.
+// A plan stores them by their position, so add new ones at the end.
+pub const OPTIONS: &[&str] = &[
+    CLIENT,
+    FIXED,
+    REGISTRY,
+    REUSE,
+    JOBS,
+    PRIMARY,
+    LOCKS,
+    READERS,
+    REGISTRATION,
+    MULTI_MASTER,
+    MISBEHAVIOUR,
+    BROKEN_MACHINE,
+    COMMANDS,
+    IMPORTS,
+    STOPS,
+    KILLS,
+    PARTITIONS,
+    ROLLOUTS,
+    SCALING,
+    MISTAKES,
+    DISASTERS,
+    SMALL_BUFFER,
+    SMALL_SESSIONS,
+    SMALL_WAITS,
+];

@@ -1,0 +1,115 @@
+//! [`Conditions`]: the time, the options, and what has gone wrong lately. They decide which promises apply.
+
+use std::time::Duration;
+
+use quorate_sim::service::internal::Stage;
+
+use super::{millis, seconds};
+
+#[derive(Default)]
+pub(crate) struct Conditions {
+    seed: u64,
+    options: Vec<&'static str>,
+    now: Duration,
+    is_calm: bool,
+    has_rare_branches: bool,
+    /// When a fault of the plan was last in effect.
+    faulted_at: Option<Duration>,
+    /// When anything other than a graceful stop was last in effect: a fault, a kill, a partition or a disaster.
+    disturbed_at: Option<Duration>,
+    /// Whether the current step is meant to lose data.
+    is_disaster: bool,
+    has_had_wrong_clock: bool,
+    /// Whether the last phase has begun, in which the work behaves and the operator only repairs.
+    is_resting: bool,
+}
+
+impl Conditions {
+    pub(super) fn begin(&mut self, stage: &Stage<'_>) {
+        self.seed = stage.seed;
+        self.options = stage.options.to_vec();
+        self.has_rare_branches = stage.has_rare_branches;
+    }
+
+    pub(super) const fn tick(&mut self, stage: &Stage<'_>) {
+        self.now = stage.now;
+        self.is_calm = stage.is_calm;
+        if stage.has_fault {
+            self.fault();
+        }
+        if self.is_disaster {
+            self.disturb();
+        }
+    }
+
+    pub(crate) const fn seed(&self) -> u64 {
+        self.seed
+    }
+
+    pub(crate) fn has(&self, option: &str) -> bool {
+        self.options.contains(&option)
+    }
+
+    /// The true time, to 10 ms.
+    pub(crate) const fn now(&self) -> Duration {
+        self.now
+    }
+
+    /// Whether the faults of the plan are over.
+    pub(crate) const fn is_calm(&self) -> bool {
+        self.is_calm
+    }
+
+    /// A fault of the plan is in effect, which the operator knows nothing about.
+    pub(crate) const fn fault(&mut self) {
+        self.faulted_at = Some(self.now);
+        self.disturb();
+    }
+
+    pub(crate) const fn disturb(&mut self) {
+        self.disturbed_at = Some(self.now);
+    }
+
+    pub(crate) const fn set_disaster(&mut self, is_disaster: bool) {
+        self.is_disaster = is_disaster;
+    }
+
+    pub(crate) const fn is_disaster(&self) -> bool {
+        self.is_disaster
+    }
+
+    /// Whether a fault of the plan may have had an effect since `time`.
+    pub(crate) fn has_faulted_since(&self, time: Duration) -> bool {
+        self.faulted_at.is_some_and(|at| at + AFTERMATH > time)
+    }
+
+    /// Whether only graceful stops have had an effect since `time`.
+    pub(crate) fn is_quiet_since(&self, time: Duration) -> bool {
+        self.disturbed_at.is_none_or(|at| at + AFTERMATH <= time)
+    }
+
+    /// Whether nothing since `time` excuses a failed request. A rare branch may refuse any of them.
+    pub(crate) fn must_serve_since(&self, time: Duration) -> bool {
+        self.is_quiet_since(time) && !self.has_rare_branches
+    }
+
+    /// A process has read its wall clock, which shows this long after the start of the run.
+    pub(crate) fn saw_clock(&mut self, shown: Duration) {
+        self.has_had_wrong_clock |= shown.abs_diff(self.now) > millis(200);
+    }
+
+    pub(crate) const fn has_had_wrong_clock(&self) -> bool {
+        self.has_had_wrong_clock
+    }
+
+    pub(crate) const fn begin_rest(&mut self) {
+        self.is_resting = true;
+    }
+
+    pub(crate) const fn is_resting(&self) -> bool {
+        self.is_resting
+    }
+}
+
+/// How long a fault has effects: until the locks of a dead pod have expired, and its vote has moved.
+const AFTERMATH: Duration = seconds(8);

@@ -1,0 +1,104 @@
+//! [`World`]: the pods, and the checks of everything that they and the operator report.
+
+pub(super) mod clusters;
+pub(super) mod conditions;
+pub(super) mod data;
+mod findings;
+pub(super) mod job_status;
+pub(super) mod pods;
+pub(super) mod trap;
+pub(super) mod work;
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::{Mutex, MutexGuard};
+use quorate::parts::MemoryLocks;
+use quorate_sim::service::internal::{Cue, Stage};
+
+use clusters::Clusters;
+use conditions::Conditions;
+use data::Data;
+pub(super) use findings::{Action, Findings, Invariant};
+use job_status::JobStatusChecks;
+use pods::Pods;
+pub(super) use pods::{GRACE_PERIOD, SEATS};
+use trap::Trap;
+use work::Works;
+
+/// A handle to the world of a run. Never hold its lock across an `await`.
+#[derive(Clone, Default)]
+pub(super) struct Shared(Arc<Mutex<World>>);
+
+impl Shared {
+    pub(super) fn lock(&self) -> MutexGuard<'_, World> {
+        self.0.lock()
+    }
+
+    pub(super) fn now(&self) -> Duration {
+        self.lock().conditions.now()
+    }
+
+    pub(super) fn has(&self, option: &str) -> bool {
+        self.lock().conditions.has(option)
+    }
+
+    pub(super) fn violate(&self, invariant: Invariant, claim: &str, detail: impl fmt::Display) {
+        self.lock().findings.violate(invariant, claim, detail);
+    }
+
+    pub(super) fn count(&self, action: Action) {
+        self.lock().findings.count(action.name());
+    }
+}
+
+impl fmt::Debug for Shared {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.lock().pods.fmt(f)
+    }
+}
+
+/// The parts check themselves. Each gets the [`Conditions`] to read, and the [`Findings`] to write to.
+#[derive(Default)]
+pub(super) struct World {
+    pub(super) conditions: Conditions,
+    pub(super) findings: Findings,
+    pub(super) pods: Pods,
+    pub(super) clusters: Clusters,
+    pub(super) works: Works,
+    pub(super) job_status: JobStatusChecks,
+    pub(super) data: Data,
+    /// The outside store, for registries and for the primary.
+    pub(super) store: MemoryLocks,
+    pub(super) trap: Option<Trap>,
+    pub(super) is_finished: bool,
+}
+
+impl World {
+    pub(super) fn begin(&mut self, stage: &Stage<'_>) {
+        self.conditions.begin(stage);
+        self.pods.begin(&self.conditions);
+    }
+
+    pub(super) fn tick(&mut self, stage: &Stage<'_>) {
+        self.conditions.tick(stage);
+        self.findings.set_time(stage.now);
+        self.pods.tick(&mut self.conditions, &mut self.findings);
+        self.clusters.check_ready_pods(&self.pods, &self.conditions, &mut self.findings);
+    }
+
+    pub(super) fn take_cues(&mut self) -> Vec<Cue> {
+        let mut cues = self.findings.take_notes();
+        cues.append(&mut self.pods.take_cues());
+        cues
+    }
+}
+
+pub(super) const fn seconds(count: u64) -> Duration {
+    Duration::from_secs(count)
+}
+
+pub(super) const fn millis(count: u64) -> Duration {
+    Duration::from_millis(count)
+}
