@@ -199,11 +199,10 @@ impl Reconnector {
         }
     }
 
-    /// The pause before the next attempt. It is zero until every node was tried once.
+    /// The pause before the next attempt.
     fn pause(&self) -> Duration {
-        let failures = self.failures.load(Ordering::Relaxed);
         let nodes = u32::try_from(self.addresses.len()).unwrap_or(u32::MAX);
-        failures.checked_sub(nodes).map_or(Duration::ZERO, pause)
+        pause_between_rounds(self.failures.load(Ordering::Relaxed), nodes)
     }
 }
 
@@ -273,6 +272,15 @@ impl Drop for DialTask {
     }
 }
 
+/// The pause after `failures` attempts on `nodes` nodes. Only a new round through all of them begins with one, so the
+/// nodes that are still down don't delay a client on its way to one that is back.
+fn pause_between_rounds(failures: u32, nodes: u32) -> Duration {
+    if failures == 0 || !failures.is_multiple_of(nodes) {
+        return Duration::ZERO;
+    }
+    pause(failures / nodes - 1)
+}
+
 /// A random pause with exponential backoff: between half of the current maximum and all of it.
 pub(crate) fn pause(failures: u32) -> Duration {
     let most = PAUSE_MIN.saturating_mul(1 << failures.min(16)).min(PAUSE_MAX);
@@ -292,3 +300,16 @@ const REPLACED_AFTER: Duration = Duration::from_secs(10);
 
 const PAUSE_MIN: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a8_a_client_pauses_once_per_round_through_its_nodes() {
+        let pauses_after = |failures: &u32| !pause_between_rounds(*failures, 3).is_zero();
+        assert_eq!((0..10).filter(pauses_after).collect::<Vec<_>>(), [3, 6, 9]);
+        assert!(pause_between_rounds(3, 3) <= Duration::from_millis(20));
+        assert!(pause_between_rounds(30, 3) >= Duration::from_millis(500));
+    }
+}
