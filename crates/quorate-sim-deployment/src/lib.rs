@@ -1,4 +1,4 @@
-//! Deterministic simulation of the whole product: a service that uses every feature of quorate, on real nodes and
+//! Deterministic simulation of the whole product: a service that uses the features of quorate together, on real nodes and
 //! clients, with an orchestrator and an operator.
 //!
 //! This crate tests quorate itself. Run it with `cargo xtask sim --scenario product`; the module [`product`] describes

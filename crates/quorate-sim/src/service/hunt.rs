@@ -42,7 +42,7 @@ pub(super) fn search(
         Hunt { runs: progress.runs, found: Some(found), ..Hunt::default() }
     });
     if let Some(found) = &hunt.found {
-        // Without the files, the report only doesn't name them.
+        // If saving fails, the report omits the paths.
         let _ = found.save(found.small.plan.to_toml().ok().as_deref());
     }
     hunt

@@ -77,12 +77,13 @@ pub(super) async fn recover_offline(operator: &mut Operator) -> Checked {
     for pod in &pods[1..] {
         operator.crash(*pod);
     }
-    let alarm = expect_alarm(operator, pods[0]).await;
+    if let Err(unmet) = expect_alarm(operator, pods[0]).await {
+        operator.report_unless_faulted(&unmet);
+    }
     operator.stop(&pods[..1]).await;
     operator.world.count(Action::Recover);
     let totals = operator.survives;
-    start_over(operator, &pods, Repair::Recover(0), totals).await?;
-    alarm
+    start_over(operator, &pods, Repair::Recover(0), totals).await
 }
 
 /// Follows "Restore a backup" in the manual.

@@ -174,10 +174,7 @@ impl Operator {
         let result = (step.play)(self).await;
         match result {
             Ok(()) => self.world.lock().findings.count(step.name),
-            Err(unmet) if self.has_met_fault() => {
-                self.note(format_args!("a fault keeps the step from showing that {}", unmet.claim));
-            }
-            Err(unmet) => self.report(&unmet),
+            Err(unmet) => self.report_unless_faulted(&unmet),
         }
         self.clean_up();
         self.scale(REPLICAS).await?;
@@ -185,6 +182,15 @@ impl Operator {
         world.pods.bring_machines_back();
         world.conditions.set_disaster(false);
         Ok(())
+    }
+
+    /// Reports `unmet` as a violation, unless a fault during this step can explain it.
+    fn report_unless_faulted(&self, unmet: &Unmet) {
+        if self.has_met_fault() {
+            self.note(format_args!("a fault keeps the step from showing that {}", unmet.claim));
+        } else {
+            self.report(unmet);
+        }
     }
 
     /// Undoes what a step may have left behind.
