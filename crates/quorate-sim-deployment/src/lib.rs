@@ -30,7 +30,7 @@ pub mod product;
 use std::fmt;
 use std::time::Duration;
 
-/// The seeded bugs that this simulation finds within 500 seeds.
+/// The seeded bugs that this simulation finds. Some need particular options or many seeds.
 pub const MUTANTS: &[&str] = &[
     "address-taken-for-identity",
     "client-outlives-cluster",
