@@ -135,6 +135,8 @@ async fn a_lost_connection_is_replaced_once() {
     let Some(database) = Database::start() else { return };
     let client = database.connect().await;
     let locks = locks(&database).await;
+    // This opens the connection. Ending it halfway would be a failure to connect, after which all calls fail for 100 ms.
+    assert_eq!(locks.holder("x").await, Ok(None));
     let mut callers = JoinSet::new();
     for _ in 0..100 {
         let locks = locks.clone();
