@@ -148,6 +148,7 @@ impl<S: LockService> RecordWriter<S> {
         }
         // After a success this key comes first, so that an older release never repeats a run that the record shows as
         // finished. Otherwise it comes last, because a successor takes a key that is ahead of the record for a success.
+        // After a crash between these writes, an older release may start the next run early.
         let done = record.done;
         if !record.last_run_was_unsuccessful() {
             self.write_last_run_key(&mut known, done).await?;

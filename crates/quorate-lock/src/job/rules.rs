@@ -154,7 +154,9 @@ impl Rules {
                 let was_periodic =
                     record.schedule.as_ref().is_none_or(|it| it.starts_with(PERIODIC));
                 let mut last_run_began = last_run_began;
-                if was_periodic && record.last_run_was_unsuccessful() && record.done > 0 {
+                let is_running = record.run.as_ref().is_some_and(|run| run.running);
+                let key_may_lag = record.last_run_was_unsuccessful() && !is_running;
+                if was_periodic && key_may_lag && record.done > 0 {
                     // The holder may have crashed before it could bring the separate key up to date.
                     last_run_began = last_run_began.max(Some(record.done));
                 }
@@ -705,6 +707,22 @@ mod tests {
             );
             assert_eq!((record.run.is_some(), record.next), (is_open, Some(last + 60_000)));
         }
+    }
+
+    #[test]
+    fn a_success_after_a_failure_is_kept_although_the_clock_went_back() {
+        let rules = Rules { schedule: Schedule::Every(Duration::from_secs(60)), attempts: None };
+        let run = |due| Some(OpenRun { due, began: due, running: true, ..OpenRun::default() });
+        let mut record = Record { run: run(START), ..Record::default() };
+        rules.end_run(&mut record, Outcome::GaveUp, START);
+        record.run = run(START - HOUR);
+
+        let last_run_began = Some(START - HOUR);
+        let inherited =
+            Inherited { record: Some(record), last_run_began, commands: Commands::default() };
+        let record = rules.take_over(inherited, 1, START - HOUR);
+        let outcomes: Vec<Outcome> = record.history.iter().map(|past| past.outcome).collect();
+        assert_eq!(outcomes, [Outcome::Succeeded, Outcome::GaveUp]);
     }
 
     /// One holder: its clock error and schedule, the time before it, whether a run is requested, and for each of its minutes

@@ -3,63 +3,25 @@
 use std::future::pending;
 use std::time::Duration;
 
-use quorate_core::{Asked, FencingToken, LockService, Unanswered};
+use quorate_core::Unanswered;
 use quorate_lock::{Job, JobState, Jobs, MemoryLocks, Outcome, RunError};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 
 use crate::clocks::in_simulated_time;
+use crate::faulty_store::FaultyStore;
 
 const SECOND: Duration = Duration::from_secs(1);
 const YEARLY: &str = "0 0 1 7 *";
-
-/// A store whose waits for a change never report one. They end after a second with this result.
-#[derive(Clone)]
-struct Deaf(MemoryLocks, Result<u64, Unanswered>);
-
-impl LockService for Deaf {
-    fn try_lock<'a>(
-        &'a self,
-        name: &'a str,
-        owner: &'a str,
-        ttl: Duration,
-    ) -> Asked<'a, Option<FencingToken>> {
-        self.0.try_lock(name, owner, ttl)
-    }
-
-    fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, bool> {
-        self.0.extend(name, ticket)
-    }
-
-    fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, ()> {
-        self.0.release(name, ticket)
-    }
-
-    fn holder<'a>(&'a self, name: &'a str) -> Asked<'a, Option<(String, FencingToken)>> {
-        self.0.holder(name)
-    }
-
-    fn get<'a>(&'a self, key: &'a str) -> Asked<'a, Option<(Vec<u8>, u64)>> {
-        self.0.get(key)
-    }
-
-    fn compare_and_swap<'a>(&'a self, key: &'a str, at: u64, value: Vec<u8>) -> Asked<'a, bool> {
-        self.0.compare_and_swap(key, at, value)
-    }
-
-    fn changed<'a>(&'a self, _: &'a str, _: u64, _: Duration) -> Asked<'a, u64> {
-        Box::pin(async {
-            sleep(SECOND).await;
-            self.1.clone()
-        })
-    }
-}
 
 #[test]
 fn a_command_is_obeyed_even_if_no_wait_reports_it() {
     for result in [Ok(7), Err(Unanswered::Unknown("too many waits".to_owned()))] {
         in_simulated_time(async {
-            let store = Deaf(MemoryLocks::new(), result);
+            let store = FaultyStore {
+                result_of_waits: Some(result),
+                ..FaultyStore::new(MemoryLocks::new())
+            };
             tokio::spawn(
                 Job::new(store.clone(), "import").every(3_600 * SECOND).run(|_| pending()),
             );

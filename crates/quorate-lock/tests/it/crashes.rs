@@ -3,84 +3,53 @@
 use std::future::{pending, poll_fn};
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::task::Poll;
 use std::time::Duration;
 
-use quorate_core::{Asked, BootClock, Clock as _, FencingToken, LockService};
+use quorate_core::{BootClock, Clock as _, FencingToken};
 use quorate_lock::{Job, Jobs, Lock, MemoryLocks, Outcome};
 use tokio::time::sleep;
 
 use crate::clocks::in_simulated_time;
+use crate::faulty_store::FaultyStore;
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// The store of a process that hangs after this many further writes.
-#[derive(Clone)]
-struct Mortal(MemoryLocks, Arc<AtomicU32>);
-
-impl LockService for Mortal {
-    fn try_lock<'a>(
-        &'a self,
-        name: &'a str,
-        owner: &'a str,
-        ttl: Duration,
-    ) -> Asked<'a, Option<FencingToken>> {
-        self.0.try_lock(name, owner, ttl)
+/// The history of a periodic job whose first holder fails a run after 3 s, and dies after `writes` writes.
+async fn history_after_a_crash(writes: u32, is_cancelled: bool) -> Vec<Outcome> {
+    let store = MemoryLocks::new();
+    let jobs = Jobs::new(store.clone());
+    let dying =
+        FaultyStore { writes_left: Arc::new(writes.into()), ..FaultyStore::new(store.clone()) };
+    let first = Job::new(dying, "sweep").every(3_600 * SECOND).attempts(1);
+    let first = tokio::spawn(first.try_run(|_| async {
+        sleep(3 * SECOND).await;
+        Err("the disk is full".into())
+    }));
+    sleep(SECOND).await;
+    if is_cancelled {
+        jobs.cancel("sweep").await.expect("the job is running");
     }
+    sleep(5 * SECOND).await;
+    first.abort();
 
-    fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, bool> {
-        self.0.extend(name, ticket)
-    }
-
-    fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, ()> {
-        self.0.release(name, ticket)
-    }
-
-    fn holder<'a>(&'a self, name: &'a str) -> Asked<'a, Option<(String, FencingToken)>> {
-        self.0.holder(name)
-    }
-
-    fn get<'a>(&'a self, key: &'a str) -> Asked<'a, Option<(Vec<u8>, u64)>> {
-        self.0.get(key)
-    }
-
-    fn compare_and_swap<'a>(&'a self, key: &'a str, at: u64, value: Vec<u8>) -> Asked<'a, bool> {
-        let left = self.1.load(Ordering::Relaxed);
-        if left == 0 {
-            return Box::pin(pending());
-        }
-        self.1.store(left - 1, Ordering::Relaxed);
-        self.0.compare_and_swap(key, at, value)
-    }
-
-    fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> Asked<'a, u64> {
-        self.0.changed(prefix, seen, wait)
-    }
+    let second = Job::new(store, "sweep").every(3_600 * SECOND).attempts(1);
+    tokio::spawn(second.try_run(|_| async { Ok(()) }));
+    sleep(30 * SECOND).await;
+    let job = jobs.get("sweep").await.expect("the job is listed");
+    job.history.iter().map(|run| run.outcome).collect()
 }
 
 #[test]
-fn a_periodic_run_that_was_given_up_stays_so_wherever_its_holder_dies() {
+fn a_periodic_run_that_was_given_up_or_cancelled_stays_so_wherever_its_holder_dies() {
     // After three writes, the job is listed and its first attempt has begun.
-    for writes in 3..7 {
-        in_simulated_time(async {
-            let store = MemoryLocks::new();
-            let mortal = Mortal(store.clone(), Arc::new(writes.into()));
-            let first = Job::new(mortal, "sweep").every(3_600 * SECOND).attempts(1);
-            let first = tokio::spawn(first.try_run(|_| async {
-                sleep(SECOND).await;
-                Err("the disk is full".into())
-            }));
-            sleep(5 * SECOND).await;
-            first.abort();
-
-            let second = Job::new(store.clone(), "sweep").every(3_600 * SECOND).attempts(1);
-            tokio::spawn(second.try_run(|_| async { Ok(()) }));
-            sleep(30 * SECOND).await;
-            let job = Jobs::new(store).get("sweep").await.expect("the job is listed");
-            let outcomes: Vec<Outcome> = job.history.iter().map(|run| run.outcome).collect();
-            assert_eq!(outcomes, [Outcome::GaveUp], "after {writes} writes");
-        });
+    for writes in 3..8 {
+        for (is_cancelled, outcome) in [(false, Outcome::GaveUp), (true, Outcome::Cancelled)] {
+            in_simulated_time(async {
+                let history = history_after_a_crash(writes, is_cancelled).await;
+                assert_eq!(history, [outcome], "after {writes} writes");
+            });
+        }
     }
 }
 

@@ -5,6 +5,7 @@ mod commands;
 mod conformance;
 mod crashes;
 mod failures;
+mod faulty_store;
 mod jobs;
 mod locks;
 #[cfg(feature = "cron")]
