@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use quorate::parts::{ClusterRecord, DiskId, MemoryLocks, PeerSource as _, Registry};
+use quorate::parts::{ClusterRecord, DiskId, MemoryLocks, PeerSource, Registry};
 use quorate::{Config, ConfigBuilder, InitError, Node, NodeBuilder, NodeId, NotReady};
 use quorate::{RecoverError, StopReason, WriteError};
-use quorate_core::choose_mutant;
+use quorate_core::{Asked, Unanswered, choose_mutant};
 use quorate_sim::{Direction, Fault, Latency, Seat};
 use quorate_storage::SimDisk;
 use tokio::task::JoinSet;
@@ -415,6 +415,27 @@ fn init_is_refused_in_a_rollout_that_changes_the_cluster_name() {
         })
     };
     check(scene, "refused", "strangers-count-as-silent");
+}
+
+#[test]
+fn a_pod_whose_registry_is_down_points_to_it_and_not_to_init() {
+    struct Down;
+
+    impl PeerSource for Down {
+        fn peers<'a>(&'a self, _: &'a NodeId, _: &'a str) -> Asked<'a, Vec<String>> {
+            Box::pin(async { Err(Unanswered::Unknown("it is down".to_owned())) })
+        }
+    }
+
+    let notes = play((1, 45), &[], |me| async move {
+        let node = on_new_disk(pod(&me, "pod", 7001))?.peers(Down).start().await?;
+        at(40_000).await;
+        let advice = advice(&node).await;
+        assert!(advice.contains("the registry") && !advice.contains("init"), "{advice}");
+        note(&me, "advised");
+        Ok(())
+    });
+    assert!(notes.time("advised") >= 40_000);
 }
 
 #[test]

@@ -56,8 +56,13 @@ pub(super) fn without_leader(inner: &Inner, status: &NodeStatus) -> Vec<String> 
     {
         return vec![obstacle];
     }
-    let missing = missing_voters(status);
     let survey = inner.discovery.survey();
+    if survey.is_none() && status.cluster.is_none() && inner.discovery.awaits_source() {
+        let step = "Peer discovery has not responded yet, so this node cannot look for its cluster. If that lasts, check \
+                    the connection to the registry.";
+        return vec![step.to_owned()];
+    }
+    let missing = missing_voters(status);
     match survey.as_ref().and_then(|survey| survey.remedy()) {
         Some(Remedy::Init) if status.cluster.is_none() => vec![
             "No running node has data. That is expected in a new installation, and after all nodes were stopped or lost.".into(),

@@ -107,7 +107,9 @@ impl Situation {
             problems.push(Problem::warning(title, vec![next]));
         }
         problems.extend(self.failover.as_ref().and_then(Failover::failing_primary));
-        problems.extend(self.jobs().filter(|_| !mutant!("summary-ignores-jobs")));
+        if !mutant!("summary-ignores-jobs") {
+            problems.extend(self.jobs());
+        }
         problems
     }
 
