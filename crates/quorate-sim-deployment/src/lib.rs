@@ -30,7 +30,7 @@ pub mod product;
 use std::fmt;
 use std::time::Duration;
 
-/// The seeded bugs that this simulation finds. Some need particular options or many seeds.
+/// The seeded bugs that this simulation finds. Some need a hundred seeds or more.
 pub const MUTANTS: &[&str] = &[
     "address-taken-for-identity",
     "client-outlives-cluster",
@@ -48,6 +48,7 @@ pub const MUTANTS: &[&str] = &[
     "learner-leaves-at-once",
     "leaves-during-joint",
     "mirror-ignores-gap",
+    "mirror-splits-transaction",
     "new-pod-advises-init",
     "new-schedule-keeps-run",
     "only-the-leaver-is-replaced",
@@ -58,7 +59,9 @@ pub const MUTANTS: &[&str] = &[
     "program-outlives-role",
     "recovery-beside-a-leader",
     "recovery-beside-another-cluster",
+    "registration-not-restored",
     "registry-ignores-min-nodes",
+    "registry-keeps-retired-nodes",
     "retry-without-session",
     "seeds-create-ephemeral",
     "single-voter-grows-to-two",

@@ -34,45 +34,48 @@ fn a_failing_plan_replays_identically_from_its_file() {
 ///
 /// Any change of quorate changes the runs, so the search goes on with the seeds that begin with the same step.
 const BUGS: &[(&str, u8, u64, &[&str])] = &[
-    ("guard-outlives-lock", 1, 225, &["jobs"]),
-    ("job-outlives-lock", 6, 83, &["jobs"]),
-    ("program-outlives-role", 1, 13, &["primary"]),
-    ("tokens-start-over", 1, 64, &["locks"]),
-    ("work-outlives-lock", 1, 691, &["locks"]),
-    ("inits-ignore-each-other", 2, 10, &[]),
+    ("guard-outlives-lock", 1, 36, &[]),
+    ("job-outlives-lock", 1, 416, &[]),
+    ("program-outlives-role", 1, 2, &["primary"]),
+    ("tokens-start-over", 1, 67, &["locks"]),
+    ("work-outlives-lock", 1, 73, &[]),
+    ("inits-ignore-each-other", 2, 4, &[]),
     ("job-not-recorded", 2, 1, &["jobs"]),
-    ("joins-any-cluster", 2, 58, &[]),
-    ("learner-leaves-at-once", 2, 112, &["client"]),
+    ("joins-any-cluster", 2, 26, &[]),
+    ("learner-leaves-at-once", 2, 7, &["client"]),
     ("leaves-during-joint", 6, 5, &["client"]),
     ("new-pod-advises-init", 2, 2, &["registry"]),
-    ("new-schedule-keeps-run", 2, 87, &["jobs"]),
+    ("new-schedule-keeps-run", 2, 0, &["jobs"]),
     ("other-store-is-ready", 2, 25, &[]),
     ("recovery-beside-a-leader", 2, 28, &[]),
     ("recovery-beside-another-cluster", 5, 32, &[]),
     ("registry-ignores-min-nodes", 2, 23, &[]),
-    ("retry-without-session", 2, 995, &["client"]),
+    ("retry-without-session", 2, 37, &["client"]),
     ("seeds-create-ephemeral", 2, 24, &[]),
     ("strangers-count-as-silent", 2, 24, &[]),
-    ("update-drops-unknown-fields", 2, 2, &[]),
-    ("mirror-ignores-gap", 3, 7, &["readers", "small-buffer"]),
+    ("update-drops-unknown-fields", 2, 76, &[]),
+    ("mirror-ignores-gap", 3, 42, &["readers", "small-buffer"]),
+    ("mirror-splits-transaction", 3, 71, &["readers"]),
     ("watch-without-gap", 3, 4, &["readers", "small-buffer"]),
-    ("eviction-hides-change", 4, 49, &["jobs", "commands", "imports", "small-buffer"]),
-    ("pause-keeps-requests", 4, 43, &["jobs", "commands"]),
-    ("takeover-spends-request", 4, 58, &["jobs", "commands", "misbehaviour"]),
+    ("eviction-hides-change", 4, 460, &["jobs", "commands", "imports", "small-buffer"]),
+    ("pause-keeps-requests", 4, 69, &["jobs", "commands"]),
+    ("takeover-spends-request", 4, 76, &["jobs", "commands", "misbehaviour"]),
     ("joiner-polls-late", 5, 2, &["registry"]),
-    ("summary-ignores-jobs", 5, 23, &["jobs", "misbehaviour"]),
+    ("summary-ignores-jobs", 5, 128, &["jobs", "misbehaviour"]),
     ("suspects-block-recovery", 5, 31, &[]),
     ("watch-hides-outage", 5, 31, &["readers"]),
     ("drain-fails-lock-waits", 6, 0, &["locks"]),
     ("drain-waits-for-watches", 6, 7, &["readers"]),
     ("interruption-is-failure", 6, 3, &["jobs"]),
-    ("only-the-leaver-is-replaced", 6, 12, &[]),
+    ("only-the-leaver-is-replaced", 6, 50, &[]),
     ("polls-take-all-waits", 6, 17, &["jobs", "readers", "locks", "primary", "small-waits"]),
-    ("address-taken-for-identity", 7, 20, &[]),
+    ("address-taken-for-identity", 7, 210, &[]),
     ("client-outlives-cluster", 7, 29, &[]),
     ("failure-keeps-lock", 7, 3, &["jobs", "broken-machine"]),
-    ("pool-unbounded", 7, 3, &["imports", "small-sessions"]),
-    ("single-voter-grows-to-two", 7, 81, &[]),
+    ("pool-unbounded", 7, 31, &["imports", "small-sessions"]),
+    ("registration-not-restored", 7, 38, &["registration", "commands"]),
+    ("registry-keeps-retired-nodes", 7, 2, &["registry"]),
+    ("single-voter-grows-to-two", 7, 353, &[]),
     ("third-seat-dropped", 7, 13, &[]),
 ];
 
@@ -92,7 +95,10 @@ fn find_the_bugs_of(invariant: u8) {
             missed.push(bug);
         }
     }
-    assert!(missed.is_empty(), "these seeded bugs were not found: {missed:?}");
+    assert!(
+        missed.is_empty(),
+        "{missed:?} were not found. Find other seeds with `cargo xtask sim --scenario product --mutant NAME --with OPTIONS`"
+    );
 }
 
 const SEEDS_MAX: usize = 10;

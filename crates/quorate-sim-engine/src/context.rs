@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use quorate_core::Rng;
+use quorate_core::{Rng, buggify_counts, enable_buggify};
 
 use crate::fault_kind::{FaultCounts, FaultKind, FaultSet};
 use crate::order::Order;
@@ -177,6 +177,15 @@ impl<R> Context<R> {
     #[doc(hidden)]
     pub fn order(&mut self, order: Order) {
         self.orders.push_back(order);
+    }
+
+    /// Takes no more rare branches in this run.
+    #[doc(hidden)]
+    pub fn end_rare_branches(&mut self) {
+        for (branch, taken) in buggify_counts().into_iter().filter(|(_, taken)| *taken > 0) {
+            *self.tally.rare.entry(branch).or_default() += taken;
+        }
+        enable_buggify(None);
     }
 
     /// Counts the start of an operation; `operation` is its kind, as an index into

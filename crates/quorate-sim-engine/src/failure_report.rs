@@ -66,13 +66,15 @@ impl<O> Found<O> {
     /// Says what the failure needs.
     fn write_conditions(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let part = &self.small.plan;
-        let is_left_out = |what: &TraceKind| matches!(what, TraceKind::LeftOut { .. });
-        let has_left_out = self.trace.iter().any(|event| is_left_out(&event.what));
+        let hazards = self.hazards().join(" and ");
         match (part.faults.len(), self.whole.faults.len()) {
-            (0, _) if has_left_out => write!(f, "It needs only a node that stays out of reach")?,
-            (0, _) => write!(f, "It happens without any fault")?,
+            (0, _) if hazards.is_empty() => write!(f, "It happens without any fault")?,
+            (0, _) => write!(f, "It happens with only {hazards}")?,
             (needed, all) if needed == all => write!(f, "The run has {}", count(all, "fault"))?,
             (needed, all) => write!(f, "It happens with {needed} of the seed's {all} faults")?,
+        }
+        if !part.faults.is_empty() && !hazards.is_empty() {
+            write!(f, ", with {hazards}")?;
         }
         if !part.operations.is_empty() {
             write!(f, ", with {}", count(part.operations.len(), "operation"))?;
@@ -87,6 +89,21 @@ impl<O> Found<O> {
             }
         }
         Ok(())
+    }
+
+    /// What goes wrong in the run, apart from the plan's list of faults.
+    fn hazards(&self) -> Vec<&str> {
+        let named = self.trace.iter().filter_map(|event| match &event.what {
+            TraceKind::LeftOut { .. } => Some("an unreachable node"),
+            TraceKind::Hazard { name } => Some(name.as_str()),
+            _ => None,
+        });
+        let mut hazards: Vec<&str> = named.collect();
+        hazards.dedup();
+        if self.small.plan.rare {
+            hazards.push("rare branches");
+        }
+        hazards
     }
 
     fn write_next_steps(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

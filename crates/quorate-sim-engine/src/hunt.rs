@@ -122,7 +122,7 @@ where
             let small = small.expect("a failing plan must fail again: the world depends on something other than its plan");
             let trace = Sim::new(world(&small.plan), &small.plan).with_trace().run_caught().0.trace;
             let found = Found { whole, small, trace };
-            // Without the files, the report only doesn't name them.
+            // If saving fails, the report omits the paths.
             let _ = found.save(None);
             hunt.found = Some(found);
             break;

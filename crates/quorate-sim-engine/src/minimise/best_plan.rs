@@ -119,7 +119,8 @@ impl<'a, O: Clone + PartialEq> Search<'a, O> {
     }
 
     /// Removes faults and operations after the violation, if the plan still fails without them.
-    /// (Even a later fault can matter: copies of disks are kept only if some fault restores one.)
+    /// Even they can matter: copies of disks are kept only if some fault restores one, and the
+    /// steps of wrong clocks are spread over the length of the run.
     /// Leaves some time after the violation, because a smaller plan may fail a little later.
     pub(super) fn truncate(&mut self) {
         let nanos = self.nanos;
@@ -131,9 +132,7 @@ impl<'a, O: Clone + PartialEq> Search<'a, O> {
         shorter.operations.retain(|planned| planned.at <= nanos);
         let slack = (nanos / 4).max(SLACK);
         shorter.calm_at = shorter.calm_at.min(nanos.saturating_add(slack));
-        let drops = shorter.faults.len() != self.best.faults.len()
-            || shorter.operations.len() != self.best.operations.len();
-        if !drops || self.fails(&shorter) {
+        if shorter != self.best && self.fails(&shorter) {
             self.best = shorter;
         }
     }

@@ -14,7 +14,7 @@ mod tracing;
 use std::fmt;
 use std::panic::{self, AssertUnwindSafe};
 
-use quorate_core::{Rng, buggify_counts, enable_buggify};
+use quorate_core::{Rng, enable_buggify};
 
 use crate::context::{ClientMessage, Context};
 use crate::effects::Effects;
@@ -253,10 +253,7 @@ impl<'a, W: World> Sim<'a, W> {
     }
 
     fn conclude(mut self) -> (Report, W) {
-        for (branch, taken) in buggify_counts().into_iter().filter(|(_, taken)| *taken > 0) {
-            *self.context.tally.rare.entry(branch).or_default() += taken;
-        }
-        enable_buggify(None);
+        self.context.end_rare_branches();
         if self.violation.is_none() && !self.is_beyond {
             self.violation = self.world.finished().err();
         }

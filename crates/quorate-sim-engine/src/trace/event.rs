@@ -106,6 +106,8 @@ pub enum TraceKind {
     Violated { invariant: String, message: String, seat: Option<Seat> },
     /// The options that are on in this run.
     Options { names: Vec<String> },
+    /// The run has a hazard that is not in the plan's list of faults, such as wrong clocks.
+    Hazard { name: String },
     /// Any other event, as text.
     Note { text: String },
 }
@@ -279,6 +281,7 @@ impl fmt::Display for TraceKind {
             }
             Self::Options { names } if names.is_empty() => f.write_str("All options are off."),
             Self::Options { names } => write!(f, "Options: {}.", names.join(", ")),
+            Self::Hazard { name } => write!(f, "the run has {name}"),
             Self::LeftOut { text, .. } | Self::Note { text } => f.write_str(text),
         }
     }

@@ -54,7 +54,7 @@ pub(crate) fn story(trace: &[TraceEvent]) -> Vec<Line> {
             TraceKind::Ended { operation, outcome, label } => {
                 ending(operations.remove(operation), event.at, *outcome, label)
             }
-            TraceKind::Options { .. } => None,
+            TraceKind::Options { .. } | TraceKind::Hazard { .. } => None,
             what => Some(what.to_string()),
         };
         if let Some(text) = text {

@@ -106,7 +106,8 @@ impl Shape {
             let down = rng.below(SECOND);
             let fault = Fault::Restart { target: Target::Seat(seat), down };
             plan.faults.push(PlannedFault { at, fault });
-            at += down + rng.between(SECOND / 2, 3 * SECOND);
+            // One process stops at a time, even if it uses all its time to drain.
+            at += self.stop_within.unwrap_or(0) + down + rng.between(SECOND / 2, 3 * SECOND);
         }
     }
 

@@ -275,7 +275,8 @@ impl<S: Debug + 'static> Simulation<S> {
     }
 
     /// Gives a process this long between SIGTERM and SIGKILL, instead of 200 ms, so that it can drain. A process that
-    /// exits sooner is restarted sooner.
+    /// exits sooner is restarted sooner. A rolling deployment allows each process this time, so the faults must
+    /// [last](Self::lasting) long enough for all of them.
     pub fn stop_within(mut self, duration: Duration) -> Self {
         self.0.shape.stop_within = Some(nanos(duration));
         self
@@ -283,6 +284,9 @@ impl<S: Debug + 'static> Simulation<S> {
 
     /// Declares switches for your service, which it reads with [`Me::option`]. Each seed turns on about half of them.
     /// The minimiser turns off those that a failure doesn't need, and the report names the rest.
+    ///
+    /// Three names also shrink limits inside quorate, so that a run reaches them: `small-buffer` (a node's recent changes),
+    /// `small-sessions` and `small-waits` (a client's waits).
     ///
     /// A plan stores the options by their position, so add new ones at the end.
     ///

@@ -25,8 +25,11 @@ pub(super) const OLD_NAME: &str = "deployment";
 pub(super) const ABOUT: &str = "A whole service on real nodes and clients, with rollouts, disasters and an operator.\n\
     shows that nothing is lost, commands are obeyed, the status is true, and stops cost nothing";
 
-/// The seeds without `--seeds`. Any campaign of this size must have every action.
+/// The seeds without `--seeds`, which must have every action.
 const SEEDS: Range<u64> = 0..50;
+
+/// Any campaign of this size must have every action too. A smaller one may miss a step by chance.
+const RUNS_FOR_ALL_ACTIONS: u64 = 250;
 
 /// The seeds within which each seeded bug must be found.
 const SEEDS_FOR_BUGS: Range<u64> = 0..500;
@@ -182,7 +185,8 @@ impl Sim {
         say(&totals.summary());
         let mut missing = product::actions();
         missing.retain(|action| !totals.actions.contains_key(action));
-        let must_have_all = totals.runs >= SEEDS.end && self.with.is_empty();
+        let is_large_enough = seeds == SEEDS || totals.runs >= RUNS_FOR_ALL_ACTIONS;
+        let must_have_all = is_large_enough && self.with.is_empty();
         if must_have_all && !missing.is_empty() {
             say(&format!("FAILED: these actions never occurred: {}", missing.join(", ")));
         }

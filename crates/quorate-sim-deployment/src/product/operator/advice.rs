@@ -42,7 +42,7 @@ impl Operator {
                 format_args!("the status advises {advice:?}"),
             );
         }
-        if self.is_installed {
+        if self.is_installed || advice == Advice::Recover {
             self.world.lock().conditions.set_disaster(true);
         }
         match advice {
@@ -56,16 +56,16 @@ impl Operator {
         self.advice_from = self.world.now();
     }
 
-    /// The manual says to check first that the missing pods are really gone, and not just out of reach.
+    /// The manual says to check first that the missing pods are really gone, and not just unreachable.
     fn next_advice(&self) -> Option<(PodId, Advice)> {
         let world = &*self.world.lock();
         let now = world.conditions.now();
         let replicas = world.pods.running(Kind::Node);
-        let are_all_in_reach = world.conditions.is_calm()
+        let are_all_reachable = world.conditions.is_calm()
             && !world.conditions.has_faulted_since(now)
             && !world.pods.is_any_partitioned()
             && replicas.iter().all(|pod| world.pods[*pod].probe(now).is_some());
-        if !are_all_in_reach {
+        if !are_all_reachable {
             return None;
         }
         let since = self.advice_from.max(now.saturating_sub(seconds(2)));
@@ -89,6 +89,7 @@ impl Operator {
 
     /// Runs `init` on one pod, or by mistake on all of them at once.
     async fn init(&mut self) {
+        self.check_init();
         let mut pods = self.shuffled_replicas();
         if self.rng.chance(500_000) {
             pods.truncate(1);
@@ -128,6 +129,16 @@ impl Operator {
         }
     }
 
+    /// Checks the advice `init` against the truth. It may rest on a survey that is a few seconds old.
+    fn check_init(&self) {
+        let World { clusters, conditions, findings, .. } = &mut *self.world.lock();
+        let data_for = conditions.now() - clusters.without_data_at();
+        if data_for > seconds(8) {
+            let detail = format_args!("a pod has had the data for {data_for:.0?}");
+            findings.violate(Invariant::TrueStatus, "`init` is advised only without data", detail);
+        }
+    }
+
     /// Checks the advice to recover on `chosen` against the truth.
     fn check_recovery(&self, chosen: PodId) {
         let World { pods, clusters, conditions, findings, .. } = &mut *self.world.lock();
@@ -163,7 +174,7 @@ impl Operator {
             |pod: &PodId| pods[*pod].status(now).is_some_and(|status| status.leader.is_some());
         if !pods.running(Kind::Node).iter().any(has_leader) {
             clusters.permit_one();
-            data.bequeath(totals);
+            data.expect_in_next_cluster(totals);
         }
     }
 }

@@ -6,10 +6,10 @@ use quorate::status::Level;
 use quorate_sim::service::SimDisk;
 
 use super::advice::{Advice, advice_of};
-use super::{Checked, Operator, REPLICAS, Unmet};
+use super::{Checked, FailedCheck, Operator, REPLICAS};
 use crate::product::world::data::Totals;
 use crate::product::world::pods::{PodId, Repair};
-use crate::product::world::{Action, Invariant, World, seconds};
+use crate::product::world::{Invariant, World, seconds};
 
 /// All pods stop. The new ones get an empty cluster, or a backup.
 pub(super) async fn scale_to_zero(operator: &mut Operator) -> Checked {
@@ -77,27 +77,25 @@ pub(super) async fn recover_offline(operator: &mut Operator) -> Checked {
     for pod in &pods[1..] {
         operator.crash(*pod);
     }
-    if let Err(unmet) = expect_alarm(operator, pods[0]).await {
-        operator.report_unless_faulted(&unmet);
+    if let Err(failed) = expect_alarm(operator, pods[0]).await {
+        operator.report_unless_faulted(&failed);
     }
     operator.stop(&pods[..1]).await;
-    operator.world.count(Action::Recover);
     let totals = operator.survives;
-    start_over(operator, &pods, Repair::Recover(0), totals).await
+    start_over(operator, &pods, Repair::Recover, totals).await
 }
 
 /// Follows "Restore a backup" in the manual.
 pub(super) async fn restore_offline(operator: &mut Operator) -> Checked {
     operator.await_calm().await;
     take_backup(operator).await;
-    let unmet = Unmet { invariant: Invariant::Rest, claim: "a node makes a backup" };
-    let (backup, totals) = operator.backup.take().ok_or(unmet)?;
+    let failed = FailedCheck { invariant: Invariant::Rest, claim: "a node makes a backup" };
+    let (backup, totals) = operator.backup.take().ok_or(failed)?;
     begin(operator).await;
     let pods = operator.shuffled_replicas();
     operator.stop(&pods).await;
     operator.world.lock().pods[pods[0]].disk = SimDisk::new();
-    operator.world.count(Action::Restore);
-    start_over(operator, &pods, Repair::Restore(backup, 0), totals).await
+    start_over(operator, &pods, Repair::Restore(backup), totals).await
 }
 
 /// Starts the first of `pods` as a new cluster, and the others with empty disks.
@@ -110,7 +108,7 @@ async fn start_over(
     {
         let mut world = operator.world.lock();
         world.clusters.permit_one();
-        world.data.bequeath(totals);
+        world.data.expect_in_next_cluster(totals);
         world.data.merged_min = 0;
         world.pods[pods[0]].repair = Some(tool);
         for pod in &pods[1..] {

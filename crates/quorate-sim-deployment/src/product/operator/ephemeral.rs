@@ -72,13 +72,8 @@ pub(super) async fn stop_successor(operator: &mut Operator) -> Checked {
     let voter = operator.replicas()[0];
     operator.scale(2).await?;
     operator.disturb();
-    if operator.rng.chance(500_000) {
-        // The successor doesn't hear that it was chosen until it has drained.
-        let mut successors = operator.replicas();
-        successors.retain(|pod| *pod != voter);
-        operator.partition(&successors);
-    }
-    operator.world.lock().trap = Some(Trap::DeleteSuccessors);
+    let are_partitioned = operator.rng.chance(700_000);
+    operator.world.lock().trap = Some(Trap::DeleteSuccessors { are_partitioned });
     operator.delete(voter);
     operator.wait(seconds(1), seconds(3)).await;
     Ok(())

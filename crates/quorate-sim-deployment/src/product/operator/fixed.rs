@@ -8,19 +8,6 @@ use super::{Checked, Operator, REPLICAS};
 use crate::product::world::pods::Kind;
 use crate::product::world::{Action, World, seconds};
 
-pub(super) async fn partition(operator: &mut Operator) -> Checked {
-    if operator.template.is_ephemeral {
-        let count = [3, 4, 5][operator.rng.index(3)];
-        operator.scale(count).await?;
-    }
-    let pods = operator.shuffled_replicas();
-    let hidden = 1 + operator.rng.index(2);
-    operator.partition(&pods[..hidden]);
-    operator.wait(Duration::ZERO, seconds(15)).await;
-    operator.partition(&[]);
-    operator.settle(pods.len()).await
-}
-
 /// A container restarts on its disk, after a crash or a failed liveness probe.
 pub(super) async fn restart_container(operator: &mut Operator) -> Checked {
     let pod = operator.shuffled_replicas()[0];

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use super::{Checked, Operator, REPLICAS, Unmet};
+use quorate::{InitError, RecoverError};
+
+use super::{Checked, FailedCheck, Operator, REPLICAS};
 use crate::product::world::pods::{Kind, PodId, Template};
 use crate::product::world::work::Name;
 use crate::product::world::{Invariant, World, seconds};
@@ -106,15 +108,17 @@ pub(super) async fn recover_after_partition(operator: &mut Operator) -> Checked 
 async fn expect_init_to_refuse(operator: &Operator, pod: PodId) -> Checked {
     let result = operator.exec(pod, |node| async move { node.init().await }).await;
     operator.note(format_args!("init returns {result:?}"));
-    refused(matches!(result, Some(Err(_))), "init refuses beside a running cluster")
+    let is_refused = matches!(result, Some(Err(InitError::Exists(_) | InitError::InDoubt(_))));
+    refused(is_refused, "init refuses beside a running cluster")
 }
 
 async fn expect_recovery_to_refuse(operator: &Operator, pod: PodId) -> Checked {
     let result = operator.exec(pod, |node| async move { node.recover_live().await }).await;
     operator.note(format_args!("recover returns {result:?}"));
-    refused(matches!(result, Some(Err(_))), "recover refuses beside a running cluster")
+    let is_refused = matches!(result, Some(Err(RecoverError::TooEarly)));
+    refused(is_refused, "recover refuses beside a running cluster")
 }
 
 const fn refused(is_refused: bool, claim: &'static str) -> Checked {
-    if is_refused { Ok(()) } else { Err(Unmet { invariant: Invariant::NothingLost, claim }) }
+    if is_refused { Ok(()) } else { Err(FailedCheck { invariant: Invariant::NothingLost, claim }) }
 }

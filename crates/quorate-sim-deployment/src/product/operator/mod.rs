@@ -10,6 +10,7 @@ mod ephemeral;
 mod fixed;
 mod mistakes;
 mod orchestrator;
+mod partitions;
 mod rest;
 mod steps;
 
@@ -29,19 +30,19 @@ pub(super) use steps::{STEPS, first_step};
 /// Plays the whole run.
 pub(super) async fn play(world: Shared) {
     let mut operator = Operator::new(world);
-    if let Err(unmet) = operator.play().await {
-        operator.report(&unmet);
+    if let Err(failed) = operator.play().await {
+        operator.report(&failed);
     }
     operator.world.lock().is_finished = true;
 }
 
 /// Something that should have happened by now.
-struct Unmet {
+struct FailedCheck {
     invariant: Invariant,
     claim: &'static str,
 }
 
-type Checked = Result<(), Unmet>;
+type Checked = Result<(), FailedCheck>;
 
 struct Operator {
     world: Shared,
@@ -145,6 +146,7 @@ impl Operator {
         }
         self.settle(REPLICAS).await?;
         self.is_installed = true;
+        self.world.lock().conditions.set_disaster(false);
         self.join_from_now_on();
         Ok(())
     }
@@ -172,9 +174,13 @@ impl Operator {
         self.note(format_args!("STEP: {}", step.name));
         self.step_began = self.world.now();
         let result = (step.play)(self).await;
+        let has_missed = self.world.lock().trap.is_some();
         match result {
+            Ok(()) if has_missed => {
+                self.note("the moment that the step was waiting for has not come")
+            }
             Ok(()) => self.world.lock().findings.count(step.name),
-            Err(unmet) => self.report_unless_faulted(&unmet),
+            Err(failed) => self.report_unless_faulted(&failed),
         }
         self.clean_up();
         self.scale(REPLICAS).await?;
@@ -184,12 +190,12 @@ impl Operator {
         Ok(())
     }
 
-    /// Reports `unmet` as a violation, unless a fault during this step can explain it.
-    fn report_unless_faulted(&self, unmet: &Unmet) {
+    /// Reports `failed` as a violation, unless a fault during this step can explain it.
+    fn report_unless_faulted(&self, failed: &FailedCheck) {
         if self.has_met_fault() {
-            self.note(format_args!("a fault keeps the step from showing that {}", unmet.claim));
+            self.note(format_args!("a fault keeps the step from showing that {}", failed.claim));
         } else {
-            self.report(unmet);
+            self.report(failed);
         }
     }
 
@@ -207,9 +213,9 @@ impl Operator {
         self.world.lock().conditions.has_faulted_since(self.step_began)
     }
 
-    fn report(&self, unmet: &Unmet) {
+    fn report(&self, failed: &FailedCheck) {
         let pods = format!("{:?}", self.world);
-        self.world.violate(unmet.invariant, unmet.claim, pods);
+        self.world.violate(failed.invariant, failed.claim, pods);
     }
 
     fn note(&self, text: impl std::fmt::Display) {
@@ -244,7 +250,11 @@ impl Operator {
         limit: Duration,
         condition: impl Fn(&World) -> bool,
     ) -> Checked {
-        if self.until(limit, condition).await { Ok(()) } else { Err(Unmet { invariant, claim }) }
+        if self.until(limit, condition).await {
+            Ok(())
+        } else {
+            Err(FailedCheck { invariant, claim })
+        }
     }
 
     /// Waits for the end of the plan's faults, before a command that is unsafe during a partition.

@@ -6,7 +6,7 @@ use quorate::Node;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
-use super::{APPS, Checked, Operator, POLL, Unmet};
+use super::{APPS, Checked, FailedCheck, Operator, POLL};
 use crate::product::options::CLIENT;
 use crate::product::world::pods::{Exec, Kind, PodId, Template};
 use crate::product::world::{Invariant, World, millis, seconds};
@@ -23,14 +23,16 @@ impl Operator {
         pods
     }
 
-    pub(super) fn create_from(&self, kind: Kind, template: Template) -> Result<PodId, Unmet> {
+    pub(super) fn create_from(&self, kind: Kind, template: Template) -> Result<PodId, FailedCheck> {
         let World { pods, findings, .. } = &mut *self.world.lock();
-        let unmet =
-            Unmet { invariant: Invariant::FreeStops, claim: "stopping pods free their addresses" };
-        pods.create(kind, template, findings).ok_or(unmet)
+        let failed = FailedCheck {
+            invariant: Invariant::FreeStops,
+            claim: "stopping pods free their addresses",
+        };
+        pods.create(kind, template, findings).ok_or(failed)
     }
 
-    pub(super) fn create(&self, kind: Kind) -> Result<PodId, Unmet> {
+    pub(super) fn create(&self, kind: Kind) -> Result<PodId, FailedCheck> {
         self.create_from(kind, self.template)
     }
 
@@ -125,7 +127,7 @@ impl Operator {
             if !self.world.lock().conditions.is_calm() {
                 end = now + SETTLE_MAX;
             } else if now > end {
-                return Err(Unmet {
+                return Err(FailedCheck {
                     invariant: Invariant::Rest,
                     claim: "the voters follow the pods",
                 });
@@ -214,7 +216,10 @@ impl Operator {
                 // A fault may have cost the majority. The old pods must go anyway, because they have other settings.
                 self.settle(self.replicas().len()).await?;
                 if !self.has_met_fault() || self.world.now() > end + 3 * SETTLE_MAX {
-                    return Err(Unmet { invariant: Invariant::Rest, claim: "a rollout ends" });
+                    return Err(FailedCheck {
+                        invariant: Invariant::Rest,
+                        claim: "a rollout ends",
+                    });
                 }
             }
         }

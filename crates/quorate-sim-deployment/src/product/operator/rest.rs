@@ -3,7 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::{Checked, Operator, REPLICAS, Unmet};
+use quorate::Node;
+use quorate::parts::{PeerSource as _, Registry};
+use tokio::time::sleep;
+
+use super::{Checked, FailedCheck, Operator, REPLICAS};
 use crate::product::options::{CLIENT, JOBS, LOCKS, PRIMARY, REGISTRATION};
 use crate::product::service::VISITS;
 use crate::product::world::pods::Kind;
@@ -25,11 +29,12 @@ pub(super) async fn come_to_rest(operator: &mut Operator) -> Checked {
         expect_work(operator, since).await,
         expect_requested_run(operator).await,
         expect_registrations(operator).await,
+        expect_tidy_registry(operator).await,
         expect_convergence(operator).await,
         operator.expect_steady_cluster().await,
     ];
-    for unmet in checks.into_iter().filter_map(Result::err) {
-        operator.report(&unmet);
+    for failed in checks.into_iter().filter_map(Result::err) {
+        operator.report(&failed);
     }
     Ok(())
 }
@@ -93,15 +98,33 @@ async fn expect_registrations(operator: &Operator) -> Checked {
         .await
 }
 
+/// Another cluster may get the addresses of retired pods, so the registry must forget them.
+async fn expect_tidy_registry(operator: &Operator) -> Checked {
+    let Some(number) = operator.template.registry else { return Ok(()) };
+    let end = operator.world.now() + PATIENCE;
+    while operator.world.now() < end {
+        let registry = Registry::new(operator.world.lock().store.clone(), number.to_string());
+        let count_peers = |node: Node| async move {
+            let address = node.status().configuration.member(node.id())?.address.to_string();
+            Some(registry.peers(node.id(), &address).await.ok()?.len())
+        };
+        let peers = operator.exec(operator.replicas()[0], count_peers).await.flatten();
+        if peers.is_some_and(|peers| peers < REPLICAS) {
+            return Ok(());
+        }
+        sleep(millis(500)).await;
+    }
+    Err(FailedCheck { invariant: Invariant::Rest, claim: "the registry forgets retired pods" })
+}
+
 /// All masters must agree on the multi-master counter, and have every addition that a majority has acknowledged.
 async fn expect_convergence(operator: &Operator) -> Checked {
     let end = operator.world.now() + PATIENCE;
     while operator.world.now() < end {
         let mut counts = BTreeSet::new();
         for pod in operator.replicas() {
-            let count = |node: quorate::Node| async move {
-                node.merged().map_or(0, |data| data.count(VISITS))
-            };
+            let count =
+                |node: Node| async move { node.merged().map_or(0, |data| data.count(VISITS)) };
             counts.insert(operator.exec(pod, count).await);
         }
         let possible = {
@@ -113,9 +136,12 @@ async fn expect_convergence(operator: &Operator) -> Checked {
         {
             return Ok(());
         }
-        tokio::time::sleep(millis(500)).await;
+        sleep(millis(500)).await;
     }
-    Err(Unmet { invariant: Invariant::NothingLost, claim: "the multi-master counter converges" })
+    Err(FailedCheck {
+        invariant: Invariant::NothingLost,
+        claim: "the multi-master counter converges",
+    })
 }
 
 impl Operator {

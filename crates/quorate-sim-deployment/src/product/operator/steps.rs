@@ -2,10 +2,10 @@
 
 use quorate_core::BoxFuture;
 
-use super::{Checked, Operator, disasters, ephemeral, fixed, mistakes};
+use super::{Checked, Operator, disasters, ephemeral, fixed, mistakes, partitions};
 use crate::product::options::{
-    CLIENT, DISASTERS, FIXED, KILLS, MISTAKES, PARTITIONS, PRIMARY, REGISTRY, REUSE, ROLLOUTS,
-    SCALING, STOPS,
+    CLIENT, DISASTERS, FIXED, JOBS, KILLS, LOCKS, MISBEHAVIOUR, MISTAKES, PARTITIONS, PRIMARY,
+    REGISTRY, REUSE, ROLLOUTS, SCALING, STOPS,
 };
 use crate::product::world::conditions::Conditions;
 
@@ -113,7 +113,7 @@ pub(crate) const STEPS: &[Step] = &[
         ..Step::ephemeral("ordinary nodes become ephemeral", &[ROLLOUTS], play!(ephemeral::migrate))
             .long()
     },
-    Step::new("a partition", &[PARTITIONS], play!(fixed::partition)),
+    Step::new("a partition", &[PARTITIONS], play!(partitions::at_random)),
     Step::new("a container restart", &[STOPS], play!(fixed::restart_container)),
     Step::new("a rollout of the remote service", &[ROLLOUTS, CLIENT], play!(fixed::roll_out_apps)),
     Step::new("a kill of the remote service", &[KILLS, CLIENT], play!(fixed::kill_app)),
@@ -164,4 +164,15 @@ pub(crate) const STEPS: &[Step] = &[
     Step::ephemeral("an old pod returns", &[DISASTERS], play!(disasters::old_pod_returns)),
     Step::new("an offline recovery", &[DISASTERS, FIXED], play!(disasters::recover_offline)),
     Step::new("an offline restore", &[DISASTERS, FIXED], play!(disasters::restore_offline)),
+    Step::new(
+        "a partition of a lock's holder",
+        &[PARTITIONS, LOCKS],
+        play!(partitions::of_lock_holder),
+    ),
+    Step::new(
+        "a partition of a job's holder",
+        &[PARTITIONS, JOBS, MISBEHAVIOUR],
+        play!(partitions::of_job_holder),
+    ),
+    Step::new("partitions during updates", &[PARTITIONS], play!(partitions::during_updates)),
 ];

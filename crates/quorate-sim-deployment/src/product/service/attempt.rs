@@ -11,6 +11,8 @@ use tokio::time::sleep;
 use super::{Service, rng};
 use crate::product::options::MISBEHAVIOUR;
 use crate::product::world::job_status::TOLD_TO_END;
+use crate::product::world::pods::PodId;
+use crate::product::world::trap::Moment;
 use crate::product::world::work::{Attempt, Name};
 use crate::product::world::{Action, Shared, World, millis};
 
@@ -25,24 +27,27 @@ struct Conduct {
     result: Action,
     spawns_helper: bool,
     /// What it does about its lock.
-    stance: Action,
+    reaction: Action,
 }
 
 impl Conduct {
     /// `writes` is how many the work has to make.
-    fn draw(world: &Shared, writes: u32) -> Self {
+    fn draw(world: &Shared, name: Name, writes: u32) -> Self {
         let good = Self {
             writes,
             result: Action::WorkSucceeds,
             spawns_helper: false,
-            stance: Action::WorkReturnsAtEnd,
+            reaction: Action::WorkReturnsAtEnd,
         };
         if !world.has(MISBEHAVIOUR) || world.lock().conditions.is_resting() {
             return good;
         }
         let mut rng = rng();
-        let stances = [good.stance, good.stance, Action::WorkIgnoresEnd, Action::WorkDropsGuard];
-        let stance = stances[rng.index(stances.len())];
+        // A step only borrows the guard of its run.
+        let worst =
+            if name == Name::Report { Action::WorkIgnoresEnd } else { Action::WorkDropsGuard };
+        let reactions = [good.reaction, good.reaction, Action::WorkIgnoresEnd, worst];
+        let reaction = reactions[rng.index(reactions.len())];
         let spawns_helper = rng.chance(500_000);
         let early = writes.min(rng.below(8) as u32);
         let (writes, result) = match rng.below(8) {
@@ -51,7 +56,7 @@ impl Conduct {
             4 => (early, Action::WorkSucceeds),
             _ => (writes, Action::WorkSucceeds),
         };
-        Self { writes, result, spawns_helper, stance }
+        Self { writes, result, spawns_helper, reaction }
     }
 }
 
@@ -62,7 +67,8 @@ impl Running {
         let World { works, conditions, findings, .. } = &mut *service.world().lock();
         let attempt = works.begin((cluster, name), token, conditions, findings);
         tracing::info!(token, "{} begins", name.as_str());
-        Self { writer: Writer { world: service.world().clone(), state: lock.state(), attempt } }
+        let world = service.world().clone();
+        Self { writer: Writer { world, pod: service.process.pod, state: lock.state(), attempt } }
     }
 
     pub(super) const fn attempt(&self) -> Attempt {
@@ -76,19 +82,19 @@ impl Running {
         writes: u32,
     ) -> Result<(), RunError> {
         let world = &self.writer.world;
-        let conduct = Conduct::draw(world, writes);
+        let conduct = Conduct::draw(world, self.attempt().name, writes);
         let helper = conduct.spawns_helper.then(|| {
             world.count(Action::WorkSpawnsHelper);
             let writer = self.writer.clone();
             tokio::spawn(async move { writer.keep_writing(HELPER_WRITES, false).await })
         });
-        let lock = (conduct.stance != Action::WorkDropsGuard).then_some(lock);
+        let lock = (conduct.reaction != Action::WorkDropsGuard).then_some(lock);
         let told_to_end = async {
             if let Some(lock) = &lock {
                 lock.ends().await;
             }
-            world.count(conduct.stance);
-            if conduct.stance != Action::WorkReturnsAtEnd {
+            world.count(conduct.reaction);
+            if conduct.reaction != Action::WorkReturnsAtEnd {
                 pending::<()>().await;
             }
         };
@@ -145,7 +151,8 @@ impl Running {
 
     /// The work is about to return `Ok`.
     pub(super) fn finish(self) {
-        self.writer.world.lock().works.finish(self.attempt());
+        let World { works, pods, .. } = &mut *self.writer.world.lock();
+        works.finish(self.attempt(), pods[self.writer.pod].name.as_str());
     }
 }
 
@@ -159,6 +166,7 @@ impl Drop for Running {
 #[derive(Clone)]
 struct Writer {
     world: Shared,
+    pod: PodId,
     state: State,
     attempt: Attempt,
 }
@@ -172,6 +180,9 @@ impl Writer {
     }
 
     async fn write(&self, is_own: bool) {
+        if is_own {
+            self.world.lock().strike_at(Moment::Work(self.attempt.name), self.pod);
+        }
         let write = self.world.lock().works.begin_write(self.attempt, is_own);
         let key = format!("work/{}", self.attempt.name.as_str());
         if self.state.set(key, self.attempt.token.to_string()).await.is_ok() {

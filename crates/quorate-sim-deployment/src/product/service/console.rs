@@ -1,11 +1,12 @@
 //! The operator's console: a remote client that commands the jobs, reads their status, and writes transactions.
 
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::time::Duration;
 
 use quorate::State;
 use quorate::errors::RunnerError;
-use quorate::jobs::{JobState, JobStatus};
+use quorate::jobs::JobState;
 use quorate::status::ClusterId;
 use quorate_sim::service::Me;
 use tokio::task::JoinSet;
@@ -81,11 +82,25 @@ impl Console {
             } else {
                 Ok(Default::default())
             };
-            if let Ok(instances) = listed {
-                self.world.lock().data.registered =
-                    Some((began, self.cluster, instances.into_keys().collect()));
+            if let Ok(listed) = listed {
+                let names: BTreeSet<String> = listed.into_keys().collect();
+                self.world.lock().data.registered = Some((began, self.cluster, names.clone()));
+                self.delete_registration_at_times(&names).await;
             }
             sleep(seconds(1)).await;
+        }
+    }
+
+    /// Its process must register again.
+    async fn delete_registration_at_times(&self, names: &BTreeSet<String>) {
+        let is_resting = self.world.lock().conditions.is_resting();
+        if self.world.has(COMMANDS)
+            && !is_resting
+            && rng().chance(100_000)
+            && let Some(name) = names.first()
+            && self.state.collection::<usize>(INSTANCES).delete(name).await.is_ok()
+        {
+            self.world.count(Action::DeleteRegistration);
         }
     }
 
@@ -124,7 +139,7 @@ impl Console {
     }
 
     async fn command_at_random(&self) {
-        match rng().below(8) {
+        match rng().below(11) {
             0 => self.command(Action::Pause, Name::Feed).await,
             1 => {
                 self.command(Action::RunNow, Name::Feed).await;
@@ -133,33 +148,56 @@ impl Console {
             2 | 3 => self.command(Action::Resume, Name::Feed).await,
             4 => self.command(Action::RunNow, Name::Feed).await,
             5 => self.command(Action::Cancel, Name::Feed).await,
+            6 => self.command(Action::Pause, Name::Sweep).await,
+            7 => self.command(Action::Resume, Name::Sweep).await,
+            8 => self.command(Action::Cancel, Name::Sweep).await,
             _ => {
+                self.request_report().await;
                 // The second request arrives while the first run is under way.
-                self.command(Action::RunNow, Name::Report).await;
-                sleep(millis(300)).await;
-                self.command(Action::RunNow, Name::Report).await;
+                if rng().chance(700_000) {
+                    sleep(millis(300)).await;
+                    self.request_report().await;
+                }
             }
+        }
+    }
+
+    async fn request_report(&self) {
+        let data = self.world.lock().data.next_number();
+        let status = self.state.jobs().get(Name::Report.as_str()).await;
+        // With an open run, the request may only be for its retry.
+        let is_idle = status.is_ok_and(|status| status.run.is_none());
+        if self.try_command(Action::RunNow, Name::Report).await && is_idle {
+            self.world.lock().works.requested_while_idle(self.cluster, Name::Report, data);
         }
     }
 
     /// Does what the health summary advises for a job that has given up, and doesn't wait out a long backoff.
     async fn repair_jobs(&self) {
-        for name in [Name::Feed, Name::Report] {
-            match self.state.jobs().get(name.as_str()).await {
-                Ok(JobStatus { is_paused: true, .. }) => self.command(Action::Resume, name).await,
-                Ok(JobStatus { state: JobState::GaveUp | JobState::Retrying, .. }) => {
-                    self.command(Action::RunNow, name).await;
-                }
-                _ => {}
+        for name in [Name::Feed, Name::Sweep, Name::Report] {
+            let Ok(status) = self.state.jobs().get(name.as_str()).await else { continue };
+            // A request that is pending must be obeyed without another one.
+            let has_given_up = status.state == JobState::GaveUp && !status.is_run_requested;
+            let is_stuck = has_given_up || status.state == JobState::Retrying;
+            if status.is_paused {
+                self.command(Action::Resume, name).await;
+            } else if is_stuck && name != Name::Sweep {
+                self.command(Action::RunNow, name).await;
             }
         }
     }
 
     async fn command(&self, command: Action, name: Name) {
+        self.try_command(command, name).await;
+    }
+
+    /// Returns whether the command has returned `Ok`.
+    async fn try_command(&self, command: Action, name: Name) -> bool {
         let (alive, data) = {
             let mut world = self.world.lock();
             if name == Name::Feed {
-                world.job_status.begin_command();
+                let now = world.conditions.now();
+                world.job_status.begin_command(now);
             }
             if matches!(command, Action::Resume | Action::RunNow) {
                 world.works.may_resume(self.cluster, name);
@@ -176,7 +214,7 @@ impl Console {
         };
         tracing::info!("{} {job} returns {result:?}", command.name());
         if result.is_err() {
-            return;
+            return false;
         }
         self.world.count(command);
         let works = &mut self.world.lock().works;
@@ -188,16 +226,18 @@ impl Console {
             }
             _ => {}
         }
+        true
+    }
+
+    async fn import_at_times(&self) {
+        let is_resting = self.world.lock().conditions.is_resting();
+        if self.world.has(IMPORTS) && !is_resting && rng().chance(400_000) {
+            self.import().await;
+        }
     }
 
     /// Makes more writes at once than the small limits have sessions, or room in a node's buffer of changes.
-    async fn import_at_times(&self) {
-        if !self.world.has(IMPORTS)
-            || self.world.lock().conditions.is_resting()
-            || rng().chance(600_000)
-        {
-            return;
-        }
+    async fn import(&self) {
         self.world.count(Action::Import);
         let began = self.world.now();
         let items = self.state.clone().within(seconds(20)).collection::<u64>("import/");

@@ -107,7 +107,7 @@ fn check_machine(service: &Service, running: &Running) -> Result<(), RunError> {
     // A client with too many waits polls once a second, which is too slow for its head start.
     let is_polling = conditions.has(CLIENT) && conditions.has(SMALL_WAITS);
     let could_move =
-        peers.iter().any(is_alternative) && conditions.must_serve_since(now) && !is_polling;
+        peers.iter().any(is_alternative) && conditions.is_quiet_since(now) && !is_polling;
     let failures = works.placed(running.attempt(), (is_broken && could_move).then_some(me));
     if failures >= 3 {
         let detail =

@@ -23,7 +23,7 @@ use tokio::time::sleep;
 use super::Outside;
 use super::options::{CLIENT, JOBS, PRIMARY, READERS, REGISTRATION};
 use super::world::pods::{Container, Exec, Kind, PodId, Probe, Template};
-use super::world::{Invariant, Shared, millis, seconds};
+use super::world::{FIRST_DAY, Invariant, Shared, millis, seconds};
 pub(super) use console::run_console;
 pub(super) use requests::VISITS;
 
@@ -105,7 +105,7 @@ fn cluster_of_ready_node(world: &Shared, node: &NodeId) -> Option<ClusterId> {
     let world = world.lock();
     let pod = &world.pods[world.pods.named(node)?];
     let probe = pod.probe(world.conditions.now())?;
-    probe.cluster.filter(|_| pod.kind == Kind::Node && probe.is_ready)
+    if pod.kind == Kind::Node && probe.is_ready { probe.cluster } else { None }
 }
 
 /// One start of a pod's container.
@@ -194,7 +194,8 @@ impl Process {
         let cluster =
             world.pods[self.pod].container.as_ref().and_then(|it| it.probe.as_ref()?.cluster);
         let is_replaced = self.kind == Kind::App && cluster != world.clusters.current();
-        if is_replaced || detail.contains("recover") {
+        let is_recovered = world.conditions.is_disaster() && detail.contains("recover");
+        if is_replaced || is_recovered {
             world.conditions.disturb();
             return;
         }
@@ -282,6 +283,3 @@ fn rng() -> Rng {
 /// The prefixes of the service's keys.
 const ACCOUNTS: &str = "account/";
 const INSTANCES: &str = "instance/";
-
-/// The date on which each run begins, since the Unix epoch.
-const FIRST_DAY: Duration = seconds(1_767_225_600);

@@ -14,7 +14,8 @@ use super::Process;
 use crate::product::Outside;
 use crate::product::options::{CLIENT, FIXED, MULTI_MASTER, PRIMARY};
 use crate::product::world::pods::{Exec, Kind, PodId, Probe, Repair};
-use crate::product::world::{Invariant, World, millis, seconds};
+use crate::product::world::trap::Trap;
+use crate::product::world::{Action, Invariant, World, millis, seconds};
 
 pub(super) async fn start(
     me: &Me<Outside>,
@@ -46,14 +47,15 @@ pub(super) async fn start(
 
 fn repair(process: &Process, disk: &SimDisk) -> Result<(), BoxError> {
     let repair = process.world.lock().pods[process.pod].repair.take();
-    let recovery = match repair {
+    let (recovery, action) = match repair {
         None => return Ok(()),
-        Some(Repair::Recover(earlier)) => Recovery::prepare(disk.attach(), earlier)?,
-        Some(Repair::Restore(backup, earlier)) => {
-            restore_to(disk.attach(), process.name.clone(), &backup, earlier, None)?
+        Some(Repair::Recover) => (Recovery::prepare(disk.attach(), 0)?, Action::Recover),
+        Some(Repair::Restore(backup)) => {
+            (restore_to(disk.attach(), process.name.clone(), &backup, 0, None)?, Action::Restore)
         }
     };
     recovery.carry_out()?;
+    process.world.count(action);
     Ok(())
 }
 
@@ -107,9 +109,9 @@ async fn probe(process: Process, node: Node) {
             let world = &mut *process.world.lock();
             let World { clusters, pods, findings, .. } = world;
             if clusters.saw(&pods[process.pod], &status, at, findings) {
-                world.spring_trap();
+                world.strike_at_joint();
             }
-            world.trap.is_some()
+            world.trap.is_some_and(|trap| !matches!(trap, Trap::Partition(_)))
         };
         // A joint configuration lasts only two round trips.
         sleep(millis(if is_trap_set { 1 } else { 20 })).await;
@@ -125,7 +127,7 @@ async fn read_summaries(process: Process, node: Node) {
         ready_for = if process.is_ready() { ready_for + 1 } else { 0 };
         // A new node has not looked at the jobs yet.
         if verdict.level == Level::Good && process.kind == Kind::Node && ready_for > 4 {
-            process.world.lock().job_status.all_is_well(asked_at);
+            process.world.lock().all_is_well(asked_at);
         }
         // A new member is missing for a moment, until gossip has spread the news.
         misses_for = if misses_running_pod(&process, &verdict) { misses_for + 1 } else { 0 };

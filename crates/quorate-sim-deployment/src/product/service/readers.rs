@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use quorate::parts::LockService as _;
 use quorate::state::{Revision, Watched};
-use quorate::{Mirror, Runner};
+use quorate::{Error, Mirror, Runner};
 use tokio::time::{Instant, sleep};
 
 use super::{ACCOUNTS, Service, rng};
@@ -101,12 +101,11 @@ impl Comparison {
     }
 
     async fn compare(&self) -> Result<(), Infallible> {
-        let accounts = self.service.state.collection::<u64>(ACCOUNTS);
         let mut outage = None;
         let mut stale = (None, 0);
         loop {
             let began = Instant::now();
-            let direct = accounts.get(TWINS[0]).await;
+            let direct = self.read_directly().await;
             sleep(seconds(1)).await;
             match direct {
                 Ok(direct) => {
@@ -116,6 +115,17 @@ impl Comparison {
                 Err(_) => self.check_outage(&mut outage, began.elapsed().min(seconds(6))),
             }
         }
+    }
+
+    async fn read_directly(&self) -> Result<Option<u64>, Error> {
+        let cluster = self.service.cluster();
+        let floor = self.service.world().lock().data.last_committed(cluster);
+        let seen = self.service.state.collection::<u64>(ACCOUNTS).get(TWINS[0]).await?;
+        if self.service.cluster() == cluster {
+            let World { data, findings, .. } = &mut *self.service.world().lock();
+            data.saw_twin(cluster, floor, seen, findings);
+        }
+        Ok(seen)
     }
 
     /// `stale` is the mirror's last value, and for how many reads it has been behind without saying so.

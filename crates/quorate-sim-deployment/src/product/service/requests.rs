@@ -10,12 +10,13 @@ use quorate::merged::{ConsistencyLevel, Merged, WriteError};
 use quorate::status::ClusterId;
 use quorate::{Error, ErrorKind, Runner, Shutdown};
 use serde::{Deserialize, Serialize};
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::attempt::Running;
 use super::{Service, rng};
 use crate::product::options::{LOCKS, SMALL_SESSIONS};
 use crate::product::world::data::Totals;
+use crate::product::world::trap::Moment;
 use crate::product::world::work::Name;
 use crate::product::world::{Action, Invariant, Shared, World, millis, seconds};
 
@@ -143,8 +144,18 @@ impl Server {
 
     async fn update(&self, number: usize) -> Result<NewCounter, Error> {
         let Service { state, process, .. } = &self.service;
+        let began = Instant::now();
+        let about_to_write = || {
+            // The write takes about as long as the read before it.
+            let (halfway, process) = (began.elapsed() / 2, process.clone());
+            tokio::spawn(async move {
+                sleep(halfway).await;
+                process.world.lock().strike_at(Moment::Update, process.pod);
+            });
+        };
         if process.template.has_new_field {
             let add = |counter: &mut NewCounter| {
+                about_to_write();
                 counter.total += 1;
                 counter.audited += 1;
                 *counter.by_process.entry(number).or_default() += 1;
@@ -152,6 +163,7 @@ impl Server {
             return state.collection("").update_or_default("counter", add).await;
         }
         let add = |counter: &mut Counter| {
+            about_to_write();
             counter.total += 1;
             *counter.by_process.entry(number).or_default() += 1;
         };
@@ -200,7 +212,7 @@ pub(super) fn judge_failure(
             return conditions.disturb();
         }
         findings.violate(Invariant::Rest, "no process uses up the sessions", error);
-    } else if conditions.must_serve_since(began) && clusters.current() == Some(cluster) {
+    } else if conditions.is_quiet_since(began) && clusters.current() == Some(cluster) {
         findings.violate(Invariant::FreeStops, "no request fails", error);
     }
 }

@@ -26,6 +26,8 @@ pub(crate) struct Clusters {
     changed_at: Duration,
     /// When any node of the service last knew a leader.
     led_at: Duration,
+    /// When no running pod had the data of the newest cluster, at the latest.
+    without_data_at: Duration,
 }
 
 impl Clusters {
@@ -51,6 +53,10 @@ impl Clusters {
         self.led_at
     }
 
+    pub(crate) const fn without_data_at(&self) -> Duration {
+        self.without_data_at
+    }
+
     /// Checks the status of a pod's node. Returns whether it leads, and has a new configuration.
     pub(crate) fn saw(
         &mut self,
@@ -65,6 +71,7 @@ impl Clusters {
             return false;
         }
         if !self.known.contains(&cluster) {
+            self.without_data_at = now;
             self.saw_new_cluster(pod, cluster, findings);
         }
         if status.leader.is_some() {
@@ -136,15 +143,17 @@ impl Clusters {
         }
     }
 
-    pub(super) fn check_ready_pods(
-        &self,
+    pub(super) fn check_pods(
+        &mut self,
         pods: &Pods,
         conditions: &Conditions,
         findings: &mut Findings,
     ) {
         let now = conditions.now();
+        let mut has_data = false;
         for (_, pod) in pods.present().filter(|(_, pod)| pod.kind == Kind::Node) {
             let cluster = pod.probe(now).and_then(|probe| probe.cluster);
+            has_data |= pod.is_running() && cluster.is_some() && cluster == self.current();
             if pod.is_ready(now) && cluster.is_some() && cluster != self.current() {
                 let detail = format_args!("{} is ready in an earlier one", pod.name);
                 findings.violate(
@@ -153,6 +162,9 @@ impl Clusters {
                     detail,
                 );
             }
+        }
+        if !has_data {
+            self.without_data_at = now;
         }
     }
 }

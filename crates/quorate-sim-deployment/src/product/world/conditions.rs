@@ -12,7 +12,6 @@ pub(crate) struct Conditions {
     options: Vec<&'static str>,
     now: Duration,
     is_calm: bool,
-    has_rare_branches: bool,
     /// When a fault of the plan was last in effect.
     faulted_at: Option<Duration>,
     /// When anything other than a graceful stop was last in effect: a fault, a kill, a partition or a disaster.
@@ -28,7 +27,6 @@ impl Conditions {
     pub(super) fn begin(&mut self, stage: &Stage<'_>) {
         self.seed = stage.seed;
         self.options = stage.options.to_vec();
-        self.has_rare_branches = stage.has_rare_branches;
     }
 
     pub(super) const fn tick(&mut self, stage: &Stage<'_>) {
@@ -86,11 +84,6 @@ impl Conditions {
     /// Whether only graceful stops have had an effect since `time`.
     pub(crate) fn is_quiet_since(&self, time: Duration) -> bool {
         self.disturbed_at.is_none_or(|at| at + AFTERMATH <= time)
-    }
-
-    /// Whether nothing since `time` excuses a failed request. A rare branch may refuse any of them.
-    pub(crate) fn must_serve_since(&self, time: Duration) -> bool {
-        self.is_quiet_since(time) && !self.has_rare_branches
     }
 
     /// A process has read its wall clock, which shows this long after the start of the run.

@@ -67,7 +67,7 @@ impl Data {
     }
 
     /// A recovery or restore is about to create a cluster, which must have at least `totals`.
-    pub(crate) const fn bequeath(&mut self, totals: Totals) {
+    pub(crate) const fn expect_in_next_cluster(&mut self, totals: Totals) {
         self.inherited = totals;
     }
 
@@ -133,7 +133,7 @@ impl Data {
         let ledger = self.ledger(cluster);
         ledger.transactions.insert(number);
         ledger.wrote_at = Some(now);
-        if !conditions.must_serve_since(began) {
+        if !conditions.is_quiet_since(began) {
             return;
         }
         self.longest_pause = self.longest_pause.max(now - began);
@@ -169,6 +169,27 @@ impl Data {
         if !is_whole || lacks_one {
             let detail = format_args!("{accounts:?}");
             findings.violate(Invariant::TrueReads, "a mirror shows a state that existed", detail);
+        }
+    }
+
+    /// The number of the last transaction that is acknowledged.
+    pub(crate) fn last_committed(&self, cluster: ClusterId) -> Option<u64> {
+        self.ledgers.get(&cluster)?.transactions.last().copied()
+    }
+
+    /// A `get` of one of the [`TWINS`] has returned `seen`. It began after the transaction `floor` was acknowledged.
+    pub(crate) fn saw_twin(
+        &mut self,
+        cluster: ClusterId,
+        floor: Option<u64>,
+        seen: Option<u64>,
+        findings: &mut Findings,
+    ) {
+        let acknowledged = &self.ledger(cluster).transactions;
+        // A transaction with an unknown outcome may take effect after later ones.
+        if seen < floor && seen.is_none_or(|seen| acknowledged.contains(&seen)) {
+            let detail = format_args!("it has returned {seen:?} after {floor:?}");
+            findings.violate(Invariant::TrueReads, "a `get` sees every earlier write", detail);
         }
     }
 

@@ -31,6 +31,7 @@ pub(crate) enum Action {
     Recover,
     Restore,
     DeleteOldPod,
+    DeleteRegistration,
     ReuseAddress,
     StrikeAtJoint,
     Import,
@@ -46,7 +47,7 @@ pub(crate) enum Action {
 }
 
 impl Action {
-    pub(crate) const ALL: [Self; 21] = [
+    pub(crate) const ALL: [Self; 22] = [
         Self::Pause,
         Self::Resume,
         Self::RunNow,
@@ -56,6 +57,7 @@ impl Action {
         Self::Recover,
         Self::Restore,
         Self::DeleteOldPod,
+        Self::DeleteRegistration,
         Self::ReuseAddress,
         Self::StrikeAtJoint,
         Self::Import,
@@ -81,6 +83,7 @@ impl Action {
             Self::Recover => "recover",
             Self::Restore => "restore",
             Self::DeleteOldPod => "deleting a superseded pod",
+            Self::DeleteRegistration => "deleting a registration",
             Self::ReuseAddress => "reusing an address",
             Self::StrikeAtJoint => "striking at a joint configuration",
             Self::Import => "an import",

@@ -8,8 +8,9 @@ use quorate::status::ClusterId;
 
 use super::conditions::Conditions;
 use super::findings::{Findings, Invariant};
-use super::seconds;
 use super::work::{Attempt, Name, Works};
+use super::{FIRST_DAY, World, millis, seconds};
+use crate::product::options::{COMMANDS, JOBS, MISBEHAVIOUR, PRIMARY};
 
 /// The error with which work returns when its lock tells it to end.
 pub(crate) const TOLD_TO_END: &str = "told to end";
@@ -35,18 +36,22 @@ impl Before {
 
 #[derive(Default)]
 pub(crate) struct JobStatusChecks {
-    /// The due times of the runs that the history lists as succeeded.
-    succeeded: BTreeMap<Name, BTreeSet<u64>>,
+    /// The due times of the runs that the history lists as succeeded on each pod.
+    succeeded: BTreeMap<(Name, String), BTreeSet<u64>>,
     /// The runs that have an attempt whose node is said to have died.
     died: BTreeSet<(Name, u64)>,
     /// When the status of each job was last read.
     read_at: BTreeMap<Name, Duration>,
     /// Since when each job has been `Running` without an attempt, and its newest attempt.
     phantoms: BTreeMap<Name, (Duration, Option<Attempt>)>,
-    /// The data that the report still owed when it was last seen with nothing to do.
-    idle_in_debt: Option<u64>,
+    /// The data that a requested report had yet to read, if its last status showed neither a request nor a run.
+    lost_request: Option<u64>,
+    /// Since when each job has had a run to start, and its newest attempt.
+    waiting: BTreeMap<Name, (Duration, Option<Attempt>)>,
     /// Since when the feed has given up, without a command for it.
     given_up_since: Option<Duration>,
+    /// When the last command for the feed was sent.
+    commanded_at: Duration,
     /// When a pod was last asked for a summary that said "All is well".
     all_well_at: Duration,
 }
@@ -60,12 +65,15 @@ impl JobStatusChecks {
         conditions: &Conditions,
         findings: &mut Findings,
     ) {
-        if let Some(attempt) = before.alive.filter(|_| status.state != JobState::Running) {
+        if let Some(attempt) = before.alive
+            && status.state != JobState::Running
+        {
             works.deny(attempt);
         }
         self.check_running(before, status, works, conditions, findings);
         self.check_successes(before.name, status, works, findings);
         self.check_failures(before, status, conditions, findings);
+        self.check_start(before, status, conditions, findings);
         match before.name {
             Name::Report => self.check_request(before, status, works, findings),
             Name::Feed => self.check_summary(status, conditions, findings),
@@ -103,11 +111,13 @@ impl JobStatusChecks {
         works: &Works,
         findings: &mut Findings,
     ) {
-        let succeeded = self.succeeded.entry(name).or_default();
-        let past = status.history.iter().filter(|run| run.outcome == Outcome::Succeeded);
-        succeeded.extend(past.map(|run| run.due_ms));
-        if succeeded.len() > works.finished(name) {
-            findings.violate(Invariant::TrueStatus, "`Succeeded` means finished", name.as_str());
+        for run in status.history.iter().filter(|run| run.outcome == Outcome::Succeeded) {
+            let succeeded = self.succeeded.entry((name, run.node.clone())).or_default();
+            succeeded.insert(run.due_ms);
+            if succeeded.len() > works.finished(name, &run.node) {
+                let detail = format_args!("{} on {}", status.name, run.node);
+                findings.violate(Invariant::TrueStatus, "`Succeeded` means finished", detail);
+            }
         }
     }
 
@@ -126,7 +136,7 @@ impl JobStatusChecks {
         for (due, error) in current.chain(past) {
             let Some(error) = error else { continue };
             let is_new_death = error.contains("died") && self.died.insert((before.name, due));
-            let is_unexplained = is_new_death && conditions.must_serve_since(since);
+            let is_unexplained = is_new_death && conditions.is_quiet_since(since);
             if error == TOLD_TO_END || is_unexplained {
                 let detail = format_args!("{}: {error}", status.name);
                 findings.violate(Invariant::FreeStops, "a stop counts as no failure", detail);
@@ -143,17 +153,46 @@ impl JobStatusChecks {
         findings: &mut Findings,
     ) {
         let is_idle = status.state == JobState::Idle && !status.is_run_requested;
-        let debt = before
-            .owed
-            .filter(|_| is_idle && works.owed(before.cluster, before.name) == before.owed);
-        if debt.is_some() && debt == self.idle_in_debt {
+        let is_unchanged = works.owed(before.cluster, before.name) == before.owed;
+        let lost = if is_idle && is_unchanged { before.owed } else { None };
+        if lost.is_some() && lost == self.lost_request {
             findings.violate(
                 Invariant::CommandsObeyed,
                 "a requested run happens",
                 "the report is idle",
             );
         }
-        self.idle_in_debt = debt;
+        self.lost_request = lost;
+    }
+
+    /// A run that is requested or due must start soon. Otherwise the next due time could hide that a request was missed.
+    fn check_start(
+        &mut self,
+        before: Before,
+        status: &JobStatus,
+        conditions: &Conditions,
+        findings: &mut Findings,
+    ) {
+        let Before { name, at, newest, .. } = before;
+        let is_due = status.state == JobState::Idle
+            && status.next_ms.is_some_and(|due| millis(due) < FIRST_DAY + at)
+            && !conditions.has_had_wrong_clock();
+        // An extra run follows the open one.
+        let is_requested = status.is_run_requested && status.run.is_none();
+        let is_waiting = is_due || is_requested;
+        if !is_waiting || self.waiting.get(&name).is_some_and(|(_, last)| *last != newest) {
+            self.waiting.remove(&name);
+            return;
+        }
+        let (since, _) = *self.waiting.entry(name).or_insert_with(|| (conditions.now(), newest));
+        if at <= since + START_MAX || !conditions.is_quiet_since(at - START_MAX) {
+            return;
+        }
+        if is_requested {
+            findings.violate(Invariant::CommandsObeyed, "a requested run starts", name.as_str());
+        } else {
+            findings.violate(Invariant::Rest, "a run starts when it is due", name.as_str());
+        }
     }
 
     fn check_summary(
@@ -169,17 +208,41 @@ impl JobStatusChecks {
         let since = *self.given_up_since.get_or_insert_with(|| conditions.now());
         // A node looks at the jobs every 2 s.
         if self.all_well_at > since + seconds(5) && conditions.is_quiet_since(since) {
-            let claim = "\"All is well\" means that the work progresses";
-            findings.violate(Invariant::TrueStatus, claim, "the feed has given up");
+            findings.violate(Invariant::TrueStatus, ALL_IS_WELL, "the feed has given up");
         }
     }
 
     /// A command for the feed is about to be sent.
-    pub(crate) const fn begin_command(&mut self) {
+    pub(crate) const fn begin_command(&mut self, now: Duration) {
+        self.commanded_at = now;
         self.given_up_since = None;
     }
+}
 
+impl World {
+    /// A pod's summary, which was asked for at this time, has said "All is well".
     pub(crate) fn all_is_well(&mut self, asked_at: Duration) {
-        self.all_well_at = self.all_well_at.max(asked_at);
+        let Self { job_status, works, clusters, conditions, findings, .. } = self;
+        job_status.all_well_at = job_status.all_well_at.max(asked_at);
+
+        // Work may rightly stand still after a failure or a command.
+        let since = asked_at.saturating_sub(START_MAX);
+        let may_stand_still = conditions.has(MISBEHAVIOUR)
+            || conditions.has(COMMANDS)
+            || job_status.commanded_at >= since
+            || !conditions.is_quiet_since(since)
+            || clusters.without_data_at() >= since;
+        let Some(cluster) = clusters.current() else { return };
+        for (option, name) in [(JOBS, Name::Feed), (PRIMARY, Name::Primary)] {
+            if conditions.has(option) && !may_stand_still && works.wrote_at(cluster, name) < since {
+                let detail = format_args!("{} has stopped writing", name.as_str());
+                findings.violate(Invariant::TrueStatus, ALL_IS_WELL, detail);
+            }
+        }
     }
 }
+
+const ALL_IS_WELL: &str = "\"All is well\" means that the work progresses";
+
+/// How soon work must start without a fault, even if it has to move to another pod first.
+const START_MAX: Duration = seconds(10);

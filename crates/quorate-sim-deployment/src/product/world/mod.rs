@@ -85,7 +85,12 @@ impl World {
         self.conditions.tick(stage);
         self.findings.set_time(stage.now);
         self.pods.tick(&mut self.conditions, &mut self.findings);
-        self.clusters.check_ready_pods(&self.pods, &self.conditions, &mut self.findings);
+        // A fault that has cost the majority has an effect until there is a leader again.
+        let led_at = self.clusters.led_at();
+        if led_at + seconds(1) < stage.now && !self.conditions.is_quiet_since(led_at) {
+            self.conditions.disturb();
+        }
+        self.clusters.check_pods(&self.pods, &self.conditions, &mut self.findings);
     }
 
     pub(super) fn take_cues(&mut self) -> Vec<Cue> {
@@ -94,6 +99,9 @@ impl World {
         cues
     }
 }
+
+/// The date on which each run begins, since the Unix epoch.
+pub(super) const FIRST_DAY: Duration = seconds(1_767_225_600);
 
 pub(super) const fn seconds(count: u64) -> Duration {
     Duration::from_secs(count)

@@ -66,6 +66,8 @@ pub(crate) struct Pod {
     seat: Seat,
     phase: Phase,
     is_partitioned: bool,
+    /// Whether it is down without a graceful stop.
+    was_killed: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -81,10 +83,10 @@ enum Phase {
     Gone,
 }
 
-/// An offline tool, with the number of earlier recoveries.
+/// An offline tool.
 pub(crate) enum Repair {
-    Recover(u32),
-    Restore(Backup, u32),
+    Recover,
+    Restore(Backup),
 }
 
 /// A command that runs in a container, as with `kubectl exec`.
@@ -177,7 +179,7 @@ impl Pods {
         self.now = conditions.now();
         for id in self.present.clone() {
             let pod = &self[id];
-            if pod.phase == Phase::Down || pod.is_partitioned {
+            if pod.was_killed || pod.is_partitioned {
                 conditions.disturb();
             }
             let Phase::Stopping { since, is_deleted } = pod.phase else { continue };
@@ -260,6 +262,7 @@ impl Pods {
             seat,
             phase: Phase::Down,
             is_partitioned: false,
+            was_killed: false,
         });
         self.present.push(id);
         self.start(id, findings);
@@ -280,6 +283,7 @@ impl Pods {
     pub(crate) fn start(&mut self, id: PodId, findings: &mut Findings) {
         let pod = &mut self.all[id.0];
         pod.phase = Phase::Running;
+        pod.was_killed = false;
         findings.note(format_args!("{} ({:?}) starts on {}", pod.name, pod.kind, pod.seat));
         self.silent = self.silent.minus(SeatSet::only(pod.seat));
         self.cues.push(Cue::Order(Order::Start(pod.seat)));
@@ -323,6 +327,7 @@ impl Pods {
         if vanishes {
             self.silent = self.silent.with(self[id].seat);
         }
+        self[id].was_killed = true;
         let loss = if vanishes { DiskLoss::Some } else { DiskLoss::Nothing };
         self.end(id, if is_deleted { Phase::Gone } else { Phase::Down }, loss);
     }

@@ -13,9 +13,9 @@ use super::{millis, seconds};
 /// Something that runs under a lock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Name {
-    /// A continuous job, which gets the operator's commands.
+    /// A continuous job, which gets all of the operator's commands.
     Feed,
-    /// A periodic job.
+    /// A periodic job, which the operator also pauses and cancels.
     Sweep,
     /// A cron job with steps, which the operator also runs on request.
     Report,
@@ -100,8 +100,8 @@ pub(crate) struct Works {
     attempts: u64,
     /// The highest token of each cluster, the oldest cluster first.
     tokens: Vec<(ClusterId, u64)>,
-    /// How many attempts have returned `Ok`, in all clusters.
-    finished: BTreeMap<Name, usize>,
+    /// How many attempts have returned `Ok` on each pod, in all clusters.
+    finished: BTreeMap<(Name, String), usize>,
     finished_steps: BTreeSet<(ClusterId, String)>,
 }
 
@@ -218,8 +218,8 @@ impl Works {
     }
 
     /// The attempt is about to return `Ok`.
-    pub(crate) fn finish(&mut self, attempt: Attempt) {
-        *self.finished.entry(attempt.name).or_default() += 1;
+    pub(crate) fn finish(&mut self, attempt: Attempt, pod: &str) {
+        *self.finished.entry((attempt.name, pod.to_owned())).or_default() += 1;
         let work = self.work_of(attempt);
         work.has_finished |= work.newest == Some(attempt);
     }
@@ -265,8 +265,8 @@ impl Works {
         self.works.get(&(cluster, name)).map_or(Duration::ZERO, |work| work.wrote_at)
     }
 
-    pub(crate) fn finished(&self, name: Name) -> usize {
-        self.finished.get(&name).copied().unwrap_or(0)
+    pub(crate) fn finished(&self, name: Name, pod: &str) -> usize {
+        self.finished.get(&(name, pod.to_owned())).copied().unwrap_or(0)
     }
 
     /// The data that a requested run has yet to read, if any.
@@ -302,6 +302,12 @@ impl Works {
     /// Another run was requested. If `during` outlives the command, that run must read at least `data`.
     pub(crate) fn requested(&mut self, during: Attempt, data: u64) {
         self.work_of(during).request = Some((during, data));
+    }
+
+    /// A run was requested while the job had none, so the next one must read at least `data`.
+    pub(crate) fn requested_while_idle(&mut self, cluster: ClusterId, name: Name, data: u64) {
+        let work = self.work(cluster, name);
+        work.owed = work.owed.max(data);
     }
 
     /// A switchover has returned, so no earlier primary than that of `epoch` may act.

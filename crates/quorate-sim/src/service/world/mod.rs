@@ -1,18 +1,19 @@
-//! [`ServiceWorld`]: the outside world, the calls on their way, and the conditions.
+//! [`ServiceWorld`]: starts the processes of a run, and connects them to the engine and the outside world.
+
+mod checks;
+mod observe;
+mod outside_calls;
 
 use std::collections::BTreeMap;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_core::{Rng, panic_message};
-use quorate_sim_engine::internal::{
-    LocalClock, Order, STOP_LASTING, digest, random_majority, shorten,
-};
+use quorate_core::Rng;
+use quorate_sim_engine::internal::{LocalClock, STOP_LASTING, digest, random_majority};
 use quorate_sim_engine::{
-    Boot, BootRefused, Carrier, Context, Effects, Fault, Label, Latency, OperationOutcome, Plan,
-    Seat, SeatSet, TraceKind, Violation, World,
+    Boot, BootRefused, Carrier, Context, Effects, Fault, Label, Latency, Plan, Seat, SeatSet,
+    TraceKind, Violation, World,
 };
 use quorate_tokio::SimulatedHost;
 
@@ -24,10 +25,10 @@ use super::outside::{Answer, Call};
 use super::paused_runtime::PausedRuntime;
 use super::process::{End, Process};
 use super::starts::Starts;
-use super::subscriber::Seen;
 use super::wall_clock::WallClock;
 use super::watchdog::Watch;
 use super::{Observed, Test, panics};
+use outside_calls::{Slow, Travelling};
 
 /// The world of one run.
 pub(super) struct ServiceWorld<'a> {
@@ -65,28 +66,6 @@ pub(super) struct ServiceWorld<'a> {
     /// Whether all processes have run for [`MEETING`] without a fault.
     have_met: bool,
     bootstraps: bool,
-}
-
-/// A call on its way to the outside world, or its answer on the way back.
-struct Travelling {
-    call: u64,
-    seat: Seat,
-    /// The number of its process.
-    life: u32,
-    what: Parcel,
-}
-
-enum Parcel {
-    Call(Call),
-    Answer(Answer),
-}
-
-/// A latency fault.
-struct Slow {
-    from: SeatSet,
-    to: SeatSet,
-    latency: Latency,
-    until: u64,
 }
 
 pub(super) const STARTS: &str = "the service starts";
@@ -145,128 +124,14 @@ impl<'a> ServiceWorld<'a> {
         }
     }
 
-    /// Sends a call or an answer on its way.
-    fn send(&mut self, travelling: Travelling, cx: &mut Context<Answer>) {
-        let is_call = matches!(travelling.what, Parcel::Call(_));
-        let seat = travelling.seat;
-        let is_slow = |slow: &&Slow| {
-            let seats = if is_call { slow.from } else { slow.to };
-            slow.until > cx.time() && seats.contains(seat)
-        };
-        let latency = self.slow.iter().rfind(is_slow).map_or(self.latency, |slow| slow.latency);
-        let token = travelling.call << 1 | u64::from(is_call);
-        let delay = latency.draw(cx.rng());
-        cx.after(delay, token);
-        self.travelling.insert(token, travelling);
-    }
-
-    /// A call takes effect.
-    fn arrive(&mut self, operation: u64, call: Call, cx: &mut Context<Answer>) -> Answer {
-        let now = LocalClock::new().show(cx.time());
-        let answer = self.runtime.run(now, || (call.act)(&mut *self.outside));
-        self.arrived += 1;
-        let order = self.arrived;
-        let outside = &self.outside;
-        cx.note(|| TraceKind::TookEffect {
-            operation,
-            order,
-            object: shorten(format!("{outside:?}")),
-        });
-        self.found = self.violated();
-        answer
-    }
-
-    /// Points later faults at `seat`, if the plan aims at processes like it or has no target yet.
-    fn aim(&mut self, variant: Variant, seat: Seat) {
-        let is_wanted = variant.is_in(self.plan);
-        if (is_wanted || !self.is_aimed) && self.is_service(seat) {
-            self.surroundings.active.set(Some(seat));
-            self.is_aimed = is_wanted;
-        }
-    }
-
-    /// Whether `seat` runs the service, and not a client.
-    const fn is_service(&self, seat: Seat) -> bool {
-        seat.0 < self.test.shape.processes
-    }
-
-    /// Counts a call to the outside world. Faults aim at the caller until the plan's own target has shown up.
-    fn called_outside(&self, seat: Seat, cx: &mut Context<Answer>) {
-        if !self.is_service(seat) {
-            return cx.cover("outside calls of clients");
-        }
-        cx.cover(OUTSIDE_CALLS);
-        if !self.is_aimed {
-            self.surroundings.active.set(Some(seat));
-        }
-    }
-
-    fn observe(&mut self, seat: Seat, seen: Seen, cx: &mut Context<Answer>) {
-        match seen {
-            Seen::Line(line) => {
-                cx.note(|| TraceKind::Note { text: shorten(format!("{seat} logs: {line}")) });
-            }
-            Seen::Elected => {
-                cx.cover("elections");
-                self.aim(Variant::AimsAtLeader, seat);
-            }
-            Seen::Counted(what) => {
-                self.bootstraps |= what == BOOTSTRAPS;
-                cx.cover(what);
-            }
-            Seen::JobRun(name) => cx.cover(&format!("runs of the job {name}")),
-            Seen::Call { outcome, holds_lock, label } => {
-                cx.cover(CLUSTER_CALLS);
-                if holds_lock {
-                    self.aim(Variant::AimsAtHolder, seat);
-                }
-                // `readable` numbers these calls.
-                if let Some(label) = label {
-                    cx.note(|| TraceKind::Ended {
-                        operation: 0,
-                        outcome,
-                        label: shorten(format!("{seat} {label}")),
-                    });
-                }
-            }
-        }
-    }
-
-    fn observe_process(&mut self, seat: Seat, process: &Process, cx: &mut Context<Answer>) {
-        let error = process.machine.wall.error(process.now);
-        if self.clock_errors.insert(seat, error).unwrap_or(0) != error {
-            cx.cover("steps of wall clocks");
-            cx.note(|| TraceKind::Note {
-                text: format!(
-                    "the wall clock of {seat} is now off by {:+.1} s",
-                    error as f64 / 1e9
-                ),
-            });
-        }
-        if let Some(disk) = process.calls.take_mounted() {
-            cx.order(Order::Mount(seat, disk));
-        }
-        let starts = self.starts.entry(seat).or_default();
-        starts.step(cx.time());
-        match process.end() {
-            Some(End::Done) if starts.finish() => {
-                cx.note(|| TraceKind::Note { text: format!("the service of {seat} returns") });
-            }
-            Some(End::Failed(error)) if starts.fail(cx.time(), error) => cx.cover(EXITS),
-            _ => {}
-        }
-        if process.end() == Some(&End::Done)
-            && let Some(down) = self.stopping.remove(&seat)
-        {
-            cx.order(Order::Restart(seat, down));
-        }
-    }
-
     /// Notes what the plan says about the whole run.
     fn begin(&self, cx: &mut Context<Answer>) {
         if !self.test.shape.options.is_empty() {
             let names = self.options.iter().map(ToString::to_string);
             cx.note(|| TraceKind::Options { names: names.collect() });
+        }
+        if Variant::WrongClocks.is_in(self.plan) {
+            cx.note(|| TraceKind::Hazard { name: "wrong clocks".to_owned() });
         }
         if self.test.director.is_some() {
             cx.after(0, TICK);
@@ -279,6 +144,7 @@ impl<'a> ServiceWorld<'a> {
     fn lose_datagrams(&self, cx: &mut Context<Answer>) {
         self.surroundings.loses_datagrams.set(true);
         cx.cover("outages of UDP");
+        cx.note(|| TraceKind::Hazard { name: "an outage of UDP".to_owned() });
         cx.note(|| TraceKind::Note { text: "all datagrams are lost until the faults end".into() });
     }
 
@@ -286,14 +152,13 @@ impl<'a> ServiceWorld<'a> {
     fn tick(&mut self, cx: &mut Context<Answer>) {
         let Some(director) = self.test.director else { return };
         let was_struck = cx.quiet_for() <= TICK_EVERY && cx.quiet_for() < cx.time();
-        let is_quiet = !was_struck && !self.surroundings.loses_datagrams.get();
+        let is_quiet = !was_struck && !self.surroundings.loses_datagrams.get() && !self.plan.rare;
         let stage = Stage {
             seed: self.plan.seed,
             options: &self.options,
             now: Duration::from_nanos(cx.time()),
             has_fault: !is_quiet && !cx.is_calm(),
             is_calm: cx.is_calm(),
-            has_rare_branches: self.plan.rare,
         };
         let now = LocalClock::new().show(cx.time());
         self.runtime.run(now, || director(&mut *self.outside).tick(&stage));
@@ -315,40 +180,6 @@ impl<'a> ServiceWorld<'a> {
                 Cue::Note(text) => cx.note(|| TraceKind::Note { text }),
             }
         }
-    }
-
-    /// A process that keeps failing.
-    fn never_started(&self) -> Option<Violation> {
-        self.starts.iter().find_map(|(seat, starts)| {
-            let error = starts.lasting_error(self.now)?;
-            let message = format!("{seat} fails at every start, even without faults: {error}");
-            Some(Violation::new(STARTS, message))
-        })
-    }
-
-    /// The first condition that is violated now.
-    fn violated(&self) -> Option<Violation> {
-        let mut checks = self.test.always.iter();
-        checks.find_map(|(text, check)| Some(Violation::new(text, check(&*self.outside).err()?)))
-    }
-
-    /// The first `at_end` check that fails or panics.
-    fn failed_at_end(&self) -> Option<Violation> {
-        for (text, check) in &self.test.at_end {
-            let problem = match catch_unwind(AssertUnwindSafe(|| check(&*self.outside))) {
-                Ok(Ok(())) => continue,
-                Ok(Err(problem)) => problem,
-                Err(panic) => panic_message(&*panic).to_owned(),
-            };
-            return Some(Violation::new(text, problem));
-        }
-        None
-    }
-
-    /// The first `finally` condition that does not hold.
-    fn missed(&self) -> Option<&str> {
-        let mut missed = self.test.finally.iter().filter(|(_, holds)| !holds(&*self.outside));
-        missed.next().map(|(text, _)| text.as_str())
     }
 }
 
@@ -397,14 +228,7 @@ impl World for ServiceWorld<'_> {
         let seat = Seat(sender as u8);
         let life = (sender >> 8) as u32;
         self.called_outside(seat, cx);
-        self.calls += 1;
-        let operation = self.calls;
-        cx.note(|| TraceKind::Began {
-            operation,
-            client: seat.to_string(),
-            label: format!("outside call at {}", call.place),
-        });
-        self.send(Travelling { call: operation, seat, life, what: Parcel::Call(call) }, cx);
+        self.depart(seat, life, call, cx);
     }
 
     fn timer(&mut self, token: u64, cx: &mut Context<Answer>) {
@@ -417,26 +241,9 @@ impl World for ServiceWorld<'_> {
             return;
         }
         match token {
-            TICK => return self.tick(cx),
-            DATAGRAM_LOSS if !cx.is_calm() => return self.lose_datagrams(cx),
-            _ => {}
-        }
-        let Some(Travelling { call, seat, life, what }) = self.travelling.remove(&token) else {
-            return;
-        };
-        match what {
-            Parcel::Call(arriving) => {
-                let what = Parcel::Answer(self.arrive(call, arriving, cx));
-                self.send(Travelling { call, seat, life, what }, cx);
-            }
-            Parcel::Answer(answer) if self.lives.get(&seat) == Some(&life) => {
-                cx.ask(seat, call, answer);
-            }
-            Parcel::Answer(_) => cx.note(|| TraceKind::Ended {
-                operation: call,
-                outcome: OperationOutcome::Unknown,
-                label: "its process has crashed".to_owned(),
-            }),
+            TICK => self.tick(cx),
+            DATAGRAM_LOSS if !cx.is_calm() => self.lose_datagrams(cx),
+            _ => self.deliver(token, cx),
         }
     }
 
@@ -512,6 +319,7 @@ impl World for ServiceWorld<'_> {
     fn calm(&mut self, _: SeatSet, cx: &mut Context<Answer>) {
         self.slow.clear();
         self.surroundings.loses_datagrams.set(false);
+        cx.end_rare_branches();
         for act in &self.test.after_faults {
             act(&mut *self.outside);
         }

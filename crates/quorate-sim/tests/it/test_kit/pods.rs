@@ -1,9 +1,10 @@
 //! What a service needs to test its rollouts and drains: options, pods, time to stop, and time to settle.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use quorate::Config;
+use quorate_core::buggify;
 use quorate_sim::service::{Me, SimDisk, Simulation};
 use quorate_sim::{DiskLoss, Fault, Plan, PlannedFault, Swarm, service};
 use tokio::time::{Instant, sleep};
@@ -82,6 +83,47 @@ fn a_report_names_only_the_options_that_matter_and_shows_the_error_of_a_check() 
 
     let stored = Plan::from_toml(&found.small.plan.to_toml().unwrap()).unwrap();
     assert!(simulation().plan(stored).found.is_some(), "the plan has lost its options");
+}
+
+#[test]
+fn a_report_names_wrong_clocks_if_a_failure_needs_them() {
+    let process = |me: Me<u64>| async move {
+        for _ in 0..30 {
+            sleep(SECOND).await;
+            let second = quorate_core::since_1970().as_secs();
+            me.outside().call(move |seen| *seen = second).await;
+        }
+    };
+    // The times at which the clocks step depend on the length of a run, which the minimiser changes.
+    for first in [0, 20, 40, 60, 80] {
+        let simulation = service(1, u64::default, process)
+            .starting_at(UNIX_EPOCH + 1_000 * SECOND)
+            .always("no clock is behind", |seen| !(1..999).contains(seen));
+        let report = simulation.seeds(first..200).to_string();
+        let conditions = report.lines().nth(1);
+        assert_eq!(conditions, Some("It happens with only wrong clocks."), "{report}");
+    }
+}
+
+#[test]
+fn rare_branches_end_with_the_faults() {
+    /// The seconds in which a rare branch was taken.
+    type Taken = Vec<u64>;
+    let process = |me: Me<Taken>| async move {
+        for _ in 0..1_100 {
+            sleep(SECOND / 100).await;
+            if (0..20).any(|_| buggify("tested")) {
+                let second = now() / 1_000;
+                me.outside().tell(move |taken| taken.push(second));
+            }
+        }
+    };
+    let hunt = service(1, Taken::new, process)
+        .always("they end", |taken| taken.last() < Some(&7))
+        .lasting(6 * SECOND)
+        .allow_idle()
+        .seeds(0..40);
+    assert!(hunt.found.is_none() && hunt.tally.rare.contains_key("tested"), "{hunt}");
 }
 
 #[test]

@@ -1,0 +1,44 @@
+//! Evaluates the conditions of a test.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use quorate_core::panic_message;
+use quorate_sim_engine::Violation;
+
+use super::{STARTS, ServiceWorld};
+
+impl ServiceWorld<'_> {
+    /// A process that keeps failing.
+    pub(super) fn never_started(&self) -> Option<Violation> {
+        self.starts.iter().find_map(|(seat, starts)| {
+            let error = starts.lasting_error(self.now)?;
+            let message = format!("{seat} fails at every start, even without faults: {error}");
+            Some(Violation::new(STARTS, message))
+        })
+    }
+
+    /// The first condition that is violated now.
+    pub(super) fn violated(&self) -> Option<Violation> {
+        let mut checks = self.test.always.iter();
+        checks.find_map(|(text, check)| Some(Violation::new(text, check(&*self.outside).err()?)))
+    }
+
+    /// The first `at_end` check that fails or panics.
+    pub(super) fn failed_at_end(&self) -> Option<Violation> {
+        for (text, check) in &self.test.at_end {
+            let problem = match catch_unwind(AssertUnwindSafe(|| check(&*self.outside))) {
+                Ok(Ok(())) => continue,
+                Ok(Err(problem)) => problem,
+                Err(panic) => panic_message(&*panic).to_owned(),
+            };
+            return Some(Violation::new(text, problem));
+        }
+        None
+    }
+
+    /// The first `finally` condition that does not hold.
+    pub(super) fn missed(&self) -> Option<&str> {
+        let mut missed = self.test.finally.iter().filter(|(_, holds)| !holds(&*self.outside));
+        missed.next().map(|(text, _)| text.as_str())
+    }
+}
