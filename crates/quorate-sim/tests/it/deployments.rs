@@ -5,9 +5,9 @@ use std::time::Duration;
 use quorate::parts::{ClusterRecord, DiskId, MemoryLocks, PeerSource, Registry};
 use quorate::{Config, ConfigBuilder, InitError, Node, NodeBuilder, NodeId, NotReady};
 use quorate::{RecoverError, StopReason, WriteError};
-use quorate_core::{Asked, Unanswered, choose_mutant};
+use quorate_core::{Asked, BootEpoch, ClusterId, Identity, Record, Unanswered, choose_mutant};
 use quorate_sim::{Direction, Fault, Latency, Seat};
-use quorate_storage::SimDisk;
+use quorate_storage::{Journal, Options, SimDisk};
 use tokio::task::JoinSet;
 
 use crate::support::scene::{Actor, FOREVER, Notes, at, crash, nanos, note, now, partition, play};
@@ -418,6 +418,38 @@ fn init_is_refused_in_a_rollout_that_changes_the_cluster_name() {
 }
 
 #[test]
+fn a_pod_that_crashed_before_it_had_any_data_can_create_a_cluster() {
+    let scene = || {
+        play((1, 12), &[], |me| async move {
+            // The ID of a cluster is written before its first state.
+            let disk = SimDisk::new();
+            let config = pod(&me, "pod", 7001).seeds(seeds(7001)).build()?;
+            let identity = Identity {
+                node: NodeId::new(&format!("pod{}", me.index()))?,
+                cluster: ClusterId(7),
+                boot: BootEpoch::ZERO,
+                disk: DiskId(me.index() as u64 + 1),
+                lease: config.replication_config().lease_terms(),
+            };
+            let (mut journal, _) = Journal::open(disk.attach(), Options::default())?;
+            journal.write(&Record::Identity(identity))?;
+            journal.sync()?;
+            drop(journal);
+
+            let node = Node::builder(config).disk(disk.attach()).start().await?;
+            at(3_000).await;
+            if me.index() == 0 && node.init().await.is_err() {
+                return Ok(());
+            }
+            write(&node, "new").await?;
+            note(&me, "written");
+            Ok(())
+        })
+    };
+    check(scene, "written", "empty-pod-keeps-cluster");
+}
+
+#[test]
 fn a_pod_whose_registry_is_down_points_to_it_and_not_to_init() {
     struct Down;
 
@@ -431,7 +463,8 @@ fn a_pod_whose_registry_is_down_points_to_it_and_not_to_init() {
         let node = on_new_disk(pod(&me, "pod", 7001))?.peers(Down).start().await?;
         at(40_000).await;
         let advice = advice(&node).await;
-        assert!(advice.contains("the registry") && !advice.contains("init"), "{advice}");
+        assert!(advice.contains("has not succeeded") && advice.contains("it is down"), "{advice}");
+        assert!(!advice.contains("init") && !advice.contains("Wait"), "{advice}");
         note(&me, "advised");
         Ok(())
     });

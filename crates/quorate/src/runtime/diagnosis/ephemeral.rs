@@ -58,8 +58,8 @@ pub(super) fn without_leader(inner: &Inner, status: &NodeStatus) -> Vec<String> 
     }
     let survey = inner.discovery.survey();
     if survey.is_none() && status.cluster.is_none() && inner.discovery.awaits_source() {
-        let step = "Peer discovery has not responded yet, so this node cannot look for its cluster. If that lasts, check \
-                    the connection to the registry.";
+        let step = "Peer discovery has not succeeded yet, so this node cannot look for its cluster. If that lasts, fix \
+                    the error that it reports.";
         return vec![step.to_owned()];
     }
     let missing = missing_voters(status);

@@ -3,7 +3,7 @@
 use std::fs;
 
 use quorate_config::Config;
-use quorate_core::{BootEpoch, ClusterId, Identity, NodeId, Recovered};
+use quorate_core::{BootEpoch, ClusterId, Identity, NodeId, Recovered, mutant};
 use quorate_tokio::{boot_by_clock, entropy};
 
 use crate::runtime::driver::disk_id::new_disk;
@@ -23,7 +23,10 @@ pub(super) fn identify(config: &Config, recovered: &Recovered) -> Result<Identit
         let theirs = known.node.clone();
         return Err(quorate_machine::NodeError::OtherNode { ours: node, theirs }.into());
     }
-    let cluster = known.as_ref().map_or(ClusterId::NONE, |known| known.cluster);
+    let cluster = match &known {
+        Some(known) if !is_empty_pod(config, recovered) => known.cluster,
+        _ => ClusterId::NONE,
+    };
     let last_boot = known.as_ref().map_or(BootEpoch::ZERO, |known| known.boot);
     // Also use the clock: an emptied data directory does not know its earlier boot numbers, and
     // peers that remember one reject lower numbers.
@@ -31,6 +34,14 @@ pub(super) fn identify(config: &Config, recovered: &Recovered) -> Result<Identit
     let disk = known.map_or_else(new_disk, |known| known.disk);
     let lease = config.replication_config().lease_terms();
     Ok(Identity { node, cluster, boot, disk, lease })
+}
+
+/// Whether the node is ephemeral and has no data. It may still have a cluster's ID, if it crashed while it created or
+/// joined that cluster. With that ID it would keep `init` from running, although it has nothing to recover.
+fn is_empty_pod(config: &Config, recovered: &Recovered) -> bool {
+    let Recovered { snapshot, entries, pledge, .. } = recovered;
+    let is_empty = snapshot.is_none() && entries.is_empty() && pledge.accepted.is_none();
+    config.ephemeral.enabled && is_empty && !mutant!("empty-pod-keeps-cluster")
 }
 
 /// `host-xxxxxx`, generated once and kept in the data directory.
