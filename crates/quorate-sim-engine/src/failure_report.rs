@@ -69,18 +69,18 @@ impl<O> Found<O> {
         let hazards = self.hazards().join(" and ");
         match (part.faults.len(), self.whole.faults.len()) {
             (0, _) if hazards.is_empty() => write!(f, "It happens without any fault")?,
-            (0, _) => write!(f, "It happens with only {hazards}")?,
+            (0, _) => write!(f, "It needs no fault except {hazards}")?,
             (needed, all) if needed == all => write!(f, "The run has {}", count(all, "fault"))?,
             (needed, all) => write!(f, "It happens with {needed} of the seed's {all} faults")?,
-        }
-        if !part.faults.is_empty() && !hazards.is_empty() {
-            write!(f, ", with {hazards}")?;
         }
         if !part.operations.is_empty() {
             write!(f, ", with {}", count(part.operations.len(), "operation"))?;
         }
         if part.nodes != self.whole.nodes {
             write!(f, ", on {}", count(part.nodes.into(), "node"))?;
+        }
+        if !part.faults.is_empty() && !hazards.is_empty() {
+            write!(f, ". It also has {hazards}")?;
         }
         writeln!(f, ".")?;
         for event in &self.trace {

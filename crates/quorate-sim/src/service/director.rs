@@ -26,10 +26,12 @@ pub struct Stage<'a> {
     pub options: &'a [&'static str],
     /// The time since the run began.
     pub now: Duration,
-    /// Whether a fault of the plan is in effect, or the run takes rare branches.
+    /// Whether a fault of the plan is in effect.
     pub has_fault: bool,
     /// Whether the faults of the plan are over.
     pub is_calm: bool,
+    /// Whether the run is taking rare branches, which may refuse requests.
+    pub has_rare_branches: bool,
 }
 
 /// What a [`Director`] wants.

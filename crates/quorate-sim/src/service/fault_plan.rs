@@ -109,6 +109,10 @@ impl Shape {
             // One process stops at a time, even if it uses all its time to drain.
             at += self.stop_within.unwrap_or(0) + down + rng.between(SECOND / 2, 3 * SECOND);
         }
+        if self.stop_within.is_some() && self.lasting.is_none() {
+            plan.calm_at = plan.calm_at.max(at);
+        }
+        plan.faults.retain(|planned| planned.at <= plan.calm_at);
     }
 
     fn adapt(self, PlannedFault { at, fault }: &mut PlannedFault, rng: &mut Rng) {
@@ -191,3 +195,20 @@ const KINDS: [FaultKind; 14] = [
 ];
 
 pub(super) const SECOND: u64 = 1_000_000_000;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rolling_restart_reaches_each_process_and_lets_it_drain() {
+        let shape = Shape { processes: 3, stop_within: Some(30 * SECOND), ..Shape::default() };
+        let mut plan = Plan { calm_at: 5 * SECOND, faults: Vec::new(), ..shape.plan(0) };
+        shape.add_rolling_restart(&mut plan, &mut Rng::seeded(1));
+        let times: Vec<u64> = plan.faults.iter().map(|planned| planned.at).collect();
+        let [first, second, third] = times[..] else { panic!("{times:?}") };
+        for (begin, end) in [(first, second), (second, third), (third, plan.calm_at)] {
+            assert!(end - begin > 30 * SECOND, "{times:?}");
+        }
+    }
+}

@@ -275,8 +275,8 @@ impl<S: Debug + 'static> Simulation<S> {
     }
 
     /// Gives a process this long between SIGTERM and SIGKILL, instead of 200 ms, so that it can drain. A process that
-    /// exits sooner is restarted sooner. A rolling deployment allows each process this time, so the faults must
-    /// [last](Self::lasting) long enough for all of them.
+    /// exits sooner is restarted sooner. A rolling deployment allows each process this time. The faults go on until
+    /// it ends, unless you set how long they [last](Self::lasting).
     pub fn stop_within(mut self, duration: Duration) -> Self {
         self.0.shape.stop_within = Some(nanos(duration));
         self

@@ -1,11 +1,16 @@
 //! The operator reads the health summary of each ephemeral node, and runs the command that it names.
 
+use std::time::Duration;
+
 use tokio::task::JoinSet;
 
 use super::Operator;
 use crate::product::world::data::Totals;
 use crate::product::world::pods::{Kind, PodId};
 use crate::product::world::{Action, Invariant, World, seconds};
+
+/// Counted like an action, but no campaign needs to have one.
+const UNPLANNED_DISASTER: &str = "an unplanned disaster";
 
 /// A command in a pod's summary that concerns that pod.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -16,7 +21,7 @@ pub(super) enum Advice {
 }
 
 /// The advice of a summary that was asked for after `since`.
-pub(super) fn advice_of(world: &World, pod: PodId, since: std::time::Duration) -> Option<Advice> {
+pub(super) fn advice_of(world: &World, pod: PodId, since: Duration) -> Option<Advice> {
     let pod = &world.pods[pod];
     let (_, verdict) = pod.container.as_ref()?.verdict.as_ref().filter(|(at, _)| *at > since)?;
     let says = |text: &str| verdict.next.iter().any(|step| step.contains(text));
@@ -29,19 +34,21 @@ pub(super) fn advice_of(world: &World, pod: PodId, since: std::time::Duration) -
     }
 }
 
+/// Whether a cluster has just been created, so that a summary may still ask for one.
+fn is_stale(world: &World) -> bool {
+    let now = world.conditions.now();
+    let is_new = world.clusters.without_data_at() + SURVEY_AGE_MAX >= now;
+    is_new && world.clusters.led_at() + seconds(1) >= now
+}
+
+/// A summary rests on a survey that may be this old.
+const SURVEY_AGE_MAX: Duration = seconds(8);
+
 impl Operator {
     pub(super) async fn follow_advice(&mut self) {
         let Some((pod, advice)) = self.next_advice() else { return };
         self.note(format_args!("{} advises {advice:?}", self.name_of(pod)));
-        let is_planned = !self.is_installed || self.world.lock().conditions.is_disaster();
-        if !is_planned && !self.has_met_fault() {
-            let claim = "a step within the documented limits loses no data";
-            self.world.violate(
-                Invariant::NothingLost,
-                claim,
-                format_args!("the status advises {advice:?}"),
-            );
-        }
+        self.check_cause(advice);
         if self.is_installed || advice == Advice::Recover {
             self.world.lock().conditions.set_disaster(true);
         }
@@ -54,6 +61,27 @@ impl Operator {
             }
         }
         self.advice_from = self.world.now();
+    }
+
+    /// Only a planned disaster needs a new cluster, or a fault that strikes while a step has used up the redundancy.
+    fn check_cause(&self, advice: Advice) {
+        let world = &mut *self.world.lock();
+        let is_explained = match advice {
+            Advice::Init if !self.is_installed || is_stale(world) => true,
+            Advice::Delete => world.conditions.is_disaster(),
+            _ if self.has_planned_disaster => true,
+            _ => {
+                world.findings.count(UNPLANNED_DISASTER);
+                // The rest of the step would strike at a cluster that has no redundancy yet.
+                world.trap = None;
+                world.has_lost_leader_in_fault
+            }
+        };
+        if !is_explained {
+            let claim = "a step within the documented limits loses no data";
+            let detail = format_args!("the status advises {advice:?}");
+            world.findings.violate(Invariant::NothingLost, claim, detail);
+        }
     }
 
     /// The manual says to check first that the missing pods are really gone, and not just unreachable.
@@ -129,11 +157,11 @@ impl Operator {
         }
     }
 
-    /// Checks the advice `init` against the truth. It may rest on a survey that is a few seconds old.
+    /// Checks the advice `init` against the truth.
     fn check_init(&self) {
         let World { clusters, conditions, findings, .. } = &mut *self.world.lock();
         let data_for = conditions.now() - clusters.without_data_at();
-        if data_for > seconds(8) {
+        if data_for > SURVEY_AGE_MAX {
             let detail = format_args!("a pod has had the data for {data_for:.0?}");
             findings.violate(Invariant::TrueStatus, "`init` is advised only without data", detail);
         }

@@ -133,6 +133,7 @@ async fn begin(operator: &mut Operator) {
     let totals = current_totals(operator);
     operator.wait(seconds(1), seconds(2)).await;
     operator.survives = if operator.has_met_fault() { Totals::default() } else { totals };
+    operator.has_planned_disaster = true;
     operator.world.lock().conditions.set_disaster(true);
     operator.disturb();
 }

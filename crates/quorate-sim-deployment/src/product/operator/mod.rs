@@ -49,6 +49,8 @@ struct Operator {
     rng: Rng,
     template: Template,
     is_installed: bool,
+    /// Whether the current step is meant to cost the majority.
+    has_planned_disaster: bool,
     step_began: Duration,
     /// Summaries from before this time are out of date.
     advice_from: Duration,
@@ -82,6 +84,7 @@ impl Operator {
             rng,
             template,
             is_installed: false,
+            has_planned_disaster: false,
             step_began: Duration::ZERO,
             advice_from: Duration::ZERO,
             survives: Totals::default(),
@@ -184,6 +187,7 @@ impl Operator {
         }
         self.clean_up();
         self.scale(REPLICAS).await?;
+        self.has_planned_disaster = false;
         let mut world = self.world.lock();
         world.pods.bring_machines_back();
         world.conditions.set_disaster(false);

@@ -58,6 +58,7 @@ async fn expect_work(operator: &Operator, since: Duration) -> Checked {
     let works = [
         (JOBS, Name::Feed, "the continuous job works"),
         (JOBS, Name::Sweep, "the periodic job works"),
+        (JOBS, Name::Report, "the cron job works"),
         (PRIMARY, Name::Primary, "the primary works"),
         (LOCKS, Name::Checkout, "requests get their lock"),
     ];

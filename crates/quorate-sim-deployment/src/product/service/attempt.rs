@@ -10,7 +10,7 @@ use tokio::time::sleep;
 
 use super::{Service, rng};
 use crate::product::options::MISBEHAVIOUR;
-use crate::product::world::job_status::TOLD_TO_END;
+use crate::product::world::job_status::{ON_PURPOSE, TOLD_TO_END};
 use crate::product::world::pods::PodId;
 use crate::product::world::trap::Moment;
 use crate::product::world::work::{Attempt, Name};
@@ -100,15 +100,15 @@ impl Running {
         };
         tokio::select! {
             biased;
-            () = self.prove_alive() => {}
+            () = self.report_polls() => {}
             () = told_to_end => return Err(TOLD_TO_END.into()),
             () = self.writer.keep_writing(conduct.writes, true) => {}
         }
         world.count(conduct.result);
         match conduct.result {
-            Action::WorkFails => return Err("the work has failed".into()),
+            Action::WorkFails => return Err(format!("the work has failed {ON_PURPOSE}").into()),
             // This bypasses the panic hook, so that the simulator still reports any other panic.
-            Action::WorkPanics => std::panic::resume_unwind(Box::new("the work has panicked")),
+            Action::WorkPanics => std::panic::resume_unwind(Box::new(ON_PURPOSE)),
             _ => {}
         }
         // A job keeps its lock and its token after a success, so nothing would fence this helper off.
@@ -133,14 +133,14 @@ impl Running {
         };
         tokio::select! {
             biased;
-            () = self.prove_alive() => {}
+            () = self.report_polls() => {}
             () = work => {}
         }
     }
 
     /// Tells the world whenever this future is polled, and never returns. Work that is told to end because its lock is lost
     /// must not be polled again.
-    async fn prove_alive(&self) {
+    async fn report_polls(&self) {
         poll_fn(|_| {
             let World { works, findings, .. } = &mut *self.writer.world.lock();
             works.runs(self.attempt(), findings);

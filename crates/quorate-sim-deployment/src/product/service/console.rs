@@ -131,10 +131,9 @@ impl Console {
             if is_resting && has_jobs {
                 self.repair_jobs().await;
             } else if has_jobs && self.world.has(COMMANDS) {
-                tokio::join!(biased; self.command_at_random(), self.import_at_times());
-            } else {
-                self.import_at_times().await;
+                tokio::join!(biased; self.command_at_random(), self.crowd_out_command());
             }
+            self.import_at_times().await;
         }
     }
 
@@ -227,6 +226,24 @@ impl Console {
             _ => {}
         }
         true
+    }
+
+    /// Keeps transactions in flight, each of which pushes a command out of a node's small buffer of changes.
+    async fn crowd_out_command(&self) {
+        if !self.world.has(IMPORTS) {
+            return;
+        }
+        let write = async || {
+            for _ in 0..5 {
+                let mut transaction = self.state.transaction();
+                for number in 0..10 {
+                    transaction = transaction.set(format!("crowd/{number}"), "");
+                }
+                // The other transactions show whether requests fail.
+                let _ = transaction.commit().await;
+            }
+        };
+        tokio::join!(biased; write(), write(), write());
     }
 
     async fn import_at_times(&self) {

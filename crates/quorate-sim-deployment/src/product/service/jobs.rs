@@ -10,6 +10,7 @@ use tokio::time::sleep;
 use super::attempt::Running;
 use super::{Service, rng};
 use crate::product::options::{BROKEN_MACHINE, CLIENT, COMMANDS, SMALL_WAITS};
+use crate::product::world::job_status::ON_PURPOSE;
 use crate::product::world::pods::PodId;
 use crate::product::world::work::{Name, PERIODS};
 use crate::product::world::{Action, Invariant, World, seconds};
@@ -27,7 +28,7 @@ pub(super) fn add_jobs(runner: Runner, service: &Service) -> Runner {
             let service = service.clone();
             move |lock| sweep(service.clone(), lock)
         });
-    let report = job(service, Name::Report).cron("0 * * * * *", "UTC").try_run({
+    let report = job(service, Name::Report).cron("*/20 * * * * *", "UTC").try_run({
         let service = service.clone();
         move |run| report(service.clone(), run)
     });
@@ -118,7 +119,7 @@ fn check_machine(service: &Service, running: &Running) -> Result<(), RunError> {
         return Ok(());
     }
     findings.count(Action::WorkMeetsBrokenMachine.name());
-    Err("the disk of this machine is full".into())
+    Err(format!("this machine is broken {ON_PURPOSE}").into())
 }
 
 /// Reads the number of the last transaction in one step, and reports on it in another.

@@ -52,15 +52,26 @@ async fn check_mirror(service: Service, mut mirror: Mirror<u64>) -> Result<(), I
 async fn check_changes(service: Service) -> Result<(), Infallible> {
     let mut changes = service.state.changes(format!("{ACCOUNTS}{}", TWINS[0]), Revision::ZERO);
     let mut position = 0;
+    // The highest number of a transaction since the last gap.
+    let mut highest = None;
     while let Some(next) = changes.next().await {
         let (first, last) = match next {
             Ok(Watched::Changed(change)) => {
                 let cluster = service.cluster();
-                service.world().lock().data.learn_revision(cluster, change.revision.0);
+                let number = change.value.and_then(|text| str::from_utf8(&text).ok()?.parse().ok());
+                let World { data, findings, .. } = &mut *service.world().lock();
+                data.learn_revision(cluster, change.revision.0);
+                if let Some((highest, number)) = highest.zip(number) {
+                    data.saw_transaction(cluster, highest, number, findings);
+                }
+                highest = highest.max(number);
                 (change.revision.0, change.revision.0)
             }
             // A gap may begin with the rest of the transaction that was reported last.
-            Ok(Watched::Gap { from, to }) => (from.0.max(position) + 1, to.0),
+            Ok(Watched::Gap { from, to }) => {
+                highest = None;
+                (from.0.max(position) + 1, to.0)
+            }
             // The stream continues after an outage.
             _ => continue,
         };

@@ -120,9 +120,9 @@ impl Server {
             floor.audited
         };
         let seen = Totals { all: counter.total - 1, audited };
-        data.saw_totals(cluster, Some(floor), seen, findings);
+        data.saw_totals(cluster, floor, seen, findings);
         let after = Totals { all: counter.total, audited: counter.audited.max(audited) };
-        data.saw_totals(cluster, Some(floor), after, findings);
+        data.saw_totals(cluster, floor, after, findings);
         data.counted(cluster, counter.total, conditions, findings);
 
         let own = counter.by_process[&number];

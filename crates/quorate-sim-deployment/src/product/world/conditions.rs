@@ -14,7 +14,8 @@ pub(crate) struct Conditions {
     is_calm: bool,
     /// When a fault of the plan was last in effect.
     faulted_at: Option<Duration>,
-    /// When anything other than a graceful stop was last in effect: a fault, a kill, a partition or a disaster.
+    /// When anything other than a graceful stop was last in effect: a fault, a rare branch, a kill, a partition
+    /// or a disaster.
     disturbed_at: Option<Duration>,
     /// Whether the current step is meant to lose data.
     is_disaster: bool,
@@ -35,7 +36,7 @@ impl Conditions {
         if stage.has_fault {
             self.fault();
         }
-        if self.is_disaster {
+        if self.is_disaster || stage.has_rare_branches {
             self.disturb();
         }
     }

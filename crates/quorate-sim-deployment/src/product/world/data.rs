@@ -71,18 +71,18 @@ impl Data {
         self.inherited = totals;
     }
 
-    /// A call has returned `seen`. It began when the highest totals were `floor`; `None` if its cluster was unknown then.
+    /// A call has returned `seen`. It began when the highest totals were `floor`.
     pub(crate) fn saw_totals(
         &mut self,
         cluster: ClusterId,
-        floor: Option<Totals>,
+        floor: Totals,
         seen: Totals,
         findings: &mut Findings,
     ) {
         self.calls += 1;
         let is_first = !self.ledgers.contains_key(&cluster);
         let ledger = self.ledger(cluster);
-        let floor = if is_first { ledger.totals } else { floor.unwrap_or_default() };
+        let floor = if is_first { ledger.totals } else { floor };
         if seen.all < floor.all {
             let detail = format_args!("the counter is {} after {}", seen.all, floor.all);
             findings.violate(Invariant::NothingLost, "no update is lost", detail);
@@ -208,6 +208,21 @@ impl Data {
         let revisions = &self.ledger(cluster).revisions;
         if next <= position || revisions.range(position + 1..next).next().is_some() {
             let detail = format_args!("revision {next} follows {position}");
+            findings.violate(Invariant::TrueReads, "a watch reports each change or a gap", detail);
+        }
+    }
+
+    /// A watch has reported the transaction `next`, and without a gap before it those up to `highest`.
+    pub(crate) fn saw_transaction(
+        &mut self,
+        cluster: ClusterId,
+        highest: u64,
+        next: u64,
+        findings: &mut Findings,
+    ) {
+        let mut later = self.ledger(cluster).transactions.range(highest + 1..);
+        if let Some(skipped) = later.next().filter(|number| **number < next) {
+            let detail = format_args!("the transaction {skipped} is missing");
             findings.violate(Invariant::TrueReads, "a watch reports each change or a gap", detail);
         }
     }

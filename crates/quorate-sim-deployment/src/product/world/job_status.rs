@@ -10,10 +10,13 @@ use super::conditions::Conditions;
 use super::findings::{Findings, Invariant};
 use super::work::{Attempt, Name, Works};
 use super::{FIRST_DAY, World, millis, seconds};
-use crate::product::options::{COMMANDS, JOBS, MISBEHAVIOUR, PRIMARY};
+use crate::product::options::{JOBS, PRIMARY};
 
 /// The error with which work returns when its lock tells it to end.
 pub(crate) const TOLD_TO_END: &str = "told to end";
+
+/// Part of each error with which the work misbehaves.
+pub(crate) const ON_PURPOSE: &str = "on purpose";
 
 /// What was true about a job before its status was read.
 #[derive(Debug, Clone, Copy)]
@@ -38,8 +41,8 @@ impl Before {
 pub(crate) struct JobStatusChecks {
     /// The due times of the runs that the history lists as succeeded on each pod.
     succeeded: BTreeMap<(Name, String), BTreeSet<u64>>,
-    /// The runs that have an attempt whose node is said to have died.
-    died: BTreeSet<(Name, u64)>,
+    /// The errors that the work has not caused, by the job and the due time of their run.
+    other_errors: BTreeSet<(Name, u64, String)>,
     /// When the status of each job was last read.
     read_at: BTreeMap<Name, Duration>,
     /// Since when each job has been `Running` without an attempt, and its newest attempt.
@@ -50,8 +53,8 @@ pub(crate) struct JobStatusChecks {
     waiting: BTreeMap<Name, (Duration, Option<Attempt>)>,
     /// Since when the feed has given up, without a command for it.
     given_up_since: Option<Duration>,
-    /// When the last command for the feed was sent.
-    commanded_at: Duration,
+    /// When the feed last got a command, or was seen to be paused.
+    feed_held_at: Duration,
     /// When a pod was last asked for a summary that said "All is well".
     all_well_at: Duration,
 }
@@ -68,7 +71,7 @@ impl JobStatusChecks {
         if let Some(attempt) = before.alive
             && status.state != JobState::Running
         {
-            works.deny(attempt);
+            works.saw_not_running(attempt);
         }
         self.check_running(before, status, works, conditions, findings);
         self.check_successes(before.name, status, works, findings);
@@ -135,8 +138,9 @@ impl JobStatusChecks {
         let past = status.history.iter().map(|run| (run.due_ms, &run.error));
         for (due, error) in current.chain(past) {
             let Some(error) = error else { continue };
-            let is_new_death = error.contains("died") && self.died.insert((before.name, due));
-            let is_unexplained = is_new_death && conditions.is_quiet_since(since);
+            let is_unexplained = !error.contains(ON_PURPOSE)
+                && self.other_errors.insert((before.name, due, error.clone()))
+                && conditions.is_quiet_since(since);
             if error == TOLD_TO_END || is_unexplained {
                 let detail = format_args!("{}: {error}", status.name);
                 findings.violate(Invariant::FreeStops, "a stop counts as no failure", detail);
@@ -165,7 +169,7 @@ impl JobStatusChecks {
         self.lost_request = lost;
     }
 
-    /// A run that is requested or due must start soon. Otherwise the next due time could hide that a request was missed.
+    /// An attempt that is requested or due must start soon. Otherwise the next due time could hide that a request was missed.
     fn check_start(
         &mut self,
         before: Before,
@@ -174,8 +178,12 @@ impl JobStatusChecks {
         findings: &mut Findings,
     ) {
         let Before { name, at, newest, .. } = before;
-        let is_due = status.state == JobState::Idle
-            && status.next_ms.is_some_and(|due| millis(due) < FIRST_DAY + at)
+        let due_ms = match (status.state, &status.run) {
+            (JobState::Idle | JobState::GaveUp, _) => status.next_ms,
+            (JobState::Retrying, Some(run)) => Some(run.retry_ms.unwrap_or(0)),
+            _ => None,
+        };
+        let is_due = due_ms.is_some_and(|due| millis(due) < FIRST_DAY + at)
             && !conditions.has_had_wrong_clock();
         // An extra run follows the open one.
         let is_requested = status.is_run_requested && status.run.is_none();
@@ -191,7 +199,7 @@ impl JobStatusChecks {
         if is_requested {
             findings.violate(Invariant::CommandsObeyed, "a requested run starts", name.as_str());
         } else {
-            findings.violate(Invariant::Rest, "a run starts when it is due", name.as_str());
+            findings.violate(Invariant::Rest, "an attempt starts when it is due", name.as_str());
         }
     }
 
@@ -201,6 +209,9 @@ impl JobStatusChecks {
         conditions: &Conditions,
         findings: &mut Findings,
     ) {
+        if status.is_paused {
+            self.feed_held_at = conditions.now();
+        }
         if status.state != JobState::GaveUp || status.is_run_requested {
             self.given_up_since = None;
             return;
@@ -214,7 +225,7 @@ impl JobStatusChecks {
 
     /// A command for the feed is about to be sent.
     pub(crate) const fn begin_command(&mut self, now: Duration) {
-        self.commanded_at = now;
+        self.feed_held_at = now;
         self.given_up_since = None;
     }
 }
@@ -225,17 +236,17 @@ impl World {
         let Self { job_status, works, clusters, conditions, findings, .. } = self;
         job_status.all_well_at = job_status.all_well_at.max(asked_at);
 
-        // Work may rightly stand still after a failure or a command.
-        let since = asked_at.saturating_sub(START_MAX);
-        let may_stand_still = conditions.has(MISBEHAVIOUR)
-            || conditions.has(COMMANDS)
-            || job_status.commanded_at >= since
-            || !conditions.is_quiet_since(since)
-            || clusters.without_data_at() >= since;
         let Some(cluster) = clusters.current() else { return };
-        for (option, name) in [(JOBS, Name::Feed), (PRIMARY, Name::Primary)] {
-            if conditions.has(option) && !may_stand_still && works.wrote_at(cluster, name) < since {
-                let detail = format_args!("{} has stopped writing", name.as_str());
+        let since = asked_at.saturating_sub(START_MAX);
+        if !conditions.is_quiet_since(since) || clusters.without_data_at() >= since {
+            return;
+        }
+        let feed_must_work = conditions.has(JOBS) && job_status.feed_held_at < since;
+        for (must_work, name) in
+            [(feed_must_work, Name::Feed), (conditions.has(PRIMARY), Name::Primary)]
+        {
+            if must_work && works.active_at(cluster, name) < since {
+                let detail = format_args!("{} stands still", name.as_str());
                 findings.violate(Invariant::TrueStatus, ALL_IS_WELL, detail);
             }
         }

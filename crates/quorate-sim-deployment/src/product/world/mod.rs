@@ -72,6 +72,8 @@ pub(super) struct World {
     /// The outside store, for registries and for the primary.
     pub(super) store: MemoryLocks,
     pub(super) trap: Option<Trap>,
+    /// During an outage: whether a fault of the plan had an effect when it began.
+    pub(super) has_lost_leader_in_fault: bool,
     pub(super) is_finished: bool,
 }
 
@@ -85,12 +87,19 @@ impl World {
         self.conditions.tick(stage);
         self.findings.set_time(stage.now);
         self.pods.tick(&mut self.conditions, &mut self.findings);
-        // A fault that has cost the majority has an effect until there is a leader again.
+        self.follow_outage();
+        self.clusters.check_pods(&self.pods, &self.conditions, &mut self.findings);
+    }
+
+    /// Whatever has cost the majority has an effect until there is a leader again.
+    fn follow_outage(&mut self) {
+        let now = self.conditions.now();
         let led_at = self.clusters.led_at();
-        if led_at + seconds(1) < stage.now && !self.conditions.is_quiet_since(led_at) {
+        if now <= led_at + seconds(1) {
+            self.has_lost_leader_in_fault = self.conditions.has_faulted_since(now);
+        } else if !self.conditions.is_quiet_since(led_at) {
             self.conditions.disturb();
         }
-        self.clusters.check_pods(&self.pods, &self.conditions, &mut self.findings);
     }
 
     pub(super) fn take_cues(&mut self) -> Vec<Cue> {

@@ -60,8 +60,9 @@ pub(crate) struct Write {
     /// Whether it comes from the attempt's own future, and not from a helper.
     is_own: bool,
     successor: Option<Attempt>,
-    is_denied: bool,
-    owes_data: u64,
+    is_reported_stopped: bool,
+    /// The data that a requested run must read if this write succeeds.
+    requested_data: u64,
 }
 
 /// A command that has returned `Ok`, after which work must stop.
@@ -84,7 +85,7 @@ struct Work {
     wrote_at: Duration,
     halt: Option<Halt>,
     /// An attempt that was alive while the status said that none is running.
-    denied: Option<Attempt>,
+    reported_stopped: Option<Attempt>,
     /// An attempt during which another run was requested, and the data that that run must read.
     request: Option<(Attempt, u64)>,
     /// The newest data that a requested run must read, and that a run has read.
@@ -181,14 +182,14 @@ impl Works {
             attempt,
             is_own,
             successor: work.newest.filter(|newest| *newest > attempt),
-            is_denied: work.denied == Some(attempt),
-            owes_data: request.map_or(0, |(_, data)| data),
+            is_reported_stopped: work.reported_stopped == Some(attempt),
+            requested_data: request.map_or(0, |(_, data)| data),
         }
     }
 
     /// The write has succeeded, which proves that its attempt had the lock until it was sent.
     pub(crate) fn wrote(&mut self, write: Write, now: Duration, findings: &mut Findings) {
-        let Write { attempt, is_own, successor, is_denied, owes_data } = write;
+        let Write { attempt, is_own, successor, is_reported_stopped, requested_data } = write;
         if let Some(successor) = successor {
             findings.violate(
                 Invariant::OneWriter,
@@ -200,12 +201,12 @@ impl Works {
             return;
         }
         let name = attempt.name.as_str();
-        if is_denied {
+        if is_reported_stopped {
             findings.violate(Invariant::TrueStatus, "a job that runs is `Running`", name);
         }
         let work = self.work_of(attempt);
         work.wrote_at = now;
-        work.owed = work.owed.max(owes_data);
+        work.owed = work.owed.max(requested_data);
         if let Some(halt) = &mut work.halt
             && halt.only.is_none_or(|only| only == attempt)
         {
@@ -265,6 +266,12 @@ impl Works {
         self.works.get(&(cluster, name)).map_or(Duration::ZERO, |work| work.wrote_at)
     }
 
+    /// When an attempt last began or wrote.
+    pub(crate) fn active_at(&self, cluster: ClusterId, name: Name) -> Duration {
+        let work = self.works.get(&(cluster, name));
+        work.map_or(Duration::ZERO, |work| work.wrote_at.max(work.began_at))
+    }
+
     pub(crate) fn finished(&self, name: Name, pod: &str) -> usize {
         self.finished.get(&(name, pod.to_owned())).copied().unwrap_or(0)
     }
@@ -276,8 +283,8 @@ impl Works {
     }
 
     /// The status has said that the job isn't running, although `attempt` was alive before it was read.
-    pub(crate) fn deny(&mut self, attempt: Attempt) {
-        self.work_of(attempt).denied = Some(attempt);
+    pub(crate) fn saw_not_running(&mut self, attempt: Attempt) {
+        self.work_of(attempt).reported_stopped = Some(attempt);
     }
 
     pub(crate) fn paused(&mut self, cluster: ClusterId, name: Name) {

@@ -152,13 +152,14 @@ impl<'a> ServiceWorld<'a> {
     fn tick(&mut self, cx: &mut Context<Answer>) {
         let Some(director) = self.test.director else { return };
         let was_struck = cx.quiet_for() <= TICK_EVERY && cx.quiet_for() < cx.time();
-        let is_quiet = !was_struck && !self.surroundings.loses_datagrams.get() && !self.plan.rare;
+        let is_quiet = !was_struck && !self.surroundings.loses_datagrams.get();
         let stage = Stage {
             seed: self.plan.seed,
             options: &self.options,
             now: Duration::from_nanos(cx.time()),
             has_fault: !is_quiet && !cx.is_calm(),
             is_calm: cx.is_calm(),
+            has_rare_branches: self.plan.rare && !cx.is_calm(),
         };
         let now = LocalClock::new().show(cx.time());
         self.runtime.run(now, || director(&mut *self.outside).tick(&stage));

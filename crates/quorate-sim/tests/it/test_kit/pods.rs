@@ -101,7 +101,7 @@ fn a_report_names_wrong_clocks_if_a_failure_needs_them() {
             .always("no clock is behind", |seen| !(1..999).contains(seen));
         let report = simulation.seeds(first..200).to_string();
         let conditions = report.lines().nth(1);
-        assert_eq!(conditions, Some("It happens with only wrong clocks."), "{report}");
+        assert_eq!(conditions, Some("It needs no fault except wrong clocks."), "{report}");
     }
 }
 
