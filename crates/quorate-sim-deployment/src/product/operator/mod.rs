@@ -180,7 +180,7 @@ impl Operator {
         let has_missed = self.world.lock().trap.is_some();
         match result {
             Ok(()) if has_missed => {
-                self.note("the moment that the step was waiting for has not come")
+                self.note("the moment that the step was waiting for has not come");
             }
             Ok(()) => self.world.lock().findings.count(step.name),
             Err(failed) => self.report_unless_faulted(&failed),
