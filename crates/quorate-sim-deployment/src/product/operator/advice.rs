@@ -63,7 +63,7 @@ impl Operator {
         self.advice_from = self.world.now();
     }
 
-    /// Only a planned disaster needs a new cluster, or a fault that strikes while a step has used up the redundancy.
+    /// A new cluster may be needed only after a planned disaster, or if a fault has helped to cost the majority.
     fn check_cause(&self, advice: Advice) {
         let world = &mut *self.world.lock();
         let is_explained = match advice {
@@ -71,7 +71,9 @@ impl Operator {
             Advice::Delete => world.conditions.is_disaster(),
             _ if self.has_planned_disaster => true,
             _ => {
-                world.findings.count(UNPLANNED_DISASTER);
+                if !world.conditions.is_disaster() {
+                    world.findings.count(UNPLANNED_DISASTER);
+                }
                 // The rest of the step would strike at a cluster that has no redundancy yet.
                 world.trap = None;
                 world.has_lost_leader_in_fault
