@@ -147,7 +147,8 @@ impl Server {
         let began = Instant::now();
         let about_to_write = || {
             // The write takes about as long as the read before it.
-            let (halfway, process) = (began.elapsed() / 2, process.clone());
+            let halfway = began.elapsed() / 2;
+            let process = process.clone();
             tokio::spawn(async move {
                 sleep(halfway).await;
                 process.world.lock().strike_at(Moment::Update, process.pod);
