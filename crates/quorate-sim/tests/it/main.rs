@@ -13,6 +13,7 @@ mod examples;
 mod expiry;
 mod failover;
 mod jobs;
+mod lagging_node;
 mod locks;
 mod merged;
 mod node;

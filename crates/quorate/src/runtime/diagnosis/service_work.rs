@@ -58,8 +58,10 @@ pub(crate) async fn watch_jobs(node: Node) {
 }
 
 async fn list_jobs(node: &Node) -> Result<Vec<JobStatus>, JobError> {
-    let is_witness = node.config().cluster.witness;
-    let level = if is_witness { ReadLevel::Linearizable } else { ReadLevel::Local };
+    // In an old state, every job looks overdue.
+    let has_fallen_behind = node.inner.published.has_caught_up_once() && node.inner.is_lagging();
+    let asks_leader = node.config().cluster.witness || has_fallen_behind;
+    let level = if asks_leader { ReadLevel::Linearizable } else { ReadLevel::Local };
     // The statistics don't count this read, so a service without jobs sees only its own requests there.
     let index =
         Request::Read { query: Query::Get { key: reserved_names::JOB_INDEX.into() }, level };
@@ -68,7 +70,7 @@ async fn list_jobs(node: &Node) -> Result<Vec<JobStatus>, JobError> {
         return Ok(Vec::new());
     }
     let state = node.state();
-    let jobs = if is_witness { state.jobs() } else { state.jobs_as_known_here() };
+    let jobs = if asks_leader { state.jobs() } else { state.jobs_as_known_here() };
     jobs.list().await
 }
 

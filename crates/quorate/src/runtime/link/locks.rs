@@ -18,16 +18,10 @@ impl LockQueue for Embedded {
         let turn = if inner.config.cluster.witness {
             poll_turn(self, place, wait).await
         } else {
-            let until = |is_applied| {
-                let wait = if is_applied { wait } else { wait.max(APPLY_WITHIN) };
-                sleep_until(&BootClock, began + wait)
-            };
-            let name = Bytes::from(place.name.clone());
-            match inner.waits.locks().turn(&name, place.ticket, until).await {
-                Some(turn) => {
-                    Turn::Holds { since: turn.since, ttl: Some(Duration::from_millis(turn.ttl_ms)) }
-                }
-                None => Turn::NotYet,
+            tokio::select! {
+                biased;
+                turn = self.turn_here(place, wait) => turn,
+                turn = self.missed_turn(place) => turn,
             }
         };
         inner.waits.locks().add_waited(BootClock.now().since(began));
@@ -40,6 +34,34 @@ impl LockQueue for Embedded {
             WriteError::Unknown(_) => LockError::Unknown { waited: Duration::ZERO },
             WriteError::Disabled => LockError::Disabled,
             WriteError::Unreachable(why) => LockError::Failed(Failure::Store(why.to_string())),
+        }
+    }
+}
+
+impl Embedded {
+    /// Waits until this node's own state shows the turn.
+    async fn turn_here(&self, place: &QueuePlace, wait: Duration) -> Turn {
+        let began = BootClock.now();
+        let until = |is_applied| {
+            let wait = if is_applied { wait } else { wait.max(APPLY_WITHIN) };
+            sleep_until(&BootClock, began + wait)
+        };
+        let name = Bytes::from(place.name.clone());
+        match self.inner.waits.locks().turn(&name, place.ticket, until).await {
+            Some(turn) => {
+                Turn::Holds { since: turn.since, ttl: Some(Duration::from_millis(turn.ttl_ms)) }
+            }
+            None => Turn::NotYet,
+        }
+    }
+
+    /// Asks the leader every second while this node is behind. The turn would otherwise go unused, and block the queue.
+    async fn missed_turn(&self, place: &QueuePlace) -> Turn {
+        loop {
+            self.inner.until_it_misses_changes().await;
+            if let turn @ Turn::Holds { .. } = poll_turn(self, place, Duration::ZERO).await {
+                return turn;
+            }
         }
     }
 }

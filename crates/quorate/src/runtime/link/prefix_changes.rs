@@ -2,15 +2,18 @@
 
 use std::collections::hash_map::DefaultHasher;
 use std::hash::{Hash as _, Hasher as _};
+use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{BootClock, Clock as _, Unanswered};
+use quorate_core::{BootClock, Clock as _, Unanswered, mutant};
 
 use crate::runtime::inner::Inner;
 
 impl Inner {
     /// Waits until a key or the holder of a lock below `prefix` has changed since the call that returned `seen`.
+    ///
+    /// A node that misses changes returns every second, so that its callers ask the leader.
     pub(crate) async fn changed(
         &self,
         prefix: &str,
@@ -24,6 +27,7 @@ impl Inner {
         let mut stopped = self.stop.ended().subscribe();
         // Finding it takes a scan, so a change of a lock does not repeat that.
         let mut last_change = keys.last();
+        let mut misses_changes = pin!(self.until_it_misses_changes());
         loop {
             let mut hasher = DefaultHasher::new();
             last_change.hash(&mut hasher);
@@ -42,10 +46,29 @@ impl Inner {
                 // Many changes cannot delay the end of the wait.
                 biased;
                 () = tokio::time::sleep(end.since(BootClock.now())) => return Ok(number),
+                () = &mut misses_changes => return Ok(number),
                 () = keys.changed() => last_change = keys.last(),
                 () = locks.changed() => {}
                 Ok(()) = stopped.changed() => {}
             }
         }
     }
+
+    /// Returns once this node turns out to be a witness, or to be behind, for example because its disk hangs.
+    pub(super) async fn until_it_misses_changes(&self) {
+        loop {
+            tokio::time::sleep(CHECK_EVERY).await;
+            if self.config.cluster.witness || self.is_lagging() {
+                return;
+            }
+        }
+    }
+
+    /// Whether this node's own state is too old to stand in for that of the cluster.
+    pub(crate) fn is_lagging(&self) -> bool {
+        self.published.lags_for(BootClock.now()) >= LAG_MAX && !mutant!("lag-hides-change")
+    }
 }
+
+const CHECK_EVERY: Duration = Duration::from_secs(1);
+const LAG_MAX: Duration = Duration::from_secs(1);
