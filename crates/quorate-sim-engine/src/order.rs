@@ -14,7 +14,7 @@ pub enum Order {
     /// Ends the process on the seat, and starts no other until [`Start`](Self::Start). After any loss other than
     /// `Nothing` the machine is gone too, so its connections time out.
     Remove(Seat, DiskLoss),
-    /// Ends the process on the seat, and starts it again after this many nanoseconds.
+    /// Ends the process on the seat, and starts it again after this many nanoseconds, or at once in the calm phase.
     Restart(Seat, u64),
     /// Partitions these seats from all others. This replaces the previous such order, so an empty set ends it.
     Partition(SeatSet),

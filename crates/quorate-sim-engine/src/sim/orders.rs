@@ -29,7 +29,7 @@ impl<W: World> Sim<'_, W> {
                 self.nodes[seat.index()].is_gone = true;
                 self.crash(seat, disk, u64::MAX);
             }
-            Order::Restart(seat, down) => self.crash(seat, DiskLoss::Nothing, down),
+            Order::Restart(seat, down) => self.exit(seat, down),
             Order::Partition(seats) => {
                 self.partitioned = seats;
                 self.apply_network_faults();

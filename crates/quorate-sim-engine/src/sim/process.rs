@@ -306,8 +306,14 @@ impl<W: World> Sim<'_, W> {
     pub(super) fn stopped(&mut self, seat: Seat, life: u32, down: u64) {
         let node = &self.nodes[seat.index()];
         if node.life == life && node.program.is_some() {
-            self.crash(seat, DiskLoss::Nothing, down);
+            self.exit(seat, down);
         }
+    }
+
+    /// Ends a process that was asked to stop. If the faults have ended meanwhile, it restarts at once.
+    pub(super) fn exit(&mut self, seat: Seat, down: u64) {
+        let down = if self.context.is_calm { 0 } else { down };
+        self.crash(seat, DiskLoss::Nothing, down);
     }
 
     pub(super) fn pause(&mut self, seat: Seat, until: u64) {

@@ -48,6 +48,18 @@ fn a_drain_completes_only_with_enough_time_and_the_restart_does_not_wait_for_the
 }
 
 #[test]
+fn a_process_that_exits_after_the_faults_have_ended_restarts_at_once() {
+    for (stop_within, restart_second) in [(2 * SECOND, 3), (15 * SECOND, 4)] {
+        let restart = Fault::Restart { target: seat(0), down: nanos(600_000) };
+        let plan = Plan { calm_at: nanos(1_500), ..plan_with(restart) };
+        let has_restarted = move |notes: &Vec<_>| notes.contains(&("starts", restart_second));
+        let hunt = draining().stop_within(stop_within).finally("it restarts", has_restarted);
+        let hunt = hunt.plan(plan);
+        assert!(hunt.found.is_none(), "{hunt}");
+    }
+}
+
+#[test]
 fn slow_progress_needs_time_to_settle() {
     let slow = || {
         let process = |me: Me<bool>| async move {
