@@ -66,10 +66,11 @@ impl Operator {
     /// A new cluster may be needed only after a planned disaster, or if a fault has helped to cost the majority.
     fn check_cause(&self, advice: Advice) {
         let world = &mut *self.world.lock();
+        let is_planned = self.doomed_cluster.is_some_and(|it| world.clusters.current() == Some(it));
         let is_explained = match advice {
             Advice::Init if !self.is_installed || is_stale(world) => true,
             Advice::Delete => world.conditions.is_disaster(),
-            _ if self.has_planned_disaster => true,
+            _ if is_planned => true,
             _ => {
                 if !world.conditions.is_disaster() {
                     world.findings.count(UNPLANNED_DISASTER);

@@ -133,7 +133,8 @@ async fn begin(operator: &mut Operator) {
     let totals = current_totals(operator);
     operator.wait(seconds(1), seconds(2)).await;
     operator.survives = if operator.has_met_fault() { Totals::default() } else { totals };
-    operator.has_planned_disaster = true;
+    let cluster = operator.world.lock().clusters.current();
+    operator.doomed_cluster = cluster;
     operator.world.lock().conditions.set_disaster(true);
     operator.disturb();
 }

@@ -17,6 +17,7 @@ mod steps;
 use std::time::Duration;
 
 use quorate::offline::Backup;
+use quorate::status::ClusterId;
 use quorate_core::Rng;
 use tokio::time::sleep;
 
@@ -49,8 +50,8 @@ struct Operator {
     rng: Rng,
     template: Template,
     is_installed: bool,
-    /// Whether the current step is meant to cost the majority.
-    has_planned_disaster: bool,
+    /// The cluster whose majority the current step is meant to cost. Its successor must survive.
+    doomed_cluster: Option<ClusterId>,
     step_began: Duration,
     /// Summaries from before this time are out of date.
     advice_from: Duration,
@@ -84,7 +85,7 @@ impl Operator {
             rng,
             template,
             is_installed: false,
-            has_planned_disaster: false,
+            doomed_cluster: None,
             step_began: Duration::ZERO,
             advice_from: Duration::ZERO,
             survives: Totals::default(),
@@ -187,7 +188,7 @@ impl Operator {
         }
         self.clean_up();
         self.scale(REPLICAS).await?;
-        self.has_planned_disaster = false;
+        self.doomed_cluster = None;
         let mut world = self.world.lock();
         world.pods.bring_machines_back();
         world.conditions.set_disaster(false);

@@ -10,7 +10,7 @@ use super::conditions::Conditions;
 use super::findings::{Findings, Invariant};
 use super::work::{Attempt, Name, Works};
 use super::{FIRST_DAY, World, millis, seconds};
-use crate::product::options::{JOBS, PRIMARY};
+use crate::product::options::{CLIENT, JOBS, MISBEHAVIOUR, PRIMARY};
 
 /// The error with which work returns when its lock tells it to end.
 pub(crate) const TOLD_TO_END: &str = "told to end";
@@ -242,10 +242,18 @@ impl World {
             return;
         }
         let feed_must_work = conditions.has(JOBS) && job_status.feed_held_at < since;
-        for (must_work, name) in
-            [(feed_must_work, Name::Feed), (conditions.has(PRIMARY), Name::Primary)]
+        // A primary pauses after its failures, and the summary reports those only for `node.failover()`.
+        let fails_unseen = conditions.has(CLIENT) && conditions.has(MISBEHAVIOUR);
+        let primary_must_work = conditions.has(PRIMARY) && !fails_unseen;
+        for (must_work, name) in [(feed_must_work, Name::Feed), (primary_must_work, Name::Primary)]
         {
-            if must_work && works.active_at(cluster, name) < since {
+            // Work that misbehaves may end before its first write.
+            let progressed_at = if conditions.has(MISBEHAVIOUR) {
+                works.active_at(cluster, name)
+            } else {
+                works.wrote_at(cluster, name)
+            };
+            if must_work && progressed_at < since {
                 let detail = format_args!("{} stands still", name.as_str());
                 findings.violate(Invariant::TrueStatus, ALL_IS_WELL, detail);
             }
