@@ -48,7 +48,7 @@ const BUGS: &[(&str, u8, u64, &[&str])] = &[
     ("new-schedule-keeps-run", 2, 0, &["jobs"]),
     ("other-store-is-ready", 2, 25, &[]),
     ("recovery-beside-a-leader", 2, 28, &[]),
-    ("recovery-beside-another-cluster", 5, 32, &[]),
+    ("recovery-beside-another-cluster", 2, 32, &[]),
     ("registry-ignores-min-nodes", 2, 23, &[]),
     ("retry-without-session", 2, 37, &["client"]),
     ("seeds-create-ephemeral", 2, 24, &[]),
