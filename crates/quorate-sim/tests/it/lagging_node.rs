@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use quorate::{Config, State};
 use quorate_core::choose_mutant;
-use quorate_sim::Fault;
 use quorate_sim::service::SimDisk;
+use quorate_sim::{Direction, Fault};
 
 use crate::support::scene::{
-    Actor, FOREVER, Notes, at, client_of, nanos, node, note, now, play, seat,
+    Actor, FOREVER, Notes, at, client_of, nanos, node, note, now, partition, play, seat,
 };
 
 const PAUSED_AT: u64 = 15_000;
@@ -119,4 +119,26 @@ fn a_node_with_a_hanging_disk_reports_no_healthy_job() {
         }
         Ok(())
     });
+}
+
+#[test]
+fn an_outage_does_not_delay_the_next_look_at_the_jobs() {
+    let stall = Fault::Stall { target: seat(2), lasting: nanos(60_000) };
+    let faults = [(8_000, stall), (20_000, partition(2, Direction::Both, 6_000))];
+    let notes = play((1, 40), &faults, |me| async move {
+        let node = node(&me).await?;
+        if me.index() == 0 {
+            let job = node.job("report").every(FOREVER).attempts(1).try_run(|_| async {
+                at(28_000).await;
+                Err("our key is refused".into())
+            });
+            job.await?;
+        } else if me.index() == 2 {
+            at(36_000).await;
+            assert_eq!(node.cluster().failing_jobs().len(), 1);
+            note(&me, "done");
+        }
+        Ok(())
+    });
+    notes.time("done");
 }

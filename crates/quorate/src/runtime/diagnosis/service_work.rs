@@ -38,15 +38,15 @@ pub(crate) async fn watch_jobs(node: Node) {
     }
     let mut judge = JobJudge::default();
     let checks = async {
+        let mut pause = CHECK_EVERY;
         loop {
-            let began = node.now();
             // If this node cannot read the jobs, the summary has a worse problem to report.
             if let Ok(jobs) = list_jobs(&node).await {
                 let failing = judge.judge(&jobs, node.now(), millis(since_1970()));
                 node.inner.symptoms.set_failing_jobs(failing);
+                // Thousands of jobs must not keep the node busy.
+                pause = PAUSE_PER_JOB * u32::try_from(jobs.len()).unwrap_or(u32::MAX);
             }
-            // Thousands of jobs must not keep the node busy.
-            let pause = node.now().since(began) * 20;
             tokio::time::sleep(pause.clamp(CHECK_EVERY, CHECK_EVERY_MAX)).await;
         }
     };
@@ -238,6 +238,7 @@ const RUNNING_LATE_MAX: Duration = Duration::from_secs(3_600);
 
 const CHECK_EVERY: Duration = Duration::from_secs(2);
 const CHECK_EVERY_MAX: Duration = Duration::from_secs(30);
+const PAUSE_PER_JOB: Duration = Duration::from_millis(10);
 
 /// How many characters of a name or an error the summary shows.
 const TEXT_MAX: usize = 300;
