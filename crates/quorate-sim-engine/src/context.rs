@@ -2,6 +2,7 @@
 //! run.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::panic::AssertUnwindSafe;
 
 use quorate_core::{Rng, buggify_counts, enable_buggify};
 
@@ -22,7 +23,8 @@ pub struct Context<R> {
     pub(crate) disturbed_until: u64,
     pub(crate) asks: Vec<ClientMessage<R>>,
     pub(crate) timers: Vec<(u64, u64)>,
-    pub(crate) orders: VecDeque<Order>,
+    /// The context only carries the disk in an order, so a panic cannot leave it broken.
+    pub(crate) orders: AssertUnwindSafe<VecDeque<Order>>,
     pub(crate) tally: Tally,
     /// Trace records of the world, if a trace is recorded.
     pub(crate) notes: Option<Vec<TraceKind>>,
@@ -115,7 +117,7 @@ impl<R> Context<R> {
             disturbed_until: 0,
             asks: Vec::new(),
             timers: Vec::new(),
-            orders: VecDeque::new(),
+            orders: AssertUnwindSafe(VecDeque::new()),
             tally: Tally::default(),
             notes: None,
         }
@@ -224,4 +226,14 @@ impl<R> Context<R> {
             }
         }
     }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::panic::{RefUnwindSafe, UnwindSafe};
+
+    use super::*;
+
+    /// Released programs may rely on these traits.
+    const _: fn(Context<()>) -> Box<dyn UnwindSafe + RefUnwindSafe> = |context| Box::new(context);
 }
