@@ -69,7 +69,10 @@ async fn expect_work(operator: &Operator, since: Duration) -> Checked {
                 .current()
                 .is_some_and(|cluster| world.works.wrote_at(cluster, name) > since)
         };
-        operator.expect((Invariant::Rest, claim), PATIENCE, has_written).await?;
+        // A run by a clock that was ahead pauses a cron job until the other clocks reach that time.
+        let lead = operator.world.lock().conditions.longest_clock_lead();
+        let patience = if name == Name::Report { PATIENCE + lead } else { PATIENCE };
+        operator.expect((Invariant::Rest, claim), patience, has_written).await?;
     }
     Ok(())
 }

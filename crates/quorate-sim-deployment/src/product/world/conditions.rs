@@ -20,6 +20,8 @@ pub(crate) struct Conditions {
     /// Whether the current step is meant to lose data.
     is_disaster: bool,
     has_had_wrong_clock: bool,
+    /// The most that any wall clock has been ahead.
+    longest_clock_lead: Duration,
     /// Whether the last phase has begun, in which the work behaves and the operator only repairs.
     is_resting: bool,
 }
@@ -90,6 +92,11 @@ impl Conditions {
     /// A process has read its wall clock, which shows this long after the start of the run.
     pub(crate) fn saw_clock(&mut self, shown: Duration) {
         self.has_had_wrong_clock |= shown.abs_diff(self.now) > millis(200);
+        self.longest_clock_lead = self.longest_clock_lead.max(shown.saturating_sub(self.now));
+    }
+
+    pub(crate) const fn longest_clock_lead(&self) -> Duration {
+        self.longest_clock_lead
     }
 
     pub(crate) const fn has_had_wrong_clock(&self) -> bool {
