@@ -11,7 +11,7 @@ use std::io::Write as _;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::load::{Connection, Copies};
+use crate::load::{Connection, Copies, LOCK_TTL};
 
 /// A connection to a node's API.
 #[derive(Debug)]
@@ -135,6 +135,18 @@ impl Connection for HttpConnection {
             return Ok(());
         }
         Err(format!("a value of {} bytes", value.len()))
+    }
+
+    async fn lock_as(&mut self, name: &str, owner: &str) -> Result<(), String> {
+        let json = "content-type: application/json\r\n";
+        let ttl_ms = LOCK_TTL.as_millis();
+        let body = format!("{{\"owner\":\"{owner}\",\"ttl_ms\":{ttl_ms},\"timeout_ms\":30000}}");
+        self.begin(format_args!("POST /v1/locks/{name}/acquire"), json, body.as_bytes());
+        let acquired: serde_json::Value =
+            serde_json::from_slice(self.exchange().await?).map_err(|error| error.to_string())?;
+        let body = format!("{{\"fencing_token\":{}}}", acquired["fencing_token"]);
+        self.begin(format_args!("POST /v1/locks/{name}/release"), json, body.as_bytes());
+        self.exchange().await.map(drop)
     }
 
     async fn swap(&mut self, key: &str, old: &str, new: &str) -> Result<(), String> {

@@ -27,6 +27,10 @@ pub(crate) enum Work {
     Swap,
     /// An acquire and a release of a lock: one for all clients, or one for each.
     Lock { shared: bool },
+    /// An acquire and a release of the same lock by all clients, each as an owner with a name.
+    OwnedLock,
+    /// An increment of the same counter by all clients, with a read-modify-write.
+    Update,
 }
 
 impl Work {
@@ -34,7 +38,12 @@ impl Work {
     const fn answers(self) -> u64 {
         match self {
             Self::Puts(count) => count,
-            Self::Put | Self::Get | Self::Swap | Self::Lock { .. } => 1,
+            Self::Put
+            | Self::Get
+            | Self::Swap
+            | Self::Lock { .. }
+            | Self::OwnedLock
+            | Self::Update => 1,
         }
     }
 }
@@ -101,6 +110,20 @@ pub(crate) trait Connection: Send + 'static {
     fn lock(&mut self, _name: &str) -> impl Future<Output = Result<(), String>> + Send {
         ready(Err("this client has no locks".to_owned()))
     }
+
+    /// As [`lock`](Self::lock), in the name of `owner`.
+    fn lock_as(
+        &mut self,
+        _name: &str,
+        _owner: &str,
+    ) -> impl Future<Output = Result<(), String>> + Send {
+        ready(Err("this client has no locks with owners".to_owned()))
+    }
+
+    /// Adds one to the counter `key`, and tries again until no other client interferes.
+    fn increment(&mut self, _key: &str) -> impl Future<Output = Result<(), String>> + Send {
+        ready(Err("this client has no read-modify-write".to_owned()))
+    }
 }
 
 /// The result of a load.
@@ -156,6 +179,8 @@ pub(crate) async fn run<C: Connection>(
                     }
                     Work::Lock { shared: true } => connection.lock("shared").await?,
                     Work::Lock { .. } => connection.lock(&own).await?,
+                    Work::OwnedLock => connection.lock_as("owned", &own).await?,
+                    Work::Update => connection.increment("hot").await?,
                     Work::Get => connection.get(&key(n % keys)).await?,
                     Work::Swap => {
                         let next = value(n);

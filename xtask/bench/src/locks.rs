@@ -15,7 +15,8 @@ use crate::system::{Load, Protocol};
 /// Three processes of each system run on 127.0.0.1 with new data directories and default settings.
 /// A client acquires a lock, releases it, and begins again. One client alone, 8 clients with one lock
 /// that goes round, and many clients with a lock each run on both systems in turn, for several
-/// rounds. Ratios compare measurements of the same round.
+/// rounds. The 8 clients run a second time as owners with names, over quorate's HTTP API. Ratios
+/// compare measurements of the same round.
 ///
 /// Without etcd in the PATH its rows are missing, and a message says so.
 #[derive(Debug, Args)]
@@ -57,7 +58,7 @@ impl Bench {
                 .collect(),
         };
         let own = |clients: &usize| (Work::Lock { shared: false }, *clients);
-        let fixed = [own(&1), (Work::Lock { shared: true }, 8)];
+        let fixed = [own(&1), (Work::Lock { shared: true }, 8), (Work::OwnedLock, 8)];
         let loads: Vec<_> = fixed.into_iter().chain(self.clients.iter().map(own)).collect();
         let mut rows: Vec<Row> = loads.iter().copied().map(row).collect();
         let bar = progress(rows.len() * systems.len() * self.rounds);
@@ -65,8 +66,11 @@ impl Bench {
             for (row, (work, clients)) in rows.iter_mut().zip(loads.iter().copied()) {
                 for (system, cell) in systems.iter().zip(&mut row.cells) {
                     bar.set_message(format!("{}: {}, round {round}", cell.system, row.load));
+                    let protocols = system.protocols();
+                    let is_over_http =
+                        work == Work::OwnedLock && protocols.contains(&Protocol::Http);
                     let load = Load {
-                        protocol: system.protocols().first().copied().unwrap_or(Protocol::Native),
+                        protocol: if is_over_http { Protocol::Http } else { protocols[0] },
                         work,
                         copies: Copies::Majority,
                         clients,

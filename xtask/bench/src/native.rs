@@ -46,6 +46,12 @@ impl Connection for NativeConnection {
         self.client.release_lock(name, ticket).await.map_err(|error| error.to_string())
     }
 
+    async fn increment(&mut self, key: &str) -> Result<(), String> {
+        let counters = self.client.collection::<u64>("");
+        let updated = counters.update_or_default(key, |count| *count += 1).await;
+        updated.map(drop).map_err(|error| error.to_string())
+    }
+
     async fn put(&mut self, key: &str, value: &str) -> Result<(), String> {
         self.set(key, value).await
     }

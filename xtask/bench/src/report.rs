@@ -25,7 +25,7 @@ pub(crate) struct Cell {
     /// Whether a power failure can lose acknowledged writes.
     pub(crate) in_memory: bool,
     /// One result per round. Empty if the system does not support the load; then the table omits
-    /// the system, unless it is the first one.
+    /// the system.
     pub(crate) rounds: Vec<Measured>,
 }
 
@@ -65,6 +65,8 @@ pub(crate) fn describe_load(work: Work, clients: usize) -> String {
         Work::Puts(count) => format!("put, {count} at once"),
         Work::Get => "linearizable get".to_owned(),
         Work::Swap => "compare-and-swap".to_owned(),
+        Work::Update => "update of one key".to_owned(),
+        Work::OwnedLock => "one lock with owners, quorate over HTTP".to_owned(),
         Work::Lock { shared: true } => "acquire and release one lock".to_owned(),
         Work::Lock { .. } => "acquire and release a lock each".to_owned(),
     };
@@ -85,24 +87,21 @@ pub(crate) fn print(rows: &[Row]) {
     let rate = |round: &Measured| round.sample.per_second;
     for row in rows {
         for (place, cell) in row.cells.iter().enumerate() {
-            if place > 0 && cell.rounds.is_empty() {
+            if cell.rounds.is_empty() {
                 continue;
             }
-            let mut line = vec![row.load.clone(), cell.system.clone(), cell.waited.clone()];
-            if cell.rounds.is_empty() {
-                line.extend(["not measured".to_owned()]);
-            } else {
-                let latency = cell.latency();
-                line.extend([
-                    thousands(cell.median(rate)),
-                    millis(latency.value_at_quantile(0.5)),
-                    millis(latency.value_at_quantile(0.99)),
-                ]);
-                let same = |other: &&Cell| other.in_memory == cell.in_memory;
-                line.extend(
-                    row.cells[..place].iter().find(same).map(|first| first.ratio(cell, rate)),
-                );
-            }
+            let latency = cell.latency();
+            let mut line = vec![
+                row.load.clone(),
+                cell.system.clone(),
+                cell.waited.clone(),
+                thousands(cell.median(rate)),
+                millis(latency.value_at_quantile(0.5)),
+                millis(latency.value_at_quantile(0.99)),
+            ];
+            let same =
+                |other: &&Cell| other.in_memory == cell.in_memory && !other.rounds.is_empty();
+            line.extend(row.cells[..place].iter().find(same).map(|first| first.ratio(cell, rate)));
             table.add_row(line);
         }
     }

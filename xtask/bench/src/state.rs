@@ -24,7 +24,8 @@ use quorate_bench_report::{peak_memory_mib, say};
 /// one connection, like the tasks of one program. One thread runs all clients.
 ///
 /// Puts and gets use random keys. A compare-and-swap uses the client's own key, so it always
-/// succeeds. Any error ends the benchmark.
+/// succeeds. In an update, all clients increment one key over one connection: with a collection in
+/// quorate, and with a compare-and-swap loop in etcd. Any error ends the benchmark.
 ///
 /// Without etcd in the PATH its rows are missing, and a message says so.
 #[derive(Debug, Args)]
@@ -41,7 +42,7 @@ pub(crate) struct Bench {
     /// Numbers of concurrent clients for puts: one row each.
     #[arg(long, value_name = "LIST", value_delimiter = ',', default_value = "1,64,256")]
     clients: Vec<usize>,
-    /// Numbers of concurrent clients for gets and compare-and-swap: one row each.
+    /// Numbers of concurrent clients for the other loads: one row each.
     #[arg(long, value_name = "LIST", value_delimiter = ',', default_value = "1,64,256")]
     other_clients: Vec<usize>,
     /// Measure quorate only over HTTP, for builds without the client protocol.
@@ -51,7 +52,7 @@ pub(crate) struct Bench {
     #[arg(long, value_name = "N", default_value_t = 10_000)]
     keys: u64,
     /// Loads to run.
-    #[arg(long, value_name = "LIST", value_delimiter = ',', default_value = "put,get,cas")]
+    #[arg(long, value_name = "LIST", value_delimiter = ',', default_value = "put,get,cas,update")]
     loads: Vec<Loads>,
     /// Duration of each measurement in seconds, after a warm-up of one second.
     #[arg(long, value_name = "N", default_value_t = 5)]
@@ -72,6 +73,7 @@ enum Loads {
     Put,
     Get,
     Cas,
+    Update,
 }
 
 impl Bench {
@@ -97,6 +99,10 @@ impl Bench {
         for round in 1..=self.rounds {
             for (row, (work, clients)) in rows.iter_mut().zip(self.works()) {
                 for (contestant, cell) in contestants.iter().zip(&mut row.cells) {
+                    bar.inc(1);
+                    if work == Work::Update && !contestant.shares {
+                        continue;
+                    }
                     bar.set_message(format!("{}: {}, round {round}", cell.system, row.load));
                     let load = Load {
                         protocol: contestant.protocol,
@@ -110,7 +116,6 @@ impl Bench {
                         measured: Duration::from_secs(self.seconds),
                     };
                     cell.rounds.push(contestant.system.measure(load).await?);
-                    bar.inc(1);
                 }
             }
         }
@@ -133,6 +138,7 @@ impl Bench {
                 Loads::Put => (Work::Put, &self.clients),
                 Loads::Get => (Work::Get, &self.other_clients),
                 Loads::Cas => (Work::Swap, &self.other_clients),
+                Loads::Update => (Work::Update, &self.other_clients),
             };
             clients.iter().map(move |clients| (work, *clients)).collect::<Vec<_>>()
         };
@@ -162,7 +168,12 @@ fn peak_mib(system: &System) -> f64 {
 
 const fn waited(work: Work) -> &'static str {
     match work {
-        Work::Put | Work::Puts(_) | Work::Swap | Work::Lock { .. } => "the disks of a majority",
+        Work::Put
+        | Work::Puts(_)
+        | Work::Swap
+        | Work::Lock { .. }
+        | Work::OwnedLock
+        | Work::Update => "the disks of a majority",
         Work::Get => "answers of a majority, no disk",
     }
 }

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
@@ -14,6 +14,7 @@ use quorate_tests::{PATIENCE, free_port, now, wait_until};
 use serde::de::DeserializeOwned;
 use tempfile::TempDir;
 
+use crate::floor;
 use crate::load::{Load, Sample};
 use crate::node::Order;
 use crate::system::{Status, System};
@@ -63,10 +64,11 @@ impl Drop for Process {
 }
 
 impl Cluster {
-    /// Starts all nodes, and returns before they have formed a cluster.
-    pub(crate) fn start(system: System) -> Result<Self> {
-        let program = std::env::current_exe()?;
-        let beside = program.parent().context("the program is in no directory")?;
+    /// Starts all nodes, and returns before they have formed a cluster. They run this program, or `other_build`.
+    pub(crate) fn start(system: System, other_build: Option<&Path>) -> Result<Self> {
+        let own = std::env::current_exe()?;
+        let program = other_build.unwrap_or(&own).to_owned();
+        let beside = own.parent().context("the program is in no directory")?;
         let directory = tempfile::Builder::new().prefix("embedded-").tempdir_in(beside)?;
         let ports: Vec<String> =
             (0..NODES * system.ports()).map(|_| free_port().to_string()).collect();
@@ -135,7 +137,12 @@ impl Cluster {
         self.ask(leader, Order::Fill)
     }
 
-    /// Runs a load in the process of the leader.
+    /// The floor of a lone write, on the disk of this cluster.
+    pub(crate) fn write_floor(&self) -> Result<Duration> {
+        floor::lone_write(self.directory.path())
+    }
+
+    /// Runs a load in the process of the leader, or of all nodes.
     pub(crate) fn measure(
         &mut self,
         leader: usize,
@@ -143,13 +150,29 @@ impl Cluster {
         measured: Duration,
     ) -> Result<Measured> {
         let before = self.cpu_seconds();
-        let sample: Sample = self.ask(leader, Order::Run(load, measured))?;
+        let sample = if load.is_spread {
+            self.run_on_all(load, measured)?
+        } else {
+            self.ask(leader, Order::Run(load, measured))?
+        };
         let spent = self.cpu_seconds().into_iter().zip(before).map(|(now, before)| now - before);
         let per_answer: Vec<f64> =
             spent.map(|seconds| seconds * 1e6 / sample.answers as f64).collect();
         let status: Status = self.ask(leader, Order::Status)?;
         ensure!(status.is_leader, "the leader changed during the measurement");
         Ok(Measured { sample, leader_cpu: per_answer[leader], nodes_cpu: per_answer.iter().sum() })
+    }
+
+    fn run_on_all(&mut self, load: Load, measured: Duration) -> Result<Sample> {
+        for (place, process) in self.nodes.iter_mut().flatten().enumerate() {
+            process.order(Order::Run(load.share(place, NODES), measured))?;
+        }
+        let mut samples = Vec::new();
+        for _ in 0..NODES {
+            let (_, answer) = self.answers.recv_timeout(PATIENCE)?;
+            samples.push(serde_json::from_str(&answer).context(answer)?);
+        }
+        samples.into_iter().reduce(Sample::and).context("no node has run the load")
     }
 
     /// Kills the leader, and returns the time until another node has confirmed a write. If it is to fall `silent`, it

@@ -5,7 +5,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use quorate::{Applied, Config, Found, Node, NodeBuilder, Query, ReadLevel, State, StateMachine};
+use quorate::{
+    Applied, Collection, Config, Found, Node, NodeBuilder, Query, ReadLevel, State, StateMachine,
+};
+use quorate_tests::PATIENCE;
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
@@ -35,12 +38,15 @@ fn status<S>(node: &Node<S>) -> Status {
 pub(crate) struct Quorate {
     node: std::sync::Arc<Node>,
     state: State,
+    counters: Collection<u64>,
 }
 
 impl Quorate {
     pub(crate) async fn start(builder: NodeBuilder) -> Result<Self> {
         let node = builder.start().await?;
-        Ok(Self { state: node.state(), node: node.into() })
+        // With a long timeout, a task that starves shows as a slow request instead of ending the benchmark.
+        let counters = node.state().within(PATIENCE).collection("counter/");
+        Ok(Self { state: node.state(), counters, node: node.into() })
     }
 }
 
@@ -67,6 +73,11 @@ impl Embedded for Quorate {
 
     async fn lock(&self, name: &'static str) -> Result<()> {
         self.state.lock(name, LOCK_TTL).await?.release().await?;
+        Ok(())
+    }
+
+    async fn increment(&self, key: &'static str) -> Result<()> {
+        self.counters.update_or_default(key, |count| *count += 1).await?;
         Ok(())
     }
 }

@@ -5,6 +5,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use anyhow::{Error, Result};
+use clap::ValueEnum;
 use hdrhistogram::Histogram;
 use quorate_core::Rng;
 use quorate_tests::now;
@@ -24,7 +25,7 @@ const KEYS: u64 = 10_000;
 const WARM_UP: Duration = Duration::from_millis(500);
 
 /// The kind of requests.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
 pub(crate) enum Work {
     /// A put of a random key.
     Put,
@@ -34,6 +35,8 @@ pub(crate) enum Work {
     LocalGet,
     /// An acquire and a release of the same lock by all tasks.
     Lock,
+    /// An increment of the same counter by all tasks.
+    Update,
 }
 
 /// Some tasks with the same kind of requests.
@@ -41,17 +44,23 @@ pub(crate) enum Work {
 pub(crate) struct Load {
     pub(crate) work: Work,
     tasks: u64,
+    /// Whether the tasks are spread over all nodes. Otherwise they run in the process of the leader.
+    pub(crate) is_spread: bool,
 }
 
 /// All loads, in the order of the table.
-pub(crate) const LOADS: [Load; 7] = [
-    Load { work: Work::Put, tasks: 1 },
-    Load { work: Work::Put, tasks: 64 },
-    Load { work: Work::Put, tasks: 256 },
-    Load { work: Work::Get, tasks: 64 },
-    Load { work: Work::LocalGet, tasks: 64 },
-    Load { work: Work::Lock, tasks: 1 },
-    Load { work: Work::Lock, tasks: 8 },
+pub(crate) const LOADS: [Load; 11] = [
+    Load::at_leader(Work::Put, 1),
+    Load::at_leader(Work::Put, 64),
+    Load::at_leader(Work::Put, 256),
+    Load::at_leader(Work::Get, 1),
+    Load::at_leader(Work::Get, 64),
+    Load::at_leader(Work::LocalGet, 64),
+    Load::at_leader(Work::Lock, 1),
+    Load::at_leader(Work::Lock, 8),
+    Load::at_leader(Work::Update, 1),
+    Load::at_leader(Work::Update, 64),
+    Load { work: Work::Update, tasks: 64, is_spread: true },
 ];
 
 impl fmt::Display for Load {
@@ -61,8 +70,11 @@ impl fmt::Display for Load {
             Work::Get => "linearizable get",
             Work::LocalGet => "local get",
             Work::Lock => "lock and unlock",
+            Work::Update => "update of one key",
         };
-        write!(f, "{what}, {} {}", self.tasks, if self.tasks == 1 { "task" } else { "tasks" })
+        let tasks = if self.tasks == 1 { "task" } else { "tasks" };
+        let place = if self.is_spread { " on all nodes" } else { "" };
+        write!(f, "{what}, {} {tasks}{place}", self.tasks)
     }
 }
 
@@ -74,11 +86,39 @@ pub(crate) struct Sample {
     /// Median and 99th percentile of the latencies, in nanoseconds.
     pub(crate) p50: u64,
     pub(crate) p99: u64,
+    /// The longest of all requests, in nanoseconds. It shows whether a task starves.
+    pub(crate) slowest: u64,
     /// The number of answers, including those of the warm-up.
     pub(crate) answers: u64,
 }
 
+impl Sample {
+    /// The result of two nodes together. The latencies are those of the slower one.
+    pub(crate) fn and(self, other: Self) -> Self {
+        Self {
+            per_second: self.per_second + other.per_second,
+            p50: self.p50.max(other.p50),
+            p99: self.p99.max(other.p99),
+            slowest: self.slowest.max(other.slowest),
+            answers: self.answers + other.answers,
+        }
+    }
+}
+
 impl Load {
+    const fn at_leader(work: Work, tasks: u64) -> Self {
+        Self { work, tasks, is_spread: false }
+    }
+
+    pub(crate) fn is_lone_write(self) -> bool {
+        self.work == Work::Put && self.tasks == 1
+    }
+
+    /// The share of this load that the node at `place`, out of `nodes`, runs.
+    pub(crate) const fn share(self, place: usize, nodes: usize) -> Self {
+        Self { tasks: (self.tasks + place as u64) / nodes as u64, ..self }
+    }
+
     /// Runs the load on `node`. Measures for `measured`, after a warm-up.
     pub(crate) async fn run(self, node: &impl Embedded, measured: Duration) -> Result<Sample> {
         let start = now() + WARM_UP;
@@ -89,18 +129,20 @@ impl Load {
             tasks.spawn(async move {
                 let mut latency = histogram();
                 let mut answers = 0;
+                let mut slowest = 0;
                 let mut rng = Rng::seeded(task);
                 loop {
                     let begun = now();
                     self.work.request(&node, rng.next_u64()).await?;
                     let ended = now();
                     answers += 1;
+                    let nanos = u64::try_from((ended - begun).as_nanos()).unwrap_or(u64::MAX);
+                    slowest = slowest.max(nanos);
                     if ended >= end {
-                        return Ok::<_, Error>((latency, answers));
+                        return Ok::<_, Error>((latency, answers, slowest));
                     }
                     if ended >= start {
-                        let nanos = (ended - begun).as_nanos();
-                        latency.saturating_record(u64::try_from(nanos).unwrap_or(u64::MAX));
+                        latency.saturating_record(nanos);
                     }
                     // Some local gets never wait, and would keep the other tasks from running.
                     consume_budget().await;
@@ -109,8 +151,10 @@ impl Load {
         }
         let mut latency = histogram();
         let mut answers = 0;
+        let mut slowest = 0;
         while let Some(task) = tasks.join_next().await {
-            let (own, count) = task??;
+            let (own, count, own_slowest) = task??;
+            slowest = slowest.max(own_slowest);
             latency.add(own)?;
             answers += count;
         }
@@ -118,6 +162,7 @@ impl Load {
             per_second: latency.len() as f64 / measured.as_secs_f64(),
             p50: latency.value_at_quantile(0.5),
             p99: latency.value_at_quantile(0.99),
+            slowest,
             answers,
         })
     }
@@ -130,6 +175,7 @@ impl Work {
             Self::Get => node.get(key(n)).await,
             Self::LocalGet => node.get_local(key(n)).await,
             Self::Lock => node.lock("shared").await,
+            Self::Update => node.increment("hot").await,
         }
     }
 }

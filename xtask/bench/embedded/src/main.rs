@@ -4,6 +4,7 @@
 //! inside the process of the leader, as in a service that embeds its node.
 
 mod cluster;
+mod floor;
 mod in_hiqlite;
 mod in_openraft;
 mod in_quorate;
@@ -12,14 +13,14 @@ mod node;
 mod report;
 mod system;
 
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use clap::{Args, Parser, Subcommand, value_parser};
-use cluster::Cluster;
 use indicatif::{ProgressBar, ProgressStyle};
-use load::LOADS;
+use load::{LOADS, Work};
 use node::NodeArgs;
 use report::Row;
 use system::System;
@@ -37,7 +38,8 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// snapshots, and a plain TCP transport of this benchmark.
 ///
 /// In each round every system starts a new cluster, in turn, so that other activity of the machine
-/// affects all of them. The table shows medians over the rounds.
+/// affects all of them. The table shows medians over the rounds. The floor of a lone put is
+/// measured just before it, with plain threads, sockets and files.
 #[derive(Debug, Parser)]
 #[command(
     name = "cargo xtask bench embedded",
@@ -48,6 +50,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 Examples:
   cargo xtask bench embedded                                  the figures of docs/reference/measurements.md
   cargo xtask bench embedded --systems quorate,openraft       only these two
+  cargo xtask bench embedded --loads update --kills 0         only the hot key
   cargo xtask bench embedded --rounds 1 --seconds 1 --kills 1 a short look"
 )]
 struct Cli {
@@ -81,6 +84,12 @@ struct Options {
     /// The systems to compare.
     #[arg(long, value_name = "LIST", value_delimiter = ',', default_values_t = System::DEFAULT)]
     systems: Vec<System>,
+    /// The kinds of requests to measure. Default: all.
+    #[arg(long, value_name = "LIST", value_delimiter = ',')]
+    loads: Vec<Work>,
+    /// Also measure the first system with this earlier build of the benchmark.
+    #[arg(long, value_name = "FILE")]
+    beside: Option<PathBuf>,
 }
 
 fn main() -> ExitCode {
@@ -100,15 +109,22 @@ fn main() -> ExitCode {
 
 impl Options {
     fn run(&self) -> Result<()> {
-        let mut rows: Vec<Row> = self.systems.iter().map(|system| Row::new(*system)).collect();
+        let mut rows: Vec<Row> =
+            self.systems.iter().map(|system| Row::new(*system, None)).collect();
+        if self.beside.is_some() {
+            rows.insert(1, Row::new(self.systems[0], self.beside.clone()));
+        }
         let bar = bar(rows.len() * (self.rounds + 2));
         for row in &mut rows {
             bar.set_message(format!("{}, without load", row.system));
-            row.idle_mib = idle_memory(row.system)?;
+            row.idle_mib = idle_memory(row)?;
             bar.inc(1);
         }
         for round in 1..=self.rounds {
-            for row in &mut rows {
+            // Each system takes its turn at being first.
+            let first = round % rows.len();
+            let (later, earlier) = rows.split_at_mut(first);
+            for row in earlier.iter_mut().chain(later) {
                 bar.set_message(format!("{}, round {round}", row.system));
                 self.round(row).with_context(|| row.system.to_string())?;
                 bar.inc(1);
@@ -116,7 +132,7 @@ impl Options {
         }
         for row in &mut rows {
             bar.set_message(format!("{}, killed leaders", row.system));
-            row.outages = self.kill_leaders(row.system).with_context(|| row.system.to_string())?;
+            row.outages = self.kill_leaders(row).with_context(|| row.system.to_string())?;
             bar.inc(1);
         }
         bar.finish_and_clear();
@@ -126,11 +142,15 @@ impl Options {
 
     /// Runs each load once, on a new cluster.
     fn round(&self, row: &mut Row) -> Result<()> {
-        let mut cluster = Cluster::start(row.system)?;
+        let mut cluster = row.start_cluster()?;
         let leader = cluster.wait_ready()?;
         cluster.fill(leader)?;
         for (load, rounds) in LOADS.iter().zip(&mut row.rounds) {
-            if row.system.supports(load.work) {
+            let is_chosen = self.loads.is_empty() || self.loads.contains(&load.work);
+            if is_chosen && row.system.supports(load.work) {
+                if load.is_lone_write() {
+                    row.write_floors.push(cluster.write_floor()?);
+                }
                 let measured = cluster.measure(leader, *load, Duration::from_secs(self.seconds));
                 rounds.push(measured.with_context(|| load.to_string())?);
             }
@@ -139,8 +159,8 @@ impl Options {
     }
 
     /// The time from each loss of a leader to the next confirmed write.
-    fn kill_leaders(&self, system: System) -> Result<Vec<Duration>> {
-        let mut cluster = Cluster::start(system)?;
+    fn kill_leaders(&self, row: &Row) -> Result<Vec<Duration>> {
+        let mut cluster = row.start_cluster()?;
         let mut outages = Vec::new();
         for _ in 0..self.kills {
             let leader = cluster.wait_ready()?;
@@ -154,9 +174,9 @@ impl Options {
 }
 
 /// The memory of the largest node after some seconds without load, in MiB.
-fn idle_memory(system: System) -> Result<f64> {
-    let mut cluster = Cluster::start(system)?;
-    cluster.wait_ready().with_context(|| system.to_string())?;
+fn idle_memory(row: &Row) -> Result<f64> {
+    let mut cluster = row.start_cluster()?;
+    cluster.wait_ready().with_context(|| row.system.to_string())?;
     cluster.rest(Duration::from_secs(10));
     Ok(cluster.memory_mib())
 }

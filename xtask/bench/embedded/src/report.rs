@@ -1,10 +1,12 @@
 //! Prints the results as tables.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
+use anyhow::Result;
 use quorate_bench_report::{align_right, median, say, table, thousands};
 
-use crate::cluster::Measured;
+use crate::cluster::{Cluster, Measured};
 use crate::load::LOADS;
 use crate::system::System;
 
@@ -12,17 +14,40 @@ use crate::system::System;
 #[derive(Debug)]
 pub(crate) struct Row {
     pub(crate) system: System,
+    /// The program of the nodes, if it is not this one.
+    other_build: Option<PathBuf>,
     /// The memory of a node without load, in MiB.
     pub(crate) idle_mib: f64,
     /// For each of the [`LOADS`], its measurements; none if the system does not support the load.
     pub(crate) rounds: [Vec<Measured>; LOADS.len()],
+    /// The floor of a lone write in each round.
+    pub(crate) write_floors: Vec<Duration>,
     /// The time from each loss of a leader to the next confirmed write.
     pub(crate) outages: Vec<Duration>,
 }
 
 impl Row {
-    pub(crate) fn new(system: System) -> Self {
-        Self { system, idle_mib: 0.0, rounds: Default::default(), outages: Vec::new() }
+    pub(crate) fn new(system: System, other_build: Option<PathBuf>) -> Self {
+        Self {
+            system,
+            other_build,
+            idle_mib: 0.0,
+            rounds: Default::default(),
+            write_floors: Vec::new(),
+            outages: Vec::new(),
+        }
+    }
+
+    pub(crate) fn start_cluster(&self) -> Result<Cluster> {
+        Cluster::start(self.system, self.other_build.as_deref())
+    }
+
+    fn label(&self, name: &str) -> String {
+        if self.other_build.is_some() {
+            format!("{name}, the other build")
+        } else {
+            name.to_owned()
+        }
     }
 }
 
@@ -34,24 +59,33 @@ pub(crate) fn print(rows: &[Row]) {
         "per second",
         "p50",
         "p99",
+        "slowest",
         "CPU time per response: leader",
         "all nodes",
     ]);
+    let floors: Vec<Duration> = rows.iter().flat_map(|row| &row.write_floors).copied().collect();
     for (at, load) in LOADS.iter().enumerate() {
         for row in rows.iter().filter(|row| !row.rounds[at].is_empty()) {
             let median = |figure: fn(&Measured) -> f64| median(row.rounds[at].iter().map(figure));
+            let slowest = row.rounds[at].iter().map(|round| round.sample.slowest).max();
             table.add_row([
                 load.to_string(),
-                row.system.name().to_owned(),
+                row.label(row.system.name_for(load.work)),
                 thousands(median(|round| round.sample.per_second)),
                 micros(median(|round| round.sample.p50 as f64 / 1e3)),
                 micros(median(|round| round.sample.p99 as f64 / 1e3)),
+                micros(slowest.unwrap_or(0) as f64 / 1e3),
                 micros(median(|round| round.leader_cpu)),
                 micros(median(|round| round.nodes_cpu)),
             ]);
         }
+        if load.is_lone_write() && !floors.is_empty() {
+            let floor = median(floors.iter().map(|floor| floor.as_secs_f64()));
+            let name = "floor: a round trip and a sync".to_owned();
+            table.add_row([load.to_string(), name, thousands(1.0 / floor), micros(floor * 1e6)]);
+        }
     }
-    align_right(&mut table, 2..=6);
+    align_right(&mut table, 2..=7);
     if !table.is_empty() {
         say(&table.to_string());
     }
@@ -73,7 +107,7 @@ fn print_nodes(rows: &[Row]) {
         let least = millis().fold(f64::INFINITY, f64::min);
         let most = millis().fold(0.0, f64::max);
         let mut line = vec![
-            row.system.name().to_owned(),
+            row.label(row.system.name()),
             format!("{:.0} MiB", row.idle_mib),
             row.outages.len().to_string(),
         ];

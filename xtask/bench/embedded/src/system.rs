@@ -45,6 +45,15 @@ impl System {
         }
     }
 
+    /// The name in the rows of `work`.
+    pub(crate) const fn name_for(self, work: Work) -> &'static str {
+        match (self, work) {
+            // openraft leaves the data to the program, so this request runs none of its code.
+            (Self::Openraft, Work::LocalGet) => "floor: a plain map",
+            _ => self.name(),
+        }
+    }
+
     /// The number of ports that a node needs.
     pub(crate) const fn ports(self) -> usize {
         match self {
@@ -66,6 +75,7 @@ impl System {
             }
             Work::Get => !matches!(self, Self::HiqliteCache),
             Work::Lock => matches!(self, Self::Quorate | Self::QuorateShared | Self::HiqliteCache),
+            Work::Update => matches!(self, Self::Quorate | Self::QuorateShared),
         }
     }
 }
@@ -114,5 +124,10 @@ pub(crate) trait Embedded: Clone + Send + Sync + 'static {
     /// Waits for the lock `name`, and releases it.
     fn lock(&self, _name: &'static str) -> impl Future<Output = Result<()>> + Send {
         async { bail!("this system has no locks") }
+    }
+
+    /// Adds one to the counter `key` with a read-modify-write.
+    fn increment(&self, _key: &'static str) -> impl Future<Output = Result<()>> + Send {
+        async { bail!("this system has no read-modify-write") }
     }
 }

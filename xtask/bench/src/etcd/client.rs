@@ -60,6 +60,33 @@ impl Connection for EtcdConnection {
         if answer.succeeded { Ok(()) } else { Err("etcd did not swap".to_owned()) }
     }
 
+    /// A failed transaction returns the current value, so that a retry needs no read of its own.
+    async fn increment(&mut self, key: &str) -> Result<(), String> {
+        let range = Range { key: key.into(), ..Range::default() };
+        let mut found: RangeAnswer = self.api.call(RANGE, range.clone()).await?;
+        loop {
+            let item = found.items.pop().unwrap_or_default();
+            let count = item.value.try_into().map_or(0, u64::from_le_bytes);
+            let value = (count + 1).to_le_bytes().into();
+            let txn = Txn {
+                compare: vec![Compare::changed(key.as_bytes(), item.mod_revision)],
+                success: vec![Request::Put(Put { key: key.into(), value, lease: 0 }).into()],
+                failure: vec![Request::Range(range.clone()).into()],
+            };
+            let mut answer: TxnAnswer = self.api.call(TXN, txn).await?;
+            if answer.succeeded {
+                return Ok(());
+            }
+            let current = answer.answers.pop().and_then(|answer| answer.range);
+            found = current.ok_or("etcd did not return the current value")?;
+        }
+    }
+
+    /// The lease of a client identifies it as the owner.
+    async fn lock_as(&mut self, name: &str, _: &str) -> Result<(), String> {
+        self.lock(name).await
+    }
+
     async fn lock(&mut self, name: &str) -> Result<(), String> {
         if self.lease == 0 {
             let ttl = i64::try_from(LOCK_TTL.as_secs()).unwrap_or(i64::MAX);
