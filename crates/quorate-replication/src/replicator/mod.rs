@@ -310,7 +310,7 @@ impl Replicator {
         let own = self.flush_at.into_iter().chain(self.mark_at);
         let leading = self.leading.iter().flat_map(|leading| {
             let asks = leading.peers.iter().filter_map(Peer::ask_at);
-            let round = leading.reads.round().map(|round| round.ask_at);
+            let round = leading.reads.ask_at();
             asks.chain(round).chain(leading.notice_at).chain(leading.commit_from)
         });
         own.chain(leading).chain(self.compare_at()).chain(self.sync_check_at()).min()

@@ -1,8 +1,10 @@
 //! Linearizable reads by read index: the leader asks a quorum whether it still leads.
 //!
-//! One round is under way at a time. Reads that arrive meanwhile share the next round, so one round
-//! trip serves any number of reads (Ongaro 2014, section 6.4).
+//! The reads that arrive in one step share a round of probes, so one round trip serves any number of reads (Ongaro 2014,
+//! section 6.4). Several rounds can be under way, so that a read need not wait for the previous round before its own
+//! begins. A reply also confirms all earlier rounds, because it was sent after they began.
 
+use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
 
 use quorate_core::{Instant, Lane, LogIndex, LogView as _, Outbox, buggify, mutant};
@@ -12,83 +14,88 @@ use crate::message::Message;
 use crate::replicator::Replicator;
 use crate::replicator::peer::Peer;
 
+/// The most rounds under way at once. It bounds the probes per round trip, and further reads share the next round.
+const ROUNDS_MAX: usize = 8;
+
 #[derive(Debug, Default)]
 pub(crate) struct Reads {
     /// The reads of the next round.
     waiting: Vec<ReadId>,
-    round: Option<Round>,
+    /// The rounds that wait for a quorum, oldest first.
+    rounds: VecDeque<Round>,
     /// The number of the last round.
     seq: u64,
+    /// When the voters that have not confirmed the last round are probed; `None` without a round.
+    ask_at: Option<Instant>,
 }
 
-/// A round of probes that waits for a quorum.
-#[derive(Debug)]
-pub(crate) struct Round {
-    pub(crate) seq: u64,
+#[derive(Debug, Hash)]
+struct Round {
+    seq: u64,
     /// The commit index when the round began: the lowest index that its reads may see.
-    pub(crate) index: LogIndex,
-    pub(crate) ids: Vec<ReadId>,
-    /// When voters without an answer are probed again.
-    pub(crate) ask_at: Instant,
+    index: LogIndex,
+    ids: Vec<ReadId>,
 }
 
 impl Reads {
-    pub(crate) const fn len(&self) -> usize {
-        let in_round = match &self.round {
-            Some(round) => round.ids.len(),
-            None => 0,
-        };
-        self.waiting.len() + in_round
+    fn len(&self) -> usize {
+        self.waiting.len() + self.rounds.iter().map(|round| round.ids.len()).sum::<usize>()
     }
 
-    pub(crate) fn wait(&mut self, id: ReadId) {
-        match &mut self.round {
+    pub(crate) const fn ask_at(&self) -> Option<Instant> {
+        self.ask_at
+    }
+
+    fn wait(&mut self, id: ReadId) {
+        match self.rounds.back_mut() {
             Some(round) if mutant!("read-joins-round") => round.ids.push(id),
             _ => self.waiting.push(id),
         }
     }
 
-    /// Begins a round for the waiting reads. Does nothing if a round is under way or no read waits.
-    pub(crate) fn begin(&mut self, index: LogIndex, ask_at: Instant) {
-        if self.round.is_some() || self.waiting.is_empty() {
-            return;
-        }
+    /// Whether reads wait for a new round, and there is room for one.
+    fn wants_round(&self) -> bool {
+        !self.waiting.is_empty() && self.rounds.len() < ROUNDS_MAX
+    }
+
+    /// Begins a round for the waiting reads.
+    fn begin(&mut self, index: LogIndex, now: Instant) {
         self.seq += 1;
         let ids = std::mem::take(&mut self.waiting);
-        self.round = Some(Round { seq: self.seq, index, ids, ask_at });
+        self.rounds.push_back(Round { seq: self.seq, index, ids });
+        self.ask_at = Some(now);
     }
 
-    pub(crate) const fn round(&self) -> Option<&Round> {
-        self.round.as_ref()
+    /// Removes the oldest round if a quorum has confirmed its number.
+    fn finish(&mut self, is_confirmed: impl Fn(u64) -> bool) -> Option<Round> {
+        let oldest = self.rounds.front().filter(|round| is_confirmed(round.seq))?.seq;
+        if oldest == self.seq {
+            self.ask_at = None;
+        }
+        let mut round = self.rounds.pop_front()?;
+        if mutant!("reply-confirms-later-rounds") {
+            round.ids.extend(self.rounds.iter_mut().flat_map(|later| later.ids.drain(..)));
+        }
+        Some(round)
     }
 
-    pub(crate) const fn round_mut(&mut self) -> Option<&mut Round> {
-        self.round.as_mut()
-    }
-
-    pub(crate) const fn finish(&mut self) -> Option<Round> {
-        self.round.take()
-    }
-
-    /// Whether reads wait for a new round.
-    pub(crate) const fn wait_for_round(&self) -> bool {
-        !self.waiting.is_empty() && self.round.is_none()
+    /// The number to probe the voters with, if a probe is due. The next one is due at `again`.
+    fn take_probe(&mut self, now: Instant, again: Instant) -> Option<u64> {
+        *self.ask_at.as_mut().filter(|ask_at| **ask_at <= now)? = again;
+        Some(self.seq)
     }
 
     /// See [`Replicator::fingerprint`](crate::Replicator::fingerprint).
     pub(crate) fn fingerprint(&self, now: Instant, hasher: &mut impl Hasher) {
-        let Self { waiting, round, seq } = self;
-        (waiting, seq).hash(hasher);
-        if let Some(Round { seq, index, ids, ask_at }) = round {
-            (seq, index, ids, ask_at.since(now)).hash(hasher);
-        }
+        let Self { waiting, rounds, seq, ask_at } = self;
+        (waiting, rounds, seq, ask_at.map(|ask_at| ask_at.since(now))).hash(hasher);
     }
 
     /// Removes and returns all unanswered reads.
     pub(crate) fn take_all(&mut self) -> Vec<ReadId> {
-        let mut ids = self.round.take().map_or_else(Vec::new, |round| round.ids);
-        ids.append(&mut self.waiting);
-        ids
+        self.ask_at = None;
+        let in_rounds = self.rounds.drain(..).flat_map(|round| round.ids);
+        in_rounds.chain(self.waiting.drain(..)).collect()
     }
 }
 
@@ -116,21 +123,21 @@ impl Replicator {
     /// Answers the reads that a quorum has confirmed, begins the next round, and sends its probes.
     pub(crate) fn serve_reads(&mut self, out: &mut Outbox<Output>) {
         let Some(leading) = &mut self.leading else { return };
-        let confirmed = leading.reads.round().is_some_and(|round| {
-            self.log.configuration().has_quorum(|id| {
-                let confirms = |peer: &Peer| peer.id == *id && peer.probed >= round.seq;
+        let configuration = self.log.configuration();
+        let is_confirmed = |seq| {
+            configuration.has_quorum(|id| {
+                let confirms = |peer: &Peer| peer.id == *id && peer.probed >= seq;
                 *id == self.me || leading.peers.iter().any(confirms)
             })
-        });
-        if confirmed && let Some(round) = leading.reads.finish() {
+        };
+        while let Some(round) = leading.reads.finish(is_confirmed) {
             for id in round.ids {
                 out.push(Output::ReadAt { id, index: round.index });
             }
         }
         let own_committed = self.log.commit() >= leading.first || mutant!("read-before-own-commit");
-        let due = self.now + self.config.resend_after;
-        if leading.reads.wait_for_round() && own_committed {
-            if self.log.configuration().has_quorum(|id| *id == self.me) {
+        if leading.reads.wants_round() && own_committed {
+            if configuration.has_quorum(|id| *id == self.me) {
                 for id in leading.reads.take_all() {
                     out.push(Output::ReadAt { id, index: self.log.commit() });
                 }
@@ -138,14 +145,12 @@ impl Replicator {
             }
             leading.reads.begin(self.log.commit(), self.now);
         }
+        let again = self.now + self.config.resend_after;
+        let Some(seq) = leading.reads.take_probe(self.now, again) else { return };
         let term = leading.proof.term();
-        let Some(round) = leading.reads.round_mut().filter(|round| round.ask_at <= self.now) else {
-            return;
-        };
-        round.ask_at = due;
         for peer in &leading.peers {
-            if peer.probed < round.seq && self.log.configuration().votes(&peer.id) {
-                let message = Message::Probe { term, seq: round.seq };
+            if peer.probed < seq && configuration.votes(&peer.id) {
+                let message = Message::Probe { term, seq };
                 let to = peer.id.clone();
                 let lane = Lane::Urgent;
                 out.push(Output::Send { to, lane, message, overtakes: true });

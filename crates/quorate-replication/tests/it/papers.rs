@@ -77,6 +77,27 @@ fn a_read_waits_for_a_commit_of_the_term_and_for_a_quorum() {
     assert!(a.receive("c", reply).ends_with("read 1 at 2\n"));
 }
 
+/// A reply was sent after its own round and all earlier ones began, but maybe before later ones.
+#[test]
+fn up_to_eight_rounds_overlap_and_a_reply_confirms_none_after_its_own() {
+    let reply = |seq| quorate_replication::Message::ProbeReply { term: quorate_core::Term(1), seq };
+    let mut a = Harness::elected(Config::default());
+    a.receive("b", appended(1, 0, 2, 1));
+    for number in 1..=8 {
+        assert!(a.read(number).ends_with(&format!("-> c (urgent) t1 probe {number}\n")));
+    }
+    assert_eq!(a.read(9) + &a.read(10), "");
+
+    let reads = |text: &str| -> Vec<String> {
+        text.lines().filter(|line| line.starts_with("read")).map(str::to_owned).collect()
+    };
+    let confirmed = a.receive("c", reply(2));
+    assert_eq!(reads(&confirmed), ["read 1 at 2", "read 2 at 2"]);
+    assert!(confirmed.ends_with("probe 9\n"), "{confirmed}");
+    assert!(reads(&a.receive("b", reply(1))).is_empty());
+    assert_eq!(reads(&a.receive("b", reply(9))).len(), 8);
+}
+
 /// Ongaro 2014, section 10.2.1: the leader writes to its disk in parallel with its followers, and
 /// may even commit an entry before it is on its own disk.
 #[test]

@@ -104,6 +104,7 @@ mutants! {
     "read-before-own-commit" "K1" "a new leader serves reads before it has committed an entry of its own term",
     "read-joins-round" "K1" "a read counts confirmations of leadership from a round that began before the read",
     "read-without-probe" "K1" "a leader serves reads without confirming that it still leads",
+    "reply-confirms-later-rounds" "K1" "the confirmation of one round of reads also counts for the rounds that began after it",
     "refutation-forgotten" "M7" "a live member does not refute the suspicion that it is dead",
     "rejected-unreported" "R11" "a follower drops entries on a conflict and does not record them as rolled-back writes",
     "removed-leader-stays" "E7" "a leader stays leader after its own removal is committed",
