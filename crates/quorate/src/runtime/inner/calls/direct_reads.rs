@@ -2,18 +2,20 @@
 //!
 //! The node's loop publishes a view of its state after each step, and withdraws it before the next. A read of the view is
 //! therefore the same as a request that the loop handles at that moment. And since nobody shares the state while it
-//! changes, writes don't have to copy any of it. The loop never waits for a reader, whose thread may be descheduled.
+//! changes, writes don't have to copy any of it. The loop never waits for a reader, whose thread may be descheduled. A reader
+//! that comes during a step waits for the next view, which is cheaper than a request to the loop.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use quorate_core::Clock as _;
+use quorate_core::{Clock as _, Instant};
 use quorate_dist_state::{Answer, Found, Query, ReadLevel, Request, Revision};
 use quorate_machine::internal::ReadView;
 use quorate_machine::{NodeInput, NodeMachine, RequestId};
 use quorate_tokio::{BootClock, Ended, ViewSlots};
+use tokio::sync::Notify;
 
 use super::{Caller, Calls};
 
@@ -22,6 +24,9 @@ pub(crate) struct DirectReads {
     view: ViewSlots<ReadView>,
     /// Only a hint. A follower is often behind the leader's revision, so it forwards whole reads instead.
     leads: AtomicBool,
+    /// Whether the loop is in a step. If so, `step_ended` is notified at its end.
+    is_stepping: AtomicBool,
+    step_ended: Notify,
     /// How many steps the loop has begun.
     steps: AtomicU64,
     /// The newest request for a read index, and `steps` at its creation. Until the next step the loop has not taken it,
@@ -35,6 +40,7 @@ type Round = Ended<Option<Revision>>;
 impl DirectReads {
     /// Must be called before the machine changes.
     pub(crate) fn withdraw(&self) {
+        self.is_stepping.store(true, Ordering::SeqCst);
         self.view.withdraw();
         self.steps.fetch_add(1, Ordering::SeqCst);
     }
@@ -44,6 +50,26 @@ impl DirectReads {
         self.leads.store(view.is_some() && machine.replicator().is_leading(), Ordering::Relaxed);
         if let Some(view) = view {
             self.view.publish(view);
+        }
+        self.end_step();
+    }
+
+    /// Withdraws the view permanently, because the node has stopped.
+    pub(super) fn end(&self) {
+        self.withdraw();
+        self.end_step();
+    }
+
+    fn end_step(&self) {
+        self.is_stepping.store(false, Ordering::SeqCst);
+        self.step_ended.notify_waiters();
+    }
+
+    /// Returns once the loop's current step, if there is one, has ended.
+    async fn after_step(&self) {
+        let ended = self.step_ended.notified();
+        if self.is_stepping.load(Ordering::SeqCst) {
+            ended.await;
         }
     }
 
@@ -64,28 +90,54 @@ impl Calls {
         }
     }
 
-    async fn read_slowly(&self, query: Query, mut level: ReadLevel, mut wait: Duration) -> Answer {
-        let is_batched = level == ReadLevel::Linearizable && matches!(query, Query::Get { .. });
-        if is_batched && self.direct.leads.load(Ordering::Relaxed) {
-            let end = BootClock.now() + wait;
-            let round = self.round(wait);
-            let seen = tokio::select! {
-                biased;
-                seen = round.wait() => seen,
-                () = self.sleep(wait) => None,
-            };
-            // A node that was deposed meanwhile may take long to reach the revision of the new leader.
-            if let Some(seen) = seen
-                && self.direct.leads.load(Ordering::Relaxed)
-            {
-                level = ReadLevel::Session { seen };
-            }
-            if let Some(found) = self.direct.read(&query, level) {
-                return self.found(found);
-            }
-            wait = end.since(BootClock.now());
+    async fn read_slowly(&self, query: Query, mut level: ReadLevel, wait: Duration) -> Answer {
+        let end = BootClock.now() + wait;
+        let is_get = matches!(query, Query::Get { .. });
+        if is_get
+            && level == ReadLevel::Linearizable
+            && let Some(seen) = self.read_index(wait).await
+        {
+            level = ReadLevel::Session { seen };
         }
-        self.request(Request::Read { query, level }, wait).await
+        if is_get
+            && !matches!(level, ReadLevel::Linearizable | ReadLevel::Dirty)
+            && let Some(found) = self.read_next_view(&query, level, end).await
+        {
+            return self.found(found);
+        }
+        self.request(Request::Read { query, level }, end.since(BootClock.now())).await
+    }
+
+    /// A revision that includes every write acknowledged before the call; `None` unless this node leads.
+    async fn read_index(&self, wait: Duration) -> Option<Revision> {
+        if !self.direct.leads.load(Ordering::Relaxed) {
+            return None;
+        }
+        let round = self.round(wait);
+        let seen = tokio::select! {
+            biased;
+            seen = round.wait() => seen,
+            () = self.sleep(wait) => None,
+        };
+        // A node that was deposed meanwhile may take long to reach the revision of the new leader.
+        seen.filter(|_| self.direct.leads.load(Ordering::Relaxed))
+    }
+
+    /// Reads the current view or, during a step, the next one.
+    async fn read_next_view(
+        &self,
+        query: &Query,
+        level: ReadLevel,
+        end: Instant,
+    ) -> Option<(Found, Revision)> {
+        if let Some(found) = self.direct.read(query, level) {
+            return Some(found);
+        }
+        tokio::select! {
+            biased;
+            () = self.direct.after_step() => self.direct.read(query, level),
+            () = self.sleep(end.since(BootClock.now())) => None,
+        }
     }
 
     fn round(&self, wait: Duration) -> Arc<Round> {
@@ -134,6 +186,9 @@ impl Drop for RoundReply {
 
 #[cfg(test)]
 mod tests {
+    use std::pin::pin;
+    use std::task::{Context, Waker};
+
     use super::super::StateMachineCalls;
     use super::*;
 
@@ -151,5 +206,21 @@ mod tests {
         assert_eq!(calls.round(Duration::MAX).wait().await, None, "the queue is full");
         calls.end();
         assert_eq!(first.wait().await, None);
+    }
+
+    #[tokio::test]
+    async fn a_read_during_a_step_goes_to_the_loop_only_if_the_step_publishes_no_view() {
+        let (inputs, queue) = tokio::sync::mpsc::channel(2);
+        let calls =
+            Calls::new(inputs, StateMachineCalls::new(""), tokio::runtime::Handle::current());
+        let mut context = Context::from_waker(Waker::noop());
+        calls.direct.withdraw();
+        let query = Query::Get { key: "key".into() };
+        let mut read = pin!(calls.read(query, ReadLevel::Local, Duration::from_secs(3_600)));
+        assert!(read.as_mut().poll(&mut context).is_pending());
+        assert_eq!(queue.len(), 0);
+        calls.end();
+        assert!(read.as_mut().poll(&mut context).is_pending());
+        assert_eq!(queue.len(), 1);
     }
 }

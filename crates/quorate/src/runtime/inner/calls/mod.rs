@@ -138,7 +138,7 @@ impl Calls {
 
     /// Ends all calls, because the node has stopped.
     pub(crate) fn end(&self) {
-        self.direct.withdraw();
+        self.direct.end();
         self.callers.lock().clear();
     }
 
