@@ -36,6 +36,7 @@ mod event;
 mod limit_usage;
 mod message;
 mod node;
+mod proposed_commands;
 mod replica;
 mod request_id;
 mod requests;

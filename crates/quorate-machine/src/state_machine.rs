@@ -8,10 +8,12 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use quorate_core::{Applied, ClusterTime, Instant, LogId, RawStateMachine, RestoreError};
 use quorate_dist_state::{Limits, OtherStateMachine, StateMachineOp};
-use quorate_raft::internal::Supervision;
+use quorate_raft::internal::{DecodedCommand, Supervision, decode_command};
 use quorate_raft::{
     EncodedStateMachine, StateMachine, decode, encode, finalization, split_version,
 };
+
+use crate::proposed_commands::{AnyCommand, ProposedCommands};
 
 /// A [`StateMachine`] with its name, for [`NodeMachine::with_state_machine`](crate::NodeMachine) and the
 /// offline tools.
@@ -25,6 +27,15 @@ pub struct NamedStateMachine {
     /// The active version of `state`.
     version: u32,
     supervision: Arc<Supervision>,
+    proposed: Arc<ProposedCommands>,
+}
+
+/// An operation that this program has read, and can run.
+pub(crate) enum Prepared {
+    Begin(NamedStateMachine),
+    /// Activates this version.
+    Upgrade(u32),
+    Command(AnyCommand),
 }
 
 impl NamedStateMachine {
@@ -37,14 +48,21 @@ impl NamedStateMachine {
         let state: Arc<dyn Erased> = Arc::new(EncodedStateMachine::new(state));
         let name = name.as_ref().into();
         let first = Arc::clone(&state);
-        Self { name, state, first, version: 1, supervision: Arc::default() }
+        Self {
+            name,
+            state,
+            first,
+            version: 1,
+            supervision: Arc::default(),
+            proposed: Arc::default(),
+        }
     }
 
     /// The same state machine under `supervision`.
     #[doc(hidden)]
     #[must_use]
     pub fn supervised(self, supervision: Supervision) -> Self {
-        Self { supervision: Arc::new(supervision), ..self }
+        Self { supervision: Arc::new(supervision), proposed: Arc::default(), ..self }
     }
 
     /// [`StateMachine::VERSION`].
@@ -65,6 +83,13 @@ impl NamedStateMachine {
     #[doc(hidden)]
     pub fn recode(&self, command: &[u8]) -> Result<Bytes, RestoreError> {
         self.call("deserialize", || self.state.recode(command))
+    }
+
+    /// Keeps a `command` that was read back from `encoded` without loss, until the result is dropped. Meanwhile, this
+    /// node need not decode the same bytes again.
+    #[doc(hidden)]
+    pub fn keep_decoded(&self, encoded: Bytes, command: AnyCommand) -> impl Send + use<'_> {
+        self.proposed.keep(encoded, command)
     }
 
     pub(crate) const fn active_version(&self) -> u32 {
@@ -129,15 +154,33 @@ impl NamedStateMachine {
 
     /// Checks that this program can read `op` without losing data.
     pub(crate) fn check(&self, op: &StateMachineOp) -> Result<(), RestoreError> {
-        let command = match op {
-            StateMachineOp::Begin { state, .. } => return self.restored(state).map(drop),
+        match op {
+            StateMachineOp::Apply { command, .. } if self.proposed.contains(command) => Ok(()),
+            _ => self.prepare(op).map(drop),
+        }
+    }
+
+    /// Reads `op` for [`run`](Self::run). Fails if this program cannot, or would lose data.
+    pub(crate) fn prepare(&self, op: &StateMachineOp) -> Result<Prepared, RestoreError> {
+        let encoded = match op {
+            StateMachineOp::Begin { state, .. } => {
+                return self.restored(state).map(Prepared::Begin);
+            }
             StateMachineOp::Apply { command, .. } => command,
         };
-        if let (Some(version), []) = split_version(command) {
-            return self.check_version(version);
+        if let (Some(version), []) = split_version(encoded) {
+            self.check_version(version)?;
+            return Ok(Prepared::Upgrade(version));
         }
-        let recoded = self.recode(command).map_err(|error| self.is_older(&error))?;
-        self.supervision.check_loss(&self.name, command, &recoded)
+        if let Some(command) = self.proposed.take(encoded) {
+            return Ok(Prepared::Command(command));
+        }
+        let decoded = self.call("deserialize", || self.state.decode_command(encoded));
+        let DecodedCommand { command, recoded } = decoded.map_err(|error| self.is_older(&error))?;
+        if let Some(recoded) = recoded {
+            self.supervision.check_loss(&self.name, encoded, &recoded)?;
+        }
+        Ok(Prepared::Command(command))
     }
 
     fn check_version(&self, version: u32) -> Result<(), RestoreError> {
@@ -159,26 +202,34 @@ impl NamedStateMachine {
         ))
     }
 
-    /// Runs a command that [`check`](Self::check) accepts.
-    pub(crate) fn run(&mut self, at: Applied, op: &StateMachineOp) -> Bytes {
+    /// Runs an operation, and returns its encoded reply.
+    pub(crate) fn run(&mut self, at: Applied, op: Prepared) -> Bytes {
         match op {
-            StateMachineOp::Begin { state, .. } => {
-                *self = self.restored(state).expect("the state was checked before");
+            Prepared::Begin(begun) => {
+                *self = begun;
                 Bytes::new()
             }
-            StateMachineOp::Apply { command, .. } => self.apply(at, command),
+            Prepared::Upgrade(to) => self.change("upgrade", at, |state| state.upgrade(at, to)),
+            Prepared::Command(command) => {
+                self.change("apply", at, |state| state.apply(at, command))
+            }
         }
     }
 
-    fn apply(&mut self, at: Applied, command: &[u8]) -> Bytes {
+    /// Runs `code`, which calls `function` of the state machine.
+    fn change(
+        &mut self,
+        function: &str,
+        at: Applied,
+        code: impl FnOnce(&mut dyn Erased) -> Bytes,
+    ) -> Bytes {
         let Self { name, state, supervision, .. } = self;
         let index = Some(at.id.index);
         if Arc::get_mut(state).is_none() {
             *state = supervision.call(name, "clone", index, || state.copy());
         }
         let state = Arc::get_mut(state).expect("a new copy is not shared");
-        let function = if split_version(command).0.is_some() { "upgrade" } else { "apply" };
-        let reply = supervision.call(name, function, index, || state.apply(at, command));
+        let reply = supervision.call(name, function, index, || code(state));
         self.version = state.active_version();
         reply
     }
@@ -186,7 +237,8 @@ impl NamedStateMachine {
     /// The encoded initial state of a cluster that starts at `version`.
     pub(crate) fn initial_state(&self, version: u32) -> Result<Bytes, RestoreError> {
         let mut initial = self.clone();
-        initial.apply(Applied { id: LogId::ZERO, time: ClusterTime::ZERO }, &finalization(version));
+        initial
+            .run(Applied { id: LogId::ZERO, time: ClusterTime::ZERO }, Prepared::Upgrade(version));
         initial.encode_checked().or_else(|_| initial.encode())
     }
 
@@ -212,7 +264,8 @@ impl NamedStateMachine {
         let state = self.call("deserialize", || self.state.decode(stored));
         let restored =
             Self { state: state.map_err(|error| self.is_older(&error))?, version, ..self.clone() };
-        self.supervision.check_loss(&self.name, stored, &restored.encode()?)?;
+        let recoded = self.call("serialize", || restored.state.recode_state(stored))?;
+        self.supervision.check_loss(&self.name, stored, &recoded)?;
         Ok(restored)
     }
 
@@ -267,7 +320,10 @@ trait Erased: Send + Sync {
     fn supported_version(&self) -> u32;
     fn active_version(&self) -> u32;
     fn recode(&self, command: &[u8]) -> Result<Bytes, RestoreError>;
-    fn apply(&mut self, at: Applied, command: &[u8]) -> Bytes;
+    fn decode_command(&self, command: &[u8]) -> Result<DecodedCommand<AnyCommand>, RestoreError>;
+    fn apply(&mut self, at: Applied, command: AnyCommand) -> Bytes;
+    fn upgrade(&mut self, at: Applied, version: u32) -> Bytes;
+    fn recode_state(&self, stored: &[u8]) -> Result<Bytes, RestoreError>;
     fn encode(&self) -> Result<Bytes, RestoreError>;
     fn encode_checked(&self) -> Result<Bytes, RestoreError>;
     fn decode(&self, state: &[u8]) -> Result<Arc<dyn Erased>, RestoreError>;
@@ -299,8 +355,22 @@ impl<S: StateMachine> Erased for EncodedStateMachine<S> {
         encode(&decode::<S::Command>(command)?)
     }
 
-    fn apply(&mut self, at: Applied, command: &[u8]) -> Bytes {
-        RawStateMachine::apply(self, at, command)
+    fn decode_command(&self, command: &[u8]) -> Result<DecodedCommand<AnyCommand>, RestoreError> {
+        let DecodedCommand { command, recoded } = decode_command::<S::Command>(command)?;
+        Ok(DecodedCommand { command: Box::new(command), recoded })
+    }
+
+    fn apply(&mut self, at: Applied, command: AnyCommand) -> Bytes {
+        let command = command.downcast().expect("a node has only one type of state machine");
+        Self::apply_decoded(self, at, *command)
+    }
+
+    fn upgrade(&mut self, at: Applied, version: u32) -> Bytes {
+        RawStateMachine::apply(self, at, &finalization(version))
+    }
+
+    fn recode_state(&self, stored: &[u8]) -> Result<Bytes, RestoreError> {
+        Self::recode_state(self, stored)
     }
 
     fn encode(&self) -> Result<Bytes, RestoreError> {

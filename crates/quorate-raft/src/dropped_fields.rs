@@ -6,11 +6,13 @@ use std::collections::BTreeSet;
 use rmpv::Value;
 
 use crate::encoded_state_machine::split_version;
+use crate::unordered_hash::unordered_hash;
 
 /// The path of a field that has data in `stored` and is missing from `recoded`. Fields named in `exempt` are ignored.
 #[must_use]
 pub fn lost_field(stored: &[u8], recoded: &[u8], exempt: &[String]) -> Option<String> {
-    if stored == recoded {
+    // The trees below take several times the memory of a state, so they are the last resort.
+    if stored == recoded || has_same_hash(stored, recoded) {
         return None;
     }
     let mut kept = BTreeSet::new();
@@ -30,6 +32,11 @@ pub fn lost_field(stored: &[u8], recoded: &[u8], exempt: &[String]) -> Option<St
 #[must_use]
 pub fn is_same_data(one: &[u8], other: &[u8]) -> bool {
     one == other || parse(one).is_some_and(|one| Some(sorted(one)) == parse(other).map(sorted))
+}
+
+fn has_same_hash(one: &[u8], other: &[u8]) -> bool {
+    let hash = |bytes| unordered_hash(split_version(bytes).1);
+    hash(one).is_some_and(|one| Some(one) == hash(other))
 }
 
 fn parse(bytes: &[u8]) -> Option<Value> {
@@ -104,6 +111,21 @@ mod tests {
             assert_eq!(lost_field(&stored, &without, &["tip".to_owned()]), None);
             assert_eq!(lost_field(&without, &stored, &[]), None);
         }
+    }
+
+    #[test]
+    fn the_hash_ignores_the_order_but_not_where_a_field_is() {
+        let list = |items: [Value; 2]| bytes(&Value::Array(items.into()));
+        let fields =
+            || [("a", (-1).into()), ("b", 0.5.into()), ("c", vec![7].into()), ("d", Value::Nil)];
+        let mut reversed = fields();
+        reversed.reverse();
+        let first = list([map(fields()), true.into()]);
+        assert!(has_same_hash(&first, &list([true.into(), map(reversed)])));
+
+        let outer = bytes(&map([("a", map([])), ("b", 1.into())]));
+        assert!(!has_same_hash(&outer, &bytes(&map([("a", map([("b", 1.into())]))]))));
+        assert!(!has_same_hash(&outer, &bytes(&map([("b", map([])), ("a", 1.into())]))));
     }
 
     #[test]

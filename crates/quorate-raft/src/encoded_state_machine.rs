@@ -11,7 +11,7 @@ use bytes::Bytes;
 use quorate_core::{Applied, RestoreError};
 
 use crate::dropped_fields::lost_field;
-use crate::state_machine::{StateMachine, decode, encode};
+use crate::state_machine::{DecodedCommand, StateMachine, decode, decode_command, encode};
 use crate::supervision::Supervision;
 
 const VERSION_MARK: u8 = 0xc1;
@@ -71,19 +71,30 @@ impl<S: StateMachine> EncodedStateMachine<S> {
     /// Encodes the state with its version.
     #[doc(hidden)]
     pub fn encode_state(this: &Self) -> Result<Bytes, RestoreError> {
-        let state = encode(&this.state)?;
-        Ok(if this.version > 1 {
-            [finalization(this.version), state].concat().into()
-        } else {
-            state
-        })
+        Self::encode_state_into(this, Vec::new())
+    }
+
+    /// As [`encode_state`](Self::encode_state), for a state that was decoded from `stored`. Knowing the size saves the
+    /// memory of a buffer that grows by doubling.
+    #[doc(hidden)]
+    pub fn recode_state(this: &Self, stored: &[u8]) -> Result<Bytes, RestoreError> {
+        Self::encode_state_into(this, Vec::with_capacity(stored.len()))
+    }
+
+    fn encode_state_into(this: &Self, mut buffer: Vec<u8>) -> Result<Bytes, RestoreError> {
+        if this.version > 1 {
+            buffer.extend(finalization(this.version));
+        }
+        rmp_serde::encode::write_named(&mut buffer, &this.state)
+            .map_err(|error| RestoreError(error.to_string()))?;
+        Ok(buffer.into())
     }
 
     /// Encodes the state, and makes sure that it can be decoded again.
     #[doc(hidden)]
     pub fn encode_and_read_back(this: &Self) -> Result<Bytes, RestoreError> {
         let state = Self::encode_state(this)?;
-        let recoded = Self::encode_state(&Self::decode_state(&state)?)?;
+        let recoded = Self::recode_state(&Self::decode_state(&state)?, &state)?;
         // What this build itself skips when it reads, such as a cache, must not look like data of a newer one.
         Ok(if lost_field(&state, &recoded, &[]).is_some() { recoded } else { state })
     }
@@ -115,13 +126,21 @@ impl<S: StateMachine> EncodedStateMachine<S> {
         supervision.check_loss(std::any::type_name::<S>(), stored, &recode()?)
     }
 
+    /// Applies a command, and encodes its reply.
+    #[doc(hidden)]
+    pub fn apply_decoded(this: &mut Self, at: Applied, command: S::Command) -> Bytes {
+        let reply = this.state.apply(at, command);
+        // A reply that cannot be encoded becomes an empty one, which the caller reports as unreadable.
+        encode(&reply).unwrap_or_default()
+    }
+
     fn try_apply(&mut self, at: Applied, command: &[u8]) -> Result<Bytes, RestoreError> {
         let (Some(to), []) = split_version(command) else {
-            let decoded = decode::<S::Command>(command)?;
-            self.check_loss(command, || encode(&decoded))?;
-            let reply = self.state.apply(at, decoded);
-            // A reply that cannot be encoded becomes an empty one, which the caller reports as unreadable.
-            return Ok(encode(&reply).unwrap_or_default());
+            let DecodedCommand { command: decoded, recoded } = decode_command(command)?;
+            if let Some(recoded) = recoded {
+                self.check_loss(command, || Ok(recoded))?;
+            }
+            return Ok(Self::apply_decoded(self, at, decoded));
         };
         while self.version < Self::supported(to)? {
             self.version += 1;
@@ -174,7 +193,7 @@ impl<S: StateMachine> quorate_core::RawStateMachine for EncodedStateMachine<S> {
 
     fn restore(&mut self, snapshot: &[u8]) -> Result<(), RestoreError> {
         let restored = Self::decode_state(snapshot)?;
-        self.check_loss(snapshot, || Self::encode_state(&restored))?;
+        self.check_loss(snapshot, || Self::recode_state(&restored, snapshot))?;
         self.state = restored.state;
         self.version = restored.version;
         Ok(())

@@ -68,6 +68,8 @@ mod encoded_state_machine;
 mod running;
 mod state_machine;
 mod supervision;
+mod unordered_hash;
+mod watched_decoding;
 
 pub use election_adapter::Elected;
 pub use encoded_state_machine::{EncodedStateMachine, finalization, split_version};
@@ -85,6 +87,8 @@ pub use quorate_replication::{End, ProposeError, ReadError, StartError};
 #[doc(hidden)]
 pub mod internal {
     pub use crate::dropped_fields::{is_same_data, lost_field};
-    pub use crate::state_machine::encode_command;
+    pub use crate::state_machine::{
+        DecodedCommand, decode_command, encode_and_read_back, encode_command,
+    };
     pub use crate::supervision::{CHECKED, CallTimer, StateMachinePanic, Supervision};
 }

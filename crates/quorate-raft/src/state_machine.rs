@@ -6,6 +6,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::dropped_fields::lost_field;
+use crate::watched_decoding::decode_watched;
 
 /// A state machine that all nodes of a cluster replicate: start it with `Raft::start`, or beside a
 /// key-value store with `NodeBuilder::state_machine` of the crate `quorate`.
@@ -94,15 +95,41 @@ pub fn encode_command<S: StateMachine>(
     command: &S::Command,
     drop_fields: &[String],
 ) -> Result<Bytes, RestoreError> {
+    encode_and_read_back::<S>(command, drop_fields).map(|(encoded, _)| encoded)
+}
+
+/// As [`encode_command`], but also returns the command as the replicas will decode it.
+pub fn encode_and_read_back<S: StateMachine>(
+    command: &S::Command,
+    drop_fields: &[String],
+) -> Result<(Bytes, S::Command), RestoreError> {
     let encoded = encode(command)?;
-    let decoded = decode::<S::Command>(&encoded)
+    let DecodedCommand { command, recoded } = decode_command::<S::Command>(&encoded)
         .map_err(|error| RestoreError(format!("it could not be decoded again: {}", error.0)))?;
-    match lost_field(&encoded, &encode(&decoded)?, drop_fields) {
+    match recoded.and_then(|recoded| lost_field(&encoded, &recoded, drop_fields)) {
         Some(field) => Err(RestoreError(format!(
             "it loses the field `{field}` when it is decoded again: check its serde attributes"
         ))),
-        None => Ok(encoded),
+        None => Ok((encoded, command)),
     }
+}
+
+/// A command as this program reads it.
+#[derive(Debug)]
+pub struct DecodedCommand<C> {
+    /// The command.
+    pub command: C,
+    /// Its encoding, to compare with the original; `None` if this program knows all of the original's fields.
+    pub recoded: Option<Bytes>,
+}
+
+/// Decodes a command. Fails if `bytes` is not a `C`.
+pub fn decode_command<C: Serialize + DeserializeOwned>(
+    bytes: &[u8],
+) -> Result<DecodedCommand<C>, RestoreError> {
+    let decoded = decode_watched(bytes)?;
+    let recoded = decoded.may_lack_fields.then(|| encode(&decoded.value)).transpose()?;
+    Ok(DecodedCommand { command: decoded.value, recoded })
 }
 
 /// Decodes what [`encode`] has encoded. Fails if `bytes` is not a `T`.

@@ -10,7 +10,6 @@ mod lazy_snapshot;
 mod queries;
 mod snapshot_format;
 
-use bytes::Bytes;
 use quorate_core::{
     Applied, ClusterTime, Configuration, Entry, LogId, LogIndex, Payload, RestoreError, Snapshot,
     should_diverge,
@@ -21,7 +20,7 @@ pub(crate) use self::batch::Batch;
 use self::batch::Mode;
 pub use self::snapshot_format::StateImage;
 use self::snapshot_format::{Decoded, decode};
-use crate::state_machine::{NamedStateMachine, Unreadable, named};
+use crate::state_machine::{NamedStateMachine, Prepared, Unreadable, named};
 
 /// The shared state, and the last entry applied to it.
 ///
@@ -151,9 +150,10 @@ impl Applier {
             // In format 2, every node ignores an unreadable command.
             Err(_) => return Ok(None),
         };
-        if let Some(op) = command.op.state_machine_op() {
-            self.check_own(op)?;
-        }
+        let mut prepared = match command.op.state_machine_op() {
+            Some(op) => self.prepare_own(op)?,
+            None => None,
+        };
 
         let at = Applied { id: entry.id, time: entry.time };
         let op = command.op.clone();
@@ -161,8 +161,12 @@ impl Applier {
         let session_keys = self.store.keys_of_ending(&op);
         let own = &mut self.own;
         let mode = &mut self.mode;
-        let reply = self.store.apply_with(at, command, &mut |at, op| {
-            mode.answer(|| own.as_mut().map_or_else(Bytes::new, |own| own.run(at, op)))
+        let reply = self.store.apply_with(at, command, &mut |at, _| {
+            mode.answer(|| {
+                let (own, op) =
+                    own.as_mut().zip(prepared.take()).expect("the operation is prepared");
+                own.run(at, op)
+            })
         });
 
         let revision = self.store.revision();
@@ -188,7 +192,7 @@ impl Applier {
                 && let Ok(command) = quorate_wire::decode::<Command>(bytes)
                 && let Some(op) = command.op.state_machine_op()
             {
-                self.check_own(op)?;
+                self.prepare_own(op)?;
             }
         }
         Ok(())
@@ -199,17 +203,17 @@ impl Applier {
         self.active_own().map(NamedStateMachine::active_version)
     }
 
-    /// Checks that this program can apply `op`.
-    fn check_own(&self, op: &StateMachineOp) -> Result<(), Unreadable> {
+    /// Reads `op` if the state machine may have to run it. Fails if this program cannot.
+    fn prepare_own(&self, op: &StateMachineOp) -> Result<Option<Prepared>, Unreadable> {
         let begun = self.store.state_machine();
         let has_effect = match op {
             StateMachineOp::Begin { .. } => begun.is_none(),
             StateMachineOp::Apply { name, .. } => begun.is_some_and(|begun| begun.name() == name),
         };
-        if has_effect && matches!(self.mode, Mode::Direct | Mode::Recording(_)) {
-            named(self.own.as_ref(), op.name())?.check(op)?;
+        if !has_effect || !matches!(self.mode, Mode::Direct | Mode::Recording(_)) {
+            return Ok(None);
         }
-        Ok(())
+        Ok(Some(named(self.own.as_ref(), op.name())?.prepare(op)?))
     }
 
     /// The state as it is now, for a snapshot.

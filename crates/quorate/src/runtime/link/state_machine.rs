@@ -13,7 +13,7 @@ use quorate_dist_state::{
     Command, Failure, Op, Ran, Rejection, Reply, StateMachineOp, UnknownOutcome,
 };
 use quorate_machine::NodeMachine;
-use quorate_raft::internal::encode_command;
+use quorate_raft::internal::encode_and_read_back;
 use quorate_raft::{StateMachine, decode, finalization};
 
 use super::embedded::Embedded;
@@ -104,11 +104,15 @@ impl<S: StateMachine> StateMachineHandle<S> {
     /// Dropping the future does not cancel the command.
     pub async fn apply(&self, command: S::Command) -> Result<S::Reply, ApplyError> {
         let required = S::required_version(&command);
-        let drop_fields = &self.state.link().inner.config.state_machine.drop_fields;
-        let command = encode_command::<S>(&command, drop_fields)
+        let inner = &*self.state.link().inner;
+        let drop_fields = &inner.config.state_machine.drop_fields;
+        let (encoded, decoded) = encode_and_read_back::<S>(&command, drop_fields)
             .map_err(|error| ApplyError::Encoding(error.0))?;
+        drop(command);
+        let own = inner.dry_runs.as_ref().map(|runs| &runs.state_machine);
+        let _kept = own.map(|own| own.keep_decoded(encoded.clone(), Box::new(decoded)));
         let end = BootClock.now() + self.state.timeout();
-        let agreed = upgrades::agree_on(&*self.state.link().inner, command, required, end).await;
+        let agreed = upgrades::agree_on(inner, encoded, required, end).await;
         let reply = self.propose(agreed.map_err(ApplyError::Failed)?, end).await?;
         decode(&reply).map_err(|error| ApplyError::UnreadableReply(error.0))
     }
