@@ -23,6 +23,8 @@ mod runner;
 mod session_pool;
 mod sessions;
 mod transactions;
+mod update_pace;
+mod update_queue;
 mod watch;
 mod writes;
 

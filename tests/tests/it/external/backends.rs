@@ -1,11 +1,13 @@
 //! The same code, written against `quorate::State`, on an embedded node, a remote cluster and PostgreSQL.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorate::errors::{BackupError, Failure, LockError, ReadError};
 use quorate::parts::LockService as _;
 use quorate::{Error, ErrorKind, Event, Node, State};
 use quorate_tests::{PATIENCE, free_port, postgres, start_postgres};
+use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::embedded::config;
@@ -29,6 +31,8 @@ async fn serve(state: &State) -> anyhow::Result<()> {
     assert_eq!(events.next().await.transpose()?, Some(Event::Set("stalls".to_owned(), 1)));
     assert_eq!(seats.mirror().get("stalls").await?, Some(1));
 
+    increment_at_once(&state).await?;
+
     let busy = state.clone().within(Duration::ZERO).lock("booking", TTL).await;
     let busy = Error::from(busy.expect_err("it is held"));
     assert_eq!(busy.kind(), ErrorKind::Contended);
@@ -50,6 +54,18 @@ async fn serve(state: &State) -> anyhow::Result<()> {
         "{refused:?}"
     );
     Ok(stopped?)
+}
+
+/// More callers than fit into one round update the same key.
+async fn increment_at_once(state: &State) -> anyhow::Result<()> {
+    let increment = |_| {
+        let visits = state.collection::<u32>("visits/");
+        async move { visits.update_or_default("home", |count| *count += 1).await }
+    };
+    let callers: JoinSet<_> = (0..600).map(increment).collect();
+    let counts: Result<BTreeSet<u32>, Error> = callers.join_all().await.into_iter().collect();
+    assert!(counts?.into_iter().eq(1..=600));
+    Ok(())
 }
 
 async fn serve_without_a_node(state: State) -> anyhow::Result<()> {

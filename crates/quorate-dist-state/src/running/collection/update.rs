@@ -1,32 +1,37 @@
 //! Read-modify-write of one key, committed exactly once.
 
 use std::convert::Infallible;
+use std::future::poll_fn;
+use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{BootClock, Clock as _, Instant, entropy, mutant};
+use quorate_core::{BootClock, Clock as _, Instant, mutant};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tokio::time::{sleep, timeout};
-use tracing::Instrument as _;
+use tokio::time::timeout;
 use tracing::field::Empty;
+use tracing::{Instrument as _, Span};
 
 use super::unknown_fields::{Versions, with_unknown_fields};
 use super::{Collection, decode, encode};
-use crate::protocol::command::{Expected, Op};
-use crate::protocol::item::{Item, Revision};
+use crate::protocol::command::Op;
+use crate::protocol::item::Item;
 use crate::protocol::reply::Reply;
 use crate::running::error::{Error, ErrorKind};
 use crate::running::link::Link;
-use crate::running::pools::Place;
 use crate::running::sessions::retries::has_session_ended;
+use crate::running::update_queue::{Input, Outcome, Place, Turn};
 use crate::running::{State, unexpected};
 
 impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collection<T, L> {
     /// Changes the value of `key` atomically, and returns the new value.
     ///
-    /// `change` runs again if another writer was faster, so it should have no side effects. `Ok` means that exactly
-    /// one of its results was committed, [`Unknown`](ErrorKind::Unknown) at most one, and any other error none.
+    /// `change` may run several times, even on a value that is never committed, so it should have no side effects. `Ok`
+    /// means that exactly one of its results was committed, [`Unknown`](ErrorKind::Unknown) at most one, and any other
+    /// error none.
+    ///
+    /// Concurrent updates of one key in a process share their round trips, but each gets a revision of its own.
     ///
     /// Fields of the stored JSON that `T` does not know are kept, at any depth, so that an older program does not erase
     /// those of a newer one. An element of an array keeps them as long as its first field, such as an ID, stays the same.
@@ -63,7 +68,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     }
 
     /// As [`update`](Self::update), with the same errors, but `change` may refuse. Then nothing is written, and the
-    /// inner result is its error.
+    /// inner result is its error. A refusal is returned only for a value that the key had during the call.
     pub async fn try_update<E>(
         &self,
         key: &str,
@@ -81,31 +86,14 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
         let key = self.full(key);
         let span =
             tracing::debug_span!("quorate.update", key = ?key, attempts = Empty, outcome = Empty);
-        let update =
-            Update { state: &self.state, key: &key, deadline: BootClock.now() + self.state.wait };
-        let run = async {
-            let place = update.queue().await?;
-            let mut current = update.read().await?;
-            let mut attempts = 0;
-            loop {
-                attempts += 1;
-                span.record("attempts", attempts);
-                let mut value = match &current {
-                    Some(item) => decode(&key, &item.value)?,
-                    None => missing().ok_or(ErrorKind::NotFound)?,
-                };
-                let before = serde_json::to_string(&value).ok();
-                if let Err(refusal) = change(&mut value) {
-                    return Ok(Err(refusal));
-                }
-                let new = encode_changed(&key, current.as_ref(), before, &value)?;
-                current = match update.swap(revision(current.as_ref()), new).await? {
-                    Swap::Done => return Ok(Ok(value)),
-                    Swap::Conflict(newer) => update.after_conflict(newer, attempts, &place).await?,
-                };
-            }
+        let update = Update {
+            state: &self.state,
+            key: &key,
+            place: self.state.pools().updates().join(&key),
+            deadline: BootClock.now() + self.state.wait,
         };
-        let result: Result<_, Error> = run.instrument(span.clone()).await;
+        let compute = |stored: Option<&Bytes>| changed(&key, stored, missing, &mut change);
+        let result = update.run(compute, &span).instrument(span.clone()).await;
         let outcome = match &result {
             Ok(Ok(_)) => "ok",
             Ok(Err(_)) => "refused",
@@ -116,10 +104,32 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     }
 }
 
+/// A new value with its JSON, or the refusal `E`.
+type Changed<T, E> = Result<(T, Bytes), E>;
+
+/// Runs `change` on the `stored` JSON.
+fn changed<T: Serialize + DeserializeOwned, E>(
+    key: &[u8],
+    stored: Option<&Bytes>,
+    missing: fn() -> Option<T>,
+    change: impl FnOnce(&mut T) -> Result<(), E>,
+) -> Result<Changed<T, E>, Error> {
+    let mut value = match stored {
+        Some(stored) => decode(key, stored)?,
+        None => missing().ok_or(ErrorKind::NotFound)?,
+    };
+    let before = serde_json::to_string(&value).ok();
+    if let Err(refusal) = change(&mut value) {
+        return Ok(Err(refusal));
+    }
+    let new = encode_changed(key, stored, before, &value)?;
+    Ok(Ok((value, new)))
+}
+
 /// Encodes the changed `value`, with the unknown fields of `stored`. `before` is its JSON before the change.
 fn encode_changed<T: Serialize + DeserializeOwned>(
     key: &[u8],
-    stored: Option<&Item>,
+    stored: Option<&Bytes>,
     before: Option<String>,
     value: &T,
 ) -> Result<Bytes, Error> {
@@ -129,7 +139,7 @@ fn encode_changed<T: Serialize + DeserializeOwned>(
         Error::new(ErrorKind::Rejected, "the new value could not be read back from JSON")
     })?;
     let merged = || {
-        let stored = str::from_utf8(&stored?.value).ok()?;
+        let stored = str::from_utf8(stored?).ok()?;
         let after = str::from_utf8(&new).ok()?;
         with_unknown_fields::<T>(Versions { stored, before: &before?, after })
     };
@@ -152,7 +162,22 @@ fn infallible<T>(
 struct Update<'a, L> {
     state: &'a State<L>,
     key: &'a Bytes,
+    place: Place<'a>,
     deadline: Instant,
+}
+
+/// One run of the change.
+struct Attempt<'a> {
+    input: Input,
+    /// `None` if the caller has passed its turn on, and has since learned that its input is committed.
+    turn: Option<Turn<'a>>,
+}
+
+impl Attempt<'_> {
+    /// Whether a result that writes nothing may be returned.
+    const fn is_input_committed(&self) -> bool {
+        self.input.was_read() || self.turn.is_none()
+    }
 }
 
 enum Swap {
@@ -161,39 +186,100 @@ enum Swap {
     Conflict(Option<Item>),
 }
 
-impl<'a, L: Link> Update<'a, L> {
-    fn until_deadline(&self) -> State<L> {
-        self.state.clone().within(self.deadline.since(BootClock.now()))
-    }
-
-    /// How long the update may still wait for others. A write just before the deadline would only end as unknown.
-    fn patience(&self) -> Duration {
-        self.deadline.since(BootClock.now()).saturating_sub(self.state.wait / 10)
-    }
-
-    /// Callers in one process take turns, because all but one of them would lose the race anyway.
-    async fn queue(&self) -> Result<Place<'a>, Error> {
-        match timeout(self.patience(), self.state.pools().queue(self.key)).await {
-            Ok(place) => Ok(place),
-            // The callers ahead may be waiting for the cluster rather than for other writers.
-            Err(_) => {
-                self.read().await?;
-                Err(ErrorKind::Contended.into())
-            }
+impl<L: Link> Update<'_, L> {
+    async fn run<T, E>(
+        &self,
+        mut compute: impl FnMut(Option<&Bytes>) -> Result<Changed<T, E>, Error>,
+        span: &Span,
+    ) -> Result<Result<T, E>, Error> {
+        let mut attempt = self.first_attempt().await?;
+        let mut attempts = 0;
+        loop {
+            attempts += 1;
+            span.record("attempts", attempts);
+            let changed = match compute(attempt.input.value()) {
+                Ok(Ok(changed)) => Some(changed),
+                Ok(Err(refusal)) if attempt.is_input_committed() => return Ok(Err(refusal)),
+                Err(error) if attempt.is_input_committed() => return Err(error),
+                // The change runs again once its input is committed. Keeping the refusal would require `E: Send`.
+                Ok(Err(_)) | Err(_) => None,
+            };
+            attempt = match changed {
+                Some((value, new)) => match self.write(attempt, new).await? {
+                    Swap::Done => return Ok(Ok(value)),
+                    conflict @ Swap::Conflict(_) => self.retry(Some(conflict)).await?,
+                },
+                None => self.await_commit_of_input(attempt).await?,
+            };
         }
     }
 
-    async fn read(&self) -> Result<Option<Item>, Error> {
-        self.until_deadline().get(self.key).await.map_err(L::read_error)
+    async fn first_attempt(&self) -> Result<Attempt<'_>, Error> {
+        let turn = self.wait_for_others(self.place.first_turn()).await?;
+        self.attempt_in(turn).await
     }
 
-    /// Compares revisions and never values, because the key may have changed and changed back.
-    async fn swap(&self, read: Revision, value: Bytes) -> Result<Swap, Error> {
-        let op = Op::CompareAndSwap {
-            key: self.key.clone(),
-            expected: Expected::Revision(read),
-            new: Some(value),
+    /// `last` is the swap of the previous attempt, if it had one.
+    async fn retry(&self, last: Option<Swap>) -> Result<Attempt<'_>, Error> {
+        if self.patience().is_zero() {
+            return Err(ErrorKind::Contended.into());
+        }
+        let mut turn = self.wait_for_others(self.place.next_turn()).await?;
+        // A conflict returns the current item, which saves a lone caller a read.
+        if let Some(Swap::Conflict(newer)) = last
+            && turn.input().is_none()
+            && !turn.has_paused()
+            && self.place.is_alone()
+        {
+            return Ok(Attempt { input: turn.begin_alone(newer), turn: Some(turn) });
+        }
+        self.attempt_in(turn).await
+    }
+
+    /// Joins the open round, or begins one.
+    async fn attempt_in<'t>(&self, mut turn: Turn<'t>) -> Result<Attempt<'t>, Error> {
+        let input = match turn.input() {
+            Some(input) => input,
+            None => turn.begin(self.read()).await?,
         };
+        Ok(Attempt { input, turn: Some(turn) })
+    }
+
+    /// Returns an attempt with the same input once that is committed, and a new one if it never will be.
+    async fn await_commit_of_input(&self, attempt: Attempt<'_>) -> Result<Attempt<'_>, Error> {
+        let Attempt { input, turn } = attempt;
+        drop(turn);
+        if self.wait_for_others(input.is_committed()).await? {
+            Ok(Attempt { input, turn: None })
+        } else {
+            self.retry(None).await
+        }
+    }
+
+    /// Sends the swap, passes the turn on, and waits for the result.
+    async fn write(&self, attempt: Attempt<'_>, new: Bytes) -> Result<Swap, Error> {
+        let Attempt { input, mut turn } = attempt;
+        let outcome = turn.as_mut().map(|turn| turn.add_swap(&new));
+        let mut swap = pin!(self.swap(&input, new));
+        let swapped = poll_fn(|context| {
+            // The first poll hands the swap to the link, so that it is ahead of the next caller's.
+            let poll = swap.as_mut().poll(context);
+            turn = None;
+            poll
+        })
+        .await?;
+        if let Some(mut outcome) = outcome {
+            *outcome = match swapped {
+                Swap::Done => Outcome::Swapped,
+                Swap::Conflict(_) => Outcome::Conflict,
+            };
+        }
+        Ok(swapped)
+    }
+
+    async fn swap(&self, input: &Input, value: Bytes) -> Result<Swap, Error> {
+        let key = self.key.clone();
+        let op = Op::CompareAndSwap { key, expected: input.expected(), new: Some(value) };
         let error = match self.until_deadline().run(op).await {
             Ok(Reply::Swapped { swapped: true, .. }) => return Ok(Swap::Done),
             Ok(Reply::Swapped { current, .. }) => return Ok(Swap::Conflict(current)),
@@ -204,40 +290,33 @@ impl<'a, L: Link> Update<'a, L> {
         // A missing key proves nothing: it may have been written and deleted.
         if has_session_ended::<L>(&error)
             && let Ok(Some(item)) = self.read().await
-            && item.mod_revision == read
+            && item.mod_revision == input.base()
         {
             return Ok(Swap::Conflict(Some(item)));
         }
         Err(L::write_error(error))
     }
 
-    /// The item for the next attempt.
-    async fn after_conflict(
-        &self,
-        newer: Option<Item>,
-        conflicts: u32,
-        place: &Place<'_>,
-    ) -> Result<Option<Item>, Error> {
-        // A pause would also delay the callers in the queue.
-        let backs_off = conflicts >= 3 && !place.has_followers();
-        let pause = if backs_off { backoff(conflicts) } else { Duration::ZERO };
-        if self.patience() <= pause {
-            return Err(ErrorKind::Contended.into());
-        }
-        if !backs_off {
-            return Ok(newer);
-        }
-        sleep(pause).await;
-        self.read().await
+    async fn read(&self) -> Result<Option<Item>, Error> {
+        self.until_deadline().get(self.key).await.map_err(L::read_error)
     }
-}
 
-fn revision(item: Option<&Item>) -> Revision {
-    item.map_or(Revision::ZERO, |item| item.mod_revision)
-}
+    /// Waits for something that depends on other updates of the key.
+    async fn wait_for_others<T>(&self, wait: impl Future<Output = T>) -> Result<T, Error> {
+        if let Ok(result) = timeout(self.patience(), wait).await {
+            return Ok(result);
+        }
+        // The others may be waiting for the cluster rather than for other writers.
+        self.read().await?;
+        Err(ErrorKind::Contended.into())
+    }
 
-/// A random pause whose upper bound doubles from 32 ms to 250 ms.
-fn backoff(conflicts: u32) -> Duration {
-    let longest_us = (4_000_u64 << conflicts.min(6)).min(250_000);
-    Duration::from_micros(entropy() % longest_us)
+    /// How long the update may still wait for others. A write just before the deadline would only end as unknown.
+    fn patience(&self) -> Duration {
+        self.deadline.since(BootClock.now()).saturating_sub(self.state.wait / 10)
+    }
+
+    fn until_deadline(&self) -> State<L> {
+        self.state.clone().within(self.deadline.since(BootClock.now()))
+    }
 }

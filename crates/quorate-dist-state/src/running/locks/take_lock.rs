@@ -22,6 +22,13 @@ pub trait LockQueue: Link {
         wait: Duration,
     ) -> impl Future<Output = Result<Turn, LockError>> + Send;
 
+    /// Whether another owner seems to hold the lock `name`, if the link can tell without a request. A wrong answer
+    /// only costs time.
+    #[doc(hidden)]
+    fn seems_held_by_another(&self, _name: &str, _owner: &[u8]) -> bool {
+        false
+    }
+
     /// The error of [`State::lock`](crate::running::State::lock) for a write that certainly had no effect.
     fn lock_error(error: Self::WriteError) -> LockError;
 }

@@ -115,6 +115,13 @@ impl LockImage {
         self.places.get(&(name.clone(), ticket))
     }
 
+    /// The owner that holds the lock `name`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn owner_of(&self, name: &Bytes) -> Option<&Bytes> {
+        first_of(&self.places, name).map(|(_, place)| &place.owner)
+    }
+
     /// The state of `ticket`.
     #[must_use]
     pub fn state_of(&self, name: &Bytes, ticket: FencingToken) -> TicketState {

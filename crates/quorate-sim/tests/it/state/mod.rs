@@ -1,7 +1,9 @@
-//! Collections and reads of the shared state.
+//! Collections, busy locks and reads of the shared state.
 
+mod busy_locks;
 pub(crate) mod collections;
 pub(crate) mod direct_reads;
+mod hot_keys;
 mod readers;
 pub(crate) mod reads_in_the_loop;
 mod session_pool;

@@ -1,14 +1,19 @@
-//! [`Tricky`]: a link that plays one trick on the first compare-and-swap.
+//! [`Tricky`]: a link that plays one trick, mostly on the first compare-and-swap.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{ConsistencyLevel, Unanswered};
-use quorate_dist_state::running::{Link, Pools, TakeLock, TakenLock};
+use quorate_dist_state::running::{Link, LockQueue, Pools, QueuePlace, TakeLock, TakenLock, Turn};
 use quorate_dist_state::{
-    Command, Found, LockError, NotDone, Op, Query, Ran, ReadLevel, Revision, Seen, UnknownOutcome,
+    Command, Found, LockError, LockOp, NotDone, Op, Query, Ran, ReadLevel, Revision, Seen,
+    UnknownOutcome,
 };
+use tokio::time::sleep;
+
+const DELAY: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Trick {
@@ -19,17 +24,42 @@ pub(crate) enum Trick {
     LoseResponseAndExpire,
     SetFirst(&'static str),
     ExpireFirst,
+    DelayReadResponses,
+    /// The first request for a lock after a turn is sent late.
+    DelayJoin,
+    /// It is never sent.
+    LoseJoin,
+    LoseResponseToJoin,
+    /// The first release after a turn is never sent.
+    LoseRelease,
 }
 
 #[derive(Debug, Clone)]
 pub(crate) struct Tricky<L> {
     link: L,
     trick: Arc<Mutex<Option<Trick>>>,
+    has_had_turn: Arc<AtomicBool>,
 }
 
 impl<L> Tricky<L> {
     pub(crate) fn new(link: L, trick: Trick) -> Self {
-        Self { link, trick: Arc::new(Mutex::new(Some(trick))) }
+        Self { link, trick: Arc::new(Mutex::new(Some(trick))), has_had_turn: Arc::default() }
+    }
+
+    fn take_trick(&self) -> Option<Trick> {
+        self.trick.lock().expect("no panic").take()
+    }
+}
+
+impl<L: LockQueue> LockQueue for Tricky<L> {
+    async fn turn(&self, place: &QueuePlace, wait: Duration) -> Result<Turn, LockError> {
+        let turn = self.link.turn(place, wait).await?;
+        self.has_had_turn.fetch_or(matches!(turn, Turn::Holds { .. }), Ordering::Relaxed);
+        Ok(turn)
+    }
+
+    fn lock_error(error: L::WriteError) -> LockError {
+        L::lock_error(error)
     }
 }
 
@@ -46,10 +76,27 @@ impl<L: Link> Link for Tricky<L> {
         wait: Duration,
     ) -> Result<Ran, L::WriteError> {
         let write = |command| self.link.write(command, level, wait);
+        if let Op::Lock(op) = &command.op
+            && self.has_had_turn.load(Ordering::Relaxed)
+        {
+            let is_release = matches!(op, LockOp::ReleaseCall { .. });
+            let is_due = |trick: &mut Trick| is_release == matches!(trick, Trick::LoseRelease);
+            let trick = self.trick.lock().expect("no panic").take_if(is_due);
+            match trick {
+                None => {}
+                Some(Trick::DelayJoin) => sleep(DELAY).await,
+                Some(Trick::LoseResponseToJoin) => {
+                    write(command).await?;
+                    sleep(DELAY).await;
+                    return Err(NotDone::Unknown(UnknownOutcome::ForwardLost).into());
+                }
+                Some(_) => return Err(NotDone::Unknown(UnknownOutcome::ForwardLost).into()),
+            }
+        }
         let Op::CompareAndSwap { key, .. } = command.op.clone() else {
             return write(command).await;
         };
-        let Some(trick) = self.trick.lock().expect("no panic").take() else {
+        let Some(trick) = self.take_trick() else {
             return write(command).await;
         };
         let set =
@@ -62,6 +109,9 @@ impl<L: Link> Link for Tricky<L> {
             Trick::LoseResponseAndExpire => (None, Some(expire)),
             Trick::SetFirst(value) => (Some(set(value)), None),
             Trick::ExpireFirst => (Some(expire), None),
+            _ => {
+                return write(command).await;
+            }
         };
         if let Some(before) = before {
             write(before).await?;
@@ -79,7 +129,12 @@ impl<L: Link> Link for Tricky<L> {
         level: ReadLevel,
         wait: Duration,
     ) -> Result<(Found, Revision), L::ReadError> {
-        self.link.read(query, level, wait).await
+        let found = self.link.read(query, level, wait).await;
+        let trick = *self.trick.lock().expect("no panic");
+        if matches!(trick, Some(Trick::DelayReadResponses)) {
+            sleep(DELAY).await;
+        }
+        found
     }
 
     async fn take_lock(&self, call: TakeLock) -> Result<TakenLock, LockError> {
@@ -112,7 +167,7 @@ impl<L: Link> Link for Tricky<L> {
 
     /// A signal arrives every two seconds.
     fn stop_signal(&self) -> std::io::Result<quorate_core::BoxFuture<'static, ()>> {
-        Ok(Box::pin(tokio::time::sleep(Duration::from_secs(2))))
+        Ok(Box::pin(sleep(Duration::from_secs(2))))
     }
 
     fn pools(&self) -> Option<&Pools> {

@@ -141,6 +141,13 @@ impl LockQueue for Local {
         }
     }
 
+    fn seems_held_by_another(&self, name: &str, owner: &[u8]) -> bool {
+        match &self.0 {
+            Backend::Node(node) => node.seems_held_by_another(name, owner),
+            Backend::Other(_) => false,
+        }
+    }
+
     fn lock_error(error: WriteError) -> LockError {
         Embedded::lock_error(error)
     }

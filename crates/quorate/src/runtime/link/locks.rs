@@ -28,6 +28,13 @@ impl LockQueue for Embedded {
         Ok(turn)
     }
 
+    fn seems_held_by_another(&self, name: &str, owner: &[u8]) -> bool {
+        let locks = self.inner.waits.locks().image();
+        locks
+            .owner_of(&Bytes::copy_from_slice(name.as_bytes()))
+            .is_some_and(|holder| holder != owner)
+    }
+
     fn lock_error(error: WriteError) -> LockError {
         match error {
             WriteError::Failed(failure) => LockError::Failed(failure),

@@ -3,6 +3,8 @@
 //! The waiter takes a place that lasts for [`CLAIM`] at most, and renews it while it waits. The places of all dead
 //! waiters therefore expire during the first unclaimed turn, and together they block the lock only once.
 
+mod shared_call;
+
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -41,6 +43,8 @@ pub(super) struct Waiter<L> {
     ttl: Duration,
     /// The call under which this waiter currently asks for the lock.
     call: CallNumber,
+    /// Whether `call`, if it is an own number, only stands in for the shared call.
+    stands_in: bool,
     began: Instant,
     /// When the caller stops waiting for the lock.
     wait_until: Instant,
@@ -50,6 +54,8 @@ pub(super) struct Waiter<L> {
     places: Vec<QueuePlace>,
     /// Whether a request without a response may have taken a place that is not in `places`.
     in_doubt: bool,
+    /// Whether the shared call may have joined the ticket of its stand-in.
+    may_have_joined: bool,
     /// A place that holds the lock for [`CLAIM`] instead of `ttl`, because it was not extended after its turn.
     unextended: Option<QueuePlace>,
 }
@@ -80,11 +86,13 @@ impl<L: LockQueue> Waiter<L> {
             owner: owner.map_or_else(anonymous, |owner| owner.to_string()).into(),
             ttl,
             call: CallNumber::from_wire(call, is_named),
+            stands_in: false,
             began,
             wait_until: began + wait,
             deadline: began + wait.max(RESPONSE_TIMEOUT_MIN),
             places: Vec::new(),
             in_doubt: false,
+            may_have_joined: false,
             unextended: None,
         }
     }
@@ -101,7 +109,7 @@ impl<L: LockQueue> Waiter<L> {
             return Err(error);
         }
         self.release_places_except(None).await;
-        if self.in_doubt || !self.places.is_empty() {
+        if self.in_doubt || self.may_have_joined || !self.places.is_empty() {
             return Err(self.unknown());
         }
         if error == LockError::TimedOut
@@ -119,36 +127,6 @@ impl<L: LockQueue> Waiter<L> {
     /// Whether other callers may use the same ticket and call number. Then this waiter must never release them.
     const fn is_shared(&self) -> bool {
         matches!(self.call, CallNumber::Shared)
-    }
-
-    /// Takes the lock for the shared call, which must never stand in the queue: it would be unable to leave again,
-    /// because other callers may rely on the same place.
-    async fn wait_for_shared_call(&mut self, caller: &mut Caller) -> Result<TakenLock, LockError> {
-        let first_try = self.try_without_waiting(caller).await;
-        let is_busy = matches!(first_try, Err(LockError::Held { .. } | LockError::TimedOut));
-        let should_wait = is_busy && BootClock.now() < self.wait_until;
-        if !should_wait {
-            return first_try;
-        }
-
-        // Wait under a call number of our own, which we are free to release.
-        self.call = CallNumber::Own(new_call());
-        let taken = self.wait(self.wait_until, caller).await?;
-        // In a cluster before format 4, `wait` has already fallen back to the shared call.
-        if self.is_shared() || caller.is_closed() {
-            return Ok(taken);
-        }
-
-        // The owner now holds the lock, so the shared call can join its ticket at once.
-        self.call = CallNumber::Shared;
-        self.unextended = None;
-        self.try_without_waiting(caller).await
-    }
-
-    /// Takes the lock only if that is possible at once.
-    async fn try_without_waiting(&mut self, caller: &mut Caller) -> Result<TakenLock, LockError> {
-        let already_passed = Instant::ZERO;
-        self.wait(already_passed, caller).await
     }
 
     /// Takes or renews a place and waits for its turn, repeatedly, until `until`.
@@ -199,7 +177,7 @@ impl<L: LockQueue> Waiter<L> {
             if self.call.is_own() { CLAIM } else { Duration::from_millis(LOCK_TTL_MS_MAX) };
         let wait = until.since(sent).min(longest);
         let state = self.state_with_deadline(self.request_deadline());
-        match state.run_on_lock(self.acquire(wait)).await {
+        match state.run_on_lock(self.acquire(self.call, wait)).await {
             Ok(LockReply::Acquired { ticket, holds }) => {
                 let place = self.place(ticket);
                 if !self.is_shared() && !self.places.contains(&place) {
@@ -233,19 +211,19 @@ impl<L: LockQueue> Waiter<L> {
     /// Whether a request for a place is repeated after `error`, if there is time.
     const fn should_retry(&self, error: &LockError) -> bool {
         match error {
-            LockError::Failed(Failure::Stopping | Failure::Rejected(_)) => false,
+            _ if is_final(error) => false,
             // A waiter that has a place keeps waiting during an outage.
-            LockError::Failed(_) => self.in_doubt || self.has_place(),
+            LockError::Failed(_) => self.in_doubt || self.may_have_joined || self.has_place(),
             _ => self.in_doubt,
         }
     }
 
-    fn acquire(&self, wait: Duration) -> LockOp {
+    fn acquire(&self, call: CallNumber, wait: Duration) -> LockOp {
         let name = self.name.clone().into();
         let owner = self.owner.clone();
         let ttl_ms = millis(self.ttl);
         let wait_ms = millis(wait);
-        match self.call {
+        match call {
             CallNumber::Own(call) => LockOp::AcquireCall { name, owner, call, ttl_ms, wait_ms },
             CallNumber::Shared | CallNumber::Unnumbered => {
                 LockOp::Acquire { name, owner, ttl_ms, wait_ms }
@@ -269,6 +247,11 @@ impl<L: LockQueue> Waiter<L> {
             Some(wait) => self.wait_for_lease(&place, Lease::new(wait, sent), until).await?,
         };
         let Some(lease) = lease else { return Ok(None) };
+        // In a cluster before format 4, the waiter has fallen back to the shared call.
+        let is_stand_in = self.stands_in && self.call.is_own();
+        let claimed =
+            if is_stand_in { self.join_shared_call(place).await? } else { Some((place, lease)) };
+        let Some((place, lease)) = claimed else { return Ok(None) };
         let since = match refresh(lease, self.request_deadline(), || self.extend(&place)).await {
             Ok(Some(since)) => since,
             Ok(None) => return Ok(None),
@@ -276,7 +259,7 @@ impl<L: LockQueue> Waiter<L> {
             Err(_) => return Err(LockError::TimedOut),
         };
         let taken = TakenLock { ticket: place.ticket, call: place.call, since, ttl: lease.ttl() };
-        let is_unextended = waits_for.is_some() && lease.since() == Some(since);
+        let is_unextended = waits_for.is_some() && !is_stand_in && lease.since() == Some(since);
         self.unextended = is_unextended.then_some(place);
         Ok(Some(taken))
     }
@@ -393,7 +376,10 @@ impl<L: LockQueue> Waiter<L> {
         if self.in_doubt && !self.is_shared() {
             // Repeating the request is the only way to learn its ticket.
             let acquire = || async {
-                self.state.run_on_lock(self.acquire(Duration::ZERO)).await.map_err(Into::into)
+                self.state
+                    .run_on_lock(self.acquire(self.call, Duration::ZERO))
+                    .await
+                    .map_err(Into::into)
             };
             if let Ok(LockReply::Acquired { ticket, .. }) = repeat(patience, acquire).await {
                 self.places.push(self.place(ticket));
@@ -453,6 +439,11 @@ impl<L: LockQueue> Waiter<L> {
     fn unknown(&self) -> LockError {
         LockError::Unknown { waited: BootClock.now().since(self.began) }
     }
+}
+
+/// Whether repeating a request cannot help after `error`.
+const fn is_final(error: &LockError) -> bool {
+    matches!(error, LockError::Failed(Failure::Stopping | Failure::Rejected(_)))
 }
 
 fn held(owner: &Bytes, expires_in_ms: u64) -> LockError {

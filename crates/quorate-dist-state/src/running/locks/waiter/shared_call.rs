@@ -1,0 +1,102 @@
+//! Takes a lock for the shared call of a named owner.
+//!
+//! That call must never stand in the queue: it would be unable to leave again, because other callers may rely on the same
+//! place. A *stand-in* with a number of its own waits instead. When its turn comes, the shared call joins its ticket, and
+//! the stand-in is released.
+
+use std::time::Duration;
+
+use futures_util::future::join;
+use quorate_core::{BootClock, Clock as _, Instant, Lease, mutant};
+use tokio::time::sleep;
+
+use super::{Caller, RETRY, Waiter, is_final};
+use crate::caller::lock_calls;
+use crate::protocol::lock_error::LockError;
+use crate::protocol::lock_op::DEFAULT_CALL;
+use crate::protocol::reply::LockReply;
+use crate::running::link::{TakenLock, WriteFailure as _};
+use crate::running::locks::call_number::{CallNumber, new_call};
+use crate::running::locks::take_lock::{LockQueue, QueuePlace};
+
+/// The place and lease of the shared call; `None` if it does not hold the lock.
+type Joined = Option<(QueuePlace, Lease)>;
+
+impl<L: LockQueue> Waiter<L> {
+    /// Takes the lock at once if it is free, and otherwise through a stand-in.
+    pub(super) async fn wait_for_shared_call(
+        &mut self,
+        caller: &mut Caller,
+    ) -> Result<TakenLock, LockError> {
+        let seems_busy = self.state.link().seems_held_by_another(&self.name, &self.owner);
+        if !seems_busy || BootClock.now() >= self.wait_until {
+            let already_passed = Instant::ZERO;
+            let first_try = self.wait(already_passed, caller).await;
+            let is_busy = matches!(first_try, Err(LockError::Held { .. } | LockError::TimedOut));
+            if !is_busy || BootClock.now() >= self.wait_until {
+                return first_try;
+            }
+        }
+        self.call = CallNumber::Own(new_call());
+        self.stands_in = true;
+        self.wait(self.wait_until, caller).await
+    }
+
+    /// Lets the shared call join the ticket of its `stand_in`, and releases that. After `None` the waiter must take a
+    /// place again.
+    ///
+    /// Both commands go out together, so that they share a commit. If the release overtakes the join, the lock passes to
+    /// the next waiter. The caller therefore relies only on the response to the join.
+    pub(super) async fn join_shared_call(
+        &mut self,
+        stand_in: QueuePlace,
+    ) -> Result<Joined, LockError> {
+        // The caller may go away during the request.
+        let may_have_joined_before = std::mem::replace(&mut self.may_have_joined, true);
+        let state = self.state_with_deadline(self.release_deadline());
+        let release = lock_calls::release_call(&state, &self.name, stand_in.ticket, stand_in.call);
+        let (mut joined, released) = join(self.request_join(), release).await;
+        if released.is_ok() {
+            self.places.retain(|place| *place != stand_in);
+        }
+        // With a new number, a stand-in that remains counts as a place to give back, and a late release cannot end the
+        // next one.
+        self.call = CallNumber::Own(new_call());
+
+        match joined {
+            Ok(Some(_)) => {}
+            Ok(None) if mutant!("shared-call-trusts-turn") => {
+                let place = QueuePlace { call: DEFAULT_CALL, ..stand_in };
+                joined = Ok(Some((place, Lease::new(self.ttl, BootClock.now()))));
+            }
+            Err(LockError::Unknown { .. }) => joined = self.repeat_join().await,
+            Ok(None) | Err(_) => self.may_have_joined = may_have_joined_before,
+        }
+        joined.or_else(|error| if is_final(&error) { Err(error) } else { Ok(None) })
+    }
+
+    /// Repeats a join whose outcome is unknown, because the owner may hold the lock now without knowing its token.
+    async fn repeat_join(&self) -> Result<Joined, LockError> {
+        loop {
+            sleep(RETRY).await;
+            match self.request_join().await {
+                Err(error) if !is_final(&error) && BootClock.now() < self.deadline => {}
+                joined => return joined,
+            }
+        }
+    }
+
+    async fn request_join(&self) -> Result<Joined, LockError> {
+        let sent = BootClock.now();
+        let state = self.state_with_deadline(self.request_deadline());
+        match state.run_on_lock(self.acquire(CallNumber::Shared, Duration::ZERO)).await {
+            Ok(LockReply::Acquired { ticket, holds: true }) => {
+                let place = QueuePlace { name: self.name.clone(), ticket, call: DEFAULT_CALL };
+                Ok(Some((place, Lease::new(self.ttl, sent))))
+            }
+            Ok(_) => Ok(None),
+            Err(error) if error.unknown_outcome().is_some() => Err(self.unknown()),
+            Err(error) => Err(L::lock_error(error)),
+        }
+    }
+}

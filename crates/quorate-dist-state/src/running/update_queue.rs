@@ -1,0 +1,299 @@
+//! [`UpdateQueues`]: lets the concurrent updates of one key in this process share a read and a commit.
+//!
+//! The updates of a key run in *rounds*. A round begins with one read. Its callers then take turns: each computes its
+//! value from that of its predecessor, sends a swap that expects exactly this input, and passes the turn on without
+//! waiting for the commit. The next round begins when all swaps have ended.
+//!
+//! Each swap is correct by itself, because a change sees nothing but the value. So cancellation, reordering and other
+//! writers only cause retries. A caller that writes nothing has no swap to check its input, and relies on two rules:
+//!
+//! - A round admits only callers that arrived before its read began, so no input is older than the call.
+//! - The result of a predecessor counts only once its swap has succeeded.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use bytes::Bytes;
+use quorate_core::{BootClock, Clock as _, Instant, limit, mutant};
+use tokio::sync::{Mutex, MutexGuard, OwnedMutexGuard};
+use tokio::time::sleep;
+
+use super::update_pace::Pace;
+use crate::protocol::command::Expected;
+use crate::protocol::item::{Item, Revision};
+
+/// The most swaps in a round: a quarter of the session pool, so that a hot key leaves room for other writes.
+const SWAPS_MAX: usize = 256;
+
+/// A round admits no further caller once its new values have this size.
+const BYTES_MAX: usize = 1 << 20;
+
+/// The queues of all keys with an update in progress.
+#[derive(Debug, Default)]
+pub(super) struct UpdateQueues(parking_lot::Mutex<BTreeMap<Bytes, Occupied>>);
+
+#[derive(Debug, Default)]
+struct Occupied {
+    queue: Arc<Queue>,
+    callers: usize,
+}
+
+#[derive(Debug, Default)]
+struct Queue {
+    /// Holding this mutex is having the turn. It serves callers in order.
+    rounds: Mutex<Rounds>,
+    /// First attempts wait here, so that only one of them waits for the turn, and retries get ahead of the others.
+    newcomers: Mutex<()>,
+    /// How often a caller has begun to wait for a turn.
+    arrivals: AtomicU64,
+}
+
+#[derive(Debug, Default)]
+struct Rounds {
+    open: Option<Round>,
+    pace: Pace,
+    /// The next round does not begin before this time.
+    resumes_at: Option<Instant>,
+}
+
+#[derive(Debug)]
+struct Round {
+    /// The arrivals before the read.
+    arrivals: u64,
+    began: Instant,
+    /// The input of the next caller.
+    next: Input,
+    swaps: Vec<Arc<Mutex<Outcome>>>,
+    bytes: usize,
+}
+
+/// The value on which an update runs its change.
+#[derive(Debug, Clone)]
+pub(super) struct Input {
+    value: Option<Bytes>,
+    /// The revision of the key when the round began.
+    base: Revision,
+    source: Source,
+}
+
+#[derive(Debug, Clone)]
+enum Source {
+    Read,
+    /// A predecessor's swap. Its mutex is locked until it has ended.
+    Swap(Arc<Mutex<Outcome>>),
+}
+
+/// How a swap has ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Outcome {
+    Swapped,
+    Conflict,
+    /// It has failed, its result is unknown, or its caller has gone.
+    Other,
+}
+
+impl UpdateQueues {
+    pub(super) fn join(&self, key: &Bytes) -> Place<'_> {
+        let mut queues = self.0.lock();
+        let occupied = queues.entry(key.clone()).or_default();
+        occupied.callers += 1;
+        Place { queues: self, key: key.clone(), queue: Arc::clone(&occupied.queue) }
+    }
+}
+
+/// A caller in the queue of a key, for all of its attempts.
+pub(super) struct Place<'a> {
+    queues: &'a UpdateQueues,
+    key: Bytes,
+    queue: Arc<Queue>,
+}
+
+impl Place<'_> {
+    /// Waits for the turn of a first attempt. Retries go first, because a caller whose swap is bound to fail, such as
+    /// one under a lost lock, would otherwise spoil their next attempt too. It is cancel safe.
+    pub(super) async fn first_turn(&self) -> Turn<'_> {
+        let arrival = self.arrive();
+        let _first_newcomer = self.queue.newcomers.lock().await;
+        loop {
+            let mut rounds = self.queue.rounds.lock().await;
+            if rounds.has_room_for(arrival) {
+                return self.turn(rounds).await;
+            }
+            rounds.end().await;
+        }
+    }
+
+    /// Waits for the turn of a retry, in a later round. It is cancel safe.
+    pub(super) async fn next_turn(&self) -> Turn<'_> {
+        let arrival = self.arrive();
+        let mut rounds = self.queue.rounds.lock().await;
+        if !rounds.has_room_for(arrival) {
+            rounds.end().await;
+        }
+        self.turn(rounds).await
+    }
+
+    fn arrive(&self) -> u64 {
+        self.queue.arrivals.fetch_add(1, Ordering::SeqCst)
+    }
+
+    async fn turn<'a>(&'a self, mut rounds: MutexGuard<'a, Rounds>) -> Turn<'a> {
+        let has_paused = rounds.pause().await;
+        Turn { rounds, arrivals: &self.queue.arrivals, has_paused }
+    }
+
+    pub(super) fn is_alone(&self) -> bool {
+        self.queues.0.lock().get(&self.key).is_none_or(|occupied| occupied.callers == 1)
+    }
+}
+
+impl Drop for Place<'_> {
+    fn drop(&mut self) {
+        let mut queues = self.queues.0.lock();
+        let Some(occupied) = queues.get_mut(&self.key) else { return };
+        occupied.callers -= 1;
+        if occupied.callers == 0 {
+            queues.remove(&self.key);
+        }
+    }
+}
+
+/// The right to add a swap to the open round, or to begin a round. Dropping it passes the turn on.
+pub(super) struct Turn<'a> {
+    rounds: MutexGuard<'a, Rounds>,
+    arrivals: &'a AtomicU64,
+    has_paused: bool,
+}
+
+impl Turn<'_> {
+    /// The input of this caller; `None` if it has to begin a round.
+    pub(super) fn input(&self) -> Option<Input> {
+        self.rounds.open.as_ref().map(|round| round.next.clone())
+    }
+
+    /// Whether the queue has just paused for other processes.
+    pub(super) const fn has_paused(&self) -> bool {
+        self.has_paused
+    }
+
+    /// Begins a round with a linearizable `read`, for all callers that wait by now.
+    pub(super) async fn begin<E>(
+        &mut self,
+        read: impl Future<Output = Result<Option<Item>, E>>,
+    ) -> Result<Input, E> {
+        let began = BootClock.now();
+        let arrivals = self.arrivals.load(Ordering::SeqCst);
+        let item = read.await?;
+        Ok(self.open(arrivals, began, item))
+    }
+
+    /// Begins a round for this caller alone, with the `item` that its last swap has found.
+    pub(super) fn begin_alone(&mut self, item: Option<Item>) -> Input {
+        self.open(0, BootClock.now(), item)
+    }
+
+    fn open(&mut self, arrivals: u64, began: Instant, item: Option<Item>) -> Input {
+        let base = item.as_ref().map_or(Revision::ZERO, |item| item.mod_revision);
+        let input = Input { value: item.map(|item| item.value), base, source: Source::Read };
+        let next = input.clone();
+        self.rounds.open = Some(Round { arrivals, began, next, swaps: Vec::new(), bytes: 0 });
+        input
+    }
+
+    /// Makes `value` the input of the next caller. The round lasts until the result is dropped, which must then say
+    /// how the swap has ended.
+    pub(super) fn add_swap(&mut self, value: &Bytes) -> OwnedMutexGuard<Outcome> {
+        let round = self.rounds.open.as_mut().expect("a caller with an input is in a round");
+        let outcome = Arc::new(Mutex::new(Outcome::Other));
+        round.next.value = Some(value.clone());
+        round.next.source = Source::Swap(Arc::clone(&outcome));
+        round.swaps.push(Arc::clone(&outcome));
+        round.bytes += value.len();
+        outcome.try_lock_owned().expect("nobody else has the turn")
+    }
+}
+
+impl Rounds {
+    /// Whether the caller of `arrival` can join the open round, or begin one.
+    fn has_room_for(&self, arrival: u64) -> bool {
+        self.open.as_ref().is_none_or(|round| round.admits(arrival))
+    }
+
+    /// Waits until all swaps of the open round have ended, and closes it.
+    async fn end(&mut self) {
+        let Some(round) = &self.open else { return };
+        let mut has_won = false;
+        let mut has_conflict = false;
+        for swap in &round.swaps {
+            let outcome = *swap.lock().await;
+            has_won |= outcome == Outcome::Swapped;
+            has_conflict |= outcome == Outcome::Conflict;
+        }
+        let now = BootClock.now();
+        let pause = if has_won {
+            self.pace.won(now.since(round.began))
+        } else if has_conflict {
+            self.pace.lost()
+        } else {
+            None
+        };
+        self.resumes_at = pause.map(|pause| now + pause);
+        self.open = None;
+    }
+
+    /// Waits until the next round may begin. Returns whether there was a pause.
+    async fn pause(&mut self) -> bool {
+        let Some(resumes_at) = self.resumes_at else { return false };
+        sleep(resumes_at.since(BootClock.now())).await;
+        self.resumes_at = None;
+        true
+    }
+}
+
+impl Round {
+    fn admits(&self, arrival: u64) -> bool {
+        let is_in_time = arrival < self.arrivals
+            || (self.swaps.is_empty() && mutant!("update-joins-earlier-read"));
+        let swaps_max = limit("small-sessions", SWAPS_MAX, 3);
+        is_in_time && self.swaps.len() < swaps_max && self.bytes < BYTES_MAX
+    }
+}
+
+impl Input {
+    /// `None` if the key does not exist.
+    pub(super) const fn value(&self) -> Option<&Bytes> {
+        self.value.as_ref()
+    }
+
+    /// The revision of the key when the round began.
+    pub(super) const fn base(&self) -> Revision {
+        self.base
+    }
+
+    /// The condition for a swap that was computed from this input.
+    pub(super) fn expected(&self) -> Expected {
+        match (&self.source, &self.value) {
+            (Source::Swap(_), _) if mutant!("swap-predicts-revision") => {
+                Expected::Revision(self.base.next())
+            }
+            (Source::Swap(_), Some(value)) => Expected::Value(value.clone()),
+            (Source::Read, _) | (_, None) => Expected::Revision(self.base),
+        }
+    }
+
+    /// Whether the key is known to have had this value during the call.
+    pub(super) const fn was_read(&self) -> bool {
+        matches!(self.source, Source::Read)
+    }
+
+    /// Waits until the swap of this value has ended, and returns whether it has succeeded. It is cancel safe.
+    pub(super) async fn is_committed(&self) -> bool {
+        match &self.source {
+            Source::Read => true,
+            Source::Swap(outcome) => {
+                *outcome.lock().await == Outcome::Swapped || mutant!("refusal-trusts-failed-swap")
+            }
+        }
+    }
+}

@@ -1,0 +1,155 @@
+//! A named owner that waits for a lock and gets only a token, as an HTTP client does.
+
+use std::time::Duration;
+
+use quorate::{Command, FencingToken, LockError, Op};
+use quorate_dist_state::running::{Link, LockQueue, State, TakeLock, TakenLock, take_lock};
+use tokio::task::{JoinHandle, JoinSet};
+use tokio::time::sleep;
+
+use super::{assert_found, over_both_links};
+use crate::support::scene::{at, node, note, now, play};
+use crate::support::tricky_link::{Trick, Tricky};
+
+const SECOND: Duration = Duration::from_secs(1);
+const TTL: Duration = Duration::from_secs(30);
+
+async fn next_index(state: &State<impl Link>) -> anyhow::Result<u64> {
+    let op = Op::Set { key: "mark".into(), value: "".into() };
+    Ok(state.write(Command { tag: None, op }).await?.log_id.index.0)
+}
+
+#[test]
+fn a_turn_takes_four_log_entries_and_the_time_of_two_writes() {
+    let notes = play((1, 20), &[], |me| async move {
+        let state = node(&me).await?.state();
+        if me.index() > 0 {
+            return Ok(());
+        }
+        let began = now();
+        for _ in 0..80 {
+            next_index(&state).await?;
+        }
+        let time_of_80_writes = now() - began;
+
+        let take_turns = |owner: usize| {
+            let state = state.clone().owner(format!("owner-{owner}"));
+            async move {
+                for _ in 0..10 {
+                    let token = state.acquire_lock("x", TTL, TTL).await?.expect("its turn comes");
+                    assert!(state.release_lock("x", token).await?);
+                }
+                anyhow::Ok(())
+            }
+        };
+        let first_index = next_index(&state).await?;
+        let began = now();
+        let owners: JoinSet<_> = (0..8).map(take_turns).collect();
+        owners.join_all().await.into_iter().collect::<anyhow::Result<()>>()?;
+        let time_of_80_turns = now() - began;
+        let entries = next_index(&state).await? - first_index;
+        // At first all owners find the lock free, and try it.
+        assert!(entries <= 80 * 4 + 8, "{entries}");
+        assert!(
+            time_of_80_turns * 2 < time_of_80_writes * 5,
+            "{time_of_80_turns}, {time_of_80_writes}"
+        );
+        note(&me, "done");
+        Ok(())
+    });
+    notes.time("done");
+}
+
+/// The owner waits second in the queue, from 3 s on for `wait`. Its turn comes at 4 s, and its link plays `trick`.
+async fn wait_behind_another(
+    state: &State<impl LockQueue>,
+    trick: Trick,
+    wait: Duration,
+) -> anyhow::Result<JoinHandle<Result<TakenLock, LockError>>> {
+    let first = state.lock("x", TTL).await?;
+    tokio::spawn(async move {
+        at(4_000).await;
+        first.release().await
+    });
+    at(3_000).await;
+    let link = Tricky::new(state.link().clone(), trick);
+    let call = TakeLock { name: "x".into(), owner: Some("me".into()), ttl: TTL, wait, call: 0 };
+    let owner = tokio::spawn(async move { take_lock(&link, call).await });
+    at(3_500).await;
+    Ok(owner)
+}
+
+/// Checks that `token` holds the lock, and that its release frees it.
+async fn assert_holds(state: &State<impl Link>, token: FencingToken) -> anyhow::Result<()> {
+    assert_eq!(state.acquire_lock("x", TTL, Duration::ZERO).await?, None);
+    state.release_lock("x", token).await;
+    assert!(state.acquire_lock("x", TTL, SECOND).await?.is_some(), "a stand-in remains");
+    Ok(())
+}
+
+/// A third waiter gets the lock instead of the owner, and holds it for a second.
+async fn lose_the_turn(state: State<impl LockQueue>, trick: Trick) -> anyhow::Result<()> {
+    let owner = wait_behind_another(&state, trick, TTL).await?;
+    let third = state.lock("x", TTL).await?;
+    sleep(SECOND).await;
+    assert!(!owner.is_finished(), "the lock is held twice");
+    third.release().await?;
+    assert_holds(&state, owner.await??.ticket).await
+}
+
+fn let_the_release_overtake() {
+    async fn check(state: State<impl LockQueue>) -> anyhow::Result<()> {
+        lose_the_turn(state, Trick::DelayJoin).await
+    }
+    over_both_links!(&[], check);
+}
+
+#[test]
+fn an_owner_queues_again_if_the_release_of_its_stand_in_overtakes_its_join() {
+    let_the_release_overtake();
+    assert_found("shared-call-trusts-turn", let_the_release_overtake);
+}
+
+#[test]
+fn an_owner_queues_again_if_its_join_is_lost() {
+    async fn check(state: State<impl LockQueue>) -> anyhow::Result<()> {
+        lose_the_turn(state, Trick::LoseJoin).await
+    }
+    over_both_links!(&[], check);
+}
+
+#[test]
+fn an_owner_gets_its_token_if_a_response_or_the_release_is_lost_as_its_wait_ends() {
+    async fn check(state: State<impl LockQueue>, trick: Trick) -> anyhow::Result<()> {
+        let owner = wait_behind_another(&state, trick, Duration::from_millis(1_300)).await?;
+        assert_holds(&state, owner.await??.ticket).await
+    }
+    async fn lose_response(state: State<impl LockQueue>) -> anyhow::Result<()> {
+        check(state, Trick::LoseResponseToJoin).await
+    }
+    async fn lose_release(state: State<impl LockQueue>) -> anyhow::Result<()> {
+        check(state, Trick::LoseRelease).await
+    }
+    over_both_links!(&[], lose_response);
+    over_both_links!(&[], lose_release);
+}
+
+/// A lost join may still arrive, and take the lock.
+#[test]
+fn a_wait_that_ends_after_a_lost_turn_is_unknown_only_if_the_join_was_lost() {
+    async fn error_after(state: State<impl LockQueue>, trick: Trick) -> anyhow::Result<LockError> {
+        let owner = wait_behind_another(&state, trick, 3 * SECOND).await?;
+        let _third = state.lock("x", TTL).await?;
+        Ok(owner.await?.expect_err("the third waiter keeps the lock"))
+    }
+    async fn lost(state: State<impl LockQueue>) -> anyhow::Result<()> {
+        assert!(matches!(error_after(state, Trick::LoseJoin).await?, LockError::Unknown { .. }));
+        Ok(())
+    }
+    async fn refused(state: State<impl LockQueue>) -> anyhow::Result<()> {
+        assert!(matches!(error_after(state, Trick::DelayJoin).await?, LockError::Held { .. }));
+        Ok(())
+    }
+    over_both_links!(&[], lost);
+    over_both_links!(&[], refused);
+}

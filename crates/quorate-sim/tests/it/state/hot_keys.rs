@@ -1,0 +1,294 @@
+//! Many concurrent updates of one key: they share round trips, stay exact, and let other processes in.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use quorate::{ErrorKind, Event};
+use quorate_dist_state::running::{Collection, Link, State};
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+use super::{assert_found, over_both_links};
+use crate::support::scene::{at, client_of, crash, node, note, now, play};
+use crate::support::tricky_link::{Trick, Tricky};
+
+async fn increment(counters: Collection<u32, impl Link>) -> Result<u32, quorate::Error> {
+    counters.update_or_default("a", |n| *n += 1).await
+}
+
+/// Takes one item from the stock, and returns whether there was one.
+async fn buy(stock: &Collection<u32, impl Link>) -> bool {
+    let take = |left: &mut u32| left.checked_sub(1).map(|less| *left = less).ok_or(());
+    stock.try_update("tea", take).await.expect("a response").is_ok()
+}
+
+#[test]
+fn a_burst_of_5_000_succeeds_with_the_default_timeout_and_a_watch_sees_every_value() {
+    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+        let counters = state.collection::<u32>("n/");
+        let mut events = counters.watch();
+        events.next().await.transpose()?;
+        let burst: JoinSet<_> = (0..5_000).map(|_| increment(counters.clone())).collect();
+        for n in 1..=5_000 {
+            assert_eq!(events.next().await.transpose()?, Some(Event::Set("a".to_owned(), n)));
+        }
+        let results: Result<BTreeSet<u32>, _> = burst.join_all().await.into_iter().collect();
+        assert!(results?.into_iter().eq(1..=5_000));
+        Ok(())
+    }
+    over_both_links!(&[], check);
+}
+
+#[test]
+fn callers_in_one_process_need_one_attempt_each_and_share_their_commits() {
+    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+        let counters = state.collection::<u32>("n/");
+        let burst = || {
+            join_all((0..64).map(|_| async {
+                let mut attempts = 0;
+                let add = |n: &mut u32| {
+                    attempts += 1;
+                    *n += 1;
+                };
+                counters.update_or_default("a", add).await.expect("an update");
+                attempts
+            }))
+        };
+        // The first burst opens the sessions.
+        burst().await;
+        let began = now();
+        assert_eq!(burst().await, [1; 64]);
+        // One update takes about 20 ms.
+        assert!(now() - began < 200, "{} ms", now() - began);
+        Ok(())
+    }
+    over_both_links!(&[], check);
+}
+
+/// The leader's process and a follower's keep the key busy, while a client of the third node updates it now and then.
+fn share_a_key() {
+    let notes = play((1, 10), &[], |me| async move {
+        let counters = node(&me).await?.state().collection::<u32>("n/");
+        let keep_updating = |counters: Collection<u32, _>| async move {
+            let mut slowest = 0;
+            while now() < 6_000 {
+                let began = now();
+                increment(counters.clone()).await.expect("an update");
+                slowest = slowest.max(now() - began);
+            }
+            slowest
+        };
+        let slowest = if me.index() < 2 {
+            let callers: JoinSet<_> = (0..8).map(|_| keep_updating(counters.clone())).collect();
+            callers.join_all().await.into_iter().max()
+        } else {
+            let remote = client_of(&me, 1).await?.collection::<u32>("n/");
+            let mut times = Vec::new();
+            while now() < 6_000 {
+                sleep(Duration::from_millis(100)).await;
+                let began = now();
+                increment(remote.clone()).await?;
+                times.push(now() - began);
+            }
+            times.into_iter().max()
+        };
+        assert!(slowest < Some(2_500), "process {} waited {slowest:?} ms", me.index());
+        note(&me, "done");
+        Ok(())
+    });
+    assert_eq!(notes.all("done").len(), 3);
+}
+
+#[test]
+fn no_process_starves_another() {
+    share_a_key();
+    assert_found("winner-never-pauses", share_a_key);
+}
+
+/// Two processes increment a counter, and every fifth caller gives up. The leader crashes meanwhile.
+#[test]
+fn each_result_is_committed_once_under_cancellation_competition_and_a_crash() {
+    let notes = play((1, 12), &[(2_300, crash(0, 100_000))], |me| async move {
+        let counters = node(&me).await?.state().collection::<u32>("n/");
+        if me.index() == 0 || now() > 3_000 {
+            return Ok(());
+        }
+        let call = |number: u64| {
+            let counters = counters.clone();
+            async move {
+                sleep(Duration::from_millis(number * 5)).await;
+                let patience = if number.is_multiple_of(5) { number } else { 10_000 };
+                timeout(Duration::from_millis(patience), increment(counters)).await.ok()
+            }
+        };
+        let callers: JoinSet<_> = (0..100).map(call).collect();
+        for result in callers.join_all().await {
+            match result {
+                Some(count) => note(&me, &count?.to_string()),
+                None => note(&me, "cancelled"),
+            }
+        }
+        at(10_000).await;
+        for _ in 0..counters.get("a").await?.expect("it exists") {
+            note(&me, &format!("counted by {}", me.index()));
+        }
+        Ok(())
+    });
+    let total = notes.all("counted by 1").len();
+    let cancelled = notes.all("cancelled").len();
+    let returned: Vec<usize> =
+        (1..=total).map(|count| notes.all(&count.to_string()).len()).collect();
+    assert!(returned.iter().all(|times| *times <= 1), "an update is lost: {returned:?}");
+    assert_eq!(returned.iter().sum::<usize>() + cancelled, 200);
+    assert!(cancelled > 0 && total <= 200, "{cancelled}, {total}");
+}
+
+/// Another writer gets in just before the first of two swaps.
+fn overtake_a_round() {
+    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+        state.set("n/a", "10").await?;
+        let link = Tricky::new(state.link().clone(), Trick::SetFirst("20"));
+        let counters = State::over(link).collection::<u32>("n/");
+        // The others arrive during the read of this caller, so they share the next round.
+        let look = counters.try_update("a", |_| Err(()));
+        let (_, first, second) =
+            tokio::join!(look, increment(counters.clone()), increment(counters.clone()));
+        assert_eq!(BTreeSet::from([first?, second?]), [21, 22].into());
+        Ok(())
+    }
+    over_both_links!(&[], check);
+}
+
+#[test]
+fn no_swap_of_a_round_overwrites_another_writer() {
+    overtake_a_round();
+    assert_found("swap-predicts-revision", overtake_a_round);
+}
+
+/// Another writer restocks just before the first buyer's swap, so the stock is never zero.
+fn restock_before_the_last_sale() {
+    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+        state.set("n/tea", "1").await?;
+        let link = Tricky::new(state.link().clone(), Trick::SetFirst("5"));
+        let stock = State::over(link).collection::<u32>("n/");
+        // The buyers arrive during the read of this caller, so they share the next round.
+        let look = stock.try_update("tea", |_| Err(()));
+        let (_, first, second) = tokio::join!(look, buy(&stock), buy(&stock));
+        assert_eq!((first, second, stock.get("tea").await?), (true, true, Some(3)));
+        Ok(())
+    }
+    over_both_links!(&[], check);
+}
+
+#[test]
+fn a_refusal_of_a_value_that_was_never_committed_does_not_count() {
+    restock_before_the_last_sale();
+    assert_found("refusal-trusts-failed-swap", restock_before_the_last_sale);
+}
+
+/// The second buyer comes after the restocking, but before the response to the first buyer's read.
+fn restock_during_a_read() {
+    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+        state.set("n/tea", "0").await?;
+        let link = Tricky::new(state.link().clone(), Trick::DelayReadResponses);
+        let stock = State::over(link).collection::<u32>("n/");
+        let restock_and_buy = async {
+            sleep(Duration::from_millis(100)).await;
+            state.set("n/tea", "1").await.expect("a response");
+            buy(&stock).await
+        };
+        assert_eq!(tokio::join!(buy(&stock), restock_and_buy), (false, true));
+        Ok(())
+    }
+    over_both_links!(&[], check);
+}
+
+#[test]
+fn a_refusal_never_rests_on_a_read_from_before_the_call() {
+    restock_during_a_read();
+    assert_found("update-joins-earlier-read", restock_during_a_read);
+}
+
+/// Their swaps are refused, and spoil all later ones of the same round.
+#[test]
+fn a_stream_of_updates_under_a_lost_lock_starves_no_other_caller() {
+    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+        let lock = state.lock("x", Duration::from_secs(30)).await?;
+        let deposed = lock.state().collection::<u32>("n/");
+        // The guard does not learn of this release, so its writes are still sent.
+        state.release_lock("x", lock.token()).await;
+        let mut requests = JoinSet::new();
+        requests.spawn(async move {
+            loop {
+                tokio::spawn(increment(deposed.clone()));
+                sleep(Duration::from_millis(2)).await;
+            }
+        });
+        sleep(Duration::from_millis(100)).await;
+        for count in 1..=5 {
+            assert_eq!(
+                increment(state.clone().within(Duration::from_secs(1)).collection("n/")).await?,
+                count
+            );
+        }
+        Ok(())
+    }
+    over_both_links!(&[], check);
+}
+
+#[test]
+fn a_burst_on_a_sold_out_or_missing_key_writes_nothing() {
+    let notes = play((1, 10), &[], |me| async move {
+        let node = node(&me).await?;
+        if me.index() == 1 {
+            let stock = node.state().collection::<u32>("n/");
+            stock.set("tea", &0).await?;
+            let writes = node.operation_stats().writes.ok;
+            at(3_000).await;
+            assert_eq!(join_all((0..500).map(|_| buy(&stock))).await, [false; 500]);
+            for missing in join_all((0..500).map(|_| stock.update("milk", |_| ()))).await {
+                assert_eq!(missing.map_err(|error| error.kind()), Err(ErrorKind::NotFound));
+            }
+            assert_eq!(node.operation_stats().writes.ok, writes);
+            note(&me, "done");
+        }
+        Ok(())
+    });
+    assert!(notes.time("done") < 3_200, "{notes:?}");
+}
+
+#[test]
+fn large_values_do_not_fill_the_queues_of_the_node() {
+    let notes = play((1, 20), &[], |me| async move {
+        let node = node(&me).await?;
+        if me.index() == 1 {
+            let state = node.state().within(Duration::from_secs(15));
+            let pages = state.collection::<(u32, String)>("p/");
+            pages.set("a", &(0, "x".repeat(600_000))).await?;
+            let writes = node.operation_stats().writes.ok;
+            for updated in join_all((0..8).map(|_| pages.update("a", |page| page.0 += 1))).await {
+                updated?;
+            }
+            // Two swaps fill a round, so one more session is enough.
+            assert!(node.operation_stats().writes.ok - writes <= 8 + 2);
+            note(&me, "done");
+        }
+        Ok(())
+    });
+    notes.time("done");
+}
+
+/// It compiles only if the future does not keep a refusal across an await.
+#[test]
+fn an_update_can_be_spawned_even_if_its_refusal_cannot_be_sent() {
+    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+        let numbers = state.collection::<u32>("n/");
+        numbers.set("a", &1).await?;
+        let refuse = |_: &mut u32| Err(std::rc::Rc::new(()));
+        let refused = async move { matches!(numbers.try_update("a", refuse).await, Ok(Err(_))) };
+        assert!(tokio::spawn(refused).await?);
+        Ok(())
+    }
+    over_both_links!(&[], check);
+}
