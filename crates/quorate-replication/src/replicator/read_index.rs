@@ -6,6 +6,7 @@
 
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
+use std::time::Duration;
 
 use quorate_core::{Instant, Lane, LogIndex, LogView as _, Outbox, buggify, mutant};
 
@@ -17,6 +18,10 @@ use crate::replicator::peer::Peer;
 /// The most rounds under way at once. It bounds the probes per round trip, and further reads share the next round.
 const ROUNDS_MAX: usize = 8;
 
+/// If a quorum has ever responded within this time, rounds don't overlap. The limit is then CPU time rather than the
+/// network, and more rounds with fewer reads each would cost about a tenth of the throughput.
+const NEAR: Duration = Duration::from_micros(500);
+
 #[derive(Debug, Default)]
 pub(crate) struct Reads {
     /// The reads of the next round.
@@ -27,11 +32,14 @@ pub(crate) struct Reads {
     seq: u64,
     /// When the voters that have not confirmed the last round are probed; `None` without a round.
     ask_at: Option<Instant>,
+    /// Whether a round of this term has ended within [`NEAR`].
+    is_quorum_near: bool,
 }
 
-#[derive(Debug, Hash)]
+#[derive(Debug)]
 struct Round {
     seq: u64,
+    began: Instant,
     /// The commit index when the round began: the lowest index that its reads may see.
     index: LogIndex,
     ids: Vec<ReadId>,
@@ -55,24 +63,26 @@ impl Reads {
 
     /// Whether reads wait for a new round, and there is room for one.
     fn wants_round(&self) -> bool {
-        !self.waiting.is_empty() && self.rounds.len() < ROUNDS_MAX
+        let rounds_max = if self.is_quorum_near { 1 } else { ROUNDS_MAX };
+        !self.waiting.is_empty() && self.rounds.len() < rounds_max
     }
 
     /// Begins a round for the waiting reads.
     fn begin(&mut self, index: LogIndex, now: Instant) {
         self.seq += 1;
         let ids = std::mem::take(&mut self.waiting);
-        self.rounds.push_back(Round { seq: self.seq, index, ids });
+        self.rounds.push_back(Round { seq: self.seq, began: now, index, ids });
         self.ask_at = Some(now);
     }
 
     /// Removes the oldest round if a quorum has confirmed its number.
-    fn finish(&mut self, is_confirmed: impl Fn(u64) -> bool) -> Option<Round> {
+    fn finish(&mut self, now: Instant, is_confirmed: impl Fn(u64) -> bool) -> Option<Round> {
         let oldest = self.rounds.front().filter(|round| is_confirmed(round.seq))?.seq;
         if oldest == self.seq {
             self.ask_at = None;
         }
         let mut round = self.rounds.pop_front()?;
+        self.is_quorum_near |= now.since(round.began) < NEAR;
         if mutant!("reply-confirms-later-rounds") {
             round.ids.extend(self.rounds.iter_mut().flat_map(|later| later.ids.drain(..)));
         }
@@ -87,8 +97,11 @@ impl Reads {
 
     /// See [`Replicator::fingerprint`](crate::Replicator::fingerprint).
     pub(crate) fn fingerprint(&self, now: Instant, hasher: &mut impl Hasher) {
-        let Self { waiting, rounds, seq, ask_at } = self;
-        (waiting, rounds, seq, ask_at.map(|ask_at| ask_at.since(now))).hash(hasher);
+        let Self { waiting, rounds, seq, ask_at, is_quorum_near } = self;
+        (waiting, seq, ask_at.map(|ask_at| ask_at.since(now)), is_quorum_near).hash(hasher);
+        for Round { seq, began, index, ids } in rounds {
+            (seq, now.since(*began) < NEAR, index, ids).hash(hasher);
+        }
     }
 
     /// Removes and returns all unanswered reads.
@@ -130,7 +143,7 @@ impl Replicator {
                 *id == self.me || leading.peers.iter().any(confirms)
             })
         };
-        while let Some(round) = leading.reads.finish(is_confirmed) {
+        while let Some(round) = leading.reads.finish(self.now, is_confirmed) {
             for id in round.ids {
                 out.push(Output::ReadAt { id, index: round.index });
             }

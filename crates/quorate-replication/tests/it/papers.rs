@@ -87,6 +87,7 @@ fn up_to_eight_rounds_overlap_and_a_reply_confirms_none_after_its_own() {
         assert!(a.read(number).ends_with(&format!("-> c (urgent) t1 probe {number}\n")));
     }
     assert_eq!(a.read(9) + &a.read(10), "");
+    a.after(1);
 
     let reads = |text: &str| -> Vec<String> {
         text.lines().filter(|line| line.starts_with("read")).map(str::to_owned).collect()
@@ -96,6 +97,10 @@ fn up_to_eight_rounds_overlap_and_a_reply_confirms_none_after_its_own() {
     assert!(confirmed.ends_with("probe 9\n"), "{confirmed}");
     assert!(reads(&a.receive("b", reply(1))).is_empty());
     assert_eq!(reads(&a.receive("b", reply(9))).len(), 8);
+
+    // Round 9 took no time, so from now on the rounds don't overlap.
+    assert!(a.read(11).ends_with("probe 10\n"));
+    assert_eq!(a.read(12), "");
 }
 
 /// Ongaro 2014, section 10.2.1: the leader writes to its disk in parallel with its followers, and
