@@ -2,16 +2,20 @@
 
 Usage: python3 xtask/bench/python/production.py COMMAND...
 
-The command runs in a network namespace of its own, where every packet to 127.0.0.1 passes through this script. strace
-delays each fsync and fdatasync. Both work for any program, so all compared systems get the same delays. Needs Linux,
-iproute2, strace, user namespaces, and access to /dev/net/tun.
+The command runs in a network namespace of its own, where every packet to 127.0.0.1 passes through this script. A seccomp
+filter makes each fsync and fdatasync wait for the script too, and leaves all other system calls alone. Both work for any
+program, so all compared systems get the same delays. Needs Linux 5.19 on x86-64 or AArch64, iproute2, user namespaces, and
+access to /dev/net/tun.
 """
 
 from __future__ import annotations
 
 import collections
+import contextlib
+import ctypes
 import fcntl
 import os
+import platform
 import select
 import shutil
 import struct
@@ -20,13 +24,29 @@ import sys
 import threading
 import time
 from pathlib import Path
+from typing import Callable, NamedTuple
 
 # Less than the goals, because the delays themselves take time. `cargo xtask bench state` prints the real figures.
-ONE_WAY_SECONDS = 0.000_4
-SYNC_MICROSECONDS = 1_750
+ONE_WAY_SECONDS = 0.000_33
+SYNC_SECONDS = 0.001_6
 
 INSIDE = "--inside"
 TUNSETIFF, IFF_TUN, IFF_NO_PI = 0x400454CA, 0x0001, 0x1000
+
+# See seccomp(2) and seccomp_unotify(2).
+BPF_LOAD, BPF_JUMP_IF_EQUAL, BPF_RETURN = 0x20, 0x15, 0x06
+RET_ALLOW, RET_USER_NOTIF = 0x7FFF0000, 0x7FC00000
+SET_MODE_FILTER, NEW_LISTENER, WAIT_KILLABLE_RECV = 1, 1 << 3, 1 << 5
+NOTIF_RECV, NOTIF_SEND, NOTIF_BYTES, NOTIF_CONTINUE = 0xC0502100, 0xC0182101, 80, 1
+
+
+class SystemCalls(NamedTuple):
+    seccomp: int
+    fsync: int
+    fdatasync: int
+
+
+SYSTEM_CALLS = {"x86_64": SystemCalls(317, 74, 75), "aarch64": SystemCalls(277, 82, 83)}
 
 
 def open_detour() -> int:
@@ -48,33 +68,78 @@ def open_detour() -> int:
     return device
 
 
-def delay_packets(device: int) -> None:
-    """Writes each packet back after the delay."""
+def intercept_syncs(calls: SystemCalls) -> int:
+    """Makes the syncs of this thread and its children wait for a response on the returned descriptor."""
+    instructions = [
+        (BPF_LOAD, 0, 0, 0),  # The number of the system call.
+        (BPF_JUMP_IF_EQUAL, 2, 0, calls.fsync),
+        (BPF_JUMP_IF_EQUAL, 1, 0, calls.fdatasync),
+        (BPF_RETURN, 0, 0, RET_ALLOW),
+        (BPF_RETURN, 0, 0, RET_USER_NOTIF),
+    ]
+    code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *one) for one in instructions))
+    program = struct.pack("HP", len(instructions), ctypes.addressof(code))
+    libc = ctypes.CDLL(None, use_errno=True)
+    flags = NEW_LISTENER | WAIT_KILLABLE_RECV
+    listener: int = libc.syscall(calls.seccomp, SET_MODE_FILTER, flags, program)
+    if listener < 0:
+        sys.exit(f"cannot install the seccomp filter: {os.strerror(ctypes.get_errno())}")
+    return listener
+
+
+def delay(
+    source: int, seconds: float, take: Callable[[], bytes], release: Callable[[bytes], object]
+) -> None:
+    """Takes each item that arrives at `source`, and releases it after the delay."""
     waiting: collections.deque[tuple[float, bytes]] = collections.deque()
     while True:
         timeout = max(0.0, waiting[0][0] - time.monotonic()) if waiting else None
-        if select.select([device], [], [], timeout)[0]:
-            waiting.append((time.monotonic() + ONE_WAY_SECONDS, os.read(device, 1 << 16)))
-        while waiting and waiting[0][0] <= time.monotonic():
-            os.write(device, waiting.popleft()[1])
+        is_readable = select.select([source], [], [], timeout)[0]
+        # A sync disappears if its process is killed.
+        with contextlib.suppress(FileNotFoundError):
+            if is_readable:
+                waiting.append((time.monotonic() + seconds, take()))
+            while waiting and waiting[0][0] <= time.monotonic():
+                release(waiting.popleft()[1])
+
+
+def delay_packets(device: int) -> None:
+    def take() -> bytes:
+        return os.read(device, 1 << 16)
+
+    def release(packet: bytes) -> None:
+        os.write(device, packet)
+
+    delay(device, ONE_WAY_SECONDS, take, release)
+
+
+def delay_syncs(listener: int) -> None:
+    def take() -> bytes:
+        return fcntl.ioctl(listener, NOTIF_RECV, bytes(NOTIF_BYTES))
+
+    def release(notification: bytes) -> None:
+        (sync_id,) = struct.unpack_from("Q", notification)
+        fcntl.ioctl(listener, NOTIF_SEND, struct.pack("QqiI", sync_id, 0, 0, NOTIF_CONTINUE))
+
+    delay(listener, SYNC_SECONDS, take, release)
 
 
 def main(arguments: list[str]) -> int:
     if not arguments or arguments[0] in ("-h", "--help"):
         sys.exit(__doc__)
-    if missing := [program for program in ("unshare", "ip", "strace") if not shutil.which(program)]:
+    if missing := [program for program in ("unshare", "ip") if not shutil.which(program)]:
         sys.exit(f"install {', '.join(missing)} first")
+    calls = SYSTEM_CALLS.get(platform.machine())
+    if calls is None:
+        sys.exit(f"add the system call numbers of {platform.machine()} to SYSTEM_CALLS first")
     if arguments[0] != INSIDE:
         os.execvp(
             "unshare",
             ["unshare", "--map-root-user", "--net", sys.executable, __file__, INSIDE, *arguments],
         )
     threading.Thread(target=delay_packets, args=(open_detour(),), daemon=True).start()
-    calls = "fsync,fdatasync"
-    strace = ["strace", "-f", "-qq", "--seccomp-bpf", "-o", os.devnull, f"--trace={calls}"]
-    return subprocess.call(
-        [*strace, f"--inject={calls}:delay_exit={SYNC_MICROSECONDS}", *arguments[1:]]
-    )
+    threading.Thread(target=delay_syncs, args=(intercept_syncs(calls),), daemon=True).start()
+    return subprocess.call(arguments[1:])
 
 
 if __name__ == "__main__":
