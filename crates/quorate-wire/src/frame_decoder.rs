@@ -11,6 +11,10 @@ use crate::versions::{HANDSHAKE_VERSION, Versions};
 /// The buffer size that [`FrameDecoder::space`] reserves for a read. Most reads are smaller.
 const READ_BYTES: usize = 64 << 10;
 
+/// With less free space than this, a read gets a new buffer. Frames share their buffer, so it often can't be reused, and
+/// reserving the full size for every read would allocate one for each small frame.
+const READ_BYTES_MIN: usize = 16 << 10;
+
 /// Decodes the byte stream of a connection into frames.
 ///
 /// At first, only handshake frames of at most 4 KiB are allowed, and if enabled also
@@ -102,7 +106,9 @@ impl FrameDecoder {
     /// complete frames out first: if the buffer is full, a read returns zero bytes, as at the end of the stream.
     pub fn space(&mut self) -> Space<&mut BytesMut> {
         let room = self.room();
-        self.buffer.reserve(room.min(READ_BYTES));
+        if self.buffer.capacity() - self.buffer.len() < READ_BYTES_MIN {
+            self.buffer.reserve(room.min(READ_BYTES));
+        }
         (&mut self.buffer).limit(room)
     }
 

@@ -120,6 +120,19 @@ fn a_socket_can_read_directly_into_the_decoder() {
 }
 
 #[test]
+fn small_frames_of_separate_reads_share_a_buffer() {
+    use bytes::BufMut;
+    let mut decoder = FrameDecoder::new(ClusterId(7));
+    decoder.open(Versions::SUPPORTED.max);
+    let bytes = framed(FrameKind::Message, ClusterId(7));
+    let [first, second] = [(); 2].map(|()| {
+        decoder.space().put_slice(&bytes);
+        decoder.next_frame().unwrap().unwrap()
+    });
+    assert_eq!(first.body.as_ptr().wrapping_add(bytes.len()), second.body.as_ptr());
+}
+
+#[test]
 fn two_nodes_of_a_cluster_accept_each_other() {
     let a = hello("a");
     let b = hello("b");
