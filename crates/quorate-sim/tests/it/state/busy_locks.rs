@@ -8,7 +8,7 @@ use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::sleep;
 
 use super::{assert_found, over_both_links};
-use crate::support::scene::{at, node, note, now, play};
+use crate::support::scene::{at, client_of, crash, node, note, now, play};
 use crate::support::tricky_link::{Trick, Tricky};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -97,11 +97,24 @@ async fn lose_the_turn(state: State<impl LockQueue>, trick: Trick) -> anyhow::Re
     assert_holds(&state, owner.await??.ticket).await
 }
 
+/// Runs `check` on a follower's node. Only a node sends the join and the release together.
+fn on_a_node<F>(check: fn(quorate::State) -> F)
+where
+    F: Future<Output = anyhow::Result<()>> + Send + 'static,
+{
+    let notes = play((1, 40), &[], move |me| async move {
+        let node = node(&me).await?;
+        if me.index() == 1 {
+            check(node.state()).await?;
+            note(&me, "done");
+        }
+        Ok(())
+    });
+    notes.time("done");
+}
+
 fn let_the_release_overtake() {
-    async fn check(state: State<impl LockQueue>) -> anyhow::Result<()> {
-        lose_the_turn(state, Trick::DelayJoin).await
-    }
-    over_both_links!(&[], check);
+    on_a_node(|state| lose_the_turn(state, Trick::DelayJoin));
 }
 
 #[test]
@@ -112,10 +125,63 @@ fn an_owner_queues_again_if_the_release_of_its_stand_in_overtakes_its_join() {
 
 #[test]
 fn an_owner_queues_again_if_its_join_is_lost() {
-    async fn check(state: State<impl LockQueue>) -> anyhow::Result<()> {
-        lose_the_turn(state, Trick::LoseJoin).await
+    on_a_node(|state| lose_the_turn(state, Trick::LoseJoin));
+}
+
+/// In an election, a client resends each command after a random pause.
+fn delay_the_join_of_a_client() {
+    let notes = play((1, 40), &[], |me| async move {
+        let _node = node(&me).await?;
+        if me.index() == 1 {
+            let state = client_of(&me, 2).await?;
+            let owner = wait_behind_another(&state, Trick::DelayJoin, TTL).await?;
+            let third = state.acquire_lock("x", TTL, 3 * SECOND).await?;
+            assert_eq!(third, None, "the owner has lost its turn");
+            assert_holds(&state, owner.await??.ticket).await?;
+            note(&me, "done");
+        }
+        Ok(())
+    });
+    notes.time("done");
+}
+
+#[test]
+fn a_client_keeps_its_turn_if_its_join_is_late() {
+    delay_the_join_of_a_client();
+    assert_found("client-releases-with-join", delay_the_join_of_a_client);
+}
+
+/// The leader crashes at various moments of the first hand-over.
+#[test]
+fn owners_keep_their_order_through_an_election() {
+    async fn queue_up(state: State<impl LockQueue>) -> anyhow::Result<()> {
+        let first = state.lock("x", TTL).await?;
+        let take_turn = |number: u64| {
+            let state = state.clone().owner(format!("owner-{number}"));
+            async move {
+                at(3_000 + number * 100).await;
+                let token = state.acquire_lock("x", TTL, TTL).await?.expect("its turn comes");
+                let acquired_at = now();
+                // The crash may swallow a release.
+                while !matches!(state.extend_lock("x", token).await, Ok(false)) {
+                    state.release_lock("x", token).await;
+                }
+                anyhow::Ok(acquired_at)
+            }
+        };
+        let owners = [0, 1, 2].map(|number| tokio::spawn(take_turn(number)));
+        at(4_000).await;
+        drop(first);
+        let mut times = Vec::new();
+        for owner in owners {
+            times.push(owner.await??);
+        }
+        assert!(times.is_sorted(), "{times:?}");
+        Ok(())
     }
-    over_both_links!(&[], check);
+    for millis in (4_004..4_040).step_by(4) {
+        over_both_links!(&[(millis, crash(0, 100_000))], queue_up);
+    }
 }
 
 #[test]
@@ -150,6 +216,6 @@ fn a_wait_that_ends_after_a_lost_turn_is_unknown_only_if_the_join_was_lost() {
         assert!(matches!(error_after(state, Trick::DelayJoin).await?, LockError::Held { .. }));
         Ok(())
     }
-    over_both_links!(&[], lost);
-    over_both_links!(&[], refused);
+    on_a_node(lost);
+    on_a_node(refused);
 }

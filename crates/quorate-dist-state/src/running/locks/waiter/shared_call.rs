@@ -44,19 +44,14 @@ impl<L: LockQueue> Waiter<L> {
 
     /// Lets the shared call join the ticket of its `stand_in`, and releases that. After `None` the waiter must take a
     /// place again.
-    ///
-    /// Both commands go out together, so that they share a commit. If the release overtakes the join, the lock passes to
-    /// the next waiter. The caller therefore relies only on the response to the join.
     pub(super) async fn join_shared_call(
         &mut self,
         stand_in: QueuePlace,
     ) -> Result<Joined, LockError> {
         // The caller may go away during the request.
         let may_have_joined_before = std::mem::replace(&mut self.may_have_joined, true);
-        let state = self.state_with_deadline(self.release_deadline());
-        let release = lock_calls::release_call(&state, &self.name, stand_in.ticket, stand_in.call);
-        let (mut joined, released) = join(self.request_join(), release).await;
-        if released.is_ok() {
+        let (mut joined, is_released) = self.join_and_release(&stand_in).await;
+        if is_released {
             self.places.retain(|place| *place != stand_in);
         }
         // With a new number, a stand-in that remains counts as a place to give back, and a late release cannot end the
@@ -73,6 +68,25 @@ impl<L: LockQueue> Waiter<L> {
             Ok(None) | Err(_) => self.may_have_joined = may_have_joined_before,
         }
         joined.or_else(|error| if is_final(&error) { Err(error) } else { Ok(None) })
+    }
+
+    /// Sends the join and the release of the `stand_in`. Returns the join's result, and whether the release has succeeded.
+    ///
+    /// The commands go out together, so that they share a commit. If the release overtakes the join, the lock passes to
+    /// the next waiter, so the caller relies only on the response to the join. A link that resends each command by itself
+    /// would often reorder them in an election, and therefore waits for that response first.
+    async fn join_and_release(&self, stand_in: &QueuePlace) -> (Result<Joined, LockError>, bool) {
+        let release = async {
+            let state = self.state_with_deadline(self.release_deadline());
+            let QueuePlace { name, ticket, call } = stand_in;
+            lock_calls::release_call(&state, name, *ticket, *call).await.is_ok()
+        };
+        if !self.state.link().resends_writes() || mutant!("client-releases-with-join") {
+            return join(self.request_join(), release).await;
+        }
+        let joined = self.request_join().await;
+        let is_released = joined.is_ok() && release.await;
+        (joined, is_released)
     }
 
     /// Repeats a join whose outcome is unknown, because the owner may hold the lock now without knowing its token.
