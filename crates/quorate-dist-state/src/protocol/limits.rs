@@ -17,6 +17,9 @@ pub const TXN_MAX: usize = 128;
 /// The largest size of all keys and values in a transaction.
 pub const TXN_BYTES_MAX: u64 = 2 << 20;
 
+/// The default of [`Limits::value_bytes_max`].
+pub(crate) const VALUE_BYTES_MAX: usize = 1 << 20;
+
 /// The largest number of sessions in one [`Op::ExpireSessions`].
 pub const EXPIRE_MAX: usize = 1_024;
 
@@ -69,7 +72,7 @@ impl Default for Limits {
     fn default() -> Self {
         Self {
             key_bytes_max: 4 << 10,
-            value_bytes_max: 1 << 20,
+            value_bytes_max: VALUE_BYTES_MAX as u64,
             sessions_max: limit("small-sessions", 100_000, 64),
             session_ttl_ms_min: 1_000,
             session_ttl_ms_max: 24 * 60 * 60 * 1_000,

@@ -77,6 +77,10 @@ pub(super) struct Loan {
 }
 
 impl Loan {
+    pub(super) const fn is_open(&self) -> bool {
+        self.session.is_some()
+    }
+
     /// The tag for the next write; `None` if the borrower must first open a session.
     pub(super) fn next_tag(&mut self) -> Option<Tag> {
         let session = self.session.as_mut()?;

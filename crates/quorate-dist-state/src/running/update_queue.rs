@@ -2,7 +2,8 @@
 //!
 //! The updates of a key run in *rounds*. A round begins with one read. Its callers then take turns: each computes its
 //! value from that of its predecessor, sends a swap that expects exactly this input, and passes the turn on without
-//! waiting for the commit. The next round begins when all swaps have ended.
+//! waiting for the commit. A swap that has to wait for a session holds back its successors, so that all leave in order.
+//! The next round begins when all swaps have ended.
 //!
 //! Each swap is correct by itself, because a change sees nothing but the value. So cancellation, reordering and other
 //! writers only cause retries. A caller that writes nothing has no swap to check its input, and relies on two rules:
@@ -22,12 +23,13 @@ use tokio::time::sleep;
 use super::update_pace::Pace;
 use crate::protocol::command::Expected;
 use crate::protocol::item::{Item, Revision};
+use crate::protocol::limits::VALUE_BYTES_MAX;
 
 /// The most swaps in a round: a quarter of the session pool, so that a hot key leaves room for other writes.
 const SWAPS_MAX: usize = 256;
 
-/// A round admits no further caller once its new values have this size.
-const BYTES_MAX: usize = 1 << 20;
+/// A round admits no further caller once its new values have this size. So nobody builds on a value that is too large.
+const BYTES_MAX: usize = VALUE_BYTES_MAX;
 
 /// The queues of all keys with an update in progress.
 #[derive(Debug, Default)]
@@ -80,8 +82,19 @@ pub(super) struct Input {
 #[derive(Debug, Clone)]
 enum Source {
     Read,
-    /// A predecessor's swap. Its mutex is locked until it has ended.
-    Swap(Arc<Mutex<Outcome>>),
+    /// A predecessor's swap. A [`PendingSwap`] holds both mutexes.
+    Swap {
+        unsent: Arc<Mutex<()>>,
+        outcome: Arc<Mutex<Outcome>>,
+    },
+}
+
+/// A swap that others may wait for.
+pub(super) struct PendingSwap {
+    /// The successor is sent once this is dropped.
+    pub(super) unsent: OwnedMutexGuard<()>,
+    /// The round lasts until this is dropped. It must then say how the swap has ended.
+    pub(super) outcome: OwnedMutexGuard<Outcome>,
 }
 
 /// How a swap has ended.
@@ -201,16 +214,20 @@ impl Turn<'_> {
         input
     }
 
-    /// Makes `value` the input of the next caller. The round lasts until the result is dropped, which must then say
-    /// how the swap has ended.
-    pub(super) fn add_swap(&mut self, value: &Bytes) -> OwnedMutexGuard<Outcome> {
+    /// Makes `value` the input of the next caller.
+    pub(super) fn add_swap(&mut self, value: &Bytes) -> PendingSwap {
         let round = self.rounds.open.as_mut().expect("a caller with an input is in a round");
+        let unsent = Arc::new(Mutex::new(()));
         let outcome = Arc::new(Mutex::new(Outcome::Other));
         round.next.value = Some(value.clone());
-        round.next.source = Source::Swap(Arc::clone(&outcome));
+        round.next.source =
+            Source::Swap { unsent: Arc::clone(&unsent), outcome: Arc::clone(&outcome) };
         round.swaps.push(Arc::clone(&outcome));
         round.bytes += value.len();
-        outcome.try_lock_owned().expect("nobody else has the turn")
+        PendingSwap {
+            unsent: unsent.try_lock_owned().expect("nobody else has the turn"),
+            outcome: outcome.try_lock_owned().expect("nobody else has the turn"),
+        }
     }
 }
 
@@ -274,10 +291,10 @@ impl Input {
     /// The condition for a swap that was computed from this input.
     pub(super) fn expected(&self) -> Expected {
         match (&self.source, &self.value) {
-            (Source::Swap(_), _) if mutant!("swap-predicts-revision") => {
+            (Source::Swap { .. }, _) if mutant!("swap-predicts-revision") => {
                 Expected::Revision(self.base.next())
             }
-            (Source::Swap(_), Some(value)) => Expected::Value(value.clone()),
+            (Source::Swap { .. }, Some(value)) => Expected::Value(value.clone()),
             (Source::Read, _) | (_, None) => Expected::Revision(self.base),
         }
     }
@@ -287,11 +304,18 @@ impl Input {
         matches!(self.source, Source::Read)
     }
 
+    /// Waits until the swap of this value is on its way, or never will be. It is cancel safe.
+    pub(super) async fn sent(&self) {
+        if let Source::Swap { unsent, .. } = &self.source {
+            drop(unsent.lock().await);
+        }
+    }
+
     /// Waits until the swap of this value has ended, and returns whether it has succeeded. It is cancel safe.
     pub(super) async fn is_committed(&self) -> bool {
         match &self.source {
             Source::Read => true,
-            Source::Swap(outcome) => {
+            Source::Swap { outcome, .. } => {
                 *outcome.lock().await == Outcome::Swapped || mutant!("refusal-trusts-failed-swap")
             }
         }

@@ -8,6 +8,7 @@ use tracing::field::Empty;
 use tracing::{Instrument as _, Span};
 
 use super::link::{Link, WriteFailure};
+use super::session_pool::Loan;
 use super::{State, unexpected};
 use crate::caller::into_key::IntoKey;
 use crate::protocol::answer::NotDone;
@@ -49,9 +50,18 @@ impl<L: Link> State<L> {
     /// Runs a command; the other writes are built on it.
     #[doc(hidden)]
     pub async fn write(&self, command: Command) -> Result<Ran, L::WriteError> {
-        let refused = |why| L::WriteError::from(NotDone::Failed(Failure::Rejected(why)));
-        command.op.check_reserved().map_err(refused)?;
+        check_reserved(&command.op)?;
         self.write_any(command).await
+    }
+
+    /// Like [`write`](Self::write) with retries, for a caller that has already borrowed an open session. The first poll
+    /// hands `op` to the link.
+    pub(super) async fn write_with(&self, loan: Loan, op: Op) -> Result<Ran, L::WriteError> {
+        check_reserved(&op)?;
+        let span = write_span(&op);
+        let ran = self.write_in_session(Some(loan), op, &span).instrument(span.clone()).await;
+        record_outcome(&span, &ran);
+        ran
     }
 
     pub(super) async fn run(&self, op: Op) -> Result<Reply, L::WriteError> {
@@ -68,7 +78,7 @@ impl<L: Link> State<L> {
                 Op::Set { .. } | Op::Delete { .. } | Op::CompareAndSwap { .. } | Op::Txn { .. }
             );
         let ran = if is_retried {
-            self.write_in_session(command.op, &span).instrument(span.clone()).await
+            self.write_in_session(None, command.op, &span).instrument(span.clone()).await
         } else {
             self.write_once(command, self.wait).instrument(span.clone()).await
         };
@@ -91,6 +101,10 @@ impl<L: Link> State<L> {
         }
         Ok(ran)
     }
+}
+
+fn check_reserved(op: &Op) -> Result<(), NotDone> {
+    op.check_reserved().map_err(|why| NotDone::Failed(Failure::Rejected(why)))
 }
 
 pub(super) fn write_span(op: &Op) -> Span {

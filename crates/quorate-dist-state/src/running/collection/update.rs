@@ -9,6 +9,7 @@ use bytes::Bytes;
 use quorate_core::{BootClock, Clock as _, Instant, mutant};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tokio::task::coop::unconstrained;
 use tokio::time::timeout;
 use tracing::field::Empty;
 use tracing::{Instrument as _, Span};
@@ -17,9 +18,11 @@ use super::unknown_fields::{Versions, with_unknown_fields};
 use super::{Collection, decode, encode};
 use crate::protocol::command::Op;
 use crate::protocol::item::Item;
+use crate::protocol::limits::VALUE_BYTES_MAX;
 use crate::protocol::reply::Reply;
 use crate::running::error::{Error, ErrorKind};
 use crate::running::link::Link;
+use crate::running::session_pool::Loan;
 use crate::running::sessions::retries::has_session_ended;
 use crate::running::update_queue::{Input, Outcome, Place, Turn};
 use crate::running::{State, unexpected};
@@ -27,9 +30,9 @@ use crate::running::{State, unexpected};
 impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collection<T, L> {
     /// Changes the value of `key` atomically, and returns the new value.
     ///
-    /// `change` may run several times, even on a value that is never committed, so it should have no side effects. `Ok`
-    /// means that exactly one of its results was committed, [`Unknown`](ErrorKind::Unknown) at most one, and any other
-    /// error none.
+    /// `change` may run several times, even on a value that is never committed. So it should have no side effects, and
+    /// should not panic on an unexpected value; [`try_update`](Self::try_update) lets it refuse instead. `Ok` means that
+    /// exactly one of its results was committed, [`Unknown`](ErrorKind::Unknown) at most one, and any other error none.
     ///
     /// Concurrent updates of one key in a process share their round trips, but each gets a revision of its own.
     ///
@@ -198,16 +201,18 @@ impl<L: Link> Update<'_, L> {
             attempts += 1;
             span.record("attempts", attempts);
             let changed = match compute(attempt.input.value()) {
-                Ok(Ok(changed)) => Some(changed),
+                Ok(Ok(changed)) if attempt.is_input_committed() => Some(changed),
                 Ok(Err(refusal)) if attempt.is_input_committed() => return Ok(Err(refusal)),
                 Err(error) if attempt.is_input_committed() => return Err(error),
-                // The change runs again once its input is committed. Keeping the refusal would require `E: Send`.
-                Ok(Err(_)) | Err(_) => None,
+                Ok(Ok((value, new))) if new.len() <= VALUE_BYTES_MAX => Some((value, new)),
+                // A refusal, an error or a value that is too large may only be due to the input. The change runs again
+                // once that is committed, because keeping a refusal would require `E: Send`.
+                _ => None,
             };
             attempt = match changed {
                 Some((value, new)) => match self.write(attempt, new).await? {
                     Swap::Done => return Ok(Ok(value)),
-                    conflict @ Swap::Conflict(_) => self.retry(Some(conflict)).await?,
+                    Swap::Conflict(newer) => self.retry_after_conflict(newer).await?,
                 },
                 None => self.await_commit_of_input(attempt).await?,
             };
@@ -219,21 +224,20 @@ impl<L: Link> Update<'_, L> {
         self.attempt_in(turn).await
     }
 
-    /// `last` is the swap of the previous attempt, if it had one.
-    async fn retry(&self, last: Option<Swap>) -> Result<Attempt<'_>, Error> {
-        if self.patience().is_zero() {
-            return Err(ErrorKind::Contended.into());
-        }
-        let mut turn = self.wait_for_others(self.place.next_turn()).await?;
-        // A conflict returns the current item, which saves a lone caller a read.
-        if let Some(Swap::Conflict(newer)) = last
-            && turn.input().is_none()
-            && !turn.has_paused()
-            && self.place.is_alone()
-        {
+    /// The `newer` item that the conflict has returned saves a lone caller a read.
+    async fn retry_after_conflict(&self, newer: Option<Item>) -> Result<Attempt<'_>, Error> {
+        let mut turn = self.next_turn().await?;
+        if turn.input().is_none() && !turn.has_paused() && self.place.is_alone() {
             return Ok(Attempt { input: turn.begin_alone(newer), turn: Some(turn) });
         }
         self.attempt_in(turn).await
+    }
+
+    async fn next_turn(&self) -> Result<Turn<'_>, Error> {
+        if self.patience().is_zero() {
+            return Err(ErrorKind::Contended.into());
+        }
+        self.wait_for_others(self.place.next_turn()).await
     }
 
     /// Joins the open round, or begins one.
@@ -250,24 +254,23 @@ impl<L: Link> Update<'_, L> {
         let Attempt { input, turn } = attempt;
         drop(turn);
         if self.wait_for_others(input.is_committed()).await? {
-            Ok(Attempt { input, turn: None })
-        } else {
-            self.retry(None).await
+            return Ok(Attempt { input, turn: None });
         }
+        let turn = self.next_turn().await?;
+        self.attempt_in(turn).await
     }
 
-    /// Sends the swap, passes the turn on, and waits for the result.
+    /// Passes the turn on, sends the swap behind that of the predecessor, and waits for the result.
     async fn write(&self, attempt: Attempt<'_>, new: Bytes) -> Result<Swap, Error> {
         let Attempt { input, mut turn } = attempt;
-        let outcome = turn.as_mut().map(|turn| turn.add_swap(&new));
-        let mut swap = pin!(self.swap(&input, new));
-        let swapped = poll_fn(|context| {
-            // The first poll hands the swap to the link, so that it is ahead of the next caller's.
-            let poll = swap.as_mut().poll(context);
-            turn = None;
-            poll
-        })
-        .await?;
+        let pending = turn.as_mut().map(|turn| turn.add_swap(&new));
+        let (unsent, outcome) = pending.map(|swap| (swap.unsent, swap.outcome)).unzip();
+        let state = self.until_deadline();
+        // Callers get their sessions in order too. Otherwise they might all be lent to successors that wait for this one.
+        let session = start_holding(turn, state.borrow_open_session()).await;
+        let session = session.map_err(L::write_error)?;
+        self.wait_for_others(input.sent()).await?;
+        let swapped = start_holding(unsent, self.swap(session, &input, new)).await?;
         if let Some(mut outcome) = outcome {
             *outcome = match swapped {
                 Swap::Done => Outcome::Swapped,
@@ -277,10 +280,10 @@ impl<L: Link> Update<'_, L> {
         Ok(swapped)
     }
 
-    async fn swap(&self, input: &Input, value: Bytes) -> Result<Swap, Error> {
+    async fn swap(&self, session: Loan, input: &Input, value: Bytes) -> Result<Swap, Error> {
         let key = self.key.clone();
         let op = Op::CompareAndSwap { key, expected: input.expected(), new: Some(value) };
-        let error = match self.until_deadline().run(op).await {
+        let error = match self.until_deadline().write_with(session, op).await.map(|ran| ran.reply) {
             Ok(Reply::Swapped { swapped: true, .. }) => return Ok(Swap::Done),
             Ok(Reply::Swapped { current, .. }) => return Ok(Swap::Conflict(current)),
             Ok(other) => return Err(unexpected(&other)),
@@ -319,4 +322,16 @@ impl<L: Link> Update<'_, L> {
     fn until_deadline(&self) -> State<L> {
         self.state.clone().within(self.deadline.since(BootClock.now()))
     }
+}
+
+/// Runs `future`, and holds `guard` only during its first poll, in which it takes its place in a queue.
+async fn start_holding<G, T>(mut guard: Option<G>, future: impl Future<Output = T>) -> T {
+    // Otherwise tokio could make it yield just before that, once its task has done much work.
+    let mut future = pin!(unconstrained(future));
+    poll_fn(|context| {
+        let poll = future.as_mut().poll(context);
+        guard = None;
+        poll
+    })
+    .await
 }

@@ -48,16 +48,31 @@ impl<L: Link> State<L> {
         ran
     }
 
-    /// Borrows a session for this one write.
+    /// Borrows a session for one write, and opens it if necessary.
+    pub(in crate::running) async fn borrow_open_session(&self) -> Result<Loan, L::WriteError> {
+        let now = BootClock.now();
+        let pool = self.pools().sessions();
+        let loan = match pool.try_borrow(now) {
+            Some(loan) => loan,
+            None => Box::pin(self.wait_for_session(pool)).await?,
+        };
+        if loan.is_open() {
+            return Ok(loan);
+        }
+        Box::pin(self.open_session_in_task(loan, now + self.wait)).await
+    }
+
+    /// Without a `loan`, this borrows a session for the one write.
     pub(in crate::running) async fn write_in_session(
         &self,
+        loan: Option<Loan>,
         op: Op,
         span: &Span,
     ) -> Result<Ran, L::WriteError> {
         let mut now = BootClock.now();
         let deadline = now + self.wait;
         let pool = self.pools().sessions();
-        let mut loan = match pool.try_borrow(now) {
+        let mut loan = match loan.or_else(|| pool.try_borrow(now)) {
             Some(loan) => loan,
             // The rare steps are boxed, so that the future of every write stays small.
             None => {

@@ -17,6 +17,16 @@ async fn increment(counters: Collection<u32, impl Link>) -> Result<u32, quorate:
     counters.update_or_default("a", |n| *n += 1).await
 }
 
+async fn attempts_to_increment(counters: &Collection<u32, impl Link>) -> u32 {
+    let mut attempts = 0;
+    let add = |n: &mut u32| {
+        attempts += 1;
+        *n += 1;
+    };
+    counters.update_or_default("a", add).await.expect("an update");
+    attempts
+}
+
 /// Takes one item from the stock, and returns whether there was one.
 async fn buy(stock: &Collection<u32, impl Link>) -> bool {
     let take = |left: &mut u32| left.checked_sub(1).map(|less| *left = less).ok_or(());
@@ -44,23 +54,65 @@ fn a_burst_of_5_000_succeeds_with_the_default_timeout_and_a_watch_sees_every_val
 fn callers_in_one_process_need_one_attempt_each_and_share_their_commits() {
     async fn check(state: State<impl Link>) -> anyhow::Result<()> {
         let counters = state.collection::<u32>("n/");
-        let burst = || {
-            join_all((0..64).map(|_| async {
-                let mut attempts = 0;
-                let add = |n: &mut u32| {
-                    attempts += 1;
-                    *n += 1;
-                };
-                counters.update_or_default("a", add).await.expect("an update");
-                attempts
-            }))
-        };
+        let burst = || join_all((0..64).map(|_| attempts_to_increment(&counters)));
         // The first burst opens the sessions.
-        burst().await;
+        assert_eq!(burst().await, [1; 64]);
         let began = now();
         assert_eq!(burst().await, [1; 64]);
         // One update takes about 20 ms.
         assert!(now() - began < 200, "{} ms", now() - began);
+        Ok(())
+    }
+    over_both_links!(&[], check);
+}
+
+#[test]
+fn swaps_leave_in_order_even_if_their_sessions_open_out_of_order() {
+    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+        let link = Tricky::new(state.link().clone(), Trick::DelaySession);
+        let counters = State::over(link).collection::<u32>("n/");
+        // The others arrive during the read of this caller, so they share the next round.
+        let look = counters.try_update("a", |_| Err(()));
+        let burst = join_all((0..8).map(|_| attempts_to_increment(&counters)));
+        assert_eq!(tokio::join!(look, burst).1, [1; 8]);
+        Ok(())
+    }
+    over_both_links!(&[], check);
+}
+
+#[test]
+fn a_burst_leaves_most_sessions_to_other_writes() {
+    let notes = play((1, 20), &[], |me| async move {
+        let node = node(&me).await?;
+        if me.index() == 1 {
+            let counters = node.state().collection::<u32>("n/");
+            let writes = node.operation_stats().writes.ok;
+            join_all((0..2_000).map(|_| attempts_to_increment(&counters))).await;
+            let opened_sessions = node.operation_stats().writes.ok - writes - 2_000;
+            assert!(opened_sessions <= 256, "{opened_sessions}");
+            note(&me, "done");
+        }
+        Ok(())
+    });
+    notes.time("done");
+}
+
+/// Another writer empties the page just before the first of two swaps.
+#[test]
+fn an_update_is_not_too_large_because_of_a_value_that_was_never_committed() {
+    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+        state.collection("p/").set("a", &"x".repeat(600_000)).await?;
+        let link = Tricky::new(state.link().clone(), Trick::SetFirst("\"\""));
+        let pages = State::over(link).collection::<String>("p/");
+        let append = |bytes| pages.update("a", move |page| page.push_str(&"x".repeat(bytes)));
+        let look = pages.try_update("a", |_| Err(()));
+        let (_, first, second) = tokio::join!(look, append(300_000), append(200_000));
+        assert_eq!(first?.len().max(second?.len()), 500_000);
+
+        let look = pages.try_update("a", |_| Err(()));
+        let (_, first, second) = tokio::join!(look, append(400_000), append(200_000));
+        assert_eq!(first?.len(), 900_000);
+        assert_eq!(second.err().map(|error| error.kind()), Some(ErrorKind::Rejected));
         Ok(())
     }
     over_both_links!(&[], check);

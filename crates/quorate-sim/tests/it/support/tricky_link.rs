@@ -25,6 +25,8 @@ pub(crate) enum Trick {
     SetFirst(&'static str),
     ExpireFirst,
     DelayReadResponses,
+    /// The first session is opened late.
+    DelaySession,
     /// The first request for a lock after a turn is sent late.
     DelayJoin,
     /// It is never sent.
@@ -47,7 +49,11 @@ impl<L> Tricky<L> {
     }
 
     fn take_trick(&self) -> Option<Trick> {
-        self.trick.lock().expect("no panic").take()
+        self.take_trick_if(|_| true)
+    }
+
+    fn take_trick_if(&self, is_due: impl FnOnce(&mut Trick) -> bool) -> Option<Trick> {
+        self.trick.lock().expect("no panic").take_if(is_due)
     }
 }
 
@@ -81,8 +87,7 @@ impl<L: Link> Link for Tricky<L> {
         {
             let is_release = matches!(op, LockOp::ReleaseCall { .. });
             let is_due = |trick: &mut Trick| is_release == matches!(trick, Trick::LoseRelease);
-            let trick = self.trick.lock().expect("no panic").take_if(is_due);
-            match trick {
+            match self.take_trick_if(is_due) {
                 None => {}
                 Some(Trick::DelayJoin) => sleep(DELAY).await,
                 Some(Trick::LoseResponseToJoin) => {
@@ -92,6 +97,11 @@ impl<L: Link> Link for Tricky<L> {
                 }
                 Some(_) => return Err(NotDone::Unknown(UnknownOutcome::ForwardLost).into()),
             }
+        }
+        if matches!(command.op, Op::OpenSession { .. })
+            && self.take_trick_if(|trick| matches!(trick, Trick::DelaySession)).is_some()
+        {
+            sleep(DELAY).await;
         }
         let Op::CompareAndSwap { key, .. } = command.op.clone() else {
             return write(command).await;
