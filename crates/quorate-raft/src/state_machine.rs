@@ -86,7 +86,8 @@ pub fn encode(value: &impl Serialize) -> Result<Bytes, RestoreError> {
 }
 
 /// Encodes a command, and makes sure that it can be decoded again without losing a field other than `drop_fields`. Serde
-/// allows types for which that fails, and such a command would stop every node that finds it in the log.
+/// allows types for which that fails, and such a command would stop every node that finds it in the log. A field that the
+/// type reads and then discards, as in a `from` conversion, does not count as lost.
 ///
 /// # Errors
 ///

@@ -120,7 +120,7 @@ impl Calls {
             () = self.sleep(wait) => None,
         };
         // A node that was deposed meanwhile may take long to reach the revision of the new leader.
-        seen.filter(|_| self.direct.leads.load(Ordering::Relaxed))
+        if self.direct.leads.load(Ordering::Relaxed) { seen } else { None }
     }
 
     /// Reads the current view or, during a step, the next one.
