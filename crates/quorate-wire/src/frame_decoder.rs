@@ -11,8 +11,8 @@ use crate::versions::{HANDSHAKE_VERSION, Versions};
 /// The buffer size that [`FrameDecoder::space`] reserves for a read. Most reads are smaller.
 const READ_BYTES: usize = 64 << 10;
 
-/// With less free space than this, a read gets a new buffer. Frames share their buffer, so it often can't be reused, and
-/// reserving the full size for every read would allocate one for each small frame.
+/// While earlier frames still share the buffer, reads use its rest until that is smaller than this. Otherwise each small
+/// frame would allocate a buffer of its own.
 const READ_BYTES_MIN: usize = 16 << 10;
 
 /// Decodes the byte stream of a connection into frames.
@@ -106,8 +106,10 @@ impl FrameDecoder {
     /// complete frames out first: if the buffer is full, a read returns zero bytes, as at the end of the stream.
     pub fn space(&mut self) -> Space<&mut BytesMut> {
         let room = self.room();
-        if self.buffer.capacity() - self.buffer.len() < READ_BYTES_MIN {
-            self.buffer.reserve(room.min(READ_BYTES));
+        let wanted = room.min(READ_BYTES);
+        let is_reused = self.buffer.try_reclaim(wanted);
+        if !is_reused && self.buffer.capacity() - self.buffer.len() < READ_BYTES_MIN {
+            self.buffer.reserve(wanted);
         }
         (&mut self.buffer).limit(room)
     }

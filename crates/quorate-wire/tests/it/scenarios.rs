@@ -125,11 +125,16 @@ fn small_frames_of_separate_reads_share_a_buffer() {
     let mut decoder = FrameDecoder::new(ClusterId(7));
     decoder.open(Versions::SUPPORTED.max);
     let bytes = framed(FrameKind::Message, ClusterId(7));
-    let [first, second] = [(); 2].map(|()| {
+    let mut read = || {
         decoder.space().put_slice(&bytes);
-        decoder.next_frame().unwrap().unwrap()
-    });
-    assert_eq!(first.body.as_ptr().wrapping_add(bytes.len()), second.body.as_ptr());
+        decoder.next_frame().unwrap().unwrap().body
+    };
+    let first = read();
+    let start = first.as_ptr();
+    assert_eq!(read().as_ptr(), start.wrapping_add(bytes.len()));
+    // A quiet connection keeps using the same few bytes of memory.
+    drop(first);
+    assert_eq!(read().as_ptr(), start);
 }
 
 #[test]
