@@ -128,13 +128,12 @@ fn an_owner_queues_again_if_its_join_is_lost() {
     on_a_node(|state| lose_the_turn(state, Trick::LoseJoin));
 }
 
-/// In an election, a client resends each command after a random pause.
-fn delay_the_join_of_a_client() {
-    let notes = play((1, 40), &[], |me| async move {
+fn keep_the_turn_of_a_client(trick: Trick) {
+    let notes = play((1, 40), &[], move |me| async move {
         let _node = node(&me).await?;
         if me.index() == 1 {
             let state = client_of(&me, 2).await?;
-            let owner = wait_behind_another(&state, Trick::DelayJoin, TTL).await?;
+            let owner = wait_behind_another(&state, trick, TTL).await?;
             let third = state.acquire_lock("x", TTL, 3 * SECOND).await?;
             assert_eq!(third, None, "the owner has lost its turn");
             assert_holds(&state, owner.await??.ticket).await?;
@@ -145,10 +144,12 @@ fn delay_the_join_of_a_client() {
     notes.time("done");
 }
 
+/// In an election, a client resends each command after a random pause.
 #[test]
-fn a_client_keeps_its_turn_if_its_join_is_late() {
-    delay_the_join_of_a_client();
-    assert_found("client-releases-with-join", delay_the_join_of_a_client);
+fn a_client_keeps_its_turn_if_its_join_is_late_or_lost() {
+    keep_the_turn_of_a_client(Trick::DelayJoin);
+    keep_the_turn_of_a_client(Trick::LoseJoin);
+    assert_found("client-releases-with-join", || keep_the_turn_of_a_client(Trick::DelayJoin));
 }
 
 /// The leader crashes at various moments of the first hand-over.

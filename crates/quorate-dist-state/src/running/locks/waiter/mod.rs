@@ -396,14 +396,16 @@ impl<L: LockQueue> Waiter<L> {
     /// Tries once to release each place. Those that remain are left to [`clean_up`](Self::clean_up).
     async fn release_places_except(&mut self, kept: Option<&QueuePlace>) {
         for place in std::mem::take(&mut self.places) {
-            let QueuePlace { name, ticket, call } = &place;
-            let state = self.state_with_deadline(self.release_deadline());
-            if Some(&place) == kept
-                || lock_calls::release_call(&state, name, *ticket, *call).await.is_err()
-            {
+            if Some(&place) == kept || !self.release(&place).await {
                 self.places.push(place);
             }
         }
+    }
+
+    /// Tries once to release a place, and returns whether it is gone.
+    async fn release(&self, QueuePlace { name, ticket, call }: &QueuePlace) -> bool {
+        let state = self.state_with_deadline(self.release_deadline());
+        lock_calls::release_call(&state, name, *ticket, *call).await.is_ok()
     }
 
     async fn extend(&self, place: &QueuePlace) -> Result<bool, Unanswered> {

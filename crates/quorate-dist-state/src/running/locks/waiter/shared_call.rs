@@ -11,7 +11,6 @@ use quorate_core::{BootClock, Clock as _, Instant, Lease, mutant};
 use tokio::time::sleep;
 
 use super::{Caller, RETRY, Waiter, is_final};
-use crate::caller::lock_calls;
 use crate::protocol::lock_error::LockError;
 use crate::protocol::lock_op::DEFAULT_CALL;
 use crate::protocol::reply::LockReply;
@@ -50,10 +49,7 @@ impl<L: LockQueue> Waiter<L> {
     ) -> Result<Joined, LockError> {
         // The caller may go away during the request.
         let may_have_joined_before = std::mem::replace(&mut self.may_have_joined, true);
-        let (mut joined, is_released) = self.join_and_release(&stand_in).await;
-        if is_released {
-            self.places.retain(|place| *place != stand_in);
-        }
+        let mut joined = self.first_join(&stand_in).await;
         // With a new number, a stand-in that remains counts as a place to give back, and a late release cannot end the
         // next one.
         self.call = CallNumber::Own(new_call());
@@ -61,32 +57,31 @@ impl<L: LockQueue> Waiter<L> {
         match joined {
             Ok(Some(_)) => {}
             Ok(None) if mutant!("shared-call-trusts-turn") => {
-                let place = QueuePlace { call: DEFAULT_CALL, ..stand_in };
+                let place = QueuePlace { call: DEFAULT_CALL, ..stand_in.clone() };
                 joined = Ok(Some((place, Lease::new(self.ttl, BootClock.now()))));
             }
             Err(LockError::Unknown { .. }) => joined = self.repeat_join().await,
             Ok(None) | Err(_) => self.may_have_joined = may_have_joined_before,
         }
+        if joined.is_ok() && self.places.contains(&stand_in) && self.release(&stand_in).await {
+            self.places.retain(|place| *place != stand_in);
+        }
         joined.or_else(|error| if is_final(&error) { Err(error) } else { Ok(None) })
     }
 
-    /// Sends the join and the release of the `stand_in`. Returns the join's result, and whether the release has succeeded.
+    /// Sends the join and, where that keeps their order, the release of the `stand_in`, so that they share a commit.
     ///
-    /// The commands go out together, so that they share a commit. If the release overtakes the join, the lock passes to
-    /// the next waiter, so the caller relies only on the response to the join. A link that resends each command by itself
-    /// would often reorder them in an election, and therefore waits for that response first.
-    async fn join_and_release(&self, stand_in: &QueuePlace) -> (Result<Joined, LockError>, bool) {
-        let release = async {
-            let state = self.state_with_deadline(self.release_deadline());
-            let QueuePlace { name, ticket, call } = stand_in;
-            lock_calls::release_call(&state, name, *ticket, *call).await.is_ok()
-        };
-        if !self.state.link().resends_writes() || mutant!("client-releases-with-join") {
-            return join(self.request_join(), release).await;
+    /// If the release overtakes the join, the lock passes to the next waiter, so the caller relies only on the response
+    /// to the join. A link that resends each command by itself would often reorder them in an election.
+    async fn first_join(&mut self, stand_in: &QueuePlace) -> Result<Joined, LockError> {
+        if self.state.link().resends_writes() && !mutant!("client-releases-with-join") {
+            return self.request_join().await;
         }
-        let joined = self.request_join().await;
-        let is_released = joined.is_ok() && release.await;
-        (joined, is_released)
+        let (joined, is_released) = join(self.request_join(), self.release(stand_in)).await;
+        if is_released {
+            self.places.retain(|place| place != stand_in);
+        }
+        joined
     }
 
     /// Repeats a join whose outcome is unknown, because the owner may hold the lock now without knowing its token.
