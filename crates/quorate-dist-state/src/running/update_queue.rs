@@ -306,7 +306,9 @@ impl Input {
 
     /// Waits until the swap of this value is on its way, or never will be. It is cancel safe.
     pub(super) async fn sent(&self) {
-        if let Source::Swap { unsent, .. } = &self.source {
+        if let Source::Swap { unsent, .. } = &self.source
+            && !mutant!("swap-overtakes-predecessor")
+        {
             drop(unsent.lock().await);
         }
     }

@@ -266,10 +266,11 @@ impl<L: Link> Update<'_, L> {
         let pending = turn.as_mut().map(|turn| turn.add_swap(&new));
         let (unsent, outcome) = pending.map(|swap| (swap.unsent, swap.outcome)).unzip();
         let state = self.until_deadline();
-        // Callers get their sessions in order too. Otherwise they might all be lent to successors that wait for this one.
+        // Callers get their sessions in order too. Otherwise all might be lent to successors that wait for this one.
         let session = start_holding(turn, state.borrow_open_session()).await;
         let session = session.map_err(L::write_error)?;
-        self.wait_for_others(input.sent()).await?;
+        // The order only saves a retry, so a predecessor that is stuck must not keep this session from other writes.
+        let _ = timeout(self.patience().min(self.state.wait / 10), input.sent()).await;
         let swapped = start_holding(unsent, self.swap(session, &input, new)).await?;
         if let Some(mut outcome) = outcome {
             *outcome = match swapped {

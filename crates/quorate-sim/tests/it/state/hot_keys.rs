@@ -66,15 +66,45 @@ fn callers_in_one_process_need_one_attempt_each_and_share_their_commits() {
     over_both_links!(&[], check);
 }
 
+/// Returns the attempts of three callers in one round. The session of the first opens late.
+async fn attempts_behind_a_slow_session(state: State<impl Link>, delay_ms: u64) -> Vec<u32> {
+    let trick = Trick::DelaySession(Duration::from_millis(delay_ms));
+    let counters = State::over(Tricky::new(state.link().clone(), trick)).collection::<u32>("n/");
+    // The others arrive during the read of this caller, so they share the next round.
+    let look = counters.try_update("a", |_| Err(()));
+    let burst = join_all((0..3).map(|_| attempts_to_increment(&counters)));
+    tokio::join!(look, burst).1
+}
+
+fn open_sessions_out_of_order() {
+    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+        assert_eq!(attempts_behind_a_slow_session(state, 200).await, [1, 1, 1]);
+        Ok(())
+    }
+    over_both_links!(&[], check);
+}
+
 #[test]
 fn swaps_leave_in_order_even_if_their_sessions_open_out_of_order() {
+    open_sessions_out_of_order();
+    assert_found("swap-overtakes-predecessor", open_sessions_out_of_order);
+}
+
+#[test]
+fn swaps_do_not_keep_their_sessions_for_long_behind_one_that_is_stuck() {
     async fn check(state: State<impl Link>) -> anyhow::Result<()> {
-        let link = Tricky::new(state.link().clone(), Trick::DelaySession);
-        let counters = State::over(link).collection::<u32>("n/");
-        // The others arrive during the read of this caller, so they share the next round.
-        let look = counters.try_update("a", |_| Err(()));
-        let burst = join_all((0..8).map(|_| attempts_to_increment(&counters)));
-        assert_eq!(tokio::join!(look, burst).1, [1; 8]);
+        assert_eq!(attempts_behind_a_slow_session(state, 2_000).await, [1, 2, 2]);
+        Ok(())
+    }
+    over_both_links!(&[], check);
+}
+
+#[test]
+fn hot_keys_that_need_more_sessions_than_there_are_still_need_one_attempt_each() {
+    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+        let keys: Vec<_> = (0..5).map(|key| state.collection::<u32>(&format!("{key}/"))).collect();
+        let bursts = keys.iter().map(|key| join_all((0..256).map(|_| attempts_to_increment(key))));
+        assert_eq!(join_all(bursts).await, [[1; 256]; 5]);
         Ok(())
     }
     over_both_links!(&[], check);

@@ -25,8 +25,8 @@ pub(crate) enum Trick {
     SetFirst(&'static str),
     ExpireFirst,
     DelayReadResponses,
-    /// The first session is opened late.
-    DelaySession,
+    /// The first session is opened this much later.
+    DelaySession(Duration),
     /// The first request for a lock after a turn is sent late.
     DelayJoin,
     /// It is never sent.
@@ -99,9 +99,10 @@ impl<L: Link> Link for Tricky<L> {
             }
         }
         if matches!(command.op, Op::OpenSession { .. })
-            && self.take_trick_if(|trick| matches!(trick, Trick::DelaySession)).is_some()
+            && let Some(Trick::DelaySession(delay)) =
+                self.take_trick_if(|trick| matches!(trick, Trick::DelaySession(_)))
         {
-            sleep(DELAY).await;
+            sleep(delay).await;
         }
         let Op::CompareAndSwap { key, .. } = command.op.clone() else {
             return write(command).await;
