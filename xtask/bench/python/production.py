@@ -23,8 +23,9 @@ import subprocess
 import sys
 import threading
 import time
+from collections.abc import Callable
 from pathlib import Path
-from typing import Callable, NamedTuple
+from typing import NamedTuple
 
 # Less than the goals, because the delays themselves take time. `cargo xtask bench state` prints the real figures.
 ONE_WAY_SECONDS = 0.000_33
