@@ -51,11 +51,7 @@ impl<L: Link> State<L> {
     /// Borrows a session for one write, and opens it if necessary.
     pub(in crate::running) async fn borrow_open_session(&self) -> Result<Loan, L::WriteError> {
         let now = BootClock.now();
-        let pool = self.pools().sessions();
-        let loan = match pool.try_borrow(now) {
-            Some(loan) => loan,
-            None => Box::pin(self.wait_for_session(pool)).await?,
-        };
+        let loan = self.borrow_session(now).await?;
         if loan.is_open() {
             return Ok(loan);
         }
@@ -69,18 +65,13 @@ impl<L: Link> State<L> {
         op: Op,
         span: &Span,
     ) -> Result<Ran, L::WriteError> {
-        let mut now = BootClock.now();
-        let deadline = now + self.wait;
-        let pool = self.pools().sessions();
-        let mut loan = match loan.or_else(|| pool.try_borrow(now)) {
+        let began = BootClock.now();
+        let deadline = began + self.wait;
+        let mut loan = match loan {
             Some(loan) => loan,
-            // The rare steps are boxed, so that the future of every write stays small.
-            None => {
-                let loan = Box::pin(self.wait_for_session(pool)).await?;
-                now = BootClock.now();
-                loan
-            }
+            None => self.borrow_session(began).await?,
         };
+        let mut now = BootClock.now();
         loop {
             let Some(tag) = loan.next_tag() else {
                 loan = Box::pin(self.open_session_in_task(loan, deadline)).await?;
@@ -100,6 +91,15 @@ impl<L: Link> State<L> {
                 Err(_) => {}
             }
             return ran;
+        }
+    }
+
+    async fn borrow_session(&self, now: Instant) -> Result<Loan, NotDone> {
+        let pool = self.pools().sessions();
+        match pool.try_borrow(now) {
+            Some(loan) => Ok(loan),
+            // The rare steps are boxed, so that the future of every write stays small.
+            None => Box::pin(self.wait_for_session(pool)).await,
         }
     }
 
