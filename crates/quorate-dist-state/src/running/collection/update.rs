@@ -17,11 +17,12 @@ use tracing::{Instrument as _, Span};
 use super::unknown_fields::{Versions, with_unknown_fields};
 use super::{Collection, decode, encode};
 use crate::protocol::command::Op;
+use crate::protocol::failure::Failure;
 use crate::protocol::item::Item;
 use crate::protocol::limits::VALUE_BYTES_MAX;
-use crate::protocol::reply::Reply;
+use crate::protocol::reply::{Rejection, Reply};
 use crate::running::error::{Error, ErrorKind};
-use crate::running::link::Link;
+use crate::running::link::{Link, WriteFailure as _};
 use crate::running::session_pool::Loan;
 use crate::running::sessions::retries::has_session_ended;
 use crate::running::update_queue::{Input, Outcome, Place, Turn};
@@ -187,6 +188,8 @@ enum Swap {
     Done,
     /// Nothing was written. The key has this item.
     Conflict(Option<Item>),
+    /// Nothing was written, because the request is too large or the state has no room for the value.
+    TooLarge(Error),
 }
 
 impl<L: Link> Update<'_, L> {
@@ -200,19 +203,22 @@ impl<L: Link> Update<'_, L> {
         loop {
             attempts += 1;
             span.record("attempts", attempts);
+            let is_input_committed = attempt.is_input_committed();
             let changed = match compute(attempt.input.value()) {
-                Ok(Ok(changed)) if attempt.is_input_committed() => Some(changed),
-                Ok(Err(refusal)) if attempt.is_input_committed() => return Ok(Err(refusal)),
-                Err(error) if attempt.is_input_committed() => return Err(error),
+                Ok(Ok(changed)) if is_input_committed => Some(changed),
+                Ok(Err(refusal)) if is_input_committed => return Ok(Err(refusal)),
+                Err(error) if is_input_committed => return Err(error),
                 Ok(Ok((value, new))) if new.len() <= VALUE_BYTES_MAX => Some((value, new)),
                 // A refusal, an error or a value that is too large may only be due to the input. The change runs again
                 // once that is committed, because keeping a refusal would require `E: Send`.
                 _ => None,
             };
             attempt = match changed {
-                Some((value, new)) => match self.write(attempt, new).await? {
+                Some((value, new)) => match self.write(&mut attempt, new).await? {
                     Swap::Done => return Ok(Ok(value)),
                     Swap::Conflict(newer) => self.retry_after_conflict(newer).await?,
+                    Swap::TooLarge(error) if is_input_committed => return Err(error),
+                    Swap::TooLarge(_) => self.await_commit_of_input(attempt).await?,
                 },
                 None => self.await_commit_of_input(attempt).await?,
             };
@@ -261,8 +267,9 @@ impl<L: Link> Update<'_, L> {
     }
 
     /// Passes the turn on, sends the swap behind that of the predecessor, and waits for the result.
-    async fn write(&self, attempt: Attempt<'_>, new: Bytes) -> Result<Swap, Error> {
-        let Attempt { input, mut turn } = attempt;
+    async fn write(&self, attempt: &mut Attempt<'_>, new: Bytes) -> Result<Swap, Error> {
+        let input = &attempt.input;
+        let mut turn = attempt.turn.take();
         let pending = turn.as_mut().map(|turn| turn.add_swap(&new));
         let (unsent, outcome) = pending.map(|swap| (swap.unsent, swap.outcome)).unzip();
         let state = self.until_deadline();
@@ -271,11 +278,12 @@ impl<L: Link> Update<'_, L> {
         let session = session.map_err(L::write_error)?;
         // The order only saves a retry, so a predecessor that is stuck must not keep this session from other writes.
         let _ = timeout(self.patience().min(self.state.wait / 10), input.sent()).await;
-        let swapped = start_holding(unsent, self.swap(session, &input, new)).await?;
+        let swapped = start_holding(unsent, self.swap(session, input, new)).await?;
         if let Some(mut outcome) = outcome {
             *outcome = match swapped {
                 Swap::Done => Outcome::Swapped,
                 Swap::Conflict(_) => Outcome::Conflict,
+                Swap::TooLarge(_) => Outcome::Other,
             };
         }
         Ok(swapped)
@@ -290,6 +298,11 @@ impl<L: Link> Update<'_, L> {
             Ok(other) => return Err(unexpected(&other)),
             Err(error) => error,
         };
+        if let Some(Failure::Rejected(Rejection::Full { .. } | Rejection::TooLarge { .. })) =
+            error.failure()
+        {
+            return Ok(Swap::TooLarge(L::write_error(error)));
+        }
         // Without its session the write can no longer take effect, and an unchanged revision proves that it has not.
         // A missing key proves nothing: it may have been written and deleted.
         if has_session_ended::<L>(&error)

@@ -148,6 +148,27 @@ fn an_update_is_not_too_large_because_of_a_value_that_was_never_committed() {
     over_both_links!(&[], check);
 }
 
+#[test]
+fn a_full_state_lets_a_value_shrink_behind_an_update_that_would_grow_it() {
+    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+        state.collection("p/").set("a", &"x".repeat(90)).await?;
+        let link = Tricky::new(state.link().clone(), Trick::RoomFor(100));
+        let pages = State::over(link).collection::<String>("p/");
+        let grow = || pages.update("a", |page| page.push_str(&"x".repeat(50)));
+        let shrink = || pages.update("a", |page| page.truncate(page.len() - 10));
+        let look = || pages.try_update("a", |_| Err(()));
+        let (_, grown, shrunk) = tokio::join!(biased; look(), grow(), shrink());
+        assert_eq!(grown.map_err(|error| error.kind()), Err(ErrorKind::Unavailable));
+        assert_eq!(shrunk?.len(), 80);
+
+        let (_, shrunk, grown) = tokio::join!(biased; look(), shrink(), grow());
+        assert_eq!(shrunk?.len(), 70);
+        assert_eq!(grown.map_err(|error| error.kind()), Err(ErrorKind::Unavailable));
+        Ok(())
+    }
+    over_both_links!(&[], check);
+}
+
 /// The leader's process and a follower's keep the key busy, while a client of the third node updates it now and then.
 fn share_a_key() {
     let notes = play((1, 10), &[], |me| async move {
@@ -186,6 +207,20 @@ fn share_a_key() {
 fn no_process_starves_another() {
     share_a_key();
     assert_found("winner-never-pauses", share_a_key);
+}
+
+/// The value that came with the conflict is old by then, and a swap that expected it would lose again.
+#[test]
+fn a_lone_caller_reads_again_only_after_it_has_backed_off() {
+    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+        let link = Tricky::new(state.link().clone(), Trick::SetAroundThreeSwaps { written: 0 });
+        let counters = State::over(link).collection::<u32>("n/");
+        let mut inputs = Vec::new();
+        counters.update_or_default("a", |n| inputs.push(*n)).await?;
+        assert_eq!(inputs, [0, 1, 3, 6]);
+        Ok(())
+    }
+    over_both_links!(&[], check);
 }
 
 /// Two processes increment a counter, and every fifth caller gives up. The leader crashes meanwhile.

@@ -8,8 +8,8 @@ use bytes::Bytes;
 use quorate_core::{ConsistencyLevel, Unanswered};
 use quorate_dist_state::running::{Link, LockQueue, Pools, QueuePlace, TakeLock, TakenLock, Turn};
 use quorate_dist_state::{
-    Command, Found, LockError, LockOp, NotDone, Op, Query, Ran, ReadLevel, Revision, Seen,
-    UnknownOutcome,
+    Command, Failure, Found, LockError, LockOp, NotDone, Op, Query, Ran, ReadLevel, Rejection,
+    Revision, Seen, UnknownOutcome,
 };
 use tokio::time::sleep;
 
@@ -23,7 +23,13 @@ pub(crate) enum Trick {
     /// The session ends before the retry.
     LoseResponseAndExpire,
     SetFirst(&'static str),
+    /// Another writer sets the key just before and just after each of the next swaps. It counts from 1 to 6.
+    SetAroundThreeSwaps {
+        written: u32,
+    },
     ExpireFirst,
+    /// The state is full: no swap may write more than this many bytes.
+    RoomFor(usize),
     DelayReadResponses,
     /// The first session is opened this much later.
     DelaySession(Duration),
@@ -31,6 +37,7 @@ pub(crate) enum Trick {
     DelayJoin,
     /// It is never sent.
     LoseJoin,
+    LoseEveryJoin,
     LoseResponseToJoin,
     /// The first release after a turn is never sent.
     LoseRelease,
@@ -50,6 +57,10 @@ impl<L> Tricky<L> {
 
     fn take_trick(&self) -> Option<Trick> {
         self.take_trick_if(|_| true)
+    }
+
+    fn play_again(&self, trick: Trick) {
+        *self.trick.lock().expect("no panic") = Some(trick);
     }
 
     fn take_trick_if(&self, is_due: impl FnOnce(&mut Trick) -> bool) -> Option<Trick> {
@@ -95,7 +106,12 @@ impl<L: Link> Link for Tricky<L> {
                     sleep(DELAY).await;
                     return Err(NotDone::Unknown(UnknownOutcome::ForwardLost).into());
                 }
-                Some(_) => return Err(NotDone::Unknown(UnknownOutcome::ForwardLost).into()),
+                Some(trick) => {
+                    if matches!(trick, Trick::LoseEveryJoin) {
+                        self.play_again(trick);
+                    }
+                    return Err(NotDone::Unknown(UnknownOutcome::ForwardLost).into());
+                }
             }
         }
         if matches!(command.op, Op::OpenSession { .. })
@@ -104,14 +120,30 @@ impl<L: Link> Link for Tricky<L> {
         {
             sleep(delay).await;
         }
-        let Op::CompareAndSwap { key, .. } = command.op.clone() else {
+        let Op::CompareAndSwap { key, new, .. } = command.op.clone() else {
             return write(command).await;
         };
         let Some(trick) = self.take_trick() else {
             return write(command).await;
         };
-        let set =
-            |value: &'static str| Command { tag: None, op: Op::Set { key, value: value.into() } };
+        if let Trick::RoomFor(bytes) = trick {
+            self.play_again(trick);
+            if new.is_some_and(|new| new.len() > bytes) {
+                let full = Rejection::Full { limit: bytes as u64 };
+                return Err(NotDone::Failed(Failure::Rejected(full)).into());
+            }
+        }
+        let set = |value: &str| {
+            let op = Op::Set { key: key.clone(), value: value.to_owned().into() };
+            Command { tag: None, op }
+        };
+        if let Trick::SetAroundThreeSwaps { written: written @ ..6 } = trick {
+            self.play_again(Trick::SetAroundThreeSwaps { written: written + 2 });
+            write(set(&(written + 1).to_string())).await?;
+            let conflict = write(command).await;
+            write(set(&(written + 2).to_string())).await?;
+            return conflict;
+        }
         let session = command.tag.expect("an update has a session").session;
         let expire = Command { tag: None, op: Op::CloseSession { session } };
         let (before, after) = match trick {
