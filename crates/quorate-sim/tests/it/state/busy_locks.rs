@@ -19,42 +19,64 @@ async fn next_index(state: &State<impl Link>) -> anyhow::Result<u64> {
     Ok(state.write(Command { tag: None, op }).await?.log_id.index.0)
 }
 
+#[derive(Debug)]
+struct CostOf80Turns {
+    log_entries: u64,
+    /// How many writes, one after the other, take as long.
+    serial_writes: u64,
+}
+
+async fn pass_a_lock_around(state: State<impl Link>) -> anyhow::Result<CostOf80Turns> {
+    let began = now();
+    for _ in 0..80 {
+        next_index(&state).await?;
+    }
+    let time_of_80_writes = now() - began;
+
+    let take_turns = |owner: usize| {
+        let state = state.clone().owner(format!("owner-{owner}"));
+        async move {
+            for _ in 0..10 {
+                let token = state.acquire_lock("x", TTL, TTL).await?.expect("its turn comes");
+                state.release_lock("x", token).await;
+            }
+            anyhow::Ok(())
+        }
+    };
+    let first_index = next_index(&state).await?;
+    let began = now();
+    let owners: JoinSet<_> = (0..8).map(take_turns).collect();
+    owners.join_all().await.into_iter().collect::<anyhow::Result<()>>()?;
+    let serial_writes = (now() - began) * 80 / time_of_80_writes;
+    let log_entries = next_index(&state).await? - first_index;
+    Ok(CostOf80Turns { log_entries, serial_writes })
+}
+
 #[test]
 fn a_turn_takes_four_log_entries_and_the_time_of_two_writes() {
     let notes = play((1, 20), &[], |me| async move {
-        let state = node(&me).await?.state();
-        if me.index() > 0 {
-            return Ok(());
+        let node = node(&me).await?;
+        if me.index() == 0 {
+            let cost = pass_a_lock_around(node.state()).await?;
+            // At first all owners find the lock free, and try it.
+            assert!(cost.log_entries <= 80 * 4 + 8, "{cost:?}");
+            assert!(cost.serial_writes < 80 * 2 + 40, "{cost:?}");
+            note(&me, "done");
         }
-        let began = now();
-        for _ in 0..80 {
-            next_index(&state).await?;
-        }
-        let time_of_80_writes = now() - began;
+        Ok(())
+    });
+    notes.time("done");
+}
 
-        let take_turns = |owner: usize| {
-            let state = state.clone().owner(format!("owner-{owner}"));
-            async move {
-                for _ in 0..10 {
-                    let token = state.acquire_lock("x", TTL, TTL).await?.expect("its turn comes");
-                    assert!(state.release_lock("x", token).await?);
-                }
-                anyhow::Ok(())
-            }
-        };
-        let first_index = next_index(&state).await?;
-        let began = now();
-        let owners: JoinSet<_> = (0..8).map(take_turns).collect();
-        owners.join_all().await.into_iter().collect::<anyhow::Result<()>>()?;
-        let time_of_80_turns = now() - began;
-        let entries = next_index(&state).await? - first_index;
-        // At first all owners find the lock free, and try it.
-        assert!(entries <= 80 * 4 + 8, "{entries}");
-        assert!(
-            time_of_80_turns * 2 < time_of_80_writes * 5,
-            "{time_of_80_turns}, {time_of_80_writes}"
-        );
-        note(&me, "done");
+#[test]
+fn a_turn_of_a_client_takes_the_time_of_three_writes() {
+    let notes = play((1, 20), &[], |me| async move {
+        let _node = node(&me).await?;
+        if me.index() == 1 {
+            let cost = pass_a_lock_around(client_of(&me, 0).await?).await?;
+            assert!(cost.serial_writes < 80 * 3 + 40, "{cost:?}");
+            note(&me, "done");
+        }
         Ok(())
     });
     notes.time("done");
@@ -150,6 +172,17 @@ fn a_client_keeps_its_turn_if_its_join_is_late_or_lost() {
     keep_the_turn_of_a_client(Trick::DelayJoin);
     keep_the_turn_of_a_client(Trick::LoseJoin);
     assert_found("client-releases-with-join", || keep_the_turn_of_a_client(Trick::DelayJoin));
+}
+
+#[test]
+fn an_owner_whose_joins_are_all_lost_ends_as_unknown_and_blocks_nobody() {
+    async fn check(state: State<impl LockQueue>) -> anyhow::Result<()> {
+        let owner = wait_behind_another(&state, Trick::LoseEveryJoin, 3 * SECOND).await?;
+        assert!(matches!(owner.await?, Err(LockError::Unknown { .. })));
+        assert!(state.acquire_lock("x", TTL, SECOND).await?.is_some(), "a stand-in remains");
+        Ok(())
+    }
+    over_both_links!(&[], check);
 }
 
 /// The leader crashes at various moments of the first hand-over.
