@@ -4,8 +4,10 @@ Usage: python3 xtask/bench/python/production.py COMMAND...
 
 The command runs in a network namespace of its own, where every packet to 127.0.0.1 passes through this script. A seccomp
 filter makes each fsync and fdatasync wait for the script too, and leaves all other system calls alone. Both work for any
-program, so all compared systems get the same delays. Needs Linux 5.19 on x86-64 or AArch64, iproute2, user namespaces, and
-access to /dev/net/tun.
+program, so all compared systems get the same delays. A loop at idle priority keeps each CPU from sleeping meanwhile. The
+loops count against a container's CPU quota, so limit the CPUs with `taskset` instead.
+
+Needs Linux 5.19 on x86-64 or AArch64, iproute2, user namespaces, and access to /dev/net/tun.
 """
 
 from __future__ import annotations
@@ -48,6 +50,20 @@ class SystemCalls(NamedTuple):
 
 
 SYSTEM_CALLS = {"x86_64": SystemCalls(317, 74, 75), "aarch64": SystemCalls(277, 82, 83)}
+
+
+def keep_awake(cpu: int) -> None:
+    """Spins on `cpu` until this script exits. A busy host can take over 100 ms to wake a virtual CPU that has halted."""
+    script = os.getpid()
+    if os.fork() != 0:
+        return
+    try:
+        os.sched_setaffinity(0, {cpu})
+        os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
+        while os.getppid() == script:
+            pass
+    finally:
+        os._exit(0)
 
 
 def open_detour() -> int:
@@ -138,6 +154,8 @@ def main(arguments: list[str]) -> int:
             "unshare",
             ["unshare", "--map-root-user", "--net", sys.executable, __file__, INSIDE, *arguments],
         )
+    for cpu in os.sched_getaffinity(0):
+        keep_awake(cpu)
     threading.Thread(target=delay_packets, args=(open_detour(),), daemon=True).start()
     threading.Thread(target=delay_syncs, args=(intercept_syncs(calls),), daemon=True).start()
     return subprocess.call(arguments[1:])
