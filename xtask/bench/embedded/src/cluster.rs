@@ -190,7 +190,8 @@ impl Cluster {
         for process in self.nodes.iter_mut().flatten() {
             process.order(Order::Write)?;
         }
-        self.answers.recv_timeout(PATIENCE).context("no write was confirmed")?;
+        let (_, answer) = self.answers.recv_timeout(PATIENCE).context("no write was confirmed")?;
+        ensure!(answer == Order::CONFIRMED, answer);
         Ok(now() - killed)
     }
 

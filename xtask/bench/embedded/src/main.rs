@@ -22,6 +22,7 @@ use clap::{Args, Parser, Subcommand, value_parser};
 use indicatif::{ProgressBar, ProgressStyle};
 use load::{LOADS, Work};
 use node::NodeArgs;
+use quorate_bench_report::say;
 use report::Row;
 use system::System;
 
@@ -95,16 +96,14 @@ struct Options {
 fn main() -> ExitCode {
     let cli = Cli::parse();
     let ended = match cli.process {
-        Some(Process::Node(arguments)) => node::run(&arguments),
-        None => cli.options.run(),
+        Some(Process::Node(arguments)) => node::run(&arguments).inspect_err(|error| {
+            eprintln!("node {} failed: {error:#}", arguments.number);
+            // Otherwise the benchmark would keep waiting for a response.
+            say("the node has failed");
+        }),
+        None => cli.options.run().inspect_err(|error| eprintln!("the benchmark failed: {error:#}")),
     };
-    match ended {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("the benchmark failed: {error:#}");
-            ExitCode::FAILURE
-        }
-    }
+    if ended.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 impl Options {
@@ -126,7 +125,7 @@ impl Options {
             let (later, earlier) = rows.split_at_mut(first);
             for row in earlier.iter_mut().chain(later) {
                 bar.set_message(format!("{}, round {round}", row.system));
-                self.round(row).with_context(|| row.system.to_string())?;
+                self.add_round(row).with_context(|| row.system.to_string())?;
                 bar.inc(1);
             }
         }
@@ -138,6 +137,16 @@ impl Options {
         bar.finish_and_clear();
         report::print(&rows);
         Ok(())
+    }
+
+    /// A virtual machine can stall for longer than an election timeout, so a failed round is repeated once. The report
+    /// lists the failure.
+    fn add_round(&self, row: &mut Row) -> Result<()> {
+        let before = row.clone();
+        let Err(error) = self.round(row) else { return Ok(()) };
+        *row = before;
+        row.failed_rounds.push(format!("{error:#}"));
+        self.round(row)
     }
 
     /// Runs each load once, on a new cluster.

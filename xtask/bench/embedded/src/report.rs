@@ -11,7 +11,7 @@ use crate::load::LOADS;
 use crate::system::System;
 
 /// The results of one system.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Row {
     pub(crate) system: System,
     /// The program of the nodes, if it is not this one.
@@ -24,6 +24,8 @@ pub(crate) struct Row {
     pub(crate) write_floors: Vec<Duration>,
     /// The time from each loss of a leader to the next confirmed write.
     pub(crate) outages: Vec<Duration>,
+    /// The error of each round that was repeated.
+    pub(crate) failed_rounds: Vec<String>,
 }
 
 impl Row {
@@ -35,6 +37,7 @@ impl Row {
             rounds: Default::default(),
             write_floors: Vec::new(),
             outages: Vec::new(),
+            failed_rounds: Vec::new(),
         }
     }
 
@@ -90,6 +93,12 @@ pub(crate) fn print(rows: &[Row]) {
         say(&table.to_string());
     }
     print_nodes(rows);
+    for row in rows {
+        for error in &row.failed_rounds {
+            let name = row.label(row.system.name());
+            say(&format!("A round of {name} failed, and is not in the figures: {error}"));
+        }
+    }
 }
 
 /// Prints the memory without load, and the time to the next write after the loss of a leader.
