@@ -207,8 +207,7 @@ impl Turn<'_> {
     }
 
     fn open(&mut self, arrivals: u64, began: Instant, item: Option<Item>) -> Input {
-        let base = item.as_ref().map_or(Revision::ZERO, |item| item.mod_revision);
-        let input = Input { value: item.map(|item| item.value), base, source: Source::Read };
+        let input = Input::from_read(item);
         let next = input.clone();
         self.rounds.open = Some(Round { arrivals, began, next, swaps: Vec::new(), bytes: 0 });
         input
@@ -278,6 +277,11 @@ impl Round {
 }
 
 impl Input {
+    pub(super) fn from_read(item: Option<Item>) -> Self {
+        let base = item.as_ref().map_or(Revision::ZERO, |item| item.mod_revision);
+        Self { value: item.map(|item| item.value), base, source: Source::Read }
+    }
+
     /// `None` if the key does not exist.
     pub(super) const fn value(&self) -> Option<&Bytes> {
         self.value.as_ref()

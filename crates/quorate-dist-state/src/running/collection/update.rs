@@ -173,7 +173,7 @@ struct Update<'a, L> {
 /// One run of the change.
 struct Attempt<'a> {
     input: Input,
-    /// `None` if the caller has passed its turn on, and has since learned that its input is committed.
+    /// `None` if the caller has passed its turn on, and has since got an input that is committed.
     turn: Option<Turn<'a>>,
 }
 
@@ -218,7 +218,7 @@ impl<L: Link> Update<'_, L> {
                     Swap::Done => return Ok(Ok(value)),
                     Swap::Conflict(newer) => self.retry_after_conflict(newer).await?,
                     Swap::TooLarge(error) if is_input_committed => return Err(error),
-                    Swap::TooLarge(_) => self.await_commit_of_input(attempt).await?,
+                    Swap::TooLarge(_) => self.attempt_outside_of_rounds().await?,
                 },
                 None => self.await_commit_of_input(attempt).await?,
             };
@@ -253,6 +253,11 @@ impl<L: Link> Update<'_, L> {
             None => turn.begin(self.read()).await?,
         };
         Ok(Attempt { input, turn: Some(turn) })
+    }
+
+    /// In a full state, each round would give only its first caller a definite result.
+    async fn attempt_outside_of_rounds(&self) -> Result<Attempt<'_>, Error> {
+        Ok(Attempt { input: Input::from_read(self.read().await?), turn: None })
     }
 
     /// Returns an attempt with the same input once that is committed, and a new one if it never will be.

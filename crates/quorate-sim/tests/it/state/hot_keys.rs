@@ -169,6 +169,23 @@ fn a_full_state_lets_a_value_shrink_behind_an_update_that_would_grow_it() {
     over_both_links!(&[], check);
 }
 
+#[test]
+fn a_full_state_rejects_a_burst_after_at_most_two_attempts_each() {
+    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+        let link = Tricky::new(state.link().clone(), Trick::RoomFor(0));
+        let counters = &State::over(link).collection::<u32>("n/");
+        let try_to_add = |_| async move {
+            let mut attempts = 0;
+            let result = counters.update_or_default("a", |_| attempts += 1).await;
+            assert_eq!(result.map_err(|error| error.kind()), Err(ErrorKind::Unavailable));
+            attempts
+        };
+        assert_eq!(join_all((0..100).map(try_to_add)).await.into_iter().max(), Some(2));
+        Ok(())
+    }
+    over_both_links!(&[], check);
+}
+
 /// The leader's process and a follower's keep the key busy, while a client of the third node updates it now and then.
 fn share_a_key() {
     let notes = play((1, 10), &[], |me| async move {
