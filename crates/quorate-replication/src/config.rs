@@ -43,7 +43,8 @@ pub struct Config {
     /// The log is compacted when the entries after the last snapshot take this many bytes, and at
     /// least as many as that snapshot. Default 64 MiB.
     pub compact_log_bytes: usize,
-    /// The log is compacted when it has this many entries after the last snapshot. Default 262,144.
+    /// The log is compacted when it has this many entries after the last snapshot. A snapshot that is larger than
+    /// `compact_log_bytes` raises this limit in proportion. Default 262,144.
     pub compact_log_entries: u64,
     /// The bytes of entries before the snapshot that stay in memory, for followers that are
     /// slightly behind. A higher value uses more memory, but fewer snapshots have to be sent.

@@ -13,6 +13,9 @@ use quorate_core::{
 
 use crate::message::{EpochTable, SnapshotHead};
 
+/// A short log keeps room for this many entries.
+const SLOTS_KEPT: usize = 1 << 18;
+
 /// The retained entries of the log and the newest snapshot.
 ///
 /// Lookups are `O(1)`, appending is amortised `O(1)`, and entries share their payloads with the
@@ -511,9 +514,8 @@ impl Log {
         self.entries(after.next()..=last).map(Entry::size_bytes).sum()
     }
 
-    /// Stores a snapshot of this node's state machine and drops the entries that it contains,
-    /// except the last `keep_bytes` of them and all entries after `limit`.
-    pub(crate) fn compact(&mut self, snapshot: SnapshotSource, keep_bytes: usize, limit: LogIndex) {
+    /// Stores a snapshot of this node's state machine. Its entries stay until [`trim`](Self::trim).
+    pub(crate) fn set_snapshot(&mut self, snapshot: SnapshotSource) {
         let last = snapshot.last();
         assert!(self.holds(last), "the state machine applied another entry at {last}");
         assert!(last.index <= self.commit, "{last} is not committed");
@@ -522,8 +524,18 @@ impl Log {
         self.snapshot_head = OnceLock::new();
         self.bytes_after_snapshot = self.sizes(last, self.tip().index);
         self.compactable_bytes = self.sizes(last, self.commit);
-        let limit = limit.min(last);
-        while self.bytes - self.bytes_after_snapshot > keep_bytes
+    }
+
+    /// The size of the retained entries that the newest snapshot contains.
+    pub(crate) const fn bytes_in_snapshot(&self) -> usize {
+        self.bytes - self.bytes_after_snapshot
+    }
+
+    /// Drops the entries that the newest snapshot contains, except the last `keep_bytes` of them and all entries after
+    /// `limit`.
+    pub(crate) fn trim(&mut self, keep_bytes: usize, limit: LogIndex) {
+        let limit = limit.min(self.snapshot_index());
+        while self.bytes_in_snapshot() > keep_bytes
             && self.entries.front().is_some_and(|entry| entry.id.index <= limit)
             && let Some(entry) = self.entries.pop_front()
         {
@@ -537,6 +549,10 @@ impl Log {
         let base = self.base.index;
         let below = self.configurations.iter().take_while(|(index, _)| *index <= base).count();
         self.configurations.drain(..below.saturating_sub(1));
+        // The log may have grown to many times its usual length for a follower.
+        if self.entries.len() < SLOTS_KEPT / 2 {
+            self.entries.shrink_to(SLOTS_KEPT);
+        }
     }
 
     /// Replaces the whole log by a leader's snapshot if the log lacks its last entry. The
@@ -622,7 +638,8 @@ mod tests {
         let mut log =
             Log::recover(&Recovered { entries, commit: LogIndex(3), ..Recovered::default() });
         let snapshot = log.snapshot_of(LogIndex(3), Bytes::new()).expect("it is committed");
-        log.compact(snapshot.into(), 0, LogIndex(3));
+        log.set_snapshot(snapshot.into());
+        log.trim(0, LogIndex(3));
         assert!(!log.tolerates_lost_tail(LogIndex(1)));
         assert!(log.tolerates_lost_tail(LogIndex(2)));
     }

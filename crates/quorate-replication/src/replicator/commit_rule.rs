@@ -50,6 +50,7 @@ impl Replicator {
 
     pub(crate) fn raise_commit(&mut self, index: LogIndex, out: &mut Outbox<Output>) {
         self.log.set_commit(index);
+        self.continue_trimming();
         self.mark_at.get_or_insert(self.now + self.config.commit_mark_after);
         if !self.snapshot_asked
             && let Some(at) = self.snapshot_due()

@@ -1,25 +1,22 @@
-//! Log compaction: when a snapshot is due, and which entries it lets the log drop.
+//! Log compaction: when a snapshot is due, and how the log takes it.
 
 use quorate_core::{LogIndex, LogView as _, Outbox, Record, Snapshot, SnapshotSource, buggify};
 
 use crate::io::Output;
 use crate::message::SnapshotHead;
 use crate::replicator::Replicator;
-use crate::replicator::peer::Peer;
 
 impl Replicator {
     /// The index at which the entries after the newest snapshot exceed the compaction limits;
     /// `None` if they do not. All nodes with the same snapshot get the same index, so their next
     /// snapshots match, too.
     pub(crate) fn snapshot_due(&self) -> Option<LogIndex> {
-        // Wait until the log has grown in proportion to the newest snapshot. That way, the total
-        // size of all snapshots is bounded by the size of the log, however large the state is.
-        let newest =
-            self.log.snapshot_source().map_or(0, |snapshot| snapshot.state_len() / snapshot.pace());
-        let bytes_max = self.config.compact_log_bytes.max(newest);
+        let bytes_max = self.snapshot_interval_bytes();
+        let entries_for_state = (bytes_max - self.config.compact_log_bytes) / ENTRY_MEMORY_BYTES;
+        let entries_max = self.config.compact_log_entries.saturating_add(entries_for_state as u64);
         let (entries, bytes) = self.log.compactable();
-        if entries >= self.config.compact_log_entries || bytes >= bytes_max {
-            return Some(self.log.compaction_index(self.config.compact_log_entries, bytes_max));
+        if entries >= entries_max || bytes >= bytes_max {
+            return Some(self.log.compaction_index(entries_max, bytes_max));
         }
         (entries > 0 && buggify("compact at once")).then_some(self.log.commit())
     }
@@ -51,21 +48,18 @@ impl Replicator {
     fn compact_log(&mut self, snapshot: SnapshotSource) {
         let index = snapshot.last().index;
         self.snapshot_asked &= index == self.log.snapshot_index();
-        for peer in self.leading.iter_mut().flat_map(|leading| &mut leading.peers) {
-            peer.keep_append_times(&self.log);
-        }
-        self.log.compact(snapshot, self.config.keep_log_bytes, self.compaction_limit(index));
+        self.log.set_snapshot(snapshot);
+        self.trim_log();
     }
 
-    /// The last entry that compaction may remove. Entries after a snapshot that is being sent stay,
-    /// unless the log is too large.
-    fn compaction_limit(&self, snapshot_index: LogIndex) -> LogIndex {
-        let peers = self.leading.iter().flat_map(|leading| &leading.peers);
-        let oldest_in_transfer = peers.filter_map(Peer::snapshot_in_transfer).min();
-        let has_room = self.log.bytes() < self.config.compact_log_bytes.saturating_mul(2);
-        match oldest_in_transfer {
-            Some(index) if has_room => index,
-            _ => snapshot_index,
-        }
+    /// How many bytes of entries make the next snapshot due. They grow in proportion to the newest snapshot, so that the
+    /// total size of all snapshots is bounded by the size of the log, however large the state is.
+    pub(super) fn snapshot_interval_bytes(&self) -> usize {
+        let newest = self.log.snapshot_source();
+        let for_state = newest.map_or(0, |snapshot| snapshot.state_len() / snapshot.pace());
+        self.config.compact_log_bytes.max(for_state)
     }
 }
+
+/// About what an entry takes in memory, however small its command is.
+pub(super) const ENTRY_MEMORY_BYTES: usize = 128;

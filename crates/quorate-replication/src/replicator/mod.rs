@@ -11,6 +11,7 @@ mod lag;
 mod leader;
 mod leadership_transfer;
 mod lease;
+mod log_retention;
 mod membership_change;
 pub(crate) mod peer;
 mod read_index;

@@ -5,6 +5,7 @@
 mod format;
 mod invariants;
 mod lag;
+mod large_states;
 mod lease;
 mod levels;
 mod limits;

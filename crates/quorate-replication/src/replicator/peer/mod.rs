@@ -175,6 +175,11 @@ impl Peer {
         self.transfer.as_ref().map(|transfer| transfer.snapshot.last().index)
     }
 
+    /// The index after which the peer needs the entries of the log.
+    pub(crate) fn continues_after(&self) -> LogIndex {
+        self.snapshot_in_transfer().unwrap_or(self.matched)
+    }
+
     pub(crate) fn progress(&self) -> Progress {
         Progress {
             id: self.id.clone(),

@@ -6,6 +6,7 @@ use std::hash::Hash;
 use quorate_core::{Lane, LogId, Outbox, SnapshotSource, buggify};
 
 use crate::io::Output;
+use crate::log::Log;
 use crate::message::{Message, SnapshotHead};
 use crate::replicator::peer::{Mode, Peer, SendContext};
 
@@ -60,21 +61,23 @@ impl Peer {
         self.await_answer(context);
     }
 
+    /// Gives up a transfer if `log` no longer has the entries after its snapshot. That frees the snapshot even if the
+    /// peer never responds again.
+    pub(crate) fn drop_outdated_transfer(&mut self, log: &Log) {
+        self.transfer.take_if(|transfer| transfer.snapshot.last().index < log.base().index);
+    }
+
     pub(super) fn send_snapshot(&mut self, context: SendContext<'_>, out: &mut Outbox<Output>) {
         let log = context.log;
         let Some((newest, head)) = log.snapshot_source().zip(log.snapshot_head()) else { return };
-        // Finish a transfer in progress if the log still holds the entries after that snapshot.
-        let usable =
-            |transfer: &SnapshotTransfer| transfer.snapshot.last().index >= log.base().index;
-        let mut transfer =
-            self.transfer.take().filter(usable).unwrap_or_else(|| SnapshotTransfer {
-                snapshot: if self.is_witness { newest.without_state() } else { newest.clone() },
-                next: Some(0),
-                received: 0,
-                answered: false,
-                is_asked: false,
-                head: if self.is_witness { head.without_state() } else { head.clone() },
-            });
+        let mut transfer = self.transfer.take().unwrap_or_else(|| SnapshotTransfer {
+            snapshot: if self.is_witness { newest.without_state() } else { newest.clone() },
+            next: Some(0),
+            received: 0,
+            answered: false,
+            is_asked: false,
+            head: if self.is_witness { head.without_state() } else { head.clone() },
+        });
         if self.mode != Mode::Snapshot {
             // Resume an interrupted transfer at the last confirmed byte.
             self.start_over(Mode::Snapshot);
