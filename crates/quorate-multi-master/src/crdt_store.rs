@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use imbl::OrdMap;
@@ -17,7 +18,7 @@ use crate::version_vector::{Actor, VersionVector, WriteId};
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Store {
     #[serde(serialize_with = "serialize_cells", deserialize_with = "deserialize_cells")]
-    cells: OrdMap<Key, Cell>,
+    cells: Cells,
     /// Invariant: for each write in this set, `cells` has that write, a later one under its key, or
     /// a deletion that was forgotten.
     seen: VersionVector,
@@ -31,6 +32,9 @@ pub struct Store {
     #[serde(skip)]
     deletions: OrdMap<WriteId, Key>,
 }
+
+/// The leaves of the map are only about half full, so a cell in its own allocation takes less memory than one in a slot.
+type Cells = OrdMap<Key, Arc<Cell>>;
 
 /// The deletions that no master needs any longer.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -98,7 +102,7 @@ impl Store {
         let deleted = self.cells.iter().filter(|(_, cell)| cell.value == Value::Deleted);
         self.deletions = deleted.map(|(key, cell)| (cell.id, key.clone())).collect();
         if self.forgotten.rank < self.latest.rank {
-            let times = self.cells.values().map(Cell::time);
+            let times = self.cells.values().map(|cell| cell.time());
             self.latest =
                 times.filter(|time| time.rank == self.latest.rank).max().unwrap_or(self.latest);
         }
@@ -135,7 +139,7 @@ impl Store {
 
     fn merge(&mut self, key: Key, cell: Cell) -> Option<Conflict> {
         self.latest = self.latest.max(cell.time());
-        let old = self.cells.remove(&key);
+        let old = self.cells.remove(&key).map(Arc::unwrap_or_clone);
         if let Some(old) = &old {
             self.deletions.remove(&old.id);
         }
@@ -148,7 +152,7 @@ impl Store {
         }
         let kept = cell.value.clone();
         let conflict = lost.map(|lost| Conflict { key: key.clone(), kept, lost });
-        self.cells.insert(key, cell);
+        self.cells.insert(key, Arc::new(cell));
         conflict
     }
 
@@ -166,7 +170,7 @@ impl Store {
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
         let to = until.map_or(Bound::Unbounded, Bound::Included);
         let range = self.cells.range::<_, Key>((from, to));
-        let old: Vec<_> = range.map(|(key, cell)| (key.clone(), cell.clone())).collect();
+        let old: Vec<_> = range.map(|(key, cell)| (key.clone(), Cell::clone(cell))).collect();
         for (key, cell) in &old {
             self.cells.remove(key);
             self.deletions.remove(&cell.id);
@@ -205,7 +209,7 @@ impl Store {
     pub(crate) fn write(&self, actor: Actor, wall: u64, key: Key, value: Value) -> Change {
         let id = self.next_id(actor);
         let time = self.latest.next(wall);
-        let cell = Cell::new(id, time, value, self.cells.get(&key));
+        let cell = Cell::new(id, time, value, self.cell(&key));
         let seen = [id].into_iter().collect();
         Change::Merge(Received { cells: vec![(key, cell)], seen, stamp: time.rank })
     }
@@ -237,7 +241,7 @@ impl Store {
         for (visited, (key, cell)) in rest.enumerate() {
             if !known.covers(cell.id) {
                 bytes += key.size_bytes() + cell.size_bytes();
-                cells.push((key.clone(), cell.clone()));
+                cells.push((key.clone(), Cell::clone(cell)));
             }
             if bytes >= bytes_max || visited + 1 >= PART_VISITS {
                 return Part { cells, next: Some(key.clone()) };
@@ -344,7 +348,7 @@ impl Store {
     /// The newest write under `key`; `None` if there is none, or if its deletion was forgotten.
     #[must_use]
     pub fn cell(&self, key: &Key) -> Option<&Cell> {
-        self.cells.get(key)
+        self.cells.get(key).map(Arc::as_ref)
     }
 
     pub(crate) fn has_deletions(&self) -> bool {
@@ -359,7 +363,7 @@ impl Store {
 
     /// All cells, in the order of their keys.
     pub fn cells(&self) -> impl ExactSizeIterator<Item = (&Key, &Cell)> {
-        self.cells.iter()
+        self.cells.iter().map(|(key, cell)| (key, cell.as_ref()))
     }
 }
 
@@ -371,17 +375,12 @@ fn deserialize_rank<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Time, 
     u64::deserialize(deserializer).map(Time::of_rank)
 }
 
-fn serialize_cells<S: Serializer>(
-    cells: &OrdMap<Key, Cell>,
-    serializer: S,
-) -> Result<S::Ok, S::Error> {
+fn serialize_cells<S: Serializer>(cells: &Cells, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.collect_map(cells)
 }
 
-fn deserialize_cells<'de, D: Deserializer<'de>>(
-    deserializer: D,
-) -> Result<OrdMap<Key, Cell>, D::Error> {
-    Ok(BTreeMap::deserialize(deserializer)?.into_iter().collect())
+fn deserialize_cells<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Cells, D::Error> {
+    Ok(BTreeMap::<Key, Arc<Cell>>::deserialize(deserializer)?.into_iter().collect())
 }
 
 /// The maximum number of cells visited for one part, so that a master stays responsive to the others.
