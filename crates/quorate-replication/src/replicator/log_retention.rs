@@ -54,15 +54,18 @@ impl Replicator {
     /// The index after which the log keeps all entries for `peer`; `None` if it keeps none for it.
     fn keeps_entries_after(&self, peer: &Peer) -> Option<LogIndex> {
         let compact_log_bytes = self.config.compact_log_bytes;
-        let is_served = !peer.is_witness && !self.has_long_been_lost(&peer.id);
-        let Some(state_bytes) = self.large_state_bytes().filter(|_| is_served) else {
-            let has_room = self.log.bytes() < compact_log_bytes.saturating_mul(2);
-            return peer.snapshot_in_transfer().filter(|_| has_room);
-        };
-        // A snapshot can be a whole interval old when its transfer begins.
-        let bytes_max = self.snapshot_interval_bytes() + state_bytes + compact_log_bytes;
-        let after = peer.continues_after();
-        (after >= self.log.base().index && self.memory_after(after) < bytes_max).then_some(after)
+        if let Some(state_bytes) = self.large_state_bytes()
+            && !peer.is_witness
+            && !self.has_long_been_lost(&peer.id)
+        {
+            // A snapshot can be a whole interval old when its transfer begins.
+            let bytes_max = self.snapshot_interval_bytes() + state_bytes + compact_log_bytes;
+            let after = peer.continues_after();
+            let fits = after >= self.log.base().index && self.memory_after(after) < bytes_max;
+            return fits.then_some(after);
+        }
+        let has_room = self.log.bytes() < compact_log_bytes.saturating_mul(2);
+        if has_room { peer.snapshot_in_transfer() } else { None }
     }
 
     fn has_long_been_lost(&self, id: &NodeId) -> bool {

@@ -53,7 +53,7 @@ fn trio_in_a_transfer() -> Trio {
 fn disconnect_for(trio: &mut Trio, seconds: u64) {
     trio.mute = Some(2);
     trio.tell(0, Input::PeerLost(id("c")));
-    trio.now = trio.now + Duration::from_secs(seconds);
+    trio.now += Duration::from_secs(seconds);
 }
 
 fn reconnect(trio: &mut Trio) {
